@@ -4,13 +4,13 @@
 //! The parts are the cores' own encodings; bodies in them are slices of the entry, never copies.
 
 use bytes::Bytes;
-use handfast_protocol::{CoordinatorId, Incarnation, Timestamp};
+use handfast_protocol::{CoordinatorId, Incarnation, MessageId, Timestamp};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::command::{Batch, Command};
 use crate::identity::Identity;
-use crate::limits::ENTRY_ROOM_MAX;
+use crate::limits::{ENTRY_ROOM_MAX, RECORD_BYTES_MAX};
 use crate::visit::{Approach, Visit};
 
 const VERSION: u8 = 1;
@@ -205,7 +205,7 @@ fn put<T: Serialize>(bytes: &mut Vec<u8>, record: &T) {
 }
 
 fn take<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), BatchUnreadable> {
-    bincode::serde::decode_from_slice(bytes, bincode::config::standard())
+    bincode::serde::decode_from_slice(bytes, bincode::config::standard().with_limit::<RECORD_BYTES_MAX>())
         .map_err(|error| BatchUnreadable::Record(error.to_string()))
 }
 
@@ -329,6 +329,26 @@ pub(crate) fn decode_identity(bytes: &Bytes) -> Result<Identity, BatchUnreadable
         now: Timestamp(record.now),
         level: record.level,
     })
+}
+
+#[derive(Serialize, Deserialize)]
+struct ConcernedV1 {
+    /// Manager and ordinal of a message, and its queue.
+    named: Vec<([u8; 16], u64, String)>,
+    more: u64,
+}
+
+pub(crate) fn encode_concerned(named: Vec<(MessageId, String)>, more: u64) -> Bytes {
+    let named = named.into_iter().map(|(id, queue)| (id.manager.into_bytes(), id.ordinal, queue)).collect();
+    let mut bytes = vec![VERSION];
+    put(&mut bytes, &ConcernedV1 { named, more });
+    bytes.into()
+}
+
+pub(crate) fn decode_concerned(bytes: &Bytes) -> Result<(Vec<(MessageId, String)>, u64), BatchUnreadable> {
+    let (ConcernedV1 { named, more }, _) = take(&versioned(bytes)?)?;
+    let message = |(manager, ordinal, queue)| (MessageId { manager: Uuid::from_bytes(manager), ordinal }, queue);
+    Ok((named.into_iter().map(message).collect(), more))
 }
 
 pub(crate) fn encode_visit(visit: &Visit) -> Bytes {

@@ -1,90 +1,86 @@
 //! Messages that a transaction has received, by queue and id: an operator has to find them when a transaction did not end everywhere as
-//! decided (G6). A commit takes the messages away, so their ids are remembered in memory. A server that stops properly forgets them. After a
-//! crash they come back with the entries that are applied again.
+//! decided (G6). The decision takes the messages from their branch. So their names are stored then, for as long as the coordinator keeps
+//! the transaction's record.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
 
-use handfast_protocol::{GlobalId, MessageId, Xid};
+use handfast_protocol::{GlobalId, MessageId};
 use handfast_queue::{self as queue, MessageKey};
-use handfast_store::{Overlay, Store, StoreError};
+use handfast_store::{Family, Overlay, StoreError};
 
-use crate::limits::{CONCERNED_MAX, MESSAGES_NAMED_MAX};
+use crate::codec::{decode_concerned, encode_concerned};
+use crate::fatal::unreadable;
+use crate::limits::MESSAGES_NAMED_MAX;
 
-/// The transactions that were remembered last.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Concerned {
-    transactions: BTreeMap<GlobalId, Received>,
-    oldest_first: VecDeque<GlobalId>,
-}
+/// The records' keys: this byte, then the gtrid.
+const KEY: u8 = 0xF3;
 
-/// The messages that one transaction has received. Hardly any are ever shown, so their text is made only when somebody asks.
+/// The messages that one transaction has received.
 #[derive(Debug, Clone)]
-struct Received {
+pub(crate) struct Concerned {
     /// Each with its queue's name, because the queue may be deleted.
     named: Vec<(MessageId, String)>,
-    more: usize,
+    more: u64,
 }
 
 impl Concerned {
-    /// The messages that a branch has received and still holds.
-    pub fn remember(
-        &mut self,
-        state: &queue::state::State,
-        overlay: &Overlay<'_>,
-        id: GlobalId,
-        received: &[MessageKey],
-    ) -> Result<(), StoreError> {
-        if received.is_empty() {
-            return Ok(());
-        }
-        let Entry::Vacant(place) = self.transactions.entry(id) else { return Ok(()) };
-        place.insert(Received::read(state, overlay, received)?);
-        self.oldest_first.push_back(id);
-        if self.oldest_first.len() > CONCERNED_MAX
-            && let Some(oldest) = self.oldest_first.pop_front()
-        {
-            self.transactions.remove(&oldest);
-        }
-        Ok(())
-    }
-
-    /// The same of a branch that is prepared.
-    pub fn remember_prepared(
-        &mut self,
-        state: &queue::state::State,
-        store: &dyn Store,
-        id: GlobalId,
-        branch: &Xid,
-    ) -> Result<(), StoreError> {
-        match state.branch(branch) {
-            Some(branch) => self.remember(state, &Overlay::new(store), id, &branch.receives),
-            None => Ok(()),
-        }
-    }
-
-    /// `ID in queue orders, ID in queue orders and 7 more`
-    pub fn of(&self, id: GlobalId) -> Option<String> {
-        let Received { named, more } = self.transactions.get(&id)?;
-        let names: Vec<String> = named.iter().map(|(message, queue)| format!("{message} in queue {queue}")).collect();
-        let more = if *more > 0 { format!(" and {more} more") } else { String::new() };
-        Some(format!("{}{more}", names.join(", ")))
-    }
-}
-
-impl Received {
-    fn read(
+    /// Names the messages that a branch has received and still holds, if there are any.
+    pub fn name(
         state: &queue::state::State,
         overlay: &Overlay<'_>,
         received: &[MessageKey],
-    ) -> Result<Received, StoreError> {
-        let shown = received.len().min(MESSAGES_NAMED_MAX);
-        let mut named = Vec::with_capacity(shown);
-        for key in &received[..shown] {
+    ) -> Result<Option<Concerned>, StoreError> {
+        let mut named = Vec::new();
+        for key in received.iter().take(MESSAGES_NAMED_MAX) {
             if let (Some(message), Some(queue)) = (state.message_id(overlay, key)?, state.queue(key.queue)) {
                 named.push((message, queue.name.as_str().to_owned()));
             }
         }
-        Ok(Received { named, more: received.len() - shown })
+        let more = (received.len() - named.len()) as u64;
+        Ok((!named.is_empty()).then_some(Concerned { named, more }))
+    }
+
+    pub fn keep(self, overlay: &mut Overlay<'_>, id: GlobalId) {
+        overlay.put(Family::State, key(id), encode_concerned(self.named, self.more));
+    }
+
+    pub fn read(overlay: &Overlay<'_>, id: GlobalId) -> Result<Option<Concerned>, StoreError> {
+        let key = key(id);
+        let Some(bytes) = overlay.get(Family::State, &key)? else { return Ok(None) };
+        let (named, more) = decode_concerned(&bytes).map_err(|cause| unreadable("received messages", &key, &cause))?;
+        Ok(Some(Concerned { named, more }))
+    }
+
+    pub fn forget(overlay: &mut Overlay<'_>, id: GlobalId) {
+        overlay.delete(Family::State, key(id));
+    }
+}
+
+/// `ID in queue orders, ID in queue orders and 7 more`
+impl fmt::Display for Concerned {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names: Vec<String> =
+            self.named.iter().map(|(message, queue)| format!("{message} in queue {queue}")).collect();
+        f.write_str(&names.join(", "))?;
+        if self.more > 0 { write!(f, " and {} more", self.more) } else { Ok(()) }
+    }
+}
+
+fn key(id: GlobalId) -> Vec<u8> {
+    [&[KEY], id.to_gtrid().as_bytes()].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn the_stored_form_stays() {
+        let named = vec![(MessageId { manager: Uuid::from_bytes([7; 16]), ordinal: 9 }, "in".to_owned())];
+        let bytes = encode_concerned(named.clone(), 3);
+        assert_eq!(bytes, [&[1, 1][..], &[7; 16], &[9, 2, b'i', b'n', 3]].concat());
+        assert_eq!(decode_concerned(&bytes), Ok((named, 3)));
     }
 }

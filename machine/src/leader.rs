@@ -14,7 +14,6 @@ use handfast_store::StoreError;
 use uuid::Uuid;
 
 use crate::command::{Applied, Command};
-use crate::concerned::Concerned;
 use crate::event::{Action, Recovery};
 use crate::further_core::{CoreEvent, LeadingCore};
 use crate::limits::ID_START_MAX;
@@ -24,7 +23,6 @@ use crate::request::{Answer, Refusal, Request};
 use crate::scene::Scene;
 use crate::shown::Shown;
 use crate::sizes::Sizes;
-use crate::state::local_branch;
 use crate::visit::{Approach, Attached};
 use continuation::{Continuation, Followed};
 use entries::Entries;
@@ -54,7 +52,6 @@ pub(crate) struct Leader {
     is_patient: bool,
     /// Transactions that wait for their first message, each with the time that it has from then on. Nobody has been told of them.
     beginning: BTreeMap<RequestId, (GlobalId, Duration)>,
-    concerned: Concerned,
     /// By their numbers.
     further: BTreeMap<u8, Box<dyn LeadingCore>>,
     /// Requests to further cores that have no answer yet.
@@ -92,7 +89,6 @@ impl Leader {
             user: UserId::ADMINISTRATOR,
             is_patient: false,
             beginning: BTreeMap::new(),
-            concerned: Concerned::default(),
             further: further.collect(),
             asked_further: BTreeSet::new(),
             shown: Shown::default(),
@@ -428,7 +424,7 @@ impl Leader {
                 }
                 coordinator::Action::Call { call, resource, ask } => out.push(Action::Call { call, resource, ask }),
                 coordinator::Action::Barrier { barrier } => out.push(Action::Barrier { barrier }),
-                coordinator::Action::Note(note) => self.note(scene, note, out)?,
+                coordinator::Action::Note(note) => Leader::note(scene, note, out)?,
                 coordinator::Action::RollbackLocal { id, reason } => self.rollback_local(scene, id, reason, out)?,
             }
         }
@@ -436,11 +432,10 @@ impl Leader {
     }
 
     /// Damage is told with the messages concerned.
-    fn note(&mut self, scene: Scene<'_>, note: coordinator::Note, out: &mut Vec<Action>) -> Result<(), StoreError> {
+    fn note(scene: Scene<'_>, note: coordinator::Note, out: &mut Vec<Action>) -> Result<(), StoreError> {
         let mut received = None;
         if let coordinator::Note::Damage { id, .. } | coordinator::Note::Forced { id, .. } = &note {
-            self.concerned.remember_prepared(&scene.state.queue, scene.store, *id, &local_branch(*id))?;
-            received = scene.state.concerned.of(*id).or_else(|| self.concerned.of(*id));
+            received = scene.state.concerned(scene.store, *id)?.map(|concerned| concerned.to_string());
         }
         out.push(Action::Note { note, received });
         Ok(())
@@ -458,7 +453,7 @@ impl Leader {
         {
             return Ok(Err(refused));
         }
-        local::complete(&mut answer, scene.state, &self.manager, &self.concerned);
+        local::complete(&mut answer, scene, &self.manager)?;
         Ok(Ok(Answer::Coordinator(answer)))
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// The feature level of this program: it can apply all commands up to this level (P31). A new command, or a new meaning of an old
 /// one, takes the next level; the level of the group is in its state, and no command above it is proposed. A program of a lower
 /// level stops rather than guess.
-pub const FEATURE_LEVEL: u16 = 6;
+pub const FEATURE_LEVEL: u16 = 7;
 
 /// Commands are put together in one log entry until it holds this much; a single larger command has an entry of its own.
 /// One mebibyte is a few milliseconds of log writing: enough to share a flush, too little to be felt behind one.
@@ -26,9 +26,8 @@ pub const PATIENCE: Duration = Duration::from_millis(2);
 /// epochs give the same id, and there is room for 18 quintillion transactions.
 pub const ID_START_MAX: u64 = (1 << 48) - 1;
 
-/// Transactions with two-phase databases whose received messages are remembered by name. They are far more than are being told
-/// their outcome at a time. A few hundred bytes each.
-pub const CONCERNED_MAX: usize = 10_000;
+/// No record of the machine's own is nearly as large. So a damaged length asks for no more memory than this.
+pub const RECORD_BYTES_MAX: usize = 64 << 10;
 
 /// Messages of one transaction that are named. Nobody looks for more by hand.
 pub const MESSAGES_NAMED_MAX: usize = 10;

@@ -3,8 +3,9 @@
 use handfast_coordinator_core::{Answer, BranchView, TransactionState, TransactionView};
 use handfast_protocol::ResourceName;
 use handfast_queue::manager::Manager;
+use handfast_store::StoreError;
 
-use crate::concerned::Concerned;
+use crate::scene::Scene;
 use crate::state::{State, local_branch};
 
 /// The name under which it is shown.
@@ -12,25 +13,21 @@ const QUEUES: &str = "queues";
 
 /// Adds the local branch to each transaction in the answer. If a transaction has ended in more than one way, this also names the
 /// messages concerned.
-pub(crate) fn complete(answer: &mut Answer, state: &State, manager: &Manager, concerned: &Concerned) {
+pub(crate) fn complete(answer: &mut Answer, scene: Scene<'_>, manager: &Manager) -> Result<(), StoreError> {
+    let complete = |view: &mut TransactionView| {
+        add(view, scene.state, manager);
+        name_messages(view, scene)
+    };
     match answer {
-        Answer::Transaction(view) => {
-            add(view, state, manager);
-            name_messages(view, state, concerned);
-        }
-        Answer::Transactions(views) => {
-            for view in views {
-                add(view, state, manager);
-                name_messages(view, state, concerned);
-            }
-        }
+        Answer::Transaction(view) => complete(view),
+        Answer::Transactions(views) => views.iter_mut().try_for_each(complete),
         Answer::Done
         | Answer::Begun { .. }
         | Answer::Enlisted(_)
         | Answer::Go
         | Answer::Outcome(_)
         | Answer::Untold { .. }
-        | Answer::Resources(_) => {}
+        | Answer::Resources(_) => Ok(()),
     }
 }
 
@@ -51,14 +48,15 @@ fn add(view: &mut TransactionView, state: &State, manager: &Manager) {
     view.branches.push(BranchView { resource, state: text, error: None, heuristic: None });
 }
 
-fn name_messages(view: &mut TransactionView, state: &State, concerned: &Concerned) {
+fn name_messages(view: &mut TransactionView, scene: Scene<'_>) -> Result<(), StoreError> {
     if view.state == TransactionState::Forced {
-        view.suggestion += &match state.concerned.of(view.id).or_else(|| concerned.of(view.id)) {
+        view.suggestion += &match scene.state.concerned(scene.store, view.id)? {
             Some(received) => format!(" The transaction had received message {received}."),
-            // There were none, or the server has stopped since and has forgotten them.
+            // There were none, or it had ended before the damage was found, or an older version decided it.
             None => " If it had received messages, the server's log may name them.".to_owned(),
         };
     }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -45,8 +45,6 @@ pub struct State {
     pub access: access::State,
     pub(crate) identity: Option<Identity>,
     pub(crate) visitors: Visitors,
-    /// The messages of transactions that were committed before all databases had heard of it.
-    pub(crate) concerned: Concerned,
     position: Option<Bytes>,
     further_cores: FurtherCores,
 }
@@ -79,7 +77,6 @@ impl State {
             access: access::State::open(store)?,
             identity,
             visitors: Visitors::open(store)?,
-            concerned: Concerned::default(),
             position: store.get(Family::State, POSITION_KEY)?,
             further_cores,
         })
@@ -106,6 +103,15 @@ impl State {
 
     pub fn epoch(&self) -> u64 {
         self.identity.map_or(0, |identity| identity.epoch)
+    }
+
+    /// The messages that a transaction has received, while the coordinator has a record of it.
+    pub(crate) fn concerned(&self, store: &dyn Store, id: GlobalId) -> Result<Option<Concerned>, StoreError> {
+        let overlay = Overlay::new(store);
+        match self.queue.branch(&local_branch(id)) {
+            Some(branch) => Concerned::name(&self.queue, &overlay, &branch.receives),
+            None => Concerned::read(&overlay, id),
+        }
     }
 
     /// Applies committed entries, in order, as one atomic write.
@@ -230,7 +236,11 @@ impl State {
         command: coordinator::Command,
     ) -> Result<Applied, StoreError> {
         let id = transaction_of(&command);
+        let may_end = matches!(command, coordinator::Command::Acknowledge { .. } | coordinator::Command::Forget { .. });
         let result = self.coordinator.apply(overlay, now, command)?;
+        if let Some(ended) = id.filter(|id| may_end && result.is_ok() && self.coordinator.transaction(*id).is_none()) {
+            Concerned::forget(overlay, ended);
+        }
         let mut freed = Vec::new();
         if let (Some(id), Ok(done)) = (id, &result)
             && let Some(follow) = self.local_consequence(id, done)
@@ -251,6 +261,11 @@ impl State {
         let held_back = matches!(command, queue::Command::CommitPrepared { hold: true, .. });
         let branch = self.queue.branch(&local_branch(id));
         let mut freed = branch.map_or_else(Vec::new, |branch| branch.receives.clone());
+        if self.coordinator.transaction(id).is_some()
+            && let Some(concerned) = Concerned::name(&self.queue, overlay, &freed)?
+        {
+            concerned.keep(overlay, id);
+        }
         match self.queue.apply(overlay, now, command)? {
             Ok(queue::Done::Committed(places)) if !held_back => freed.extend(places),
             Ok(queue::Done::Committed(_)) => {}
@@ -288,9 +303,10 @@ impl State {
             return Ok(Applied::Together { queue: Err(queue::Refused::Conflict), coordinator: Err(refused) });
         }
         let id = transaction_of(&coordinator);
-        if let (queue::Command::Commit { work, hold: true, .. }, Some(id)) = (&queue, id) {
-            self.concerned.remember(&self.queue, overlay, id, &work.receives)?;
-        }
+        let concerned = match &queue {
+            queue::Command::Commit { work, hold: true, .. } => Concerned::name(&self.queue, overlay, &work.receives)?,
+            _ => None,
+        };
         let queue = self.queue.apply(overlay, now, queue)?;
         let coordinator = match (&queue, id) {
             (Err(_), Some(id)) => Err(coordinator::Refused::LocalBranch { id }),
@@ -302,6 +318,11 @@ impl State {
             coordinator.is_ok(),
             "both halves of a one-log command take effect or neither does (P17)"
         );
+        if let Some((concerned, id)) = concerned.zip(id)
+            && self.coordinator.transaction(id).is_some()
+        {
+            concerned.keep(overlay, id);
+        }
         Ok(Applied::Together { queue, coordinator })
     }
 }

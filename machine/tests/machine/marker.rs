@@ -208,6 +208,7 @@ fn p16_a_forced_decision_names_the_message() {
     let noted = world.notes.iter().find(|(note, _)| *note == forced);
     let received = noted.and_then(|(_, received)| received.clone()).expect("it is told with the message");
     assert!(received.ends_with(" in queue orders"), "{received}");
+    let mut world = world.crash(usize::MAX);
     let Ok(Answer::Transaction(view)) = world.coordinator(Request::ShowTransaction { id }) else { panic!() };
     assert!(view.suggestion.contains(&received), "{}", view.suggestion);
 }

@@ -6,6 +6,7 @@ use handfast_coordinator_core::{Answer, Ask, KnownOutcome, Request, Told, Votes}
 use handfast_machine::local_branch;
 use handfast_protocol::{GlobalId, Heuristic, ResourceKind, ResourceName, RollbackReason};
 use handfast_queue::manager;
+use handfast_store::{Family, Overlay};
 
 use crate::world::{World, queue, resource};
 
@@ -49,7 +50,7 @@ fn dropping_it_puts_the_message_back() {
 
 /// An operator has rolled back the prepared branch by hand while the server was down.
 #[test]
-fn a_heuristic_outcome_names_its_message_after_a_crash_too() {
+fn a_heuristic_outcome_names_its_message_over_restarts_until_it_is_forgotten() {
     let mut world = World::new();
     world.create("orders");
     world.add(resource("ledger", ResourceKind::PostgresTwoPhase));
@@ -58,14 +59,37 @@ fn a_heuristic_outcome_names_its_message_after_a_crash_too() {
     world.enlist(id, "ledger");
     assert_eq!(world.receive(Some(id), "orders").as_deref(), Some("one"));
     assert_eq!(world.coordinator(commit(id, &["ledger"])), Ok(committed()));
-    let mut world = world.crash(0);
+    let mut world = world.crash(0).crash(usize::MAX);
     world.attach();
     world.told(|ask| matches!(ask, Ask::Scan { .. }), Ok(Told::Scanned(Vec::new())));
     world.told(|ask| matches!(ask, Ask::Commit { .. }), Ok(Told::Heuristic(Heuristic::Hazard)));
     let (_, received) = world.notes.last().unwrap();
     assert!(received.as_ref().unwrap().contains("in queue orders"), "{received:?}");
+    let mut world = world.crash(usize::MAX);
     let Ok(Answer::Transaction(shown)) = world.coordinator(Request::ShowTransaction { id }) else { panic!() };
-    assert!(shown.suggestion.contains("had received message"), "{}", shown.suggestion);
+    assert!(shown.suggestion.contains("in queue orders"), "{}", shown.suggestion);
+    assert_eq!(stored_names(&world), 1);
+    world.coordinator(Request::Forget { id }).unwrap();
+    assert_eq!(stored_names(&world), 0);
+}
+
+#[test]
+fn a_transaction_that_ends_well_leaves_no_names() {
+    let mut world = World::new();
+    world.create("orders");
+    world.add(resource("ledger", ResourceKind::PostgresTwoPhase));
+    world.send(None, "orders", "one");
+    let id = world.begin();
+    world.enlist(id, "ledger");
+    world.receive(Some(id), "orders");
+    assert_eq!(world.coordinator(commit(id, &["ledger"])), Ok(committed()));
+    assert_eq!(stored_names(&world), 1);
+    world.told(|ask| matches!(ask, Ask::Commit { .. }), Ok(Told::Done));
+    assert_eq!(stored_names(&world), 0);
+}
+
+fn stored_names(world: &World) -> usize {
+    Overlay::new(world.node.store()).scan(Family::State, &[0xF3], &[0xF4], 10).unwrap().len()
 }
 
 /// The shipment is there, but nobody can receive it before the order's row is visible (P10).
