@@ -24,6 +24,9 @@ pub(crate) struct Concerned {
 }
 
 impl Concerned {
+    /// The feature level from which on they are stored.
+    pub const LEVEL: u16 = 7;
+
     /// Names the messages that a branch has received and still holds, if there are any.
     pub fn name(
         state: &queue::state::State,

@@ -114,6 +114,12 @@ impl State {
         }
     }
 
+    /// Entries of an earlier level give the state that they gave then (P31).
+    fn keeps_names_of(&self, id: GlobalId) -> bool {
+        self.coordinator.transaction(id).is_some()
+            && self.identity.is_some_and(|identity| identity.level >= Concerned::LEVEL)
+    }
+
     /// Applies committed entries, in order, as one atomic write.
     pub fn apply(&mut self, store: &mut dyn Store, entries: Vec<Entry>) -> Result<Vec<AppliedBatch>, Fatal> {
         self.apply_knowing(store, entries, &mut |_, _| None)
@@ -261,7 +267,7 @@ impl State {
         let held_back = matches!(command, queue::Command::CommitPrepared { hold: true, .. });
         let branch = self.queue.branch(&local_branch(id));
         let mut freed = branch.map_or_else(Vec::new, |branch| branch.receives.clone());
-        if self.coordinator.transaction(id).is_some()
+        if self.keeps_names_of(id)
             && let Some(concerned) = Concerned::name(&self.queue, overlay, &freed)?
         {
             concerned.keep(overlay, id);
@@ -319,7 +325,7 @@ impl State {
             "both halves of a one-log command take effect or neither does (P17)"
         );
         if let Some((concerned, id)) = concerned.zip(id)
-            && self.coordinator.transaction(id).is_some()
+            && self.keeps_names_of(id)
         {
             concerned.keep(overlay, id);
         }
