@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use handfast_database::ValueKind;
-use handfast_database::sql::{Dialect, Parameter, Statement};
+use handfast_database::sql::{Dialect, Parameter, Statement, obstacles};
 use handfast_trigger::{Parameters, TriggerFile};
 use rusqlite::Connection;
 use serde_json::Value;
@@ -35,6 +35,8 @@ pub fn check(bytes: &[u8]) {
                 check_against_sqlite(&statement);
             }
             check_values(body, &statement.parameters);
+            assert!(statement.words.inserts_without("a", 2).is_empty() || statement.words.has("INTO"));
+            assert!(obstacles(dialect, &[statement]).len() <= 1);
         }
     }
 }

@@ -1,18 +1,18 @@
-//! Tells whose fault it is that a statement fails: the message's, the trigger file's, or the world's (P22).
+//! Tells whose fault it is that a statement fails: the message's or the world's (P22).
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio_postgres::NoTls;
 
 use crate::harness::{Run, Running, Server};
 use crate::postgres::{MODES, with_ledger};
 use crate::{dead_letters, sqlite};
 
-const SCHEMA: &str = "create table booking (id int primary key)";
+pub const SCHEMA: &str = "create table booking (id int primary key)";
 
 /// Sends orders 1 and 2, and runs a trigger of these statements, each with a second of time, until the queue is empty.
-fn run(server: &Server, statements: &[&str]) -> Run {
+pub fn run(server: &Server, statements: &[&str]) -> Run {
     start(server, statements);
     server.run(&RUN)
 }
@@ -30,65 +30,12 @@ fn start(server: &Server, statements: &[&str]) {
 
 /// The first order is the only dead letter, and died of this.
 #[track_caller]
-fn assert_first_died(server: &Server, run: &Run, error: &str) {
+pub fn assert_first_died(server: &Server, run: &Run, error: &str) {
     assert_eq!(run.code, Some(0), "{}", run.stderr);
     let found = dead_letters(server);
     let [[body, reason, attempts, why]] = found.as_slice() else { panic!("{found:?}: {}", run.stderr) };
     assert_eq!([body, reason, attempts], ["{\"id\":1}", "MaxAttempts", "2"], "{}", run.stderr);
     assert!(why.contains(error), "{why}");
-}
-
-/// The trigger has stopped with the reason, and no message has lost an attempt.
-#[track_caller]
-fn assert_stopped(server: &Server, run: &Run, reason: &str) {
-    let refusal = run.refused(1);
-    assert!(refusal.contains("trigger.toml:5: ledger refuses this statement") && refusal.contains(reason), "{refusal}");
-    let waiting = server.run(&["peek", "orders", "--output", "json"]).json();
-    let attempts: Vec<&Value> = waiting.as_array().unwrap().iter().map(|message| &message["attempts"]).collect();
-    assert_eq!((attempts, dead_letters(server).len()), (vec![&json!(0); 2], 0), "{refusal}");
-    server.run(&["queue", "purge", "orders"]).ok();
-}
-
-#[test]
-fn p22_a_statement_that_no_message_passes_stops_the_trigger() {
-    let (server, database) = with_ledger(
-        &[],
-        &format!("{SCHEMA}; create table loose (id int); create view few as select distinct id from loose"),
-    );
-    let table = [
-        ("insert into bookings values (:id)", "relation \"bookings\" does not exist"),
-        ("insert into booking (number) values (:id)", "column \"number\""),
-        ("insert booking values (:id)", "syntax error"),
-        ("truncate bookings", "relation \"bookings\" does not exist"),
-        ("vacuum booking", "cannot run inside a transaction block"),
-        ("insert into loose values (:id) on conflict (id) do nothing", "no unique or exclusion constraint"),
-        (
-            "select * from loose a left join loose b using (id) where :id > 0 for update",
-            "nullable side of an outer join",
-        ),
-        ("insert into few values (:id)", "cannot insert into view"),
-    ];
-    for (statement, reason) in table {
-        assert_stopped(&server, &run(&server, &[statement]), reason);
-    }
-    database.psql("create role shop login; grant create on schema public to shop").unwrap();
-    let url = database.url().replace("postgres://handfast@", "postgres://shop@");
-    database.psql("grant all on handfast_outcome, handfast_resource, handfast_coordinator to shop").unwrap();
-    server.run(&["resource", "add", "ledger", "--postgres", &url]).done();
-    let refused = run(&server, &["insert into booking values (:id)"]);
-    assert_stopped(&server, &refused, "permission denied for table booking");
-}
-
-#[test]
-fn p22_a_statement_that_sqlite_cannot_read_stops_the_trigger() {
-    let (server, _ledger) = sqlite::with_ledger("2", SCHEMA);
-    for (statement, reason) in [
-        ("insert into bookings values (:id)", "no such table: bookings"),
-        ("insert into booking (number) values (:id)", "no column named number"),
-        ("insert booking values (:id)", "syntax error"),
-    ] {
-        assert_stopped(&server, &run(&server, &[statement]), reason);
-    }
 }
 
 /// Codes that are on no list, and one that two things answer with.

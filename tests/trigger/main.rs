@@ -13,6 +13,7 @@ mod foreign_keys;
 mod forms;
 mod literals;
 mod mariadb;
+mod mistakes;
 mod postgres;
 mod snapshot;
 mod sqlite;

@@ -33,16 +33,15 @@ fn start(url: &str, statement: &str) -> (Server, Running) {
     (server, running)
 }
 
-/// Together the waits take longer than the statement may. MySQL tells only those of a second from work.
+/// Together the waits take longer than the statement may.
 #[test]
 fn p22_many_short_waits_for_locks_of_mariadb_never_count() {
     let database = with_totals();
-    let each = if std::env::var_os("HANDFAST_MYSQL").is_some() { 1.5 } else { 0.4 };
     for url in users(&database) {
         database.sql("update total set orders = 0").unwrap();
         std::thread::scope(|scope| {
             for part in 1..=PARTS {
-                let seconds = each * f64::from(part) + 0.5;
+                let seconds = 0.4 * f64::from(part) + 0.5;
                 let hold = format!(
                     "begin; update total set orders = 0 where part = {part}; select sleep({seconds}); rollback"
                 );
@@ -70,14 +69,35 @@ fn p22_a_wait_for_a_named_lock_of_mariadb_never_counts() {
     });
 }
 
+/// All the time another session waits for a row.
 #[test]
 fn p22_a_statement_that_is_slow_by_itself_at_mariadb_counts() {
     let database = with_totals();
-    for url in users(&database) {
-        let (server, trigger) = start(&url, "update total set orders = if(:id = 1, sleep(9), 2) where part = 1");
-        let ended = trigger.end();
-        let dead = dead_letters(&server);
-        assert_eq!((ended.code, dead.len()), (Some(0), 1), "{url}: {}", ended.stderr);
-        assert_eq!(dead[0][0], "{\"id\":1}");
-    }
+    let slow = "update total set orders = benchmark(if(:id = 1, 10000000000, 1), sha2(part, 256)) where part = 1";
+    let take = "set innodb_lock_wait_timeout = 600; begin; update total set orders = 1 where part = 2; do sleep(90)";
+    std::thread::scope(|scope| {
+        let others = [(); 2].map(|()| scope.spawn(|| database.sql(take)));
+        for url in users(&database) {
+            let (server, trigger) = start(&url, slow);
+            let ended = trigger.end();
+            let dead = dead_letters(&server);
+            assert_eq!((ended.code, dead.len()), (Some(0), 1), "{url}: {}", ended.stderr);
+            assert!(dead[0][0] == "{\"id\":1}" && dead[0][3].contains("not done within"), "{dead:?}");
+        }
+        assert!(others.iter().all(|other| !other.is_finished()));
+        let kills = "select concat('kill ', id, ';') from information_schema.processlist \
+                     where info = 'do sleep(90)' or info like 'update%part = 2'";
+        database.sql(&database.sql(kills).unwrap()).unwrap();
+    });
+}
+
+#[test]
+fn only_a_user_who_cannot_see_the_waits_of_mysql_is_told_the_right() {
+    let (database, is_mysql) = (with_totals(), std::env::var_os("HANDFAST_MYSQL").is_some());
+    let told = users(&database).map(|url| {
+        let added = Server::start().run(&["resource", "add", "ledger", "--database", &url]);
+        assert_eq!(added.code, Some(0), "{}", added.stderr);
+        added.stderr.contains("GRANT SELECT ON performance_schema.data_lock_waits")
+    });
+    assert_eq!(told, [false, is_mysql]);
 }

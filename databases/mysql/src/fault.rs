@@ -2,6 +2,7 @@
 //! all others.
 
 use handfast_database::Fault;
+use handfast_database::sql::Statement;
 use handfast_protocol::Blame;
 use mysql_async::{DriverError, Error};
 
@@ -42,6 +43,29 @@ fn of_number(number: u16, stage: StatementStage) -> Fault {
         StatementStage::Read => Fault::Statement,
         StatementStage::Ran if is_on(&lists.message) => Fault::Message,
         StatementStage::Ran => Fault::Unlisted,
+    }
+}
+
+/// An option of the server forbids the statement. Mostly that is `--read-only`, during a failover.
+const OPTION_PREVENTS: u16 = 1290;
+
+/// A query has more or fewer columns than variables that take them.
+const UNEQUAL_COLUMNS: u16 = 1222;
+
+/// Whether a trigger's statement is refused in this way whatever the message, though the database could prepare it.
+pub fn is_mistake(statement: &Statement, error: &Error) -> bool {
+    let Error::Server(said) = error else { return false };
+    // A variable, a query or a function can bring in the values that an earlier statement has left.
+    let words = &statement.words;
+    let is_command = match words.first() {
+        "SET" => !words.has("(") && !statement.sql.replace("@@", "").contains('@'),
+        "CREATE" | "DROP" | "LOAD" | "SHOW" | "USE" => !words.has("SELECT"),
+        _ => false,
+    };
+    match said.code {
+        OPTION_PREVENTS => said.message.contains("--secure-file-priv"),
+        UNEQUAL_COLUMNS => words.first() == "SELECT" && words.has("INTO"),
+        number => is_command && statement.parameters.is_empty() && RECIPE.blame.command.contains(&number),
     }
 }
 

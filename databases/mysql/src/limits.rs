@@ -18,6 +18,12 @@ pub const PRESENCE_ENDS_AFTER: Duration = Duration::from_secs(6);
 /// Between two looks at the server's lists. It renews that of the transactions only if nobody has read it for 100 ms.
 pub const BETWEEN_LOOKS: Duration = Duration::from_millis(150);
 
+/// Between two looks whether a statement waits for a lock. A time limit of a few tenths of a second still gets several.
+pub const BETWEEN_LOOKS_FOR_LOCKS: Duration = Duration::from_millis(40);
+
+/// MySQL's shortest limit of a wait for a row is a second, and it checks that limit once a second.
+pub const SHORTEST_ROW_WAIT_ENDS: Duration = Duration::from_secs(2);
+
 /// The protocol sends more bytes than these in several packets.
 pub const PACKET_MAX: usize = 0xFF_FFFF;
 

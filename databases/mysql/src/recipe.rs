@@ -60,6 +60,7 @@ pub struct BlameRecipe {
     pub world: Vec<u16>,
     pub message: Vec<u16>,
     pub statement: Vec<u16>,
+    pub command: Vec<u16>,
 }
 
 pub static RECIPE: LazyLock<Recipe> = LazyLock::new(|| recipe(include_str!("../recipe.toml")));

@@ -51,6 +51,7 @@ pub struct BlameRecipe {
     pub message: Vec<String>,
     pub statement: Vec<String>,
     pub text: Vec<String>,
+    pub command: Vec<String>,
     pub refuses_rows: Vec<String>,
     pub refuses_all: Vec<String>,
 }

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use handfast_client::{Received, Transaction};
-use handfast_database::sql::{Dialect, Parameter, Statement};
+use handfast_database::sql::{Dialect, Obstacle, Parameter, Statement, obstacles};
 use handfast_database::{Bound, Fault, Stopped, Time, Value};
-use handfast_protocol::ResourceName;
+use handfast_protocol::{ResourceKind, ResourceName};
 use handfast_trigger::{Database, Parameters, TriggerFileError};
 use tokio::time::{Instant, timeout_at};
 
@@ -19,6 +19,7 @@ pub struct Statements {
     database: Database,
     dialect: Dialect,
     statements: Vec<Statement>,
+    obstacles: Vec<(usize, Obstacle)>,
 }
 
 /// The time that the statements of one message may take.
@@ -37,7 +38,8 @@ impl Limit {
 
 impl Statements {
     pub fn new(database: Database, dialect: Dialect) -> Result<Statements, TriggerFileError> {
-        Ok(Statements { statements: database.statements(dialect)?, database, dialect })
+        let statements = database.statements(dialect)?;
+        Ok(Statements { obstacles: obstacles(dialect, &statements), statements, database, dialect })
     }
 
     pub fn resource(&self) -> &ResourceName {
@@ -76,6 +78,7 @@ impl Statements {
             bound.push(Bound { statement, values: values(&statement.parameters)? });
         }
         let branch = transaction.database(self.resource().as_str()).await?;
+        self.check(branch.resource().kind)?;
         // The limit begins here, so it does not include the wait for a connection or for a turn at a SQLite file.
         let time = Time { until: Instant::now() + limit.span, is_careful: limit.is_careful };
         let Ok(done) = timeout_at(time.until, branch.run(&bound, time)).await else {
@@ -84,6 +87,14 @@ impl Statements {
         };
         let marks = usize::from(mark.is_some());
         done.map_err(|stopped| self.failure(stopped, marks))
+    }
+
+    /// Refuses a statement that no message can pass at such a resource. Its kind may change while the trigger runs.
+    fn check(&self, kind: ResourceKind) -> Result<(), FailureKind> {
+        self.obstacles.iter().try_for_each(|(index, obstacle)| match obstacle {
+            Obstacle::NoPrepare(_) if kind.is_last_resource() => Ok(()),
+            _ => Err(FailureKind::Fatal(self.database.refused(*index, obstacle.to_string()).into())),
+        })
     }
 
     fn parse(&self, mark: &MarkStatement) -> Result<(Statement, Vec<Value<'static>>), FailureKind> {

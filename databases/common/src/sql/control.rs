@@ -72,7 +72,7 @@ const ROWS: [&str; 9] = ["SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "WITH"
 
 /// Refuses transaction control, and tells the nature of any other statement.
 pub fn check(dialect: Dialect, sql: &str) -> Result<Nature, TransactionControl> {
-    let mut words = Words { rest: sql, dialect };
+    let mut words = WordReader { rest: sql, dialect };
     let first = words.next_word();
     let is_control = CONTROL.contains(&first.as_str())
         || match dialect {
@@ -103,12 +103,12 @@ pub fn check(dialect: Dialect, sql: &str) -> Result<Nature, TransactionControl> 
     Ok(if ROWS.contains(&first.as_str()) && !leaves_traces { Nature::Rows } else { Nature::Session })
 }
 
-struct Words<'a> {
+struct WordReader<'a> {
     rest: &'a str,
     dialect: Dialect,
 }
 
-impl Words<'_> {
+impl WordReader<'_> {
     /// The next word in capitals. Empty if something else comes next.
     fn next_word(&mut self) -> String {
         self.skip_blanks();

@@ -2,9 +2,13 @@
 
 mod comment;
 mod control;
+mod obstacle;
 mod places;
 mod statement;
+mod words;
 
 pub use control::{Dialect, Nature, TransactionControl, check};
+pub use obstacle::{Obstacle, obstacles};
 pub use places::{ParameterRole, StatementParameter};
 pub use statement::{Parameter, Statement, StatementError};
+pub use words::Words;

@@ -11,6 +11,7 @@ use std::fmt;
 use super::comment::{Comment, comment};
 use super::control::{Dialect, TransactionControl, check};
 use super::places::{self, StatementParameter, Token, TokenKind};
+use super::words::Words;
 use crate::limits::PARAMETERS_MAX;
 
 /// The names on the way from the body to a value.
@@ -36,12 +37,13 @@ impl fmt::Display for Parameter {
 
 /// A statement as the database takes it, with `$1` or `?1` for its first parameter. A name that comes again has the same
 /// number.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Statement {
     pub sql: String,
     pub parameters: Vec<Parameter>,
     /// Each parameter in `sql`, in that order.
     pub places: Vec<StatementParameter>,
+    pub words: Words,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -67,7 +69,7 @@ impl Statement {
             text,
             at: 0,
             dialect,
-            statement: Statement { sql: String::with_capacity(text.len()), parameters: Vec::new(), places: Vec::new() },
+            statement: Statement { sql: String::with_capacity(text.len()), ..Statement::default() },
             position: ScanPosition::Before,
             tokens: Vec::new(),
         };
@@ -75,7 +77,8 @@ impl Statement {
         match scanner.position {
             ScanPosition::Before => Err(StatementError::Empty),
             ScanPosition::Inside | ScanPosition::Behind => {
-                Ok(Statement { places: places::find(&scanner.tokens), ..scanner.statement })
+                let words = Words::new(&scanner.statement.sql, &scanner.tokens);
+                Ok(Statement { places: places::find(&scanner.tokens), words, ..scanner.statement })
             }
         }
     }

@@ -1,29 +1,103 @@
-//! Looks from a second connection whether a statement waits for a lock that no time limit of the database bounds, such as one of GET_LOCK
-//! ([`LockWaits`]).
+//! Looks from a second connection whether a statement waits for a lock ([`LockWaits`]).
+//!
+//! The state of its session shows a wait for a table or for GET_LOCK, but none for a row. MariaDB is told not to wait for rows at all.
+//! MySQL waits for a second at least, so those waits are looked for in one of two ways ([`RowWaits`]).
 
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use handfast_database::LockWaits;
 use handfast_protocol::Resource;
 use mysql_async::prelude::Queryable;
-use tokio::time::sleep;
+use mysql_async::{Conn, Error};
+use tokio::time::{Instant, sleep};
 
 use super::connection::MysqlConnection;
-use crate::limits::BETWEEN_LOOKS;
+use crate::limits::{BETWEEN_LOOKS_FOR_LOCKS, SHORTEST_ROW_WAIT_ENDS};
 
-/// It never ends by itself. If the database cannot be asked, nothing is found.
-pub(super) async fn watch_for_locks(resource: &Arc<Resource>, session: u32, waits: &LockWaits) -> Infallible {
-    // Each user may see the sessions of his own.
-    let is_waiting = format!(
-        "SELECT 1 FROM information_schema.processlist \
-         WHERE ID = {session} AND (STATE LIKE 'Waiting for % lock' OR STATE = 'User lock')"
-    );
-    if let Ok(mut connection) = MysqlConnection::connect(resource).await {
-        while let Ok(found) = connection.conn.query_first::<u8, _>(&is_waiting).await {
-            waits.note(found.is_some());
-            sleep(BETWEEN_LOOKS).await;
+/// The waits for rows that have ever begun in all sessions, and those that go on now. Every user may ask.
+pub(super) const WAITS_BEGUN: &str = "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_waits'";
+const WAITS_NOW: &str = "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'";
+
+/// It never ends by itself. If the database cannot be asked, nothing is found. `begun`: [`WAITS_BEGUN`] before the first statement.
+pub(super) async fn watch_for_locks(
+    resource: &Arc<Resource>,
+    session: u32,
+    begun: String,
+    waits: &LockWaits,
+) -> Infallible {
+    if let Ok(MysqlConnection { mut conn, .. }) = MysqlConnection::connect(resource).await
+        && let Ok(mut rows) = RowWaits::choose(&mut conn, session, begun).await
+    {
+        while let Ok(is_waiting) = look(&mut conn, session, &mut rows).await {
+            waits.note(is_waiting);
+            sleep(BETWEEN_LOOKS_FOR_LOCKS).await;
         }
     }
     std::future::pending().await
+}
+
+async fn look(conn: &mut Conn, session: u32, rows: &mut RowWaits) -> Result<bool, Error> {
+    // Each user may see the sessions of his own.
+    let state = format!("SELECT COALESCE(STATE, '') FROM information_schema.processlist WHERE ID = {session}");
+    match conn.query_first::<String, _>(state).await?.unwrap_or_default().as_str() {
+        "User lock" => Ok(true),
+        "User sleep" => Ok(false),
+        state if state.starts_with("Waiting for ") && state.ends_with(" lock") => Ok(true),
+        _ => rows.is_waiting(conn).await,
+    }
+}
+
+/// The way to see a session's waits for rows.
+enum RowWaits {
+    /// There are none.
+    Refused,
+    /// The performance schema lists them. That takes a right which few users have.
+    Listed { thread: u64 },
+    /// The server's counters show that some session waits, and that a wait began so recently that it may be this session's. In doubt the
+    /// message is spared.
+    Counted { begun: String, last_began: Option<Instant> },
+}
+
+impl RowWaits {
+    async fn choose(conn: &mut Conn, session: u32, begun: String) -> Result<RowWaits, Error> {
+        if conn.query_first("SELECT VERSION() LIKE '%MariaDB%'").await? == Some(true) {
+            return Ok(RowWaits::Refused);
+        }
+        let thread = format!("SELECT PS_THREAD_ID({session}), COUNT(*) FROM performance_schema.data_lock_waits");
+        if let Ok(Some((Some(thread), _))) = conn.query_first::<(Option<u64>, u64), _>(thread).await {
+            return Ok(RowWaits::Listed { thread });
+        }
+        static TOLD: Once = Once::new();
+        TOLD.call_once(|| {
+            tracing::warn!(
+                "this user cannot see which session of MySQL waits for a row, so a message that is too slow holds up its queue \
+                 while others wait; grant SELECT on performance_schema.data_lock_waits"
+            );
+        });
+        Ok(RowWaits::Counted { begun, last_began: None })
+    }
+
+    async fn is_waiting(&mut self, conn: &mut Conn) -> Result<bool, Error> {
+        match self {
+            RowWaits::Refused => Ok(false),
+            RowWaits::Listed { thread } => {
+                let listed =
+                    format!("SELECT 1 FROM performance_schema.data_lock_waits WHERE REQUESTING_THREAD_ID = {thread}");
+                Ok(conn.query_first::<u8, _>(listed).await?.is_some())
+            }
+            RowWaits::Counted { begun, last_began } => {
+                let is_anybody_waiting = status(conn, WAITS_NOW).await? != "0";
+                let total = status(conn, WAITS_BEGUN).await?;
+                if total != *begun {
+                    (*begun, *last_began) = (total, Some(Instant::now()));
+                }
+                Ok(is_anybody_waiting && last_began.is_some_and(|at| at.elapsed() < SHORTEST_ROW_WAIT_ENDS))
+            }
+        }
+    }
+}
+
+async fn status(conn: &mut Conn, sql: &str) -> Result<String, Error> {
+    Ok(conn.query_first::<(String, String), _>(sql).await?.unwrap_or_default().1)
 }

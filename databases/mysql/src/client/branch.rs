@@ -15,16 +15,16 @@ use mysql_async::{Error, Params, Row};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
-use super::blocked::watch_for_locks;
+use super::blocked::{WAITS_BEGUN, watch_for_locks};
 use super::connection::{MysqlConnection, is_in_transaction};
 use super::end::DoneBranch;
 use super::site::MysqlSite;
 use crate::connect::mysql_text;
-use crate::fault::{StatementStage, blame_of_mysql, has_ended, is_read_only, of_mysql};
+use crate::fault::{StatementStage, blame_of_mysql, has_ended, is_mistake, is_read_only, of_mysql};
 use crate::recipe::RECIPE;
 use crate::values::{self, Unfit};
 
-/// Work that has met a lock is refused, and counts nothing. So work that is cut off was slow by itself. MySQL waits for a second at least.
+/// Work that has met a lock is refused, and counts nothing. MySQL waits for a second at least ([`super::blocked`]).
 const WAIT_FOR_NO_LOCK: &str = "\
     SET SESSION innodb_lock_wait_timeout = IF(VERSION() LIKE '%MariaDB%', 0, 1), \
     SESSION lock_wait_timeout = IF(VERSION() LIKE '%MariaDB%', 0, 1)";
@@ -187,9 +187,12 @@ impl MysqlBranch {
                 return Err(stopped(Fault::Message, Unfit::TooLarge { size, most }.to_string()));
             }
             if let Err(error) = self.carry_out_patiently(&sql, Params::Positional(given), time).await {
-                let fault = match self.fault().unwrap_or(Fault::World) {
-                    Fault::Statement if self.takes(&sql, &values::neutral(bound)).await => Fault::Message,
-                    fault => fault,
+                let fault = match (self.fault().unwrap_or(Fault::World), &error) {
+                    (Fault::Statement, _) if self.takes(&sql, &values::neutral(bound)).await => Fault::Message,
+                    (_, MysqlStatementError::Database { cause, .. }) if is_mistake(bound.statement, cause) => {
+                        Fault::Statement
+                    }
+                    (fault, _) => fault,
                 };
                 return Err(stopped(fault, error.words()));
             }
@@ -257,10 +260,13 @@ impl DatabaseBranch for MysqlBranch {
         if !time.is_careful {
             return self.run_all(statements, time).await;
         }
+        let begun = self.exec_first::<(String, String)>(WAITS_BEGUN, ()).await;
+        let stopped = |error: MysqlStatementError| Stopped { index: None, fault: Fault::World, error: error.words() };
+        let (_, begun) = begun.map_err(stopped)?.unwrap_or_default();
         let (session, resource, waits) = (self.connection().conn.id(), Arc::clone(self.resource()), self.waits.clone());
         tokio::select! {
             done = self.run_all(statements, time) => done,
-            never = watch_for_locks(&resource, session, &waits) => match never {},
+            never = watch_for_locks(&resource, session, begun, &waits) => match never {},
         }
     }
 

@@ -53,6 +53,9 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
         ));
     }
     settings(&mut session, findings).await?;
+    if product == "MySQL" {
+        lock_waits(&mut session, findings).await?;
+    }
     tables(&mut session, &address, target, findings).await
 }
 
@@ -81,6 +84,18 @@ async fn settings(session: &mut Session, findings: &mut Vec<Finding>) -> Result<
         ),
         remedy,
     ));
+    Ok(())
+}
+
+/// A trigger looks there whether work that took too long has waited for rows (P22).
+async fn lock_waits(session: &mut Session, findings: &mut Vec<Finding>) -> Result<(), Failure> {
+    if session.conn.query_drop("SELECT 1 FROM performance_schema.data_lock_waits LIMIT 0").await.is_err() {
+        let user = account(session).await?;
+        findings.push(Finding::noted(
+            format!("user {user} cannot see which session waits for a row: on a busy server a message that is too slow can hold up its trigger"),
+            format!("run GRANT SELECT ON performance_schema.data_lock_waits TO {user}"),
+        ));
+    }
     Ok(())
 }
 

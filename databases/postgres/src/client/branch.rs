@@ -19,7 +19,7 @@ use super::blocked::watch_for_locks;
 use super::connection::PostgresConnection;
 use super::end::DoneBranch;
 use super::fault::{Refusal, StatementStage, blame_of, postgres_text};
-use super::plan::is_never_planned;
+use super::mistake::is_mistake;
 use super::site::PostgresSite;
 use crate::values::Query;
 
@@ -355,7 +355,7 @@ impl PostgresBranch {
         for (index, (bound, (query, was_known))) in statements.iter().zip(queries).enumerate() {
             if let Err(error) = self.run_query(&query, bound, time).await {
                 let mut stopped = self.stopped(Some(index), &error);
-                if self.is_never_planned(&query, &error).await {
+                if self.is_mistake(bound, &query, &error).await {
                     stopped.fault = Fault::Statement;
                 }
                 // The tables may have changed since its SQL was chosen.
@@ -373,16 +373,17 @@ impl PostgresBranch {
         Ok(())
     }
 
-    async fn is_never_planned(&self, query: &Query, error: &PostgresStatementError) -> bool {
-        // While it was read, the refusal itself tells.
-        let PostgresStatementError::Database { cause, .. } = error else { return false };
-        if self.stage == StatementStage::Read {
-            return false;
+    async fn is_mistake(&self, bound: &Bound<'_>, query: &Query, error: &PostgresStatementError) -> bool {
+        match error {
+            // A value stands where PostgreSQL takes none.
+            PostgresStatementError::Parameters { .. } => true,
+            // While it was read, the refusal itself tells.
+            PostgresStatementError::Database { cause, .. } if self.stage != StatementStage::Read => {
+                let Some(said) = cause.as_db_error() else { return false };
+                is_mistake(self.connection().resource(), bound.statement, query, said).await
+            }
+            _ => false,
         }
-        let Some(said) = cause.as_db_error().filter(|said| Refusal::from(*said).may_come_from_planning()) else {
-            return false;
-        };
-        is_never_planned(self.connection().resource(), &query.sql, query.parameters(), said.code()).await
     }
 
     async fn run_query(&mut self, query: &Query, bound: &Bound<'_>, time: Time) -> Result<(), PostgresStatementError> {

@@ -80,6 +80,11 @@ impl Refusal<'_> {
         !self.is_inside && (self.code.starts_with("42") || self.code == FEATURE_NOT_SUPPORTED)
     }
 
+    /// Whether a command that takes no values is wrong if it gets this refusal.
+    pub fn is_of_command(self) -> bool {
+        begins(&RECIPE.blame.command, self.code) && !RECIPE.blame.refuses_all.iter().any(|name| name == self.routine)
+    }
+
     pub fn fault(self, stage: StatementStage) -> Fault {
         let is_of_work = stage != StatementStage::End || self.is_inside;
         let listed = self.listed(is_of_work);

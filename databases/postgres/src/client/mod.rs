@@ -5,7 +5,7 @@ mod branch;
 mod connection;
 mod end;
 mod fault;
-mod plan;
+mod mistake;
 mod site;
 
 pub use branch::{PostgresBranch, PostgresStatementError};

@@ -15,6 +15,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::connection::SqliteConnection;
 use super::fault::{self, blame_of_sqlite};
+use super::mistake::is_mistake;
 use super::site::{self, SqliteSite};
 use super::thread::{Command, Refused};
 use crate::values;
@@ -238,8 +239,14 @@ impl DatabaseBranch for SqliteBranch {
             let given: Vec<&(dyn ToSql + Sync)> = given.iter().map(|value| value as _).collect();
             // A statement may return rows, which `execute` takes for a mistake.
             if let Err(error) = self.query(&sql, &given).await {
-                let fault = self.fault().unwrap_or(Fault::World);
-                return Err(Stopped { index: Some(index), fault, error: error.words() });
+                let error = error.words();
+                let fault = match self.fault().unwrap_or(Fault::World) {
+                    Fault::Message if is_mistake(&mut self.connection, bound.statement, &error).await => {
+                        Fault::Statement
+                    }
+                    fault => fault,
+                };
+                return Err(Stopped { index: Some(index), fault, error });
             }
         }
         Ok(())

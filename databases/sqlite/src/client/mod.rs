@@ -3,6 +3,7 @@
 mod branch;
 mod connection;
 mod fault;
+mod mistake;
 mod site;
 mod thread;
 

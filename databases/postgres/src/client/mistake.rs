@@ -1,0 +1,88 @@
+//! Finds the mistakes in a trigger's statement that show only when it runs (P22). PostgreSQL has read the statement, and the code of its
+//! refusal alone would blame the message or the world.
+
+use std::sync::Arc;
+
+use handfast_database::sql::{Dialect, Nature, Statement, check};
+use handfast_protocol::Resource;
+use tokio_postgres::error::{DbError, ErrorPosition, SqlState};
+use tokio_postgres::types::Type;
+
+use super::connection::PostgresConnection;
+use super::fault::Refusal;
+use crate::values::Query;
+
+/// Table and position of a column that gets a value from the statement alone: no default fills it, and no trigger before an insert. A
+/// partition stands for its whole table.
+const UNFILLED_COLUMN: &str = "\
+    select relname::text, (select count(*)::int4 from pg_catalog.pg_attribute \
+                           where attrelid = c.oid and attnum between 1 and a.attnum and not attisdropped) \
+    from pg_catalog.to_regclass(pg_catalog.format('%I.%I', $1, $2)) as refusing \
+    join pg_catalog.pg_class c on c.oid = coalesce(pg_catalog.pg_partition_root(refusing), refusing) \
+    join pg_catalog.pg_attribute a on attrelid = c.oid and attname = $3 and not atthasdef \
+    join pg_catalog.pg_type t on t.oid = atttypid and typdefault is null \
+    where not exists (select from pg_catalog.pg_trigger where tgrelid = refusing and tgtype & 7 = 7)";
+
+/// Whether PostgreSQL refuses the statement in this way whatever the message.
+pub(super) async fn is_mistake(resource: &Arc<Resource>, statement: &Statement, query: &Query, said: &DbError) -> bool {
+    if is_wrong_command(statement, said) {
+        true
+    } else if *said.code() == SqlState::NOT_NULL_VIOLATION && said.where_().is_none() {
+        leaves_column_out(resource, statement, said).await.unwrap_or(false)
+    } else {
+        Refusal::from(said).may_come_from_planning() && is_never_planned(resource, query, said.code()).await
+    }
+}
+
+/// PostgreSQL looks up the names in commands such as COPY, REFRESH and DO only when it runs them.
+fn is_wrong_command(statement: &Statement, said: &DbError) -> bool {
+    if !statement.parameters.is_empty() || check(Dialect::Postgres, &statement.sql) != Ok(Nature::Session) {
+        return false;
+    }
+    match (statement.words.first(), said.where_()) {
+        ("DO", Some(context)) => {
+            // It could not read a statement of the block. EXECUTE may make such a text of a message's values.
+            let is_own = context.lines().count() == 1 && !statement.sql.to_ascii_uppercase().contains("EXECUTE");
+            is_own
+                && said.code().code().starts_with("42")
+                && matches!(said.position(), Some(ErrorPosition::Internal { .. }))
+        }
+        // From other statements this code means that a pooler has lost the session.
+        ("EXECUTE" | "DEALLOCATE", None) => *said.code() == SqlState::INVALID_SQL_STATEMENT_NAME,
+        // A query can read values that an earlier statement has left.
+        (_, context) => context.is_none() && !statement.words.has("SELECT") && Refusal::from(said).is_of_command(),
+    }
+}
+
+async fn leaves_column_out(resource: &Arc<Resource>, statement: &Statement, said: &DbError) -> Option<bool> {
+    let (schema, table, column) = (said.schema()?, said.table()?, said.column()?);
+    // Most statements name the column, and then nobody has to be asked.
+    if statement.words.inserts_without(column, usize::MAX).is_empty() {
+        return Some(false);
+    }
+    let connection = PostgresConnection::connect(resource).await.ok()?;
+    let names = [(&schema as _, Type::TEXT), (&table as _, Type::TEXT), (&column as _, Type::TEXT)];
+    let row = connection.client().query_typed_one(UNFILLED_COLUMN, &names).await.ok()?;
+    let (table, position): (&str, i32) = (row.get(0), row.get(1));
+    Some(
+        statement
+            .words
+            .inserts_without(column, position.try_into().ok()?)
+            .iter()
+            .any(|found| found.eq_ignore_ascii_case(table)),
+    )
+}
+
+/// Whether PostgreSQL refuses to plan it with the same code if all values are null, such as an `on conflict` without its unique index.
+/// Nothing is carried out. It has read the query before, so that is a single statement.
+async fn is_never_planned(resource: &Arc<Resource>, query: &Query, code: &SqlState) -> bool {
+    let Ok(connection) = PostgresConnection::connect(resource).await else { return false };
+    let values = vec!["null"; query.parameters()].join(", ");
+    let given = if values.is_empty() { values } else { format!("({values})") };
+    let client = connection.client();
+    let planned = async {
+        client.batch_execute(&format!("prepare handfast_plan as {}", query.sql)).await?;
+        client.batch_execute(&format!("explain execute handfast_plan{given}")).await
+    };
+    planned.await.is_err_and(|error| error.code() == Some(code))
+}
