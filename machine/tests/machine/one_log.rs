@@ -51,14 +51,7 @@ fn dropping_it_puts_the_message_back() {
 /// An operator has rolled back the prepared branch by hand while the server was down.
 #[test]
 fn a_heuristic_outcome_names_its_message_over_restarts_until_it_is_forgotten() {
-    let mut world = World::new();
-    world.create("orders");
-    world.add(resource("ledger", ResourceKind::PostgresTwoPhase));
-    world.send(None, "orders", "one");
-    let id = world.begin();
-    world.enlist(id, "ledger");
-    assert_eq!(world.receive(Some(id), "orders").as_deref(), Some("one"));
-    assert_eq!(world.coordinator(commit(id, &["ledger"])), Ok(committed()));
+    let (world, id) = decided();
     let mut world = world.crash(0).crash(usize::MAX);
     world.attach();
     world.told(|ask| matches!(ask, Ask::Scan { .. }), Ok(Told::Scanned(Vec::new())));
@@ -75,17 +68,23 @@ fn a_heuristic_outcome_names_its_message_over_restarts_until_it_is_forgotten() {
 
 #[test]
 fn a_transaction_that_ends_well_leaves_no_names() {
+    let (mut world, _) = decided();
+    assert_eq!(stored_names(&world), 1);
+    world.told(|ask| matches!(ask, Ask::Commit { .. }), Ok(Told::Done));
+    assert_eq!(stored_names(&world), 0);
+}
+
+/// A transaction has received an order and is committed. Its database has not answered yet.
+fn decided() -> (World, GlobalId) {
     let mut world = World::new();
     world.create("orders");
     world.add(resource("ledger", ResourceKind::PostgresTwoPhase));
     world.send(None, "orders", "one");
     let id = world.begin();
     world.enlist(id, "ledger");
-    world.receive(Some(id), "orders");
+    assert_eq!(world.receive(Some(id), "orders").as_deref(), Some("one"));
     assert_eq!(world.coordinator(commit(id, &["ledger"])), Ok(committed()));
-    assert_eq!(stored_names(&world), 1);
-    world.told(|ask| matches!(ask, Ask::Commit { .. }), Ok(Told::Done));
-    assert_eq!(stored_names(&world), 0);
+    (world, id)
 }
 
 fn stored_names(world: &World) -> usize {
