@@ -51,6 +51,7 @@ fn p22_a_statement_that_no_message_passes_stops_the_trigger() {
         ("refresh materialized view booking", "not a materialized view"),
         ("do $$ begin delete from bookings; end $$", "relation \"bookings\" does not exist"),
         ("insert into parts (id) values (:id) returning customer", "null value in column \"customer\""),
+        ("do $$ begin truncate bookings; end $$", "relation \"bookings\" does not exist"),
         ("reset all", "could not commit"),
     ];
     for (statement, reason) in table {

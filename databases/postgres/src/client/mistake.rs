@@ -40,18 +40,26 @@ fn is_wrong_command(statement: &Statement, said: &DbError) -> bool {
         return false;
     }
     match (statement.words.first(), said.where_()) {
-        ("DO", Some(context)) => {
-            // It could not read a statement of the block. EXECUTE may make such a text of a message's values.
-            let is_own = context.lines().count() == 1 && !statement.sql.to_ascii_uppercase().contains("EXECUTE");
-            is_own
-                && said.code().code().starts_with("42")
-                && matches!(said.position(), Some(ErrorPosition::Internal { .. }))
-        }
+        ("DO", Some(context)) => is_wrong_block(statement, said, context),
         // From other statements this code means that a pooler has lost the session.
         ("EXECUTE" | "DEALLOCATE", None) => *said.code() == SqlState::INVALID_SQL_STATEMENT_NAME,
         // A query can read values that an earlier statement has left.
         (_, context) => context.is_none() && !statement.words.has("SELECT") && Refusal::from(said).is_of_command(),
     }
+}
+
+/// Whether a statement of the DO block itself has a wrong name or wrong SQL. EXECUTE may make its text of a message's values.
+fn is_wrong_block(block: &Statement, said: &DbError, context: &str) -> bool {
+    let context = context.to_ascii_uppercase();
+    let is_unreadable = context.lines().count() == 1 && matches!(said.position(), Some(ErrorPosition::Internal { .. }));
+    let inner = context.strip_prefix("SQL STATEMENT \"").filter(|_| context.matches("PL/PGSQL").count() == 1);
+    let is_of_command = matches!(
+        inner.and_then(|sql| sql.split_whitespace().next()),
+        Some("ALTER" | "DROP" | "LOCK" | "REFRESH" | "TRUNCATE")
+    );
+    said.code().code().starts_with("42")
+        && (is_unreadable || is_of_command)
+        && !block.sql.to_ascii_uppercase().contains("EXECUTE")
 }
 
 async fn leaves_column_out(resource: &Arc<Resource>, statement: &Statement, said: &DbError) -> Option<bool> {
@@ -64,13 +72,8 @@ async fn leaves_column_out(resource: &Arc<Resource>, statement: &Statement, said
     let names = [(&schema as _, Type::TEXT), (&table as _, Type::TEXT), (&column as _, Type::TEXT)];
     let row = connection.client().query_typed_one(UNFILLED_COLUMN, &names).await.ok()?;
     let (table, position): (&str, i32) = (row.get(0), row.get(1));
-    Some(
-        statement
-            .words
-            .inserts_without(column, position.try_into().ok()?)
-            .iter()
-            .any(|found| found.eq_ignore_ascii_case(table)),
-    )
+    let tables = statement.words.inserts_without(column, position.try_into().ok()?);
+    Some(tables.iter().any(|found| found.eq_ignore_ascii_case(table)))
 }
 
 /// Whether PostgreSQL refuses to plan it with the same code if all values are null, such as an `on conflict` without its unique index.
