@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use handfast_protocol::{ProducerName, ProducerNameError, ProducerSequence};
 use handfast_wire::v1;
-use handfast_wire::v1::new_message::Deliver;
 
 use crate::error::RequestError;
 use crate::limits::{PRODUCER_PAUSE_MAX, PRODUCER_PAUSE_MIN};
 use crate::message::Message;
-use crate::send::{self, Envelope, Outgoing, SendError, Sent};
+use crate::send::{self, Envelope, Outgoing, Schedule, SendError, Sent};
 use crate::send_options::SendOptions;
 use crate::session::{Ask, Session, expect_answer};
 
@@ -96,7 +95,7 @@ impl Producer {
         queue: &str,
         messages: Vec<Message>,
     ) -> Result<Sent, SendError> {
-        self.send_at(sequence, mark, queue, messages, None).await
+        self.send_at(sequence, mark, queue, messages, &Schedule::Now).await
     }
 
     async fn send_at(
@@ -105,7 +104,7 @@ impl Producer {
         mark: u64,
         queue: &str,
         messages: Vec<Message>,
-        deliver: Option<Deliver>,
+        deliver: &Schedule,
     ) -> Result<Sent, SendError> {
         let mut pause = PRODUCER_PAUSE_MIN;
         loop {

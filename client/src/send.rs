@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use handfast_database::RollbackCause;
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
-use handfast_protocol::{MessageId, MessageInvalid, ProducerSequence};
+use handfast_protocol::{MessageId, MessageInvalid, ProducerSequence, Timestamp};
+use handfast_wire::v1::new_message::Deliver;
 use handfast_wire::{Malformed, v1};
 
 use crate::body;
@@ -71,6 +72,16 @@ pub struct Envelope {
     pub once: String,
 }
 
+/// The delivery times of the messages of one send.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub enum Schedule {
+    #[default]
+    Now,
+    All(Deliver),
+    /// In the order of the messages.
+    Each(Vec<Option<Timestamp>>),
+}
+
 /// Messages in the form of one request. They are converted before the first await, which keeps the futures small.
 #[derive(Debug)]
 pub struct Outgoing {
@@ -103,9 +114,14 @@ impl Outgoing {
         Ok(Outgoing { wire, apart })
     }
 
-    /// All of the messages wait for this time.
-    pub fn deliver(mut self, when: Option<v1::new_message::Deliver>) -> Outgoing {
-        self.wire.iter_mut().for_each(|message| message.deliver = when);
+    pub fn deliver(mut self, schedule: &Schedule) -> Outgoing {
+        for (index, message) in self.wire.iter_mut().enumerate() {
+            message.deliver = match schedule {
+                Schedule::Now => None,
+                Schedule::All(when) => Some(*when),
+                Schedule::Each(times) => times.get(index).copied().flatten().map(|at| Deliver::DeliverAtMs(at.0)),
+            };
+        }
         self
     }
 

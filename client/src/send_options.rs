@@ -13,14 +13,14 @@ use crate::limits::PRODUCER_PAUSE_MIN;
 use crate::message::Message;
 use crate::outcome::NotCommitted;
 use crate::receive::millis;
-use crate::send::{self, Envelope, Outgoing, SendError, Sent};
+use crate::send::{self, Envelope, Outgoing, Schedule, SendError, Sent};
 use crate::session::{Ask, Session, expect_answer};
 
 /// The way in which messages are sent: see [`Handfast::send_with`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SendOptions {
     when_full: WhenFull,
-    deliver: Option<Deliver>,
+    deliver: Schedule,
     /// Empty: none.
     once: String,
 }
@@ -56,13 +56,21 @@ impl SendOptions {
     /// of its queue, and [`Handfast::cancel`] takes it back. It can wait 400 days at most.
     #[must_use]
     pub fn after(self, span: Duration) -> SendOptions {
-        SendOptions { deliver: Some(Deliver::DeliverAfterMs(millis(span))), ..self }
+        SendOptions { deliver: Schedule::All(Deliver::DeliverAfterMs(millis(span))), ..self }
     }
 
     /// The same with a point in time.
     #[must_use]
     pub fn at(self, time: Timestamp) -> SendOptions {
-        SendOptions { deliver: Some(Deliver::DeliverAtMs(time.0)), ..self }
+        SendOptions { deliver: Schedule::All(Deliver::DeliverAtMs(time.0)), ..self }
+    }
+
+    /// A point in time for each message of a batch, in their order, such as the `deliver_at` of received messages. A message without one
+    /// is delivered at once.
+    #[must_use]
+    pub fn each_at(self, times: &[Option<Timestamp>]) -> SendOptions {
+        let deliver = if times.iter().any(Option::is_some) { Schedule::Each(times.to_vec()) } else { Schedule::Now };
+        SendOptions { deliver, ..self }
     }
 
     /// Sends once under an id of your own, however often you repeat it. A repetition gets the first ids, and [`Sent::repeated`] says so.
@@ -102,7 +110,7 @@ impl Handfast {
         let send = || async {
             let copies = Outgoing::of(messages.iter().map(|message| (queue, message.clone())))?;
             let envelope = Envelope { once: options.once.clone(), ..Envelope::default() };
-            send::send(&self.session, envelope, copies.deliver(options.deliver)).await
+            send::send(&self.session, envelope, copies.deliver(&options.deliver)).await
         };
         options.send(&self.session, queue, &messages, send).await
     }
@@ -130,7 +138,7 @@ fn not_cancelled(error: &NotCommitted) -> RequestError {
 impl SendOptions {
     /// Fails if the server would ignore an option.
     pub(crate) async fn judge(&self, session: &Session) -> Result<(), RequestError> {
-        let is_plain = self.deliver.is_none() && self.once.is_empty();
+        let is_plain = self.deliver == Schedule::Now && self.once.is_empty();
         if is_plain || session.connection().await?.version >= TIMES_SINCE {
             return Ok(());
         }
@@ -142,10 +150,10 @@ impl SendOptions {
     }
 
     /// The time of the messages. Fails if there is an id too: `who` sends once without one.
-    pub(crate) async fn without_id(&self, who: &str, session: &Session) -> Result<Option<Deliver>, RequestError> {
+    pub(crate) async fn without_id(&self, who: &str, session: &Session) -> Result<&Schedule, RequestError> {
         self.judge(session).await?;
         if self.once.is_empty() {
-            return Ok(self.deliver);
+            return Ok(&self.deliver);
         }
         let text = format!("{who} sends once by itself; send without an id");
         Err(RequestError::Refused(Refused { code: RefusalCode::Invalid, text, expected: 0 }))

@@ -150,6 +150,17 @@ impl Transaction {
         Ok(sent.ids)
     }
 
+    /// [`Self::send_batch`] with options.
+    pub async fn send_batch_with(
+        &mut self,
+        queue: &str,
+        messages: Vec<Message>,
+        options: SendOptions,
+    ) -> Result<Vec<MessageId>, SendError> {
+        let messages = options.in_transaction(&self.own.session, queue, messages).await;
+        Ok(self.own.send_all(messages).await?.ids)
+    }
+
     /// Receives the message at this place of `queue`, as a peek shows it, and no other. If somebody holds it, the error says at once
     /// who. The order of the queue does not matter.
     pub async fn receive_at(&mut self, queue: &str, place: QueuePosition) -> Result<Received, ReceiveError> {
