@@ -22,12 +22,15 @@ pub struct Recipe {
 #[serde(deny_unknown_fields)]
 pub struct SessionRecipe {
     pub set: String,
+    pub own: String,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TransactionRecipe {
     begin: String,
+    set_spare: String,
+    release_spare: String,
     is_begun: String,
     decide: String,
     mark: String,
@@ -49,6 +52,7 @@ pub struct ConditionRecipe {
 pub struct AnswerRecipe {
     pub taken: Vec<u16>,
     pub ended: Vec<u16>,
+    pub no_savepoint: Vec<u16>,
     pub rolled_back: Vec<u16>,
 }
 
@@ -66,15 +70,18 @@ pub struct BlameRecipe {
 pub static RECIPE: LazyLock<Recipe> = LazyLock::new(|| recipe(include_str!("../recipe.toml")));
 
 impl Recipe {
-    /// The statements that begin a transaction with this much time left.
-    pub fn begin(&self, left: Duration) -> String {
+    /// The statements that begin a transaction with this much time left, and set `spares` spare savepoints.
+    pub fn begin(&self, left: Duration, spares: usize) -> String {
         let seconds = (left + WAIT_LONGER).as_secs().to_string();
-        fill(&self.transaction.begin, &[("seconds", &seconds)])
+        let mut statements = vec![fill(&self.transaction.begin, &[("seconds", &seconds)])];
+        statements.extend((1..=spares).map(|number| numbered(&self.transaction.set_spare, number)));
+        statements.join("; ")
     }
 
-    /// Fails if the open transaction is not the one that was begun.
-    pub fn prove(&self) -> String {
-        format!("{}; SAVEPOINT handfast_begun", self.transaction.is_begun)
+    /// Releases a spare savepoint and sets it again. The release fails if the open transaction is not the one that was begun.
+    pub fn check(&self, spare: usize) -> String {
+        let TransactionRecipe { release_spare, set_spare, .. } = &self.transaction;
+        format!("{}; {}", numbered(release_spare, spare), numbered(set_spare, spare))
     }
 
     /// The last message: four statements.
@@ -92,6 +99,10 @@ impl Recipe {
     pub fn read_outcome(&self, outcome: &str, gtrid: &str) -> String {
         fill(&self.transaction.read_outcome, &[("outcome", outcome), ("gtrid", gtrid)])
     }
+}
+
+fn numbered(statement: &str, number: usize) -> String {
+    fill(statement, &[("number", &number.to_string())])
 }
 
 #[cfg(test)]
@@ -114,7 +125,7 @@ mod tests {
     fn the_text_is_that_of_the_vectors() {
         let vectors: Vectors = recipe(include_str!("../vectors.toml"));
         let Vectors { outcome, gtrid, .. } = &vectors;
-        assert_eq!(RECIPE.begin(Duration::from_secs(vectors.seconds_left)), vectors.begin);
+        assert_eq!(RECIPE.begin(Duration::from_secs(vectors.seconds_left), 0), vectors.begin);
         assert_eq!(RECIPE.commit(outcome, gtrid), vectors.commit);
         assert_eq!(RECIPE.read_outcome(outcome, gtrid), vectors.read_outcome);
     }

@@ -79,7 +79,7 @@ pub fn check(dialect: Dialect, sql: &str) -> Result<Nature, TransactionControl> 
             Dialect::Postgres => false,
             Dialect::Sqlite => CONTROL_SQLITE.contains(&first.as_str()),
             Dialect::Mysql if first == "XA" => true,
-            Dialect::Mysql => COMMITS_MYSQL.contains(&first.as_str()) && words.next_word() != "TEMPORARY",
+            Dialect::Mysql => COMMITS_MYSQL.contains(&first.as_str()) && !words.is_temporary_next(),
         };
     if is_control {
         return Err(TransactionControl { words: first });
@@ -117,6 +117,14 @@ impl WordReader<'_> {
         let (word, rest) = self.rest.split_at(end);
         self.rest = rest;
         word.to_ascii_uppercase()
+    }
+
+    /// Whether `TEMPORARY` or MariaDB's `OR REPLACE TEMPORARY` comes next.
+    fn is_temporary_next(&mut self) -> bool {
+        match self.next_word().as_str() {
+            "OR" => self.next_word() == "REPLACE" && self.next_word() == "TEMPORARY",
+            word => word == "TEMPORARY",
+        }
     }
 
     /// Blanks, comments, empty statements and the parentheses that may stand before a SELECT.
@@ -181,6 +189,8 @@ mod tests {
             (Mysql, "# a\nalter table a add b int", Err("ALTER")),
             (Mysql, "create table a (b int)", Err("CREATE")),
             (Mysql, "create temporary table a (b int)", Ok(Nature::Session)),
+            (Mysql, "create or replace temporary table a (b int)", Ok(Nature::Session)),
+            (Mysql, "create or replace table a (b int)", Err("CREATE")),
             (Mysql, "call commit_all()", Ok(Nature::Session)),
             (Mysql, "xa end 'a'", Err("XA")),
             (Mysql, "select id into @c from a", Ok(Nature::Session)),

@@ -21,7 +21,6 @@ use super::end::DoneBranch;
 use super::site::MysqlSite;
 use crate::connect::mysql_text;
 use crate::fault::{StatementStage, blame_of_mysql, has_ended, is_mistake, is_read_only, of_mysql};
-use crate::recipe::RECIPE;
 use crate::values::{self, Unfit};
 
 /// Work that has met a lock is refused, and counts nothing. MySQL waits for a second at least ([`super::blocked`]).
@@ -70,6 +69,8 @@ pub struct MysqlBranch {
     until: Instant,
     /// The first statement is still to come: it begins the transaction there.
     is_due: bool,
+    /// The number of checks of the transaction that its begin provides for.
+    checks: usize,
     failure: Option<BranchFailure>,
     /// When the database last answered.
     heard: Instant,
@@ -93,6 +94,7 @@ impl MysqlBranch {
             connection: Some(connection),
             until,
             is_due: true,
+            checks: 1,
             failure,
             heard,
             is_running: false,
@@ -134,7 +136,7 @@ impl MysqlBranch {
         let nature = check(Dialect::Mysql, sql)?;
         self.is_running = true;
         self.waits.begin_statement();
-        let (is_due, until) = (std::mem::take(&mut self.is_due), self.until);
+        let (is_due, until, checks) = (std::mem::take(&mut self.is_due), self.until, self.checks);
         let connection = self.connection_mut();
         if nature == Nature::Session {
             connection.mark_used_otherwise();
@@ -142,7 +144,7 @@ impl MysqlBranch {
         let mut stage = StatementStage::Read;
         let done = async {
             if is_due {
-                connection.begin(until.saturating_duration_since(Instant::now())).await?;
+                connection.begin(until.saturating_duration_since(Instant::now()), checks).await?;
             }
             // Outside of the transaction the session refuses to prepare a statement that writes.
             let statement = connection.conn.prep(values::with_kinds(sql, &params)).await?;
@@ -156,7 +158,7 @@ impl MysqlBranch {
             // A deadlock, for example, ends it as well, and undoes everything.
             Err(error) if nature == Nature::Rows || of_mysql(error, stage) == Fault::World => false,
             // A procedure may have ended it and begun another one.
-            _ => connection.run(&RECIPE.prove()).await.result.is_err_and(|error| has_ended(&error)),
+            _ => connection.check().await.is_err_and(|error| has_ended(&error)),
         };
         (self.is_running, self.heard) = (false, Instant::now());
         let resource = self.resource().name.clone();
@@ -257,6 +259,10 @@ impl DatabaseBranch for MysqlBranch {
     }
 
     async fn run(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
+        // A check follows each command, and a careful run puts a command before each statement.
+        let is_command = |bound: &&Bound<'_>| check(Dialect::Mysql, &bound.statement.sql) != Ok(Nature::Rows);
+        let added = if time.is_careful { statements.len() } else { 0 };
+        self.checks = (statements.iter().filter(is_command).count() + added).max(1);
         if !time.is_careful {
             return self.run_all(statements, time).await;
         }

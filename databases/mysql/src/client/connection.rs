@@ -30,6 +30,8 @@ pub struct MysqlConnection {
     idle_since: Instant,
     /// The bytes that the server takes at once.
     pub packet_max: usize,
+    /// The spare savepoints that the open transaction has left.
+    spares: usize,
 }
 
 #[derive(Debug)]
@@ -47,6 +49,7 @@ impl MysqlConnection {
         let connected = connect(&address, &resource.name, &Secrets::from_environment(), DATABASE_CONNECT_WITHIN).await;
         let conn = connected.map_err(not_connected)?;
         let mut connection = MysqlConnection::new(resource, conn, None);
+        connection.run(&RECIPE.session.own).await.result.map_err(database)?;
         connection.set().await?;
         Ok(connection)
     }
@@ -78,8 +81,8 @@ impl MysqlConnection {
 
     fn new(resource: &Arc<Resource>, conn: Conn, lent: Option<Lent>) -> MysqlConnection {
         let (opened, idle_since) = (Instant::now(), Instant::now());
-        let packet_max = usize::MAX;
-        MysqlConnection { resource: Arc::clone(resource), conn, lent, is_clean: true, opened, idle_since, packet_max }
+        let (resource, packet_max) = (Arc::clone(resource), usize::MAX);
+        MysqlConnection { resource, conn, lent, is_clean: true, opened, idle_since, packet_max, spares: 0 }
     }
 
     /// Sets the session, and looks at the server: the registered database (P3), which takes writes and flushes each commit.
@@ -118,9 +121,27 @@ impl MysqlConnection {
         Ok(())
     }
 
-    /// A new transaction, which has this long.
-    pub async fn begin(&mut self, left: Duration) -> Result<(), Error> {
-        self.run(&RECIPE.begin(left)).await.result
+    /// Begins a transaction that has this long. At least `checks` calls of [`Self::check`] are conclusive.
+    pub async fn begin(&mut self, left: Duration, checks: usize) -> Result<(), Error> {
+        self.spares = checks;
+        self.run(&RECIPE.begin(left, checks)).await.result
+    }
+
+    /// Fails if the open transaction is not the one that was begun. After a read of an Aria table each check uses up a spare
+    /// savepoint. Without one it only tests the connection, and the proof is left to the commit (P48).
+    pub async fn check(&mut self) -> Result<(), Error> {
+        if self.spares == 0 {
+            return self.conn.ping().await;
+        }
+        match self.run(&RECIPE.check(self.spares)).await {
+            Run { answered: 1, result: Err(Error::Server(said)), .. }
+                if RECIPE.answer.no_savepoint.contains(&said.code) =>
+            {
+                self.spares -= 1;
+                Ok(())
+            }
+            run => run.result,
+        }
     }
 
     pub async fn run(&mut self, sql: &str) -> Run {

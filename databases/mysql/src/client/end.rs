@@ -46,8 +46,8 @@ impl DoneBranch {
         let resource = Arc::clone(connection.resource());
         let checked = timeout(DATABASE_COMMIT_WITHIN, async {
             match begins_within {
-                Some(left) => connection.begin(left).await,
-                None if is_examined => connection.run(&RECIPE.prove()).await.result,
+                Some(left) => connection.begin(left, 0).await,
+                None if is_examined => connection.check().await,
                 None => Ok(()),
             }
         });
