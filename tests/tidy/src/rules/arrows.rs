@@ -43,7 +43,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     // The common part of all databases, each database, and the list of them.
     ("handfast-database", &["handfast-protocol"]),
     ("handfast-postgres", &["handfast-database", "handfast-protocol", "handfast-tls"]),
-    ("handfast-mysql", &["handfast-database", "handfast-protocol"]),
+    ("handfast-mysql", &["handfast-database", "handfast-protocol", "handfast-tls"]),
     ("handfast-sqlite", &["handfast-crash-points", "handfast-database", "handfast-protocol"]),
     (
         "handfast-databases",
