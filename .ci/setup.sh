@@ -48,6 +48,9 @@ if [ "$purpose" = tests ] || [ "$purpose" = nightly ]; then
     have mariadb || need mariadb-client-core 'tests install the tables of MariaDB'
     python3 -c 'import ensurepip' 2>/dev/null || need python3-venv 'the Python client is tested in an environment of its own'
     have sqlite3 || need sqlite3 'a test runs the first program of the Python client'
+    have nginx || [ -x /usr/sbin/nginx ] || need nginx-light "a test runs the manual's configuration of nginx"
+    have openssl || need openssl 'tests make certificates'
+    have curl || need curl 'tests speak HTTP/2 over TLS'
     have valgrind || need valgrind 'a test counts instructions'
     have strace || need strace 'tests fail and kill at the nth system call'
     have xfs_io || have /usr/sbin/xfs_io || need xfsprogs 'tests cut the power of a file system'
