@@ -85,6 +85,10 @@ pub struct QueueView {
     pub oldest_at: Option<Timestamp>,
     /// The queue has no room for another message.
     pub is_full: bool,
+    /// Messages that wait for their delivery time, or for a retry more than a minute away. They are not part of `messages`.
+    pub scheduled: u64,
+    /// Received messages in the queue's journal. They are not part of `messages`.
+    pub journaled: u64,
 }
 
 /// A setting that this version does not know changes nothing.
@@ -105,6 +109,8 @@ impl From<v1::Queue> for QueueView {
             arrived: wire.arrived,
             oldest_at: wire.oldest_at_ms.map(Timestamp),
             is_full: wire.full,
+            scheduled: wire.scheduled,
+            journaled: wire.journaled,
             name: wire.name,
             messages: wire.messages,
             bytes: wire.bytes,

@@ -2,13 +2,39 @@
 //! their decision (D6). The coordinator shows the branches of its own transactions.
 
 use bytes::Bytes;
+use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Bqual, CoordinatorId, GlobalId, Gtrid, Timestamp, Xid};
+use handfast_queue::manager::Request;
 
 use crate::limits::FOREIGN_PAGE_MAX;
 use crate::request::ForeignBranch;
 use crate::state::State;
 
+/// The interface over which an XA verb came.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Via {
+    /// From an application, or from the transaction manager in it.
+    Session,
+    /// From another Handfast coordinator.
+    ResourceManager,
+}
+
 impl State {
+    /// The xid of an XA verb that must be refused (P100). The branches of our own coordinator are ended by it alone. Those of
+    /// other Handfast coordinators are prepared and ended over `ResourceManager`; their clients only start them, end their work,
+    /// and roll them back before the prepare.
+    pub(crate) fn reserved_xid<'a>(&self, ask: &'a Request, via: Via) -> Option<&'a Xid> {
+        let (xid, decides) = match ask {
+            Request::Start { xid, .. } | Request::End { xid } => (xid, false),
+            Request::Rollback { xid, .. } => (xid, self.queue.is_prepared(xid)),
+            Request::Prepare { xid } | Request::Commit { xid, .. } | Request::Forget { xid } => (xid, true),
+            _ => return None,
+        };
+        let is_handfasts = xid.format_id == Xid::FORMAT_HANDFAST;
+        let is_reserved = self.is_local(xid) || is_handfasts && decides && via == Via::Session;
+        (is_reserved && !is(Mutant::EndsForAnybody)).then_some(xid)
+    }
+
     /// XA+ xa_recover for one coordinator: its prepared branches, in the order of their xids (D9). Gtrids of our form begin
     /// with the coordinator's id, so that they stand together.
     pub(crate) fn recover(&self, coordinator: CoordinatorId, after: Option<Xid>, limit: usize) -> Vec<Xid> {

@@ -15,6 +15,7 @@ use uuid::Uuid;
 
 use crate::command::{Applied, Command};
 use crate::event::{Action, Recovery};
+use crate::foreign::Via;
 use crate::further_core::{CoreEvent, LeadingCore};
 use crate::limits::ID_START_MAX;
 use crate::local;
@@ -142,12 +143,10 @@ impl Leader {
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         match ask {
-            Request::Queue(ask) => self.ask_manager(scene, caller, ask, out),
+            Request::Queue(ask) => self.ask_queues(scene, caller, ask, Via::Session, out),
+            Request::Participant(ask) => self.ask_queues(scene, caller, ask, Via::ResourceManager, out),
             Request::Coordinator(ask) => self.ask_coordinator(scene, caller, ask, out),
-            Request::Access(ask) => {
-                self.ask_access(scene, caller, ask, out);
-                Ok(())
-            }
+            Request::Access(ask) => self.ask_access(scene, caller, ask, out),
             Request::BeginReceive { timeout, queue, wait } => {
                 self.begin_receive(scene, caller, timeout, queue, wait, out)
             }
@@ -160,7 +159,7 @@ impl Leader {
                 result
             }
             Request::Rollback { id, blame } => {
-                self.blame = blame;
+                self.blame = self.unless_outage(id, blame);
                 let ask = coordinator::Request::Rollback { id };
                 let result = self.ask_coordinator(scene, caller, ask, out);
                 self.blame = None;
@@ -204,6 +203,25 @@ impl Leader {
             judged => Ok(Answer::Attached(judged)),
         };
         out.push(Action::Answer { request, answer });
+    }
+
+    /// Refuses an XA verb for a branch that is not the caller's to end (P100).
+    fn ask_queues(
+        &mut self,
+        scene: Scene<'_>,
+        caller: Caller,
+        ask: manager::Request,
+        via: Via,
+        out: &mut Vec<Action>,
+    ) -> Result<(), StoreError> {
+        if let Some(xid) = scene.state.reserved_xid(&ask, via) {
+            out.push(Action::Answer {
+                request: caller.request,
+                answer: Err(Refusal::ReservedXid { xid: xid.clone() }),
+            });
+            return Ok(());
+        }
+        self.ask_manager(scene, caller, ask, out)
     }
 
     fn ask_manager(
@@ -425,7 +443,10 @@ impl Leader {
                 coordinator::Action::Call { call, resource, ask } => out.push(Action::Call { call, resource, ask }),
                 coordinator::Action::Barrier { barrier } => out.push(Action::Barrier { barrier }),
                 coordinator::Action::Note(note) => Leader::note(scene, note, out)?,
-                coordinator::Action::RollbackLocal { id, reason } => self.rollback_local(scene, id, reason, out)?,
+                coordinator::Action::RollbackLocal { id, reason, is_client_late } => {
+                    let blame = if is_client_late { Some(queue::Blame::timed_out()) } else { self.blame.clone() };
+                    self.rollback_local(scene, id, reason, blame, out)?;
+                }
             }
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// The feature level of this program: it can apply all commands up to this level (P31). A new command, or a new meaning of an old
 /// one, takes the next level; the level of the group is in its state, and no command above it is proposed. A program of a lower
 /// level stops rather than guess.
-pub const FEATURE_LEVEL: u16 = 7;
+pub const FEATURE_LEVEL: u16 = 8;
 
 /// Commands are put together in one log entry until it holds this much; a single larger command has an entry of its own.
 /// One mebibyte is a few milliseconds of log writing: enough to share a flush, too little to be felt behind one.

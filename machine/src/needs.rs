@@ -112,7 +112,7 @@ fn branch(xid: Option<&Xid>) -> Ownership<'_> {
 
 pub(crate) fn needs(ask: &Request) -> Needs<'_> {
     match ask {
-        Request::Queue(ask) => of_queues(ask),
+        Request::Queue(ask) | Request::Participant(ask) => of_queues(ask),
         Request::Coordinator(ask) => of_coordinator(ask),
         Request::Access(ask) => of_access(ask),
         Request::BeginReceive { queue: name, .. } => queue(name, Rights::RECEIVE_MESSAGE, "receive from"),

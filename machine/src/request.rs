@@ -17,6 +17,9 @@ use crate::visit::{Approach, Attached};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
     Queue(queues::Request),
+    /// An XA verb of another Handfast coordinator, over the service `ResourceManager`. Only this can prepare and end branches of
+    /// Handfast's format (P100).
+    Participant(queues::Request),
     Coordinator(coordinator::Request),
     /// About users and rights. -> [`Answer::Access`]
     Access(access::Request),
@@ -122,6 +125,10 @@ pub enum Refusal {
         "this queue manager takes part in its own coordinator's transactions by itself; register other queue managers, or add this one at a coordinator of its own"
     )]
     OwnCoordinator,
+    #[error(
+        "branch {xid} has the format id of Handfast's coordinators, and only its coordinator ends it; a transaction manager needs a format id of its own"
+    )]
+    ReservedXid { xid: Xid },
     /// Another connection of the same queue manager delivers now (P40).
     #[error("this connection does not deliver for that queue manager (any more); attach first")]
     NotAttached,

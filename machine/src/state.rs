@@ -26,6 +26,9 @@ use crate::visitors::Visitors;
 const IDENTITY_KEY: &[u8] = &[0xF0];
 const POSITION_KEY: &[u8] = &[0xF1];
 
+/// From this feature level on, the first sender does not own an outgoing queue.
+const OUTGOING_UNOWNED_LEVEL: u16 = 8;
+
 /// The xid of a transaction's branch at the queue manager that lives in the coordinator's own log. No resource can have its bqual
 /// as a name.
 pub fn local_branch(id: GlobalId) -> Xid {
@@ -201,7 +204,8 @@ impl State {
         })
     }
 
-    /// A queue comes with its owner, and goes with all rights on it.
+    /// A queue comes with its owner, and goes with all rights on it. An outgoing queue belongs to the administrators, and its
+    /// first sender may only send (S25); entries of an earlier level made that sender its owner.
     fn apply_queue(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -215,7 +219,12 @@ impl State {
             _ => return self.queue.apply(overlay, now, command),
         };
         let result = self.queue.apply(overlay, now, command)?;
+        let administrators_own = self.identity.is_some_and(|identity| identity.level >= OUTGOING_UNOWNED_LEVEL)
+            && !is(Mutant::GivesOutgoingToSender);
         match (&result, creator, deleted) {
+            (Ok(queue::Done::Created(queue)), sender, _) if queue.is_outgoing() && administrators_own => {
+                self.access.outgoing_queue_created(overlay, On(queue.0), sender);
+            }
             (Ok(queue::Done::Created(queue)), Some(creator), _) => {
                 self.access.queue_created(overlay, On(queue.0), creator);
             }

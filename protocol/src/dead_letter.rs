@@ -12,7 +12,7 @@ pub enum DeadLetterReason {
     ReceiveTimeout,
     /// It caused as many failures as its queue allows (P22).
     MaxAttempts,
-    /// As many consumers vanished while they held it as its queue allows (P22).
+    /// As many consumers vanished, timed out or failed for an unknown cause as its queue allows (P22, P103).
     MaxAbandoned,
     /// Its queue was deleted with the message in it.
     QueueDeleted,

@@ -161,9 +161,17 @@ pub enum Blame {
     Reject { error: String },
     /// The consumer vanished: counts in `abandoned`.
     Vanished,
+    /// The consumer failed or timed out, and nobody knows whether the message caused it. It counts in `abandoned`, and from the
+    /// second count on the message waits as after a failed attempt (P103).
+    Unknown { error: String },
 }
 
 impl Blame {
+    /// The blame for a transaction that its consumer did not end in time.
+    pub fn timed_out() -> Blame {
+        Blame::Unknown { error: "the transaction timed out before its consumer ended it".to_owned() }
+    }
+
     /// Its error text within the limit, cut between characters.
     pub fn shortened(self) -> Blame {
         let cut = |mut error: String| {
@@ -174,6 +182,7 @@ impl Blame {
             Blame::Message { error } => Blame::Message { error: cut(error) },
             Blame::Reject { error } => Blame::Reject { error: cut(error) },
             Blame::Vanished => Blame::Vanished,
+            Blame::Unknown { error } => Blame::Unknown { error: cut(error) },
         }
     }
 }
@@ -242,7 +251,9 @@ pub enum Refused {
     ProducerDiverged { producer: String, through: u64 },
     #[error("dead letter {message:?} is gone")]
     DeadLetterGone { message: MessageKey },
-    #[error("{id} was used for another message at {at}")]
+    #[error(
+        "{id} was used for another message at {at}, or for another queue or delivery time; an id holds for all queues, so give each send its own"
+    )]
     IdUsed { id: String, at: Timestamp },
     /// Without `to`, a dead letter goes back to the queue of the name it came from.
     #[error("queue {name}, which the dead letter came from, is gone; name another")]

@@ -158,7 +158,17 @@ impl Args {
                 print_list(
                     output,
                     &records,
-                    &["name", "messages", "bytes", "locked", "in_doubt", "max_attempts", "full"],
+                    &[
+                        "name",
+                        "messages",
+                        "bytes",
+                        "locked",
+                        "in_doubt",
+                        "max_attempts",
+                        "full",
+                        "scheduled",
+                        "journaled",
+                    ],
                 )?;
             }
             Action::Show { queue } => {

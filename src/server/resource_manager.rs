@@ -37,7 +37,7 @@ impl Participant {
         user: UserId,
         ask: manager::Request,
     ) -> Result<Result<manager::Answer, RequestRefused>, Status> {
-        match self.ask(user, Request::Queue(ask)).await? {
+        match self.ask(user, Request::Participant(ask)).await? {
             Ok(Answer::Queue(answer)) => Ok(Ok(answer)),
             Err(Refusal::Queue(refused)) => Ok(Err(refused)),
             Ok(other) => Err(Status::internal(format!("not an answer of the queues: {other:?}"))),

@@ -44,6 +44,7 @@ impl Role {
             (
                 Role::Coordinator,
                 Request::Queue(_)
+                | Request::Participant(_)
                 | Request::BeginReceive { .. }
                 | Request::SendCommit { .. }
                 | Request::Attach { .. }

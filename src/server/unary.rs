@@ -293,6 +293,7 @@ fn needs_connection(request: &Request) -> bool {
         | Request::Remote(RemoteRequest::Attach { .. } | RemoteRequest::TakeIn(_))
         | Request::BeginReceive { .. } => true,
         Request::Queue(_)
+        | Request::Participant(_)
         | Request::Coordinator(_)
         | Request::Access(_)
         | Request::SendCommit { .. }

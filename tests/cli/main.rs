@@ -17,6 +17,7 @@ mod later;
 mod messages;
 mod metrics;
 mod network;
+mod outgoing;
 mod queue;
 mod remote;
 mod resource;

@@ -14,6 +14,10 @@ pub struct QueueRecord {
     bytes: u64,
     locked: u64,
     in_doubt: u64,
+    /// Messages that wait for their delivery time or for a distant retry. They are not part of `messages`.
+    scheduled: u64,
+    /// Received messages in the journal. They are not part of `messages`.
+    journaled: u64,
     /// `None`: no limit.
     max_attempts: Option<u32>,
     max_abandoned: Option<u32>,
@@ -79,6 +83,8 @@ impl From<QueueView> for QueueRecord {
             bytes: view.bytes,
             locked: view.locked,
             in_doubt: view.in_doubt,
+            scheduled: view.scheduled,
+            journaled: view.journaled,
             max_attempts: limited(view.max_attempts),
             max_abandoned: limited(view.max_abandoned),
             waiting_receives: view.waiting_receives,

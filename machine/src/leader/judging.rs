@@ -293,10 +293,14 @@ pub(super) fn judge_queue(
     verb: &'static str,
 ) -> Result<(), Refusal> {
     let Some(queue) = scene.state.queue.queue_named(&name.whole()) else {
-        // The first message to a queue of a remote makes the queue in which it waits here.
-        let is_remote = name.at_remote().is_some_and(|(_, remote)| scene.state.queue.remote(&remote).is_some());
-        let makes = is_remote && rights == Rights::WRITE_MESSAGE;
-        return if makes { judge_manager(scene, user, Rights::CREATE_QUEUE, "create queues") } else { Ok(()) };
+        // The first send to a queue of a remote creates the outgoing queue. So do settings and grants, which are up to its owners,
+        // the administrators (S25).
+        return match rights {
+            _ if !is_of_remote(scene, name) => Ok(()),
+            Rights::WRITE_MESSAGE => judge_manager(scene, user, Rights::CREATE_QUEUE, "create queues"),
+            Rights::GET_QUEUE_PROPERTIES | Rights::PEEK_MESSAGE | Rights::RECEIVE_MESSAGE => Ok(()),
+            _ => Err(Refusal::Queue(RequestRefused::QueueNotFound { name: name.clone() })),
+        };
     };
     if queue.id == QueueId::DEAD_LETTER {
         return judge_dead_letter_queue(scene, user, rights, verb);
@@ -310,6 +314,11 @@ pub(super) fn judge_queue(
         return Err(Refusal::Queue(RequestRefused::QueueNotFound { name: name.clone() }));
     }
     Err(denied(scene, user, verb, Some(queue), rights & !has))
+}
+
+/// Whether the name is that of a queue at a registered remote.
+pub(super) fn is_of_remote(scene: Scene<'_>, name: &QueueName) -> bool {
+    name.at_remote().is_some_and(|(_, remote)| scene.state.queue.remote(&remote).is_some())
 }
 
 /// Whether the user may send to the queue that a request names as a target, if it names one.

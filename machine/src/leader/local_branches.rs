@@ -75,6 +75,17 @@ impl Leader {
         Ok(())
     }
 
+    /// A client that rolls back without having seen an error cannot rule out an outage, so the coordinator does (P103).
+    pub(super) fn unless_outage(&self, id: GlobalId, blame: Option<queue::Blame>) -> Option<queue::Blame> {
+        match blame {
+            Some(queue::Blame::Unknown { error }) if error.is_empty() => {
+                let error = "the consumer gave up its transaction without naming a cause".to_owned();
+                (!self.coordinator.has_outage(id)).then_some(queue::Blame::Unknown { error })
+            }
+            blame => blame,
+        }
+    }
+
     /// The blame for the messages of a delegated transaction that is rolled back: what its client said, or that it vanished
     /// (P22).
     fn blame_for(&self, command: &coordinator::Command) -> Option<queue::Blame> {
@@ -117,13 +128,13 @@ impl Leader {
         scene: Scene<'_>,
         id: GlobalId,
         reason: RollbackReason,
+        blame: Option<queue::Blame>,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let xid = local_branch(id);
         if !self.manager.is_active(&xid) {
             return Ok(());
         }
-        let blame = self.blame.clone();
         let mut actions = Vec::new();
         self.manager.rollback(&scene.state.queue, scene.store, scene.now, &xid, reason, blame, &mut actions)?;
         self.carry_manager(scene, actions, out)

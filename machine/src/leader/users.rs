@@ -9,16 +9,23 @@ use handfast_store::StoreError;
 
 use super::Leader;
 use super::continuation::Continuation;
-use super::judging::rights_on_part;
+use super::judging::{is_of_remote, rights_on_part};
 use crate::command::Command;
 use crate::event::Action;
 use crate::request::{Answer, Denied, Refusal};
 use crate::scene::Scene;
 
 impl Leader {
-    pub(super) fn ask_access(&mut self, scene: Scene<'_>, caller: Caller, ask: access::Request, out: &mut Vec<Action>) {
+    pub(super) fn ask_access(
+        &mut self,
+        scene: Scene<'_>,
+        caller: Caller,
+        ask: access::Request,
+        out: &mut Vec<Action>,
+    ) -> Result<(), StoreError> {
         let request = caller.request;
-        match understand(scene, caller.user, ask) {
+        let opening = self.open_for_grant(scene, &ask, out)?;
+        match understand(scene, caller.user, ask, opening) {
             Ok(Understood::Change(command)) => {
                 let continuation = Continuation::Access { request: Some(request) };
                 self.propose(scene, Command::Access(command), continuation, out);
@@ -28,6 +35,27 @@ impl Leader {
             }
             Err(refusal) => out.push(Action::Answer { request, answer: Err(refusal) }),
         }
+        Ok(())
+    }
+
+    /// Creates the outgoing queue that a grant names before its first message (S25). The grant follows it in the log.
+    fn open_for_grant(
+        &mut self,
+        scene: Scene<'_>,
+        ask: &access::Request,
+        out: &mut Vec<Action>,
+    ) -> Result<Option<QueueId>, StoreError> {
+        let (access::Request::Grant { on: Some(queue), to, .. } | access::Request::SetOwner { queue, owner: to }) = ask
+        else {
+            return Ok(None);
+        };
+        if scene.state.access.id_of(to).is_none() {
+            return Ok(None);
+        }
+        let mut actions = Vec::new();
+        let opening = self.manager.open_ahead(&scene.state.queue, scene.store, scene.now, queue, &mut actions);
+        self.carry_manager(scene, actions, out)?;
+        Ok(opening)
     }
 
     /// The first user who attaches with a coordinator's id speaks for it from then on (S9).
@@ -83,8 +111,15 @@ enum Understood {
     Known(access::Answer),
 }
 
-fn understand(scene: Scene<'_>, caller: UserId, ask: access::Request) -> Result<Understood, Refusal> {
+/// `opening`: the queue that the request names, if it is being created.
+fn understand(
+    scene: Scene<'_>,
+    caller: UserId,
+    ask: access::Request,
+    opening: Option<QueueId>,
+) -> Result<Understood, Refusal> {
     use access::{Command, Request};
+    let place = |on: Option<&QueueName>| opening.map_or_else(|| place(scene, on), |queue| Ok(On(queue.0)));
     let member = |name: &UserName| {
         let id = scene.state.access.id_of(name);
         id.ok_or_else(|| Refusal::Access(access::Refused::Unknown { name: name.clone() }))
@@ -121,14 +156,15 @@ fn understand(scene: Scene<'_>, caller: UserId, ask: access::Request) -> Result<
             Command::BindCertificate { name, user: user.as_ref().map(changeable).transpose()? }
         }
         Request::Grant { on, to, give, take } => {
-            Command::Grant { on: place(scene, on.as_ref())?, to: member(&to)?, give, take }
+            Command::Grant { to: member(&to)?, on: place(on.as_ref())?, give, take }
         }
-        Request::SetOwner { queue, owner } => {
-            Command::SetOwner { on: place(scene, Some(&queue))?, owner: member(&owner)? }
-        }
+        Request::SetOwner { queue, owner } => Command::SetOwner { owner: member(&owner)?, on: place(Some(&queue))? },
         Request::ListMembers => return Ok(Understood::Known(access::Answer::Members(members(scene)))),
         Request::ShowRights { on } => {
-            let rights = rights(scene, place(scene, on.as_ref())?);
+            let rights = match place(on.as_ref()) {
+                Err(_) if on.is_some_and(|name| is_of_remote(scene, &name)) => vec![administrators_own(scene)],
+                on => rights(scene, on?),
+            };
             return Ok(Understood::Known(access::Answer::Rights(rights)));
         }
         Request::May { .. } => return Ok(Understood::Known(access::Answer::Done)),
@@ -182,9 +218,13 @@ fn rights(scene: Scene<'_>, on: On) -> Vec<access::RightsView> {
     });
     let mut lines: Vec<_> = lines.collect();
     if on != On::MANAGER && !lines.iter().any(|line| line.owns) {
-        let name = access.name_of(UserId::ADMINISTRATORS);
-        lines.push(access::RightsView { name, rights: Rights::FULL_CONTROL, owns: true });
+        lines.push(administrators_own(scene));
     }
     lines.sort_by(|one, other| other.owns.cmp(&one.owns).then_with(|| one.name.cmp(&other.name)));
     lines
+}
+
+fn administrators_own(scene: Scene<'_>) -> access::RightsView {
+    let name = scene.state.access.name_of(UserId::ADMINISTRATORS);
+    access::RightsView { name, rights: Rights::FULL_CONTROL, owns: true }
 }

@@ -32,8 +32,8 @@ fn prepare(world: &mut World, xid: &Xid) {
     world.queues(manager::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(60) }).unwrap();
     world.queues(manager::Request::Receive { xid: Some(xid.clone()), queue: queue("orders"), wait }).unwrap();
     world.queues(manager::Request::End { xid: xid.clone() }).unwrap();
-    let voted = world.queues(manager::Request::Prepare { xid });
-    assert_eq!(voted, Ok(manager::Answer::Voted(PrepareVote::Commit)));
+    let voted = world.get(Request::Participant(manager::Request::Prepare { xid }));
+    assert_eq!(voted, Ok(Answer::Queue(manager::Answer::Voted(PrepareVote::Commit))));
 }
 
 fn recover(world: &mut World, coordinator: u128, after: Option<&Xid>, limit: usize) -> Vec<Xid> {
@@ -137,4 +137,46 @@ fn g6_branches_of_other_coordinators_are_listed() {
     assert_eq!(world.get(Request::ListForeign { after, limit: 10 }), Ok(Answer::Foreign(Vec::new())));
     let foreign = GlobalId::try_from(&branch(3, 1)).unwrap();
     assert_ne!(foreign.coordinator, own.coordinator);
+}
+
+#[test]
+fn p100_a_session_neither_lists_nor_ends_the_branches_of_handfasts_coordinators() {
+    let mut world = World::new();
+    world.create("orders");
+    world.add(resource("ledger", ResourceKind::SqliteMarker));
+    let own = world.begin();
+    world.send(Some(own), "orders", "own");
+    world.enlist(own, "ledger");
+    world.coordinator(handfast_coordinator_core::Request::Commit { id: own, votes: Default::default() }).unwrap();
+    let (own, standalone, foreign) = (local_branch(own), branch(3, 1), Xid { format_id: u32::MAX - 1, ..branch(3, 2) });
+    prepare(&mut world, &standalone);
+    prepare(&mut world, &foreign);
+
+    let listed = world.queues(manager::Request::Recover { after: None, limit: 1 });
+    assert_eq!(listed, Ok(manager::Answer::Branches(vec![foreign.clone()])));
+    let verbs = |xid: &Xid| {
+        [
+            manager::Request::Rollback { xid: xid.clone(), blame: None },
+            manager::Request::Commit { xid: xid.clone(), one_phase: false },
+            manager::Request::Prepare { xid: xid.clone() },
+            manager::Request::Forget { xid: xid.clone() },
+        ]
+    };
+    for xid in [&own, &standalone] {
+        for verb in verbs(xid) {
+            assert_eq!(world.queues(verb), Err(Refusal::ReservedXid { xid: xid.clone() }));
+        }
+    }
+    for verb in verbs(&own) {
+        assert_eq!(world.get(Request::Participant(verb)), Err(Refusal::ReservedXid { xid: own.clone() }));
+    }
+    let active = local_branch(world.begin());
+    assert_eq!(world.queues(manager::Request::End { xid: active.clone() }), Err(Refusal::ReservedXid { xid: active }));
+    assert!([&own, &standalone].iter().all(|xid| world.node.state().queue.is_prepared(xid)));
+
+    let [rollback, ..] = verbs(&standalone);
+    world.get(Request::Participant(rollback)).unwrap();
+    let [rollback, ..] = verbs(&foreign);
+    world.queues(rollback).unwrap();
+    world.check();
 }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "in a test")]
 
+mod abandoned;
 mod codec;
 mod combined;
 mod conditions;

@@ -201,7 +201,7 @@ fn s9_a_coordinator_belongs_to_the_first_user_who_attached_as_it() {
     let id = GlobalId { coordinator, incarnation: Incarnation(1), epoch: 1, sequence: 1 };
     let commit = |user: UserId, world: &mut World| {
         let xid = id.branch(Bqual::new("north").unwrap());
-        world.get_as(user, Request::Queue(manager::Request::Commit { xid, one_phase: false }))
+        world.get_as(user, Request::Participant(manager::Request::Commit { xid, one_phase: false }))
     };
     assert_eq!(commit(thief, &mut world), Err(Refusal::OtherUsers));
     assert!(matches!(commit(north, &mut world), Err(Refusal::Queue(RequestRefused::TransactionNotActive { .. }))));

@@ -111,6 +111,13 @@ impl v1::Setting {
     }
 }
 
+impl v1::Blame {
+    /// A failure of unknown cause (P103). A server below version 7 reads it as no blame.
+    pub fn unknown(error: String) -> v1::Blame {
+        v1::Blame { kind: v1::blame::Kind::Unknown.into(), error: cut(error) }
+    }
+}
+
 impl From<Blame> for v1::Blame {
     fn from(blame: Blame) -> v1::Blame {
         let (kind, error) = match blame {

@@ -16,7 +16,7 @@ mod entry;
 mod sent;
 
 /// The version of the protocol that is spoken here. A client says its own in `Hello`; the server answers with the lower one of both.
-pub const VERSION: u32 = 6;
+pub const VERSION: u32 = 7;
 
 pub use codec::{SparingCodec, SparingEncoder};
 pub use convert::Malformed;

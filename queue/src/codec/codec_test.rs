@@ -117,6 +117,7 @@ fn commands() -> Vec<(&'static str, Command)> {
         ("return, failed", Command::Return { messages: vec![key(1)], blame: Blame::Message { error: error() } }),
         ("return, rejected", Command::Return { messages: vec![key(1)], blame: Blame::Reject { error: error() } }),
         ("return, vanished", Command::Return { messages: vec![key(1)], blame: Blame::Vanished }),
+        ("return, unknown", Command::Return { messages: vec![key(1)], blame: Blame::Unknown { error: error() } }),
         ("return dead letters", Command::ReturnDeadLetters { messages: vec![key(1)], to: Some(QueueId(4)) }),
         (
             "create with settings",
@@ -319,6 +320,7 @@ const FIXTURES: &[(&str, &str)] = &[
     ("return, failed", "010d0103040100056572726f72"),
     ("return, rejected", "010d0103040101056572726f72"),
     ("return, vanished", "010d0103040102"),
+    ("return, unknown", "010d0103040103056572726f72"),
     ("return dead letters", "010e010304010104"),
     ("create with settings", "010f064f726465727302010133030a3130373337343138323408736f6d65626f6479"),
     ("set", "0110030301013302023230030a31303733373431383234"),

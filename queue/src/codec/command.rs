@@ -145,6 +145,7 @@ pub(super) enum BlameRecord<'a> {
     Message { error: &'a str },
     Reject { error: &'a str },
     Vanished,
+    Unknown { error: &'a str },
 }
 
 impl<'a> From<&'a Blame> for BlameRecord<'a> {
@@ -153,6 +154,7 @@ impl<'a> From<&'a Blame> for BlameRecord<'a> {
             Blame::Message { error } => BlameRecord::Message { error },
             Blame::Reject { error } => BlameRecord::Reject { error },
             Blame::Vanished => BlameRecord::Vanished,
+            Blame::Unknown { error } => BlameRecord::Unknown { error },
         }
     }
 }
@@ -163,6 +165,7 @@ impl From<BlameRecord<'_>> for Blame {
             BlameRecord::Message { error } => Blame::Message { error: error.to_owned() },
             BlameRecord::Reject { error } => Blame::Reject { error: error.to_owned() },
             BlameRecord::Vanished => Blame::Vanished,
+            BlameRecord::Unknown { error } => Blame::Unknown { error: error.to_owned() },
         }
     }
 }

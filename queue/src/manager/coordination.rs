@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use handfast_protocol::{ConnectionId, RollbackReason, Timestamp, UserId, Xid};
+use handfast_protocol::{ConnectionId, QueueName, RollbackReason, Timestamp, UserId, Xid};
 use handfast_store::{Store, StoreError};
 
 use super::applied::SOME_DEAD;
@@ -14,7 +14,7 @@ use super::turn::Turn;
 use super::window::WindowEntry;
 use super::{Action, Manager, NewMessage, RequestRefused, Resolved};
 use crate::state::State;
-use crate::{Blame, MessageKey, Work};
+use crate::{Blame, MessageKey, QueueId, Work};
 
 impl Manager {
     /// Whether the branch is known here and no commit or prepare of it is under way.
@@ -139,6 +139,20 @@ impl Manager {
         // Prepared sends that are gone have left room.
         self.stirred.extend(self.room.lines());
         self.round_off(&mut turn)
+    }
+
+    /// Creates an outgoing queue before its first message, and returns the id that it will have. `None`: it exists, or the name
+    /// is not that of a remote's queue.
+    pub fn open_ahead(
+        &mut self,
+        state: &State,
+        store: &dyn Store,
+        now: Timestamp,
+        name: &QueueName,
+        out: &mut Vec<Action>,
+    ) -> Option<QueueId> {
+        self.open_outgoing(&mut Turn { state, store, now, out }, UserId::ADMINISTRATOR, name);
+        self.opening.get(name).copied()
     }
 
     /// Whether somebody waits for room in a queue.

@@ -110,11 +110,13 @@ impl Manager {
         }
     }
 
-    /// An undecided branch ran out of time. Its messages are not to blame (P22).
+    /// An undecided branch ran out of time. That counts against its messages, unless its consumer had finished and only the
+    /// coordinator was late (P103).
     pub(super) fn time_out_branch(&mut self, turn: &mut Turn<'_>, id: BranchId) {
-        let undecided = self.branches.get(id).is_some_and(|branch| branch.phase.is_undecided());
-        assert!(undecided, "the timer of a branch is cancelled when it ends");
-        self.roll_back(turn, id, RollbackReason::TimedOut, None, AnswerTo::Nobody);
+        let phase = self.branches.get(id).map(|branch| branch.phase);
+        assert!(phase.is_some_and(Phase::is_undecided), "the timer of a branch is cancelled when it ends");
+        let blame = (phase == Some(Phase::Active)).then(Blame::timed_out);
+        self.roll_back(turn, id, RollbackReason::TimedOut, blame, AnswerTo::Nobody);
     }
 
     /// The consumer is gone, so the branch's messages count as abandoned (P22).

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use handfast_protocol::settings::SettingRow;
-use handfast_protocol::{Caller, Message, ProducerName, QueueName, Settings, Timestamp, UserId};
+use handfast_protocol::{Caller, Message, ProducerName, QueueName, QueuePart, Settings, Timestamp, UserId};
 use handfast_store::StoreError;
 
 use super::branch::envelope_bytes;
@@ -94,6 +94,10 @@ impl Manager {
     }
 
     pub(super) fn view(&self, turn: &Turn<'_>, record: &QueueRecord) -> QueueView {
+        let count = |part| match record.id.part() {
+            None => turn.state.queue(record.id.with(part)).map_or(0, |part| part.messages),
+            Some(_) => 0,
+        };
         QueueView {
             name: record.name.clone(),
             settings: Arc::clone(&record.settings),
@@ -101,6 +105,8 @@ impl Manager {
             modified_at: record.modified_at,
             messages: record.messages,
             bytes: record.bytes,
+            scheduled: count(QueuePart::Later),
+            journaled: count(QueuePart::Journal),
             arrived: record.next_sequence.iter().map(|next| next - record.id.first_sequence()).sum(),
             oldest: None,
             full: self.has_limits(record) && self.is_full(turn, record.id),
@@ -241,6 +247,8 @@ fn unused(turn: &Turn<'_>, name: &QueueName) -> Answer {
         modified_at: turn.now,
         messages: 0,
         bytes: 0,
+        scheduled: 0,
+        journaled: 0,
         arrived: 0,
         oldest: None,
         full: false,

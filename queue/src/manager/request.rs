@@ -338,6 +338,9 @@ pub struct QueueView {
     /// All of them, locked and held ones included.
     pub messages: u64,
     pub bytes: u64,
+    /// The messages in its parts `+later` and `+journal`.
+    pub scheduled: u64,
+    pub journaled: u64,
     /// The number of all messages that ever came.
     pub arrived: u64,
     /// The arrival of the oldest message; not in the list of all queues.

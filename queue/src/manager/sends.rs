@@ -18,7 +18,7 @@ use super::limits::{
 };
 use super::queues::named;
 use super::turn::{Reply, Stop, Turn};
-use super::{Answer, Manager, NewBody, NewMessage, RequestRefused, Space, bodies};
+use super::{Answer, Deliver, Manager, NewBody, NewMessage, RequestRefused, Space, bodies};
 use crate::digest::Digest;
 use crate::limits::INLINE_BODY_BYTES_MAX;
 use crate::{Body, BodyId, Command, Load, Loads, More, Once, OutgoingMessage, QueueId, QueueRecord, Refused};
@@ -202,7 +202,7 @@ impl Manager {
         if messages.is_empty() {
             return Ok(Some(Answer::Sent { ids: Vec::new(), repeated: false }));
         }
-        let digest = if matches!(name, Some(SendName::Once(_))) { digest(&messages) } else { 0 };
+        let digests = if matches!(name, Some(SendName::Once(_))) { digests(&messages) } else { (0, 0) };
         let outgoing = self.outgoing(turn, messages, targets, REQUEST_INLINE_BYTES_MAX)?;
         self.take_room(caller.connection, &room);
         let Outgoing { messages: sends, bodies, staged_charge, expires } = outgoing;
@@ -219,7 +219,13 @@ impl Manager {
         let command = match name {
             None => Command::Send { producer: None, sends },
             Some(SendName::Producer(at)) => Command::Send { producer: Some(at), sends },
-            Some(SendName::Once(id)) => Command::SendOnce { once: Once { id, digest }, sends },
+            Some(SendName::Once(id)) => {
+                let (digest, earlier) = digests;
+                // An id that an earlier version stored has no delivery time in its digest.
+                let earlier = Once { id, digest: earlier };
+                let is_earlier = is_repeated && turn.state.repeats(turn.store, &earlier, &sends)?;
+                Command::SendOnce { once: if is_earlier { earlier } else { Once { digest, ..earlier } }, sends }
+            }
         };
         self.in_flight.propose(turn.out, command, continuation);
         Ok(None)
@@ -433,9 +439,9 @@ fn is_known(turn: &Turn<'_>, name: &SendName) -> Result<bool, StoreError> {
     }
 }
 
-/// A digest of the messages without their bodies, which apply adds. It leaves out the time of delivery, because a repeated
-/// `--after 15m` names another one. Repetitions are known by it, so it never changes.
-fn digest(messages: &[NewMessage]) -> u64 {
+/// The digests of the messages without their bodies, which apply adds: with their delivery times, and without them as up to feature
+/// level 7. Stores have both, so they never change.
+fn digests(messages: &[NewMessage]) -> (u64, u64) {
     let mut digest = Digest::default();
     for NewMessage { queue, properties, .. } in messages {
         let Properties { label, correlation_id, response_queue, priority, .. } = properties;
@@ -451,7 +457,13 @@ fn digest(messages: &[NewMessage]) -> u64 {
             digest.add_part(value);
         }
     }
-    digest.0
+    let earlier = digest.0;
+    for message in messages {
+        // A repeated delay ends at another time, and is the same request.
+        let at = if let Some(Deliver::At(at)) = message.deliver { at.0 } else { u64::MAX };
+        digest.add(&at.to_be_bytes());
+    }
+    (digest.0, earlier)
 }
 
 /// The staged bodies that the messages name.

@@ -137,8 +137,10 @@ impl Manager {
         }
     }
 
-    /// XA+ xa_recover: a page of the prepared branches, in the order of their xids.
+    /// XA+ xa_recover: a page of the prepared branches, in the order of their xids. Those of Handfast's coordinators are left
+    /// out, because a transaction manager rolls back what it does not know (P100).
     pub(super) fn recover(turn: &Turn<'_>, after: Option<&Xid>, limit: usize) -> Answer {
-        Answer::Branches(turn.state.branches_after(after).take(limit.min(RECOVER_MAX)).cloned().collect())
+        let foreign = turn.state.branches_after(after).filter(|xid| xid.format_id != Xid::FORMAT_HANDFAST);
+        Answer::Branches(foreign.take(limit.min(RECOVER_MAX)).cloned().collect())
     }
 }

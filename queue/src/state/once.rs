@@ -81,6 +81,11 @@ impl State {
         Ok(first_send(&Overlay::new(store), id, now)?.is_some())
     }
 
+    /// Whether these very messages were sent under the id.
+    pub fn repeats(&self, store: &dyn Store, once: &Once, sends: &[OutgoingMessage]) -> Result<bool, StoreError> {
+        Ok(matches!(self.judge_send_once(&Overlay::new(store), once, sends)?, Ok(OnceSend::Repeated(_))))
+    }
+
     pub(super) fn check_send_once(
         &self,
         overlay: &Overlay<'_>,

@@ -52,7 +52,8 @@ impl State {
         let mut status = self.read_status(overlay, key)?;
         let settings = self.queues.settings_of(key.queue).expect("the message was found in it");
         let reason = blamed(&mut status, now, settings, blame);
-        self.queues.tally(key.queue).failed_attempts += u64::from(*blame != Blame::Vanished);
+        let is_attempt = matches!(blame, Blame::Message { .. } | Blame::Reject { .. });
+        self.queues.tally(key.queue).failed_attempts += u64::from(is_attempt);
         match reason {
             Some(reason) if key.queue != QueueId::DEAD_LETTER && key.queue.part() != Some(QueuePart::Journal) => {
                 self.bury(overlay, now, key, message, reason, status)?;
@@ -117,7 +118,7 @@ impl State {
 }
 
 /// Counts one failed receive. Returns the reason for a dead letter if the message reached its limit. Only a failure that
-/// the message itself caused counts in `attempts` and delays the next attempt (P22).
+/// the message itself caused counts in `attempts` (P22); the others count in `abandoned` (P103).
 fn blamed(status: &mut Status, now: Timestamp, settings: &SettingsInForce, blame: &Blame) -> Option<DeadLetterReason> {
     match blame {
         Blame::Message { .. } if is(Mutant::CountsNoAttempt) => {}
@@ -128,12 +129,22 @@ fn blamed(status: &mut Status, now: Timestamp, settings: &SettingsInForce, blame
         }
         Blame::Vanished if is(Mutant::BlamesMessages) => status.abandoned = settings.max_abandoned,
         Blame::Vanished => status.abandoned = status.abandoned.saturating_add(1),
+        Blame::Unknown { .. } if is(Mutant::IgnoresUnknownCauses) => {}
+        Blame::Unknown { error } => {
+            if status.abandoned > 0 {
+                status.not_before = now.after(settings.retry.after(status.abandoned));
+            }
+            status.abandoned = status.abandoned.saturating_add(1);
+            status.error = cut(error).to_owned();
+        }
     }
     match blame {
         Blame::Reject { .. } => Some(DeadLetterReason::Rejected),
         Blame::Message { .. } if status.attempts >= settings.max_attempts => Some(DeadLetterReason::MaxAttempts),
-        Blame::Vanished if status.abandoned >= settings.max_abandoned => Some(DeadLetterReason::MaxAbandoned),
-        Blame::Message { .. } | Blame::Vanished => None,
+        Blame::Vanished | Blame::Unknown { .. } if status.abandoned >= settings.max_abandoned => {
+            Some(DeadLetterReason::MaxAbandoned)
+        }
+        Blame::Message { .. } | Blame::Vanished | Blame::Unknown { .. } => None,
     }
 }
 

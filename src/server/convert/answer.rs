@@ -81,6 +81,8 @@ fn queue(view: &QueueView) -> v1::Queue {
         arrived: view.arrived,
         oldest_at_ms: view.oldest.map(|at| at.0),
         full: view.full,
+        scheduled: view.scheduled,
+        journaled: view.journaled,
     }
 }
 

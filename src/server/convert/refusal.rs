@@ -17,7 +17,7 @@ pub fn refusal(refusal: &Refusal) -> v1::Reply {
         Refusal::Access(refused) => code_of_access(refused),
         Refusal::Denied(_) | Refusal::OtherUsers | Refusal::NoUser => Code::AccessDenied,
         Refusal::NotLeader => Code::NotLeader,
-        Refusal::OwnCoordinator => Code::Invalid,
+        Refusal::OwnCoordinator | Refusal::ReservedXid { .. } => Code::Invalid,
         Refusal::NoCore { .. } => Code::NotHere,
         Refusal::NotAttached => Code::NotLeader,
         Refusal::Unknown => Code::Unknown,

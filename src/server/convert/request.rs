@@ -368,5 +368,6 @@ fn blame(wire: v1::Blame) -> Option<Blame> {
         Kind::None => None,
         Kind::Message => Some(Blame::Message { error: wire.error }),
         Kind::Reject => Some(Blame::Reject { error: wire.error }),
+        Kind::Unknown => Some(Blame::Unknown { error: wire.error }),
     }
 }

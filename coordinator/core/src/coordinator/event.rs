@@ -54,6 +54,8 @@ pub enum Action {
     RollbackLocal {
         id: GlobalId,
         reason: RollbackReason,
+        /// The client let the transaction time out, and no outage of a resource explains it (P103).
+        is_client_late: bool,
     },
     /// For the server's log.
     Note(Note),

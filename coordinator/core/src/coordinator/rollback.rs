@@ -4,6 +4,7 @@
 use handfast_protocol::{Caller, ConnectionId, GlobalId, Heuristic, Outcome, ResourceName, RollbackReason};
 use handfast_store::StoreError;
 
+use super::attachment::{Attachment, Link};
 use super::calls::ResourceCall;
 use super::timer::Timer;
 use super::transaction::{Phase, Stage};
@@ -49,6 +50,17 @@ impl Coordinator {
         }
     }
 
+    /// Whether a resource that the transaction may need is down. If none has joined it yet, it may need any of them: a client
+    /// connects to its database first, and a last resource may join with the commit.
+    pub fn has_outage(&self, id: GlobalId) -> bool {
+        let is_down = |attachment: &Attachment| attachment.link == Link::Attaching || attachment.problem.is_some();
+        let joined: Vec<_> = self.transactions.get(&id).into_iter().flat_map(|live| live.resources()).collect();
+        match joined.as_slice() {
+            [] => self.attachments.values().any(is_down),
+            joined => joined.iter().filter_map(|name| self.attachments.get(*name)).any(is_down),
+        }
+    }
+
     /// A client is gone. It cannot commit at its last resource any more, unless it was told `go` (P21). If it has prepared
     /// everything and asked for the commit, the transaction goes on without it.
     pub(super) fn disconnected(&mut self, cx: &mut Context<'_>, connection: ConnectionId) {
@@ -73,7 +85,8 @@ impl Coordinator {
     pub(super) fn rollback(&mut self, cx: &mut Context<'_>, id: GlobalId, reason: RollbackReason) {
         assert!(self.unrecorded.contains(&id), "what the log knows is not rolled back without it (P11)");
         self.ended.0.rolled_back += 1;
-        cx.out.push(Action::RollbackLocal { id, reason: reason.clone() });
+        let is_client_late = reason == RollbackReason::TimedOut && self.is_active(id) && !self.has_outage(id);
+        cx.out.push(Action::RollbackLocal { id, reason: reason.clone(), is_client_late });
         for waiting in self.leave_queues(id) {
             self.answer(cx, waiting, Err(RequestRefused::RolledBack { id, reason: reason.clone() }));
         }

@@ -10,7 +10,7 @@ pub fn action(action: &Action) -> String {
         Action::Propose { proposal: _, command } => format!("propose {}", command_text(command)),
         Action::Answer { .. } => unreachable!("answers are shown with their request"),
         Action::Call { call: _, resource, ask } => format!("call {}: {}", resource.name, ask_text(ask)),
-        Action::RollbackLocal { id, reason } => {
+        Action::RollbackLocal { id, reason, .. } => {
             format!("roll back local {}: {reason}", id_text(*id))
         }
         Action::Note(note) => format!("log: {note}").replace(&long("1"), "T"),

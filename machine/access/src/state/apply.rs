@@ -62,6 +62,15 @@ impl State {
         }
     }
 
+    /// An outgoing queue was created, by the first send to it or by an administrator. Its number may have been drawn before, for a
+    /// queue that was then refused, so grants on that number are removed first.
+    pub fn outgoing_queue_created(&mut self, overlay: &mut Overlay<'_>, on: On, sender: Option<UserId>) {
+        self.queue_deleted(overlay, on);
+        if let Some(sender) = sender.filter(|sender| self.living(*sender).is_some()) {
+            self.set_line(overlay, on, sender, Line { rights: Rights::WRITE_MESSAGE, owns: false });
+        }
+    }
+
     /// A queue is being deleted. Its number is never given again, so nobody needs rights on it.
     pub fn queue_deleted(&mut self, overlay: &mut Overlay<'_>, on: On) {
         let members: Vec<UserId> = self.lines(on).map(|(member, _)| member).collect();

@@ -102,9 +102,13 @@ impl Member {
     }
 
     pub fn ask(&mut self, now: Timestamp, connection: ConnectionId, ask: Request) -> RequestId {
+        self.ask_as(UserId::ADMINISTRATOR, now, connection, ask)
+    }
+
+    pub fn ask_as(&mut self, user: UserId, now: Timestamp, connection: ConnectionId, ask: Request) -> RequestId {
         let request = RequestId(self.next_request);
         self.next_request += 1;
-        self.step(now, Event::Request { caller: Caller { request, connection, user: UserId::ADMINISTRATOR }, ask });
+        self.step(now, Event::Request { caller: Caller { request, connection, user }, ask });
         request
     }
 

@@ -10,6 +10,7 @@ use handfast_log::disk::SplitMix64;
 use handfast_machine::{Answer, Clock, Event, Refusal, Request};
 use handfast_protocol::{Bqual, ConnectionId, Gtrid, MessageId, ProducerName, Properties, QueueName, RequestId};
 use handfast_protocol::{Settings, SettingsInForce, Timestamp, Xid};
+use handfast_queue::Blame;
 use handfast_queue::manager::{self, Deliver, NewBody, NewMessage};
 
 use crate::delivery::Fault;
@@ -61,7 +62,8 @@ pub fn play(seed: u64) -> Result<(), Fault> {
     for _ in 0..STEPS {
         world.step()?;
     }
-    world.settle()
+    world.settle()?;
+    world.fail_without_cause()
 }
 
 fn orders() -> QueueName {
@@ -178,8 +180,7 @@ impl Times {
         let Some(number) = (!waiting.is_empty()).then(|| waiting[self.draw(waiting.len() as u64) as usize]) else {
             return;
         };
-        let gtrid = Gtrid::new(self.random.next_u64().to_be_bytes().to_vec()).expect("8 bytes");
-        let xid = Xid { format_id: 9, gtrid, bqual: Bqual::new(vec![1]).expect("one byte") };
+        let xid = self.new_xid();
         let id = self.sent[number].told[0];
         for ask in [
             manager::Request::Start { xid: xid.clone(), timeout: Duration::from_hours(9) },
@@ -275,6 +276,44 @@ impl Times {
             }
         }
         Ok(())
+    }
+
+    /// The consumers of one more message always fail without a known cause, or time out. It has to be dead-lettered after
+    /// `max-abandoned` deliveries, and not before (P103).
+    fn fail_without_cause(&mut self) -> Result<(), Fault> {
+        let allowed = 1 + self.draw(4);
+        self.set_queue("max-abandoned", &allowed.to_string());
+        let body = NewBody::Inline(Bytes::from_static(b"poison"));
+        let messages = vec![NewMessage { queue: orders(), properties: Properties::default(), body, deliver: None }];
+        self.ask(manager::Request::Send { xid: None, producer: None, messages });
+        let mut deliveries = 0;
+        for _ in 0..2 * allowed {
+            let xid = self.new_xid();
+            self.ask(manager::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(1) });
+            let receive = manager::Request::Receive { xid: Some(xid.clone()), queue: orders(), wait: Duration::ZERO };
+            deliveries += u64::from(matches!(self.ask(receive), Some(Ok(Answer::Queue(manager::Answer::Received(_))))));
+            if self.draw(2) == 0 {
+                self.ask(manager::Request::Rollback {
+                    xid,
+                    blame: Some(Blame::Unknown { error: "failed".to_owned() }),
+                });
+            }
+            // Once for the timeout, and once for the delay that follows it.
+            for _ in 0..2 {
+                self.pass(10_000);
+                while self.commit() {}
+            }
+        }
+        let dead = self.server.messages("dead-letter").len();
+        if (deliveries, dead) != (allowed, 1) {
+            return fault("A9", format!("{deliveries} of {allowed} allowed deliveries have left {dead} dead letters"));
+        }
+        Ok(())
+    }
+
+    fn new_xid(&mut self) -> Xid {
+        let gtrid = Gtrid::new(self.random.next_u64().to_be_bytes().to_vec()).expect("8 bytes");
+        Xid { format_id: 9, gtrid, bqual: Bqual::new(vec![1]).expect("one byte") }
     }
 
     /// The trouble is over. Each sender repeats its send until it is answered, and each message has to arrive, unless it was cancelled.

@@ -19,7 +19,8 @@ mod mistakes {
     use super::*;
 
     /// Each mistake, with the property that notices it.
-    const EXPECTED: [(Mutant, &str); 8] = [
+    const EXPECTED: [(Mutant, &str); 9] = [
+        (Mutant::GivesOutgoingToSender, "A50"),
         (Mutant::EndsWhatIsOnItsWay, "A30"),
         (Mutant::NumbersWithoutLeadership, "A30"),
         (Mutant::LeavesUncleared, "A30"),

@@ -99,8 +99,11 @@ const EXPECTED: [(&str, &str); 75] = [
     ("forgets-a-right", "A50"),
 ];
 
-/// Other worlds notice these: those of `tests/delivery.rs` and `tests/times.rs`.
-const OF_OTHERS: [&str; 10] = [
+/// Other worlds notice these: those of `tests/delivery.rs`, `tests/times.rs` and `tests/strangers.rs`.
+const OF_OTHERS: [&str; 13] = [
+    "ends-for-anybody",
+    "gives-outgoing-to-sender",
+    "ignores-unknown-causes",
     "ends-what-is-on-its-way",
     "numbers-without-leadership",
     "leaves-uncleared",

@@ -8,7 +8,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mistakes that cause this fault.
-const RULES: [(&str, &str, &[&str]); 33] = [
+const RULES: [(&str, &str, &[&str]); 36] = [
     ("P1", "a late message about an old transaction ends a new one", &["names-again"]),
     (
         "P2",
@@ -59,6 +59,11 @@ const RULES: [(&str, &str, &[&str]); 33] = [
     ),
     ("P49", "the power fails, the binary log lacks the transaction, and recovery rolls it back", &["marks-unflushed"]),
     (
+        "P100",
+        "it rolls back the queues' half of a marker transaction, and the row is written twice",
+        &["ends-for-anybody"],
+    ),
+    (
         "P17",
         "expiry takes a message between PREPARE and the decision: dead letter and row both exist",
         &["expires-held"],
@@ -69,6 +74,7 @@ const RULES: [(&str, &str, &[&str]); 33] = [
         &["tells-out-of-order", "answers-before-services"],
     ),
     ("P22", "PostgreSQL is down for five retries and a good order is dead", &["blames-for-outages"]),
+    ("P103", "one message that its consumer cannot handle stops the queue for ever", &["ignores-unknown-causes"]),
     ("P24", "another input under the same name passes for sent", &["takes-any-stream"]),
     (
         "Q1",
@@ -126,6 +132,7 @@ const RULES: [(&str, &str, &[&str]); 33] = [
         "a session of yesterday goes on receiving for a user that has left",
         &["judges-at-the-door", "forgets-a-right"],
     ),
+    ("S25", "whoever sends first reads and purges what all others send there", &["gives-outgoing-to-sender"]),
 ];
 
 /// The text after each `*Else:*`, with its rule.

@@ -45,6 +45,16 @@ fn nothing_comes_of_what_a_stranger_says() {
     }
 }
 
+#[test]
+fn a_foreign_transaction_manager_ends_none_of_our_branches() {
+    // In these ways the queues' work is prepared.
+    let prepares = |way: &Way| way.is_standalone() || way.database().is_some_and(|kind| kind.is_last_resource());
+    for way in Way::all().filter(prepares) {
+        let scene = Scene { way, ..Scene::default() };
+        assert_eq!(disturbed(&scene, Victim::Manager), Vec::<String>::new(), "{scene}");
+    }
+}
+
 /// The test notices a coordinator that believes the stranger. There his claim passes for the database's answer, and his doubt
 /// ends a commit that is still running.
 #[test]
@@ -54,4 +64,5 @@ fn who_believes_a_stranger_is_seen() {
     let sees = |mutant, victim| scenes(Mutant::Core(mutant)).any(|scene| !disturbed(&scene, victim).is_empty());
     assert!(sees(Core::CommitsForAnybody, Victim::Claim));
     assert!(sees(Core::BelievesAnybody, Victim::Doubt));
+    assert!(sees(Core::EndsForAnybody, Victim::Manager));
 }

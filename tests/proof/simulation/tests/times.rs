@@ -16,7 +16,9 @@ fn a_message_comes_once_not_early_and_not_after_its_cancel() {
 fn each_planted_mistake_is_seen() {
     use handfast_mutants::{Mutant, choose};
 
-    for (mutant, property) in [(Mutant::DeliversCancelled, "A20"), (Mutant::RemembersRefusals, "A47")] {
+    let expected =
+        [(Mutant::DeliversCancelled, "A20"), (Mutant::RemembersRefusals, "A47"), (Mutant::IgnoresUnknownCauses, "A9")];
+    for (mutant, property) in expected {
         choose(Some(mutant));
         let seen = (0..SEEDS).find(|seed| matches!(play(*seed), Err(fault) if fault.property == property));
         choose(None);

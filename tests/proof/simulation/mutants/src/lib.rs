@@ -46,6 +46,10 @@ mutants! {
     JudgesAtTheDoor = "judges-at-the-door",
     /// The right to receive is forgotten in the list of what requests need.
     ForgetsARight = "forgets-a-right",
+    /// The first sender to a queue of a remote becomes the owner of the outgoing queue (S25).
+    GivesOutgoingToSender = "gives-outgoing-to-sender",
+    /// A foreign transaction manager may end the branches of Handfast's coordinators (P100).
+    EndsForAnybody = "ends-for-anybody",
 
     // The coordinator.
     /// Each epoch gives the same transaction names again (P1).
@@ -100,6 +104,8 @@ mutants! {
     ReadsPastHeld = "reads-past-held",
     /// A failed attempt is not counted (P22).
     CountsNoAttempt = "counts-no-attempt",
+    /// A rollback of unknown cause is not counted (P103).
+    IgnoresUnknownCauses = "ignores-unknown-causes",
     /// A consumer that vanished is counted as a failed attempt (P22).
     BlamesMessages = "blames-messages",
     /// A branch that rolls back does not release its share of the memory for active branches.

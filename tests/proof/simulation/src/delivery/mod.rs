@@ -3,6 +3,7 @@
 //!
 //! Each message is a number. They count up in the order of their commits.
 
+mod first_sender;
 mod judge;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -59,7 +60,8 @@ pub fn play(seed: u64) -> Result<(), Fault> {
         world.judge_on_the_way()?;
     }
     world.settle()?;
-    world.judge_end()
+    world.judge_end()?;
+    world.judge_first_sender()
 }
 
 fn berlin() -> RemoteName {

@@ -206,7 +206,7 @@ pub fn endings(victim: Victim) -> &'static [Ending] {
         Victim::Host => &[Ending::Nothing, Ending::Everything, Ending::Half, Ending::Torn],
         Victim::Database => &[Ending::Nothing, Ending::Everything, Ending::Half],
         Victim::Client | Victim::Importer => &[Ending::Kill, Ending::Pause],
-        Victim::Session | Victim::Claim | Victim::Doubt | Victim::Guest => &[Ending::Kill],
+        Victim::Session | Victim::Claim | Victim::Doubt | Victim::Guest | Victim::Manager => &[Ending::Kill],
     }
 }
 

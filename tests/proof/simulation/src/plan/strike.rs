@@ -26,6 +26,8 @@ pub enum Victim {
     Doubt,
     /// Nobody dies. A user loses its rights, and goes on asking (A50).
     Guest,
+    /// Nobody dies. A foreign transaction manager rolls back every branch that is prepared at the queue manager (P100).
+    Manager,
 }
 
 /// The way in which the victim ends, and the unsynced writes that its disk keeps.
@@ -119,6 +121,7 @@ impl Worded for Victim {
         ("claim", Victim::Claim),
         ("doubt", Victim::Doubt),
         ("guest", Victim::Guest),
+        ("manager", Victim::Manager),
     ];
 }
 

@@ -41,7 +41,7 @@ pub fn asked_of_queues(ask: &Ask) -> Option<Request> {
         }
         Ask::Fence { .. } | Ask::ClearMarkers { .. } => return None,
     };
-    Some(Request::Queue(verb))
+    Some(Request::Participant(verb))
 }
 
 fn recover(coordinator: CoordinatorId, after: Option<Xid>) -> Request {
@@ -67,7 +67,7 @@ pub fn next(ask: &Ask, progress: Progress, answer: Result<Answer, Refusal>) -> N
             NoVote::RolledBack => Next::Told(Ok(Told::Voted(PrepareVote::Rollback))),
             NoVote::RollBackFirst => {
                 let rollback = manager::Request::Rollback { xid: xid.clone(), blame: None };
-                Next::Request(Request::Queue(rollback), Progress::RollingBack)
+                Next::Request(Request::Participant(rollback), Progress::RollingBack)
             }
             NoVote::Unknown => Next::Told(Err(refused_by(&refused))),
         },

@@ -88,7 +88,13 @@ impl Exposure {
         match victim {
             Victim::Server => self.of(ServerId::Queues).tells_apart(ending, turn),
             Victim::Coordinator => self.of(ServerId::Coordinator).tells_apart(ending, turn),
-            Victim::Client | Victim::Importer | Victim::Session | Victim::Claim | Victim::Doubt | Victim::Guest => true,
+            Victim::Client
+            | Victim::Importer
+            | Victim::Session
+            | Victim::Claim
+            | Victim::Doubt
+            | Victim::Guest
+            | Victim::Manager => true,
             // `Nothing` is the first of their endings.
             Victim::Database | Victim::Host if ending == Ending::Nothing => true,
             Victim::Database => self.database.tells_apart(ending, turn),
@@ -172,7 +178,7 @@ impl World {
             Victim::Host => true,
             Victim::Session => !self.desks[0].links.is_empty(),
             Victim::Claim | Victim::Doubt => self.desks[0].client.open_attempt().is_some(),
-            Victim::Guest => serves(ServerId::Queues),
+            Victim::Guest | Victim::Manager => serves(ServerId::Queues),
         };
         Victim::all().filter(lives).collect()
     }

@@ -142,7 +142,13 @@ impl World {
         let has_host = self.is_embedded();
         let has_database = self.database.is_some() && !has_host;
         let is_there = match victim {
-            Victim::Server | Victim::Client | Victim::Session | Victim::Claim | Victim::Doubt | Victim::Guest => true,
+            Victim::Server
+            | Victim::Client
+            | Victim::Session
+            | Victim::Claim
+            | Victim::Doubt
+            | Victim::Guest
+            | Victim::Manager => true,
             Victim::Coordinator => standalone,
             Victim::Importer => self.plan.scene.imported > 0,
             Victim::Database => has_database,

@@ -1,14 +1,15 @@
 //! A stranger who knows a transaction's id and pretends to lead it. His requests come over another session, so they must have no
-//! effect (P11).
+//! effect (P11, P100).
 
 use handfast_coordinator_core::{self as coordinator, Report, Votes};
 use handfast_machine::Request;
 use handfast_protocol::{ConnectionId, ResourceKind};
+use handfast_queue::manager;
 
 use super::{ClientId, World};
 use crate::names;
 use crate::probes::Probe;
-use crate::server::Waiter;
+use crate::server::{ServerId, Waiter};
 
 /// The stranger's connection. It began no transaction and never closes.
 const STRANGER: ConnectionId = ConnectionId(u64::MAX - 1);
@@ -23,17 +24,27 @@ impl World {
         let commit = coordinator::Request::Commit { id, votes: Votes { prepared, joining: None } };
         let claims = (report == Report::Committed).then_some(commit);
         for ask in claims.into_iter().chain([coordinator::Request::Report { id, report }]) {
-            self.stranger_asks(ask);
+            self.stranger_asks(self.coordinator(), Request::Coordinator(ask));
         }
     }
 
-    fn stranger_asks(&mut self, ask: coordinator::Request) {
-        let (server, now) = (self.coordinator(), self.now);
+    /// Asks for the rollback of every prepared branch, as the recovery of a foreign transaction manager does with those that it
+    /// does not know (P100).
+    pub(super) fn roll_back_prepared(&mut self) {
+        let Some(process) = self.server(ServerId::Queues).process.as_ref() else { return };
+        let prepared: Vec<_> = process.node().state().queue.branches_after(None).cloned().collect();
+        for xid in prepared {
+            self.stranger_asks(ServerId::Queues, Request::Queue(manager::Request::Rollback { xid, blame: None }));
+        }
+    }
+
+    fn stranger_asks(&mut self, server: ServerId, ask: Request) {
+        let now = self.now;
         if self.stalled.contains(&server) {
             return;
         }
         let Some(process) = self.server(server).process.as_mut() else { return };
-        let result = process.request(now, STRANGER, Request::Coordinator(ask), Waiter::Operator);
+        let result = process.request(now, STRANGER, ask, Waiter::Operator);
         self.probes[Probe::Meddled] += 1;
         self.settle(server, result).expect("nothing fails when a stranger speaks");
     }

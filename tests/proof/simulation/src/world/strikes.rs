@@ -75,6 +75,7 @@ impl World {
             }
             Victim::Claim => self.meddle(client, Report::Committed),
             Victim::Doubt => self.meddle(client, Report::Uncertain),
+            Victim::Manager => self.roll_back_prepared(),
             Victim::Guest => self.push(Happening::Guest(Visit::Invited)),
             Victim::Host => {
                 for client in 0..self.desks.len() {
@@ -421,6 +422,7 @@ pub(super) fn server_of(victim: Victim) -> Option<ServerId> {
         | Victim::Session
         | Victim::Claim
         | Victim::Doubt
-        | Victim::Guest => None,
+        | Victim::Guest
+        | Victim::Manager => None,
     }
 }

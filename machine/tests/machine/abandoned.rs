@@ -1,0 +1,85 @@
+//! Rollbacks of unknown cause, and transactions that time out (P103).
+
+use handfast_coordinator_core::{Ask, CallFailed};
+use handfast_machine::{Event, Request};
+use handfast_protocol::{DeadLetterReason, GlobalId, Message, ResourceKind, ResourceName, Settings, Timestamp};
+use handfast_queue::{Blame, manager};
+
+use crate::world::{World, queue, resource};
+
+fn with_order() -> World {
+    let mut world = World::new();
+    world.create("orders");
+    let changes = Settings::new().set("max-abandoned", "3").unwrap().set("retry", "5s").unwrap();
+    world.queues(manager::Request::SetQueue { name: queue("orders"), changes }).unwrap();
+    world.send(None, "orders", "bad");
+    world
+}
+
+fn take(world: &mut World) -> GlobalId {
+    let id = world.begin();
+    assert_eq!(world.receive(Some(id), "orders").as_deref(), Some("bad"));
+    id
+}
+
+fn give_up(world: &mut World, id: GlobalId, error: &str) {
+    world.get(Request::Rollback { id, blame: Some(Blame::Unknown { error: error.to_owned() }) }).unwrap();
+}
+
+fn pass(world: &mut World, seconds: u64) {
+    world.now = Timestamp(world.now.0 + seconds * 1000);
+    world.step(Event::Tick);
+    world.settle();
+}
+
+fn first(world: &mut World, name: &str) -> Message {
+    let peek = manager::Request::Peek { queue: queue(name), after: None, limit: 1, body_bytes: 9, held: false };
+    match world.queues(peek) {
+        Ok(manager::Answer::Peeked(mut page)) => page.remove(0).message,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn p103_the_first_count_has_no_delay_and_the_last_one_dead_letters() {
+    let mut world = with_order();
+    take(&mut world);
+    pass(&mut world, 60);
+    let id = take(&mut world);
+    give_up(&mut world, id, "KeyError");
+    world.send(None, "orders", "good");
+    assert_eq!(world.receive(None, "orders").as_deref(), Some("good"));
+    pass(&mut world, 4);
+    assert_eq!(world.receive(None, "orders"), None);
+    pass(&mut world, 1);
+    world = world.crash(0);
+    let id = take(&mut world);
+    give_up(&mut world, id, "ValueError");
+    let dead = first(&mut world, "dead-letter");
+    let letter = dead.dead_letter.unwrap();
+    assert_eq!((dead.attempts, dead.abandoned), (0, 3));
+    assert_eq!((letter.reason, letter.error.as_str()), (DeadLetterReason::MaxAbandoned, "ValueError"));
+    world.check();
+}
+
+#[test]
+fn p103_a_database_that_is_down_explains_a_timeout() {
+    let mut world = with_order();
+    world.add(resource("ledger", ResourceKind::PostgresTwoPhase));
+    let stock = resource("stock", ResourceKind::PostgresTwoPhase);
+    let stock = handfast_coordinator_core::Resource { id: uuid::Uuid::from_u128(98), ..stock };
+    world.coordinator(handfast_coordinator_core::Request::AddResource { resource: stock }).unwrap();
+    let down = CallFailed::Unreachable { resource: ResourceName::new("stock").unwrap(), cause: "refused".to_owned() };
+    world.told(|ask| matches!(ask, Ask::Attach { .. }), Err(down));
+
+    let id = take(&mut world);
+    give_up(&mut world, id, "");
+    take(&mut world);
+    pass(&mut world, 60);
+    assert_eq!(first(&mut world, "orders").abandoned, 0);
+
+    let id = take(&mut world);
+    world.enlist(id, "ledger");
+    give_up(&mut world, id, "");
+    assert_eq!(first(&mut world, "orders").abandoned, 1, "the database that it has joined is up");
+}

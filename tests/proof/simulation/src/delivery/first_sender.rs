@@ -1,0 +1,41 @@
+//! A user without any grant is the first to send to a queue of the remote. It gets no further permission by that (S25, A50).
+
+use bytes::Bytes;
+use handfast_access as access;
+use handfast_machine::Request;
+use handfast_protocol::{ConnectionId, Properties, UserId, UserName};
+use handfast_queue::manager::{self, NewBody, NewMessage};
+
+use super::{Fault, TwoServers, queue};
+
+impl TwoServers {
+    pub(super) fn judge_first_sender(&mut self) -> Result<(), Fault> {
+        let name = UserName::new("guest").expect("it is a name");
+        let add = access::Request::Add { name: name.clone(), kind: access::Kind::User, groups: Vec::new(), key: None };
+        self.is_accepted(UserId::ADMINISTRATOR, Request::Access(add));
+        let guest = self.plant.node.state().access.id_of(&name).expect("it was added");
+        let payroll = || queue("payroll@berlin");
+        let send = || {
+            let (properties, body) = (Properties::default(), NewBody::Inline(Bytes::new()));
+            let messages = vec![NewMessage { queue: payroll(), properties, body, deliver: None }];
+            Request::Queue(manager::Request::Send { xid: None, producer: None, messages })
+        };
+        let first = self.is_accepted(guest, send());
+        // The same has to follow from the log.
+        let kept = self.draw(4) as usize;
+        self.plant.crash(self.now, 0, kept);
+        let peek = manager::Request::Peek { queue: payroll(), after: None, limit: 1, body_bytes: 1, held: false };
+        let purge = manager::Request::Purge { name: payroll(), to_dead_letter: false };
+        let later = [send(), Request::Queue(peek), Request::Queue(purge)].map(|ask| self.is_accepted(guest, ask));
+        if first && later == [true, false, false] {
+            return Ok(());
+        }
+        Err(Fault { property: "A50", fact: format!("the first send: {first}; a send, a peek and a purge: {later:?}") })
+    }
+
+    fn is_accepted(&mut self, user: UserId, ask: Request) -> bool {
+        let request = self.plant.ask_as(user, self.now, ConnectionId(2), ask);
+        while self.plant.commit(self.now) {}
+        matches!(self.plant.answer(request), Some(Ok(_)))
+    }
+}
