@@ -3,10 +3,14 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::path::Path;
+use std::task::Poll;
 use std::time::Duration;
 
 use handfast::server::{RESERVE_BYTES_MIN, Role, ServeOptions, Server};
-use handfast_client::{Handfast, Message, QueueSettings, RequestError};
+use handfast_client::{Handfast, Message, QueueSettings, Received, RequestError, Settings, Transaction};
+use tokio::runtime::Runtime;
+
+const PATIENCE: Duration = Duration::from_secs(30);
 
 async fn start(data: &Path) -> Server {
     let options = ServeOptions {
@@ -96,4 +100,104 @@ async fn a_received_message_moves_or_is_rejected_with_the_commit() {
     assert_eq!((dead.error.as_str(), letter.attempts), ("unknown customer", 1));
     drop(other);
     server.run(async {}).await.unwrap();
+}
+
+/// A server with the queue `orders`, whose messages may be abandoned twice.
+async fn with_orders(data: &Path) -> (Server, Handfast) {
+    let server = start(data).await;
+    let client = server.client().await.unwrap();
+    client.create_queue("orders", QueueSettings { max_attempts: None, max_abandoned: Some(2) }).await.unwrap();
+    (server, client)
+}
+
+async fn next_order(client: &Handfast) -> (Transaction, Received) {
+    client.begin_receive("orders", PATIENCE).await.unwrap().unwrap()
+}
+
+#[tokio::test]
+async fn no_message_blocks_a_consumer_that_fails_panics_or_drops_its_transaction() {
+    let directory = tempfile::tempdir().unwrap();
+    let (server, client) = with_orders(directory.path()).await;
+    let dead_letter = async || {
+        let letter = client.receive("dead-letter", PATIENCE).await.unwrap().unwrap();
+        (letter.abandoned, letter.message.dead_letter.unwrap().error)
+    };
+
+    client.send("orders", Message::text("fails")).await.unwrap();
+    for _ in 0..2 {
+        next_order(&client).await.0.abandon("no such customer").await.unwrap();
+    }
+    assert_eq!(dead_letter().await, (2, "no such customer".to_owned()));
+
+    client.send("orders", Message::text("panics")).await.unwrap();
+    for _ in 0..2 {
+        let held = next_order(&client).await;
+        let handler = async move {
+            let _held = held;
+            panic!("the handler has a bug");
+        };
+        tokio::spawn(handler).await.unwrap_err();
+    }
+    assert_eq!(dead_letter().await, (2, "the consumer panicked".to_owned()));
+
+    client.send("orders", Message::text("leaves early")).await.unwrap();
+    for abandoned in [0, 0, 1] {
+        assert_eq!(next_order(&client).await.1.abandoned, abandoned, "the first drop may be a cancellation");
+    }
+    assert_eq!(dead_letter().await.0, 2);
+    server.run(async {}).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_full_queue_counts_nothing_against_the_received_message() {
+    let directory = tempfile::tempdir().unwrap();
+    let (server, client) = with_orders(directory.path()).await;
+    client.create_queue_with("shipments", Settings::new().set("closed", "sends").unwrap()).await.unwrap();
+    client.send("orders", Message::text("good")).await.unwrap();
+    for round in 0..6 {
+        let (mut tx, order) = next_order(&client).await;
+        assert_eq!(order.abandoned, 0);
+        let error = tx.send("shipments", Message::text("ship it")).await.unwrap_err();
+        if round % 2 == 0 {
+            tx.abandon(&error.to_string()).await.unwrap();
+        }
+    }
+    server.run(async {}).await.unwrap();
+}
+
+/// The receive is dropped at its first wait, then at its second, and so on.
+#[tokio::test]
+async fn a_cancelled_receive_loses_no_message() {
+    let directory = tempfile::tempdir().unwrap();
+    let (server, client) = with_orders(directory.path()).await;
+    for waits in 1..8 {
+        let sent = client.send("orders", Message::text("order")).await.unwrap();
+        let mut receive = Box::pin(client.receive("orders", PATIENCE));
+        let mut polls = 0;
+        let early = std::future::poll_fn(|context| {
+            polls += 1;
+            if polls > waits { Poll::Ready(None) } else { receive.as_mut().poll(context).map(Some) }
+        });
+        let early = early.await;
+        drop(receive);
+        let received = match early {
+            Some(received) => received,
+            None => client.receive("orders", PATIENCE).await,
+        };
+        assert_eq!(received.unwrap().map(|order| (order.id, order.abandoned)), Some((sent, 0)), "after {waits} waits");
+    }
+    assert_eq!(client.queue("orders").await.unwrap().messages, 0);
+    server.run(async {}).await.unwrap();
+}
+
+#[test]
+fn a_client_whose_runtime_has_ended_says_so() {
+    let directory = tempfile::tempdir().unwrap();
+    let (lasting, brief) = (Runtime::new().unwrap(), Runtime::new().unwrap());
+    let (server, _) = lasting.block_on(with_orders(directory.path()));
+    let client = brief.block_on(Handfast::connect(&format!("http://{}", server.address()))).unwrap();
+    drop(brief);
+    let error = lasting.block_on(client.send("orders", Message::text("late"))).unwrap_err();
+    assert!(!error.is_retryable() && !error.may_have_happened() && error.to_string().contains("runtime"), "{error}");
+    lasting.block_on(server.run(async {})).unwrap();
 }

@@ -2,7 +2,8 @@
 
 use futures_util::future::join_all;
 use handfast_database::{BranchFailure, DatabaseBranch};
-use handfast_protocol::{Blame, ResourceName};
+use handfast_protocol::ResourceName;
+use handfast_wire::v1;
 
 use crate::queues::QueuesBranch;
 
@@ -23,7 +24,7 @@ impl Branch {
 }
 
 /// Rolls back the databases first.
-pub async fn roll_back_branches(mut branches: Vec<(ResourceName, Branch)>, blame: &Blame) {
+pub async fn roll_back_branches(mut branches: Vec<(ResourceName, Branch)>, blame: v1::Blame) {
     roll_back_databases(&mut branches).await;
     join_all(branches.into_iter().map(async |(_, branch)| {
         if let Branch::Queues(branch) = branch {

@@ -79,7 +79,7 @@ impl Ending {
         let outcome = self.ask_to_commit(prepared, last, sends).await;
         if let CommitOutcome::RolledBack { .. } = &outcome {
             // If the coordinator restarted before it prepared these branches, it does not know them.
-            roll_back_branches(ended, &Blame::None).await;
+            roll_back_branches(ended, Blame::None.into()).await;
         }
         reach(CrashPoint::ClientEnded);
         outcome
@@ -144,11 +144,18 @@ impl Ending {
     pub async fn roll_back(mut self, blame: Blame) -> Result<Blame, RequestError> {
         roll_back_databases(&mut self.branches).await;
         let blame = self.fair(blame).await;
-        roll_back_branches(std::mem::take(&mut self.branches), &blame).await;
+        roll_back_branches(std::mem::take(&mut self.branches), blame.clone().into()).await;
         self.settle_request().await;
         let is_fair = blame == Blame::None || self.elsewhere().await.is_none();
         let blame = if is_fair { blame } else { Blame::None };
-        self.tell_rollback(blame.clone()).await.map(|()| blame)
+        self.tell_rollback(blame.clone().into()).await.map(|()| blame)
+    }
+
+    /// The same for a failure of unknown cause (P103).
+    pub async fn abandon(mut self, blame: v1::Blame) -> Result<(), RequestError> {
+        roll_back_branches(std::mem::take(&mut self.branches), blame.clone()).await;
+        self.settle_request().await;
+        self.tell_rollback(blame).await
     }
 
     /// If the request to commit went out ahead, waits for its answer before the coordinator hears anything else. After a `go`,
@@ -187,8 +194,8 @@ impl Ending {
         Some(RollbackCause::Enlist { resource, error })
     }
 
-    async fn tell_rollback(&self, blame: Blame) -> Result<(), RequestError> {
-        let ask = v1::Rollback { gtrid: self.id.to_string(), blame: Some(blame.into()) };
+    async fn tell_rollback(&self, blame: v1::Blame) -> Result<(), RequestError> {
+        let ask = v1::Rollback { gtrid: self.id.to_string(), blame: Some(blame) };
         match self.session.ask(Ask::Rollback(ask)).await {
             Ok(_) => Ok(()),
             // The transaction has ended already, without a commit.
@@ -202,14 +209,14 @@ impl Ending {
     async fn fail(mut self, failure: BranchFailure) -> CommitOutcome {
         roll_back_databases(&mut self.branches).await;
         let mut failure = self.judge(failure).await;
-        roll_back_branches(std::mem::take(&mut self.branches), &failure.blame).await;
+        roll_back_branches(std::mem::take(&mut self.branches), failure.blame.clone().into()).await;
         self.settle_request().await;
         if failure.blame != Blame::None
             && let Some(cause) = self.elsewhere().await
         {
             failure = BranchFailure::blameless(cause);
         }
-        match timeout(OUTCOME_ASKED_FOR, self.tell_rollback(failure.blame)).await {
+        match timeout(OUTCOME_ASKED_FOR, self.tell_rollback(failure.blame.into())).await {
             Ok(Ok(())) => {}
             // The server rolls it back when it learns that this client is gone, or when its time is up.
             Ok(Err(error)) => tracing::debug!(id = %self.id, %error, "rollback not acknowledged"),

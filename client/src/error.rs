@@ -13,7 +13,7 @@ pub use handfast_wire::v1::refusal::Code as RefusalCode;
 #[non_exhaustive]
 pub enum RequestError {
     /// The request was not sent.
-    #[error("{server} cannot be reached: {cause}; is it running? start it with: handfast serve --data DIR")]
+    #[error("{server} cannot be reached: {cause}{}", advice(cause))]
     Unreachable { server: Arc<str>, cause: Cause },
     /// The request was sent, and the connection was lost before the answer came. The request may or may not have taken effect.
     #[error("the connection to {server} was lost before the answer came: {cause}")]
@@ -63,6 +63,11 @@ pub enum Cause {
     Ended,
     /// The transaction or reader belongs to an earlier connection.
     Replaced,
+    /// The tokio runtime in which the client connected has shut down.
+    RuntimeEnded,
+    /// The connection was lost, for this cause, during a send outside a transaction and without an id. To repeat that send may
+    /// duplicate it.
+    Unconfirmed(Arc<Cause>),
 }
 
 impl fmt::Display for Cause {
@@ -76,8 +81,16 @@ impl fmt::Display for Cause {
             Cause::TimedOut => f.write_str("no answer in time"),
             Cause::Ended => f.write_str("the server ended it"),
             Cause::Replaced => f.write_str("it belonged to an earlier connection"),
+            Cause::RuntimeEnded => {
+                f.write_str("the tokio runtime in which this client connected has shut down; connect again")
+            }
+            Cause::Unconfirmed(cause) => write!(f, "{cause}; the messages may have been sent"),
         }
     }
+}
+
+fn advice(cause: &Cause) -> &'static str {
+    if matches!(cause, Cause::RuntimeEnded) { "" } else { "; is it running? start it with: handfast serve --data DIR" }
 }
 
 fn write_chain(f: &mut fmt::Formatter<'_>, error: &dyn Error) -> fmt::Result {
@@ -92,9 +105,11 @@ fn write_chain(f: &mut fmt::Formatter<'_>, error: &dyn Error) -> fmt::Result {
 
 impl RequestError {
     /// Whether the same work may succeed if you repeat it later, from its beginning. That is so if the server is away, restarts,
-    /// or lacks room for now.
+    /// or lacks room for now. It is not so if the repetition could send a message twice.
     pub fn is_retryable(&self) -> bool {
         match self {
+            RequestError::Unreachable { cause: Cause::RuntimeEnded, .. }
+            | RequestError::Lost { cause: Cause::RuntimeEnded | Cause::Unconfirmed(_), .. } => false,
             RequestError::Unreachable { .. } | RequestError::Lost { .. } => true,
             RequestError::Refused(refused) => refused.is_retryable(),
             RequestError::Unreadable { .. } => false,
@@ -104,6 +119,8 @@ impl RequestError {
     /// The server did not say what became of the request, or could not be asked.
     pub(crate) fn is_indefinite(&self) -> bool {
         match self {
+            RequestError::Unreachable { cause: Cause::RuntimeEnded, .. }
+            | RequestError::Lost { cause: Cause::RuntimeEnded, .. } => false,
             RequestError::Unreachable { .. } | RequestError::Lost { .. } => true,
             RequestError::Refused(refused) => {
                 matches!(refused.code, RefusalCode::Unknown | RefusalCode::NotLeader | RefusalCode::Stopping)

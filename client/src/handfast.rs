@@ -7,7 +7,7 @@ use handfast_protocol::{GlobalId, MessageId, ProducerName};
 
 use crate::error::{Cause, ConnectError, RefusalCode, Refused, RequestError};
 use crate::exclusive::ExclusiveReader;
-use crate::limits::TRANSACTION_TIMEOUT_DEFAULT;
+use crate::limits::{RECONNECT_PAUSE_MIN, TRANSACTION_TIMEOUT_DEFAULT};
 use crate::message::{Message, Received};
 use crate::outcome::{CommitOutcome, InDoubt, KnownOutcome};
 use crate::pool::Pool;
@@ -19,6 +19,9 @@ use crate::transaction::Transaction;
 
 /// A client of one server. Clones share its connections to databases and its session, which carries many requests and
 /// transactions at once. It survives a restart of the server: the next request connects again.
+///
+/// Any thread and any tokio runtime may use it while the runtime in which it connected is running. Like tokio itself, it does not
+/// survive a `fork` without an `exec`.
 #[derive(Debug, Clone)]
 pub struct Handfast {
     pub(crate) session: Session,
@@ -71,6 +74,9 @@ impl Handfast {
     }
 
     /// Sends one message in a transaction of its own. The message is durable when this returns.
+    ///
+    /// If you drop the future, or the error says [`SendError::may_have_happened`], the message may have been sent. Use
+    /// [`Handfast::send_once`] where you need to know: its repetition sends nothing twice, and returns the first id.
     pub async fn send(&self, queue: &str, message: Message) -> Result<MessageId, SendError> {
         let messages = Outgoing::of(std::iter::once((queue, message)))?;
         let sent = send::send(&self.session, Envelope::default(), messages).await?;
@@ -88,14 +94,27 @@ impl Handfast {
         Sender::start(self.session.clone(), queue)
     }
 
-    /// Receives one message in a transaction of its own, which commits before this returns. The message may be lost if the answer
-    /// to that commit is lost, or if you drop the future meanwhile. If you must not lose it, begin a transaction and commit it
-    /// when the work is done.
+    /// Receives one message in a transaction of its own, which commits before this returns.
+    ///
+    /// If you drop the future during that commit, or its outcome cannot be learned, this client and its clones keep the message,
+    /// and their next `receive` from `queue` returns it if it was committed. It is lost if the process ends first. If you must not
+    /// lose it, begin a transaction and commit it when the work is done.
     pub async fn receive(&self, queue: &str, wait: Duration) -> Result<Option<Received>, RequestError> {
+        while let Some(claim) = self.pool.unclaimed.next(queue) {
+            match self.outcome(claim.transaction).await? {
+                KnownOutcome::RolledBack { .. } => drop(claim.settle()),
+                KnownOutcome::Undecided { .. } => tokio::time::sleep(RECONNECT_PAUSE_MIN).await,
+                KnownOutcome::Committed | KnownOutcome::Heuristic(_) | KnownOutcome::Forgotten => {
+                    return Ok(claim.settle());
+                }
+            }
+        }
         let Some((transaction, received)) = self.begin_receive(queue, wait).await? else { return Ok(None) };
+        let claim = self.pool.unclaimed.claim(queue, transaction.id(), received);
         match transaction.commit().await {
-            CommitOutcome::Committed => Ok(Some(received)),
+            CommitOutcome::Committed => Ok(claim.settle()),
             CommitOutcome::RolledBack { why } => {
+                claim.settle();
                 let text = why.to_string();
                 Err(RequestError::Refused(Refused { code: RefusalCode::RolledBack, text, expected: 0 }))
             }

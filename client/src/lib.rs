@@ -30,6 +30,7 @@ mod branch;
 mod commit;
 mod delegated;
 mod delivery;
+mod dropped;
 mod enlist;
 mod error;
 mod exclusive;
@@ -53,6 +54,7 @@ mod send_options;
 mod sender;
 mod session;
 mod transaction;
+mod unclaimed;
 mod users;
 mod view;
 

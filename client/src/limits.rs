@@ -83,6 +83,12 @@ pub const PING_ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 /// The transaction timeout that the server uses when none is given (D6).
 pub const TRANSACTION_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
+/// A join gives up so long before its transaction times out, which leaves time for the rollback.
+pub const JOIN_ENDS_AHEAD: Duration = Duration::from_secs(1);
+
+/// Messages whose transactions were dropped, which a client remembers: as many as its workers hold at a time, and more.
+pub const DROPPED_MESSAGES_MAX: usize = 10_000;
+
 /// After its connection was lost, a commit asks so long for its outcome before it answers Unknown. A server that restarts is back
 /// by then.
 pub const OUTCOME_ASKED_FOR: Duration = Duration::from_secs(15);

@@ -1,4 +1,5 @@
-//! The databases that this process has used, each with its idle connections, and sessions with other queue managers.
+//! The state that the clones of a client share: the databases that it has used, each with its idle connections, sessions with other
+//! queue managers, and the messages of calls that were given up.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -6,8 +7,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use handfast_database::{Database, Site};
 use handfast_protocol::{Resource, ResourceName};
 
+use crate::dropped::DroppedMessages;
 use crate::limits::{POOLED_QUEUE_MANAGERS_MAX, POOLED_RESOURCES_MAX};
 use crate::session::Session;
+use crate::unclaimed::Unclaimed;
 
 #[derive(Debug, Default)]
 pub struct Pool {
@@ -15,6 +18,8 @@ pub struct Pool {
     resources: Mutex<BTreeMap<ResourceName, PooledResource>>,
     // The same.
     queue_managers: Mutex<BTreeMap<String, Session>>,
+    pub dropped: DroppedMessages,
+    pub unclaimed: Unclaimed,
 }
 
 #[derive(Debug, Default)]

@@ -8,6 +8,7 @@ use handfast_wire::v1;
 use tokio::time::Instant;
 
 use crate::admin::{OLDER_THAN_MOVES, or_older};
+use crate::error::RequestError;
 use crate::message::Received;
 use crate::position::QueuePosition;
 use crate::receive::{self, ReceiveError};
@@ -24,11 +25,23 @@ pub(crate) struct QueueWork {
     failure: Option<BranchFailure>,
     /// The call that has begun and not ended. If the next call finds it here, it was cancelled.
     calling: Option<&'static str>,
+    /// The first message that it has received.
+    pub received: Option<MessageId>,
+    /// A call has failed for a reason that passes, such as a full queue. That explains a rollback (P103).
+    pub has_met_outage: bool,
 }
 
 impl QueueWork {
     pub fn new(session: Session, transaction: v1::Transaction, deadline: Instant) -> QueueWork {
-        QueueWork { session, transaction, deadline, failure: None, calling: None }
+        QueueWork {
+            session,
+            transaction,
+            deadline,
+            failure: None,
+            calling: None,
+            received: None,
+            has_met_outage: false,
+        }
     }
 
     pub fn deadline(&self) -> Instant {
@@ -55,6 +68,7 @@ impl QueueWork {
             self.fail(RollbackCause::Server { reason: error.to_string() });
         }
         let received = result?;
+        self.received = self.received.or(received.as_ref().map(|received| received.id));
         Ok(received)
     }
 
@@ -62,12 +76,9 @@ impl QueueWork {
         self.enter("a receive").map_err(ReceiveError::RollbackOnly)?;
         let result = receive::receive_at(&self.session, self.transaction.clone(), queue, place).await;
         self.leave();
-        if let Err(error) = &result
-            && error.may_have_happened()
-        {
-            self.fail(RollbackCause::Server { reason: error.to_string() });
-        }
-        Ok(result?)
+        let received = result.inspect_err(|error| self.refused(error))?;
+        self.received.get_or_insert(received.id);
+        Ok(received)
     }
 
     pub async fn send_all(&mut self, messages: Result<Outgoing, SendError>) -> Result<Sent, SendError> {
@@ -78,10 +89,8 @@ impl QueueWork {
             Err(error) => Err(error),
         };
         self.leave();
-        if let Err(SendError::Request(error)) = &result
-            && error.may_have_happened()
-        {
-            self.fail(RollbackCause::Server { reason: error.to_string() });
+        if let Err(SendError::Request(error)) = &result {
+            self.refused(error);
         }
         result
     }
@@ -108,12 +117,15 @@ impl QueueWork {
             Err(error) => Err(or_older(error, older)),
         };
         self.leave();
-        if let Err(error) = &result
-            && error.may_have_happened()
-        {
+        Ok(result.inspect_err(|error| self.refused(error))?)
+    }
+
+    /// A request has failed. If it may have taken effect, the transaction can only be rolled back.
+    fn refused(&mut self, error: &RequestError) {
+        self.has_met_outage |= error.is_retryable();
+        if error.may_have_happened() {
             self.fail(RollbackCause::Server { reason: error.to_string() });
         }
-        Ok(result?)
     }
 
     /// The first thing that went wrong.

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use handfast_database::{BranchFailure, RollbackCause, Secrets, service_key};
-use handfast_protocol::{Blame, MessageId, Resource, Xid};
+use handfast_protocol::{MessageId, Resource, Xid};
 use handfast_wire::v1;
 use handfast_wire::v1::move_message::To;
 use tokio::time::Instant;
@@ -126,6 +126,10 @@ impl QueuesBranch {
         self.work.move_received(received, To::Rejected(error.to_owned())).await
     }
 
+    pub(crate) fn work(&self) -> &QueueWork {
+        &self.work
+    }
+
     pub(crate) fn failure(&self) -> Option<BranchFailure> {
         self.work.failure()
     }
@@ -140,18 +144,18 @@ impl QueuesBranch {
     }
 
     /// Rolls the branch back with its blame. The coordinator rolls it back as well, but without a blame.
-    pub(crate) async fn roll_back(self, blame: Blame) {
+    pub(crate) async fn roll_back(self, blame: v1::Blame) {
         if let Err(error) = self.work.session.ask(self.rollback_of(blame)).await {
             tracing::debug!(server = %self.work.session.server(), %error, "rollback not acknowledged");
         }
     }
 
     /// The same for callers that cannot wait.
-    pub(crate) fn abandon(&self, blame: Blame) {
+    pub(crate) fn abandon(&self, blame: v1::Blame) {
         self.work.session.tell(self.rollback_of(blame));
     }
 
-    fn rollback_of(&self, blame: Blame) -> Ask {
-        Ask::BranchRollback(v1::BranchRollback { xid: Some(self.xid.clone()), blame: Some(blame.into()) })
+    fn rollback_of(&self, blame: v1::Blame) -> Ask {
+        Ask::BranchRollback(v1::BranchRollback { xid: Some(self.xid.clone()), blame: Some(blame) })
     }
 }

@@ -1,5 +1,7 @@
 //! From messages to one Send request: bodies inline where they fit, staged where they do not.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use handfast_database::RollbackCause;
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
@@ -8,7 +10,7 @@ use handfast_wire::v1::new_message::Deliver;
 use handfast_wire::{Malformed, v1};
 
 use crate::body;
-use crate::error::RequestError;
+use crate::error::{Cause, RequestError};
 use crate::limits::SEND_BYTES_MAX;
 use crate::message::Message;
 use crate::session::{Ask, Pending, Session, expect_answer, message_weight};
@@ -30,13 +32,19 @@ pub enum SendError {
 }
 
 impl SendError {
-    /// Whether the same work may succeed when it is done again later.
+    /// Whether the same work may succeed when it is done again later, and sends nothing twice.
     pub fn is_retryable(&self) -> bool {
         match self {
+            SendError::Request(error @ RequestError::Refused(_)) => error.is_retryable() && !error.may_have_happened(),
             SendError::Request(error) => error.is_retryable(),
             SendError::RollbackOnly(cause) => cause.is_retryable(),
             SendError::Message { .. } | SendError::TooLarge { .. } => false,
         }
+    }
+
+    /// Whether the server may have accepted the messages. In a transaction they are rolled back then.
+    pub fn may_have_happened(&self) -> bool {
+        matches!(self, SendError::Request(error) if error.may_have_happened())
     }
 }
 
@@ -45,7 +53,9 @@ impl From<SendError> for RollbackCause {
     fn from(error: SendError) -> RollbackCause {
         match error {
             SendError::RollbackOnly(cause) => cause,
-            error if error.is_retryable() => RollbackCause::Server { reason: error.to_string() },
+            error if error.is_retryable() || error.may_have_happened() => {
+                RollbackCause::Server { reason: error.to_string() }
+            }
             error => RollbackCause::Send { error: error.to_string() },
         }
     }
@@ -154,6 +164,8 @@ pub struct Started {
     answer: Pending,
     /// The number of its messages.
     count: usize,
+    /// No transaction, producer or id keeps a repetition from sending the messages twice.
+    is_unprotected: bool,
 }
 
 /// Stages the bodies that do not fit into a frame and queues the request, but does not wait for its answer. With `on`, the
@@ -176,13 +188,20 @@ pub async fn start(
         mark: sequence.mark,
     });
     let Envelope { transaction, line, once, .. } = envelope;
+    let is_unprotected = transaction.is_none() && producer.is_none() && once.is_empty();
     let ask = Ask::Send(v1::Send { transaction, producer, messages: wire, line, once });
-    Ok(Started { answer: session.start_ask(ask, on.or(staged)).await?, count })
+    Ok(Started { answer: session.start_ask(ask, on.or(staged)).await?, count, is_unprotected })
 }
 
 impl Started {
     pub async fn sent(self, session: &Session) -> Result<Sent, SendError> {
-        let sent = expect_answer!(session, self.answer.await?, Sent, "send")?;
+        let answer = self.answer.await.map_err(|error| match error {
+            RequestError::Lost { server, cause } if self.is_unprotected && !matches!(cause, Cause::Replaced) => {
+                RequestError::Lost { server, cause: Cause::Unconfirmed(Arc::new(cause)) }
+            }
+            error => error,
+        })?;
+        let sent = expect_answer!(session, answer, Sent, "send")?;
         let ids = sent.message_ids(self.count).map_err(|malformed| session.unreadable(malformed))?;
         Ok(Sent { ids, repeated: sent.repeated_send })
     }

@@ -74,7 +74,7 @@ impl SendOptions {
     }
 
     /// Sends once under an id of your own, however often you repeat it. A repetition gets the first ids, and [`Sent::repeated`] says so.
-    /// Other messages under the same id are refused with [`RefusalCode::IdUsed`]. The server remembers an id for 24 hours, and a
+    /// Other messages, another queue or another [`Self::at`] under the same id are refused with [`RefusalCode::IdUsed`]. The server remembers an id for 24 hours, and a
     /// million of them at most. In a transaction there is no such id.
     #[must_use]
     pub fn once(self, id: impl Into<String>) -> SendOptions {

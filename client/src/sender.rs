@@ -74,7 +74,7 @@ impl Future for Receipt {
 }
 
 fn ended(session: &Session) -> RequestError {
-    RequestError::Lost { server: session.server().clone(), cause: Cause::Ended }
+    RequestError::Lost { server: session.server().clone(), cause: Cause::RuntimeEnded }
 }
 
 /// Sends all waiting messages as soon as another request may leave. Meanwhile further messages gather.

@@ -188,11 +188,13 @@ impl Session {
 
     /// Waits for room for one order. The order itself stays outside of this future, which keeps the future small.
     async fn place(&self) -> Result<mpsc::Permit<'_, Order>, RequestError> {
-        self.orders.reserve().await.map_err(|_| self.lost())
+        let ended =
+            || RequestError::Unreachable { server: Arc::clone(&self.shared.server), cause: Cause::RuntimeEnded };
+        self.orders.reserve().await.map_err(|_| ended())
     }
 
     fn lost(&self) -> RequestError {
-        RequestError::Lost { server: Arc::clone(&self.shared.server), cause: Cause::Ended }
+        RequestError::Lost { server: Arc::clone(&self.shared.server), cause: Cause::RuntimeEnded }
     }
 }
 
@@ -229,13 +231,12 @@ impl Drop for Pending {
 
 /// The request that undoes an answer which nobody hears: it rolls back the transaction that began with the answer.
 fn unheard(answer: &Answer) -> Option<Ask> {
-    match answer {
-        Answer::Received(received) => {
-            let begun = received.begun.as_ref()?;
-            Some(Ask::Rollback(v1::Rollback { gtrid: begun.gtrid.clone(), blame: Some(Blame::None.into()) }))
-        }
-        _ => None,
-    }
+    let begun = match answer {
+        Answer::Received(received) => received.begun.as_ref()?,
+        Answer::Begun(begun) => begun,
+        _ => return None,
+    };
+    Some(Ask::Rollback(v1::Rollback { gtrid: begun.gtrid.clone(), blame: Some(Blame::None.into()) }))
 }
 
 /// Takes the one kind of answer that fits the request.

@@ -1,5 +1,6 @@
 //! The transaction that an application works in.
 
+mod abandon;
 mod join;
 
 use std::collections::BTreeMap;
@@ -37,7 +38,11 @@ use crate::send_options::SendOptions;
 use crate::session::{Ask, Session, expect_answer};
 
 /// A transaction. In it you receive messages, change databases and send messages. End it with [`Transaction::commit`] or
-/// [`Transaction::rollback`]. If you drop it, it rolls back (P21).
+/// [`Transaction::rollback`].
+///
+/// If you drop it, it rolls back. The first drop counts nothing against a message, since it may be a cancellation. A panic counts
+/// like [`Transaction::abandon`], and so does each further drop with the same message, unless a registered database is down. So a
+/// handler that always leaves by `?` does not block its queue.
 #[derive(Debug)]
 #[must_use = "a transaction that is dropped rolls back"]
 pub struct Transaction {
@@ -82,8 +87,9 @@ impl Transaction {
         let Some(mut wire) = receive::ask_for(&session, ask).await? else { return Ok(None) };
         let begun = wire.begun.take().ok_or_else(|| session.unreadable(Malformed::Missing("begun")))?;
         // From here on a drop rolls the transaction back.
-        let transaction = Transaction::begun(session, pool, &begun, Instant::now() + timeout)?;
+        let mut transaction = Transaction::begun(session, pool, &begun, Instant::now() + timeout)?;
         let received = receive::whole(&transaction.own.session, wire).await?;
+        transaction.own.received = Some(received.id);
         Ok(Some((transaction, received)))
     }
 
@@ -309,7 +315,7 @@ impl Transaction {
     }
 
     /// Commits the transaction. From the first poll on, the commit runs by itself: if you drop the future, the commit goes on and
-    /// is not rolled back (P21).
+    /// is not rolled back. [`Handfast::outcome`](crate::Handfast::outcome) then tells the result by [`Self::id`].
     pub async fn commit(self) -> CommitOutcome {
         let (ending, in_doubt) = self.end();
         PhaseTwo::with_phase_one(ending, in_doubt).outcome().await
@@ -390,30 +396,6 @@ impl Transaction {
     /// The first failure of this transaction or of a branch.
     fn failure(&self) -> Option<BranchFailure> {
         self.own.failure().or_else(|| self.branches.values().find_map(Branch::failure))
-    }
-}
-
-impl Drop for Transaction {
-    fn drop(&mut self) {
-        if !self.is_ended {
-            let failure = self.failure();
-            let is_doubtful = failure.as_ref().is_some_and(|failure| failure.doubt().is_some());
-            let blame = failure.map(|failure| failure.blame).unwrap_or_default();
-            let is_uncertain = self.joining.is_some() || is_doubtful;
-            if self.commit_request.is_some() || is_uncertain && blame != Blame::None {
-                // It is not certain yet whether the database decides, or whether the messages are to blame.
-                let runtime = self.own.session.runtime().clone();
-                runtime.spawn(self.ending().roll_back(blame));
-                return;
-            }
-            for branch in self.branches.values() {
-                if let Branch::Queues(branch) = branch {
-                    branch.abandon(blame.clone());
-                }
-            }
-            let blame = Some(blame.into());
-            self.own.session.tell(Ask::Rollback(v1::Rollback { gtrid: self.id.to_string(), blame }));
-        }
     }
 }
 

@@ -83,6 +83,20 @@ async fn a_refusal_is_told_as_it_is() {
 }
 
 #[tokio::test]
+async fn a_send_whose_answer_is_lost_is_not_retryable() {
+    let mut server = ScriptedServer::start().await;
+    let handfast = Handfast::connect(&server.url()).await.unwrap();
+    let mut peer = server.accept().await;
+    let script = async {
+        peer.next().await;
+        peer.lose();
+    };
+    let (_, lost) = tokio::join!(script, handfast.send("orders", Message::text("17")));
+    let error = lost.unwrap_err();
+    assert!(error.may_have_happened() && !error.is_retryable(), "{error}");
+}
+
+#[tokio::test]
 async fn a_loss_is_told_to_those_in_flight_and_the_next_request_makes_a_new_connection() {
     let mut server = ScriptedServer::start().await;
     let handfast = Handfast::connect(&server.url()).await.unwrap();

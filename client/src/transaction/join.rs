@@ -10,7 +10,7 @@ use handfast_protocol::{Resource, ResourceKind, ResourceName};
 use super::{Transaction, resource_name};
 use crate::branch::Branch;
 use crate::enlist::{EnlistError, Enlisted, not_enlisted};
-use crate::limits::BRANCHES_MAX;
+use crate::limits::{BRANCHES_MAX, JOIN_ENDS_AHEAD};
 use crate::queues::QueuesBranch;
 
 const JOINING: &str = "joining a resource";
@@ -73,7 +73,9 @@ impl Transaction {
         if let Some(asked) = asked.filter(|asked| *asked != database.name()) {
             return Err(other(asked));
         }
-        let (until, runtime) = (self.own.deadline(), self.own.session.runtime());
+        // A database that keeps the join waiting must not cause a timeout, which would count against the messages (P103).
+        let until = self.own.deadline() - JOIN_ENDS_AHEAD.min(self.own.time_left() / 10);
+        let runtime = self.own.session.runtime();
         let site = self.pool.site(database, &resource.name);
         let joined = site.join(Joining { resource, lent, until, runtime }).await;
         joined.map_err(|error| EnlistError::at(resource, error))
@@ -166,6 +168,7 @@ impl Transaction {
         let enlisted = Enlisted::ask(&self.own.session, self.id, name).await;
         enlisted.map_err(|error| {
             self.own.leave();
+            self.own.has_met_outage |= error.is_retryable();
             if error.may_have_happened() {
                 self.own.fail(not_enlisted(name, &error));
             }

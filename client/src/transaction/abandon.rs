@@ -1,0 +1,79 @@
+//! Rollbacks whose cause the client does not know: an application's own error, a panic, or a drop (P103).
+
+use handfast_protocol::Blame;
+use handfast_wire::v1;
+
+use super::Transaction;
+use crate::branch::Branch;
+use crate::error::RequestError;
+use crate::queue_work::QueueWork;
+use crate::session::Ask;
+
+impl Transaction {
+    /// Rolls back after an error of your own, when you cannot tell whether the received messages caused it. This counts in their
+    /// `abandoned`: from the second time on they wait as the queue's `retry` says, and after `max-abandoned` times they are
+    /// dead-lettered with `error`.
+    ///
+    /// If the transaction has failed by itself, that failure decides instead: a database that is down or a full queue counts
+    /// nothing, and a value that the database refused counts as a failed attempt.
+    pub async fn abandon(self, error: &str) -> Result<(), RequestError> {
+        if self.is_explained() {
+            let blame = self.blame();
+            return self.rollback(blame).await.map(drop);
+        }
+        let (ending, in_doubt) = self.end();
+        // Without a result, the runtime is shutting down.
+        in_doubt.runtime().spawn(ending.abandon(v1::Blame::unknown(error.to_owned()))).await.unwrap_or(Ok(()))
+    }
+
+    fn queue_work(&self) -> impl Iterator<Item = &QueueWork> {
+        let others = self.branches.values().filter_map(|branch| match branch {
+            Branch::Queues(branch) => Some(branch.work()),
+            Branch::Database(_) => None,
+        });
+        std::iter::once(&self.own).chain(others)
+    }
+
+    /// Whether the client has seen a reason for a rollback.
+    fn is_explained(&self) -> bool {
+        self.failure().is_some() || self.queue_work().any(|work| work.has_met_outage)
+    }
+
+    /// The blame for a drop that counts against the messages although no failure was seen.
+    fn blame_of_drop(&self) -> Option<v1::Blame> {
+        let message = self.queue_work().find_map(|work| work.received).filter(|_| !self.is_explained())?;
+        if std::thread::panicking() {
+            return Some(v1::Blame::unknown("the consumer panicked".to_owned()));
+        }
+        (self.pool.dropped.is_again(message) || self.time_left().is_zero()).then(|| v1::Blame::unknown(String::new()))
+    }
+}
+
+impl Drop for Transaction {
+    fn drop(&mut self) {
+        if self.is_ended {
+            return;
+        }
+        let runtime = self.own.session.runtime().clone();
+        let unknown = self.blame_of_drop();
+        let failure = self.failure();
+        let is_doubtful = failure.as_ref().is_some_and(|failure| failure.doubt().is_some());
+        let blame = failure.map(|failure| failure.blame).unwrap_or_default();
+        let is_uncertain = self.joining.is_some() || is_doubtful;
+        if self.commit_request.is_some() || is_uncertain && blame != Blame::None {
+            // It is not certain yet whether the database decides, or whether the messages are to blame.
+            match unknown {
+                Some(unknown) => drop(runtime.spawn(self.ending().abandon(unknown))),
+                None => drop(runtime.spawn(self.ending().roll_back(blame))),
+            }
+            return;
+        }
+        let blame = unknown.unwrap_or_else(|| blame.into());
+        for branch in self.branches.values() {
+            if let Branch::Queues(branch) = branch {
+                branch.abandon(blame.clone());
+            }
+        }
+        self.own.session.tell(Ask::Rollback(v1::Rollback { gtrid: self.id.to_string(), blame: Some(blame) }));
+    }
+}
