@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use super::bench_compare;
 use super::database::{DatabaseArgs, kind};
-use super::output::print_done;
+use super::output::print_report;
 use super::stop_signal::stop_signal;
 use super::{CommandError, Ended, Options, ServerPlace};
 use crate::server::{RESERVE_BYTES_MIN, Role, ServeOptions, Server};
@@ -192,7 +192,7 @@ impl Run {
             compared: Compared::of(&measured.figures, &limit),
             memory_peak: place.memory_peak(),
         };
-        print_done(options.output, &report, &report.table())?;
+        print_report(options.output, &report, &report.table())?;
         subject.end().await
     }
 

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::bench::{Run, measure, measure_limit};
 use super::bench_opponent::Opponent;
-use super::output::print_done;
+use super::output::print_report;
 use super::stop_signal::stop_signal;
 use super::{CommandError, Ended, Options, ServerPlace};
 
@@ -125,7 +125,7 @@ impl Args {
             handfast: Side::of("handfast", "", load.concurrency, &ours, &ours),
             rivals: rivals.map(|(((name, what), of), workers)| Side::of(name, what, workers, of, &ours)).collect(),
         };
-        print_done(options.output, &report, &report.table())?;
+        print_report(options.output, &report, &report.table())?;
         subject.end().await
     }
 }

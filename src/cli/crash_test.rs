@@ -9,7 +9,7 @@ use handfast_crash_test::{Run, Settings, Work, draw_seed};
 use handfast_trigger_runner::{Observer, WORKERS_MAX};
 
 use super::database::{DatabaseArgs, kind};
-use super::output::print_done;
+use super::output::print_report;
 use super::progress::Progress;
 use super::{CommandError, Ended, Options};
 
@@ -121,7 +121,7 @@ impl Args {
             std::fs::remove_dir_all(&run_directory).map_err(CommandError::Process)?;
         }
         let sentence = format!("{}\nThe report is in {}.", report.text(), directory.display());
-        print_done(options.output, &report, &sentence)?;
+        print_report(options.output, &report, &sentence)?;
         Ok(if report.is_good() { Ended::Done } else { Ended::Unsound })
     }
 }

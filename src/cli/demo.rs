@@ -9,7 +9,7 @@ pub use handfast_demo::Error as DemoError;
 use handfast_demo::{KillPlan, LedgerChoice, OrderSource, OwnSql, Settings};
 
 use super::database::by_url;
-use super::output::print_done;
+use super::output::print_report;
 use super::progress::Progress;
 use super::stop_signal::stop_signal;
 use super::{CommandError, Ended, Options};
@@ -93,7 +93,7 @@ impl Args {
         let audited = handfast_demo::run(&settings, stopped, tell).await;
         drop(progress);
         let audit = audited.map_err(CommandError::Demo)?;
-        print_done(options.output, &audit, &audit.text())?;
+        print_report(options.output, &audit, &audit.text())?;
         if let Some(kept) = &audit.kept {
             eprintln!("everything is kept in {}", kept.display());
         }

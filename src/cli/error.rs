@@ -11,6 +11,7 @@ use handfast_trigger_runner::TriggerError;
 use super::crash_test::CrashTestError;
 use super::demo::DemoError;
 use super::send_many::ImportFailed;
+use super::subject::SubjectError;
 use crate::server::ServeError;
 
 #[derive(Debug, thiserror::Error)]
@@ -85,6 +86,8 @@ pub enum CommandError {
     #[error("there is no remote {name}; see: handfast remote list")]
     NoRemote { name: RemoteName },
     #[error(transparent)]
+    Subject(#[from] SubjectError),
+    #[error(transparent)]
     RemoteName(#[from] RemoteNameError),
     #[error("name a setting of queue {queue}, such as --quota 1GiB; see: handfast queue set --help")]
     NothingToSet { queue: QueueName },
@@ -118,7 +121,13 @@ impl CommandError {
                 | CommandError::NoDatabase
                 | CommandError::NothingToSet { .. }
                 | CommandError::Form(_)
+                | CommandError::Subject(_)
         )
+    }
+
+    /// Whether line ends are part of the text's layout, as in the log of a private database. In other errors they come from data.
+    pub(super) fn has_several_lines(&self) -> bool {
+        matches!(self, CommandError::Bench(_) | CommandError::CrashTest(_) | CommandError::Demo(_))
     }
 
     /// Whether the reader of standard output has closed it.

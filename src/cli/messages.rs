@@ -1,33 +1,35 @@
 //! Messages on standard output: bodies for people and pipes, records for programs.
 
-use std::io::{self, BufWriter, Stdout, Write};
+use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 
 use handfast_client::Received;
 use handfast_records::MessageRecord;
 
 use super::OutputFormat;
+use super::escape::{self, SafeJson};
 use super::output::JsonArray;
 
-/// Prints messages one after the other. Text is followed by a line end; other bodies are written as they are.
+/// Prints messages one after the other. Text is followed by a line end; other bodies are written as they are. A
+/// terminal gets control characters and bytes that are no text as escapes.
 #[derive(Debug)]
 pub enum MessagePrinter {
-    Text { out: BufWriter<Stdout>, places: bool },
-    Json(JsonArray<BufWriter<Stdout>>),
+    Text { out: BufWriter<Stdout>, places: bool, is_terminal: bool },
+    Json(JsonArray<SafeJson<BufWriter<Stdout>>>),
 }
 
 impl MessagePrinter {
     pub fn begin(format: OutputFormat) -> io::Result<MessagePrinter> {
-        let out = BufWriter::new(io::stdout());
+        let (out, is_terminal) = (BufWriter::new(io::stdout()), io::stdout().is_terminal());
         Ok(match format {
-            OutputFormat::Text => MessagePrinter::Text { out, places: false },
-            OutputFormat::Json => MessagePrinter::Json(JsonArray::begin(out)?),
+            OutputFormat::Text => MessagePrinter::Text { out, places: false, is_terminal },
+            OutputFormat::Json => MessagePrinter::Json(JsonArray::begin(SafeJson::new(out, is_terminal))?),
         })
     }
 
     /// Prints the place of each message before its body. JSON always has it.
     pub fn with_places(self, places: bool) -> MessagePrinter {
         match self {
-            MessagePrinter::Text { out, .. } => MessagePrinter::Text { out, places },
+            MessagePrinter::Text { out, is_terminal, .. } => MessagePrinter::Text { out, places, is_terminal },
             json @ MessagePrinter::Json(_) => json,
         }
     }
@@ -39,12 +41,17 @@ impl MessagePrinter {
     /// Prints a message with the transaction that holds it, if one does.
     pub fn print_held(&mut self, message: &Received, holder: Option<&str>) -> io::Result<()> {
         match self {
-            MessagePrinter::Text { out, places } => {
+            MessagePrinter::Text { out, places, is_terminal } => {
                 if *places {
                     write!(out, "{}  ", message.place)?;
                 }
                 if let Some(transaction) = holder {
-                    write!(out, "held by {transaction}  ")?;
+                    write!(out, "held by {}  ", escape::one_line(transaction))?;
+                }
+                if *is_terminal {
+                    // In a listing, a line of a body must not pass for another message.
+                    let escape = if *places || holder.is_some() { escape::one_line } else { escape::lines };
+                    return writeln!(out, "{}", escape::bytes(&message.body, escape));
                 }
                 out.write_all(&message.body)?;
                 if message.text().is_ok() {

@@ -18,8 +18,10 @@ mod dead_letter;
 mod demo;
 mod environment;
 mod error;
+mod escape;
 mod form;
 mod input;
+mod log;
 mod man_pages;
 mod messages;
 mod options;
@@ -38,6 +40,7 @@ mod server_place;
 mod settings;
 mod status;
 mod stop_signal;
+mod subject;
 mod terminal;
 mod transaction;
 mod trigger;
@@ -185,8 +188,9 @@ fn finish(result: Result<Ended, CommandError>) -> ExitCode {
         // The reader of standard output has closed it because it has read enough.
         Err(error) if error.is_broken_pipe() => ExitCode::SUCCESS,
         Err(error) => {
+            let escape = if error.has_several_lines() { escape::lines } else { escape::one_line };
             // Without a standard error there is nobody to tell.
-            writeln!(std::io::stderr(), "error: {error}").ok();
+            writeln!(std::io::stderr(), "error: {}", escape(&error.to_string())).ok();
             if error.is_wrong_usage() { ExitCode::from(2) } else { ExitCode::FAILURE }
         }
     }

@@ -1,12 +1,13 @@
 //! The options of every command: the server that it talks to, and the format of its output.
 
-use std::io::IsTerminal;
 use std::panic::resume_unwind;
 use std::time::{Duration, Instant};
 
 use handfast_client::Handfast;
 use tokio::runtime::{Builder, Runtime};
+use tracing::Level;
 
+use super::log::{self, LogFormat};
 use super::{CommandError, Ended, OutputFormat};
 
 /// Pause between two tries while a server is away.
@@ -56,7 +57,7 @@ impl Options {
 
     /// Runs a command that talks to a server. Warnings and errors are logged.
     pub fn block_on(&self, command: impl Future<Output = Result<Ended, CommandError>>) -> Result<Ended, CommandError> {
-        start_log();
+        log::start(Level::WARN, LogFormat::Text);
         let runtime = Runtime::new().map_err(CommandError::Process)?;
         runtime.block_on(command)
     }
@@ -67,22 +68,11 @@ impl Options {
         &self,
         command: impl Future<Output = Result<Ended, CommandError>> + Send + 'static,
     ) -> Result<Ended, CommandError> {
-        start_log();
+        log::start(Level::WARN, LogFormat::Text);
         let runtime = Builder::new_current_thread().enable_all().build().map_err(CommandError::Process)?;
         // The command runs as a task. If `block_on` ran it directly, it would wait until all tasks rest and the sockets
         // were looked at.
         let running = runtime.spawn(command);
         runtime.block_on(running).unwrap_or_else(|ended| resume_unwind(ended.into_panic()))
     }
-}
-
-/// The log's filter, unless `RUST_LOG` sets another one. A command may run a queue manager in its process. Raft's
-/// messages about its only member are of use to developers alone.
-const LOG_FILTER: &str = "warn,openraft=error";
-
-fn start_log() {
-    let filter = tracing_subscriber::EnvFilter::try_from_default_env();
-    let filter = filter.unwrap_or_else(|_| tracing_subscriber::EnvFilter::new(LOG_FILTER));
-    let ansi = std::io::stderr().is_terminal();
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(ansi).init();
 }

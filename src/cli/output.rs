@@ -3,10 +3,12 @@
 //! Both are made of the same records, so they cannot contradict each other. If a write fails, the command fails, unless
 //! the reader has closed the pipe.
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 
 use serde::Serialize;
 use serde_json::Value;
+
+use super::escape::{self, SafeJson, one_line};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum OutputFormat {
@@ -18,10 +20,7 @@ pub enum OutputFormat {
 pub fn print_list<T: Serialize>(format: OutputFormat, records: &[T], columns: &[&str]) -> io::Result<()> {
     let mut out = io::stdout().lock();
     match format {
-        OutputFormat::Json => {
-            serde_json::to_writer_pretty(&mut out, records)?;
-            writeln!(out)?;
-        }
+        OutputFormat::Json => print_json(&mut out, records)?,
         OutputFormat::Text => {
             let mut rows = vec![columns.iter().map(|column| column.replace('_', " ").to_uppercase()).collect()];
             for record in records {
@@ -38,10 +37,7 @@ pub fn print_list<T: Serialize>(format: OutputFormat, records: &[T], columns: &[
 pub fn print_one<T: Serialize>(format: OutputFormat, record: &T) -> io::Result<()> {
     let mut out = io::stdout().lock();
     match format {
-        OutputFormat::Json => {
-            serde_json::to_writer_pretty(&mut out, record)?;
-            writeln!(out)?;
-        }
+        OutputFormat::Json => print_json(&mut out, record)?,
         OutputFormat::Text => print_fields(&mut out, &serde_json::to_value(record)?, "")?,
     }
     out.flush()
@@ -49,14 +45,41 @@ pub fn print_one<T: Serialize>(format: OutputFormat, record: &T) -> io::Result<(
 
 /// Prints the result of an action: a sentence for people, a record for programs.
 pub fn print_done<T: Serialize>(format: OutputFormat, record: &T, sentence: &str) -> io::Result<()> {
+    print_report(format, record, &one_line(sentence))
+}
+
+/// As [`print_done`], with a text of several lines.
+pub fn print_report<T: Serialize>(format: OutputFormat, record: &T, text: &str) -> io::Result<()> {
     match format {
         OutputFormat::Json => print_one(format, record),
         OutputFormat::Text => {
             let mut out = io::stdout().lock();
-            writeln!(out, "{sentence}")?;
+            writeln!(out, "{}", escape::lines(text))?;
             out.flush()
         }
     }
+}
+
+/// Prints a line for people on standard error.
+pub fn print_note(note: &str) {
+    // Without a standard error there is nobody to tell.
+    writeln!(io::stderr(), "{}", one_line(note)).ok();
+}
+
+/// Prints names, and a text beside each.
+pub fn print_pairs(pairs: &[(&str, String)]) -> io::Result<()> {
+    let width = pairs.iter().map(|(name, _)| name.chars().count()).max().unwrap_or(0);
+    let mut out = io::stdout().lock();
+    for (name, text) in pairs {
+        writeln!(out, "{}", one_line(&format!("{name:width$}   {text}")))?;
+    }
+    out.flush()
+}
+
+fn print_json<T: Serialize + ?Sized>(out: &mut (impl Write + IsTerminal), value: &T) -> io::Result<()> {
+    let is_terminal = out.is_terminal();
+    serde_json::to_writer_pretty(SafeJson::new(&mut *out, is_terminal), value)?;
+    writeln!(out)
 }
 
 /// A JSON array that is printed element by element, so that a list of any length is one array.
@@ -109,7 +132,7 @@ fn print_fields(out: &mut impl Write, value: &Value, indent: &str) -> io::Result
     };
     let width = fields.keys().map(String::len).max().unwrap_or(0);
     for (name, value) in fields {
-        let name = name.replace('_', " ");
+        let name = one_line(&name.replace('_', " "));
         match value {
             Value::Array(elements) if !elements.is_empty() => {
                 writeln!(out, "{indent}{name}")?;
@@ -135,13 +158,8 @@ fn cell(value: &Value) -> String {
         Value::String(text) if text.is_empty() => "-".to_owned(),
         Value::String(text) => one_line(text),
         Value::Array(elements) if elements.is_empty() => "-".to_owned(),
-        Value::Number(_) | Value::Array(_) | Value::Object(_) => value.to_string(),
+        Value::Number(_) | Value::Array(_) | Value::Object(_) => one_line(&value.to_string()),
     }
-}
-
-fn one_line(text: &str) -> String {
-    let escape = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
-    text.chars().map(escape).collect()
 }
 
 #[cfg(test)]

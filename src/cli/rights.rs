@@ -1,12 +1,10 @@
 //! The rights on queues, and on the queue manager. `handfast queue` and `handfast user` have these commands.
 
-use std::io::Write;
-
 use handfast_client::{Handfast, Rights, RightsOn, UnknownRight};
 use handfast_protocol::QueueName;
 use handfast_records::{RightsChanged, RightsRecord};
 
-use super::output::{print_done, print_list, print_one};
+use super::output::{print_done, print_list, print_one, print_pairs};
 use super::queue::queue_name;
 use super::{CommandError, OutputFormat};
 
@@ -103,12 +101,7 @@ pub async fn show(handfast: &Handfast, output: OutputFormat, queue: Option<&Queu
         OutputFormat::Json => print_list(output, &records, &[])?,
         OutputFormat::Text => {
             let lines: Vec<(&str, String)> = records.iter().map(RightsRecord::columns).collect();
-            let width = lines.iter().map(|(name, _)| name.chars().count()).max().unwrap_or(0);
-            let mut out = std::io::stdout().lock();
-            for (name, rights) in lines {
-                writeln!(out, "{name:width$}   {rights}")?;
-            }
-            out.flush()?;
+            print_pairs(&lines)?;
         }
     }
     Ok(())

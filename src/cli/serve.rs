@@ -1,6 +1,6 @@
 //! `handfast serve`: a server in this process, until it is told to stop. `handfast-coordinator serve` runs one as well.
 
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -10,8 +10,9 @@ use handfast_protocol::{RemoteName, RemoteNameError, UserName};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sd_notify::NotifyState;
 use tokio::runtime::Builder;
-use tracing_subscriber::EnvFilter;
+use tracing::Level;
 
+use super::log::{self, LogFormat};
 use super::stop_signal::stop_signal;
 use super::{CommandError, Ended, Options, environment};
 use crate::server::{HostName, PublicAddress, RESERVE_BYTES_MIN, Role, ServeOptions, Server, ServerBuilder};
@@ -68,13 +69,13 @@ pub struct Common {
     /// The name or IP address by which clients on other machines reach this server, with a port if it is another one
     #[arg(long, env = "HANDFAST_ADVERTISE", value_name = "HOST[:PORT]")]
     pub advertise: Option<PublicAddress>,
-    /// A certificate in PEM, with those between it and its authority; the server makes its own otherwise
+    /// A certificate in PEM or DER, with those between it and its authority; the server makes its own otherwise
     #[arg(long, env = "HANDFAST_CERTIFICATE", value_name = "FILE", requires = "certificate_key")]
     pub certificate: Option<PathBuf>,
-    /// The key of that certificate in PEM; both files are read again when they change
+    /// The key of that certificate, without a passphrase; both files are read again when they change
     #[arg(long, env = "HANDFAST_CERTIFICATE_KEY", value_name = "FILE", requires = "certificate")]
     pub certificate_key: Option<PathBuf>,
-    /// The authorities that sign the certificates of clients, in PEM; see: handfast user certificate
+    /// The authorities that sign the certificates of clients, in PEM or DER; see: handfast user certificate
     #[arg(long, env = "HANDFAST_CLIENT_CA", value_name = "FILE")]
     pub client_ca: Option<PathBuf>,
     /// The administrator to add if there is no user yet; the key is printed once
@@ -140,12 +141,6 @@ impl Common {
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum LogFormat {
-    Text,
-    Json,
-}
-
 impl Args {
     pub fn run(self, _options: &Options) -> Result<Ended, CommandError> {
         let data = data_directory(self.data, "handfast")?;
@@ -159,7 +154,7 @@ impl Args {
 
 /// Serves until a signal asks for a clean stop.
 pub fn serve(builder: ServerBuilder, options: ServeOptions, common: Common) -> Result<Ended, CommandError> {
-    start_log(common.log_format);
+    log::start(Level::INFO, common.log_format);
     for name in environment::names_without_effect()? {
         tracing::warn!("{name} is unknown and has no effect");
     }
@@ -229,20 +224,6 @@ fn announcement(server: &mut Server) -> Vec<String> {
 fn tell_systemd(states: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(states) {
         tracing::warn!(%error, "systemd cannot be told how the server is");
-    }
-}
-
-/// The log's filter, unless `RUST_LOG` sets another one. Raft's messages about the only member are of use to developers
-/// alone.
-const LOG_FILTER: &str = "info,openraft=error";
-
-fn start_log(format: LogFormat) {
-    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(LOG_FILTER));
-    let ansi = std::io::stderr().is_terminal();
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(ansi);
-    match format {
-        LogFormat::Text => log.init(),
-        LogFormat::Json => log.json().init(),
     }
 }
 

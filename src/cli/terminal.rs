@@ -2,6 +2,8 @@
 
 use std::io::{self, IsTerminal, Read, Write};
 
+use super::escape::one_line;
+
 /// Standard input and standard error are both terminals.
 pub fn is_there() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
@@ -13,7 +15,7 @@ pub fn confirm(question: &str) -> io::Result<bool> {
         return Ok(true);
     }
     let mut terminal = io::stderr().lock();
-    write!(terminal, "{question} [y/N] ")?;
+    write!(terminal, "{} [y/N] ", one_line(question))?;
     terminal.flush()?;
     let mut answer = String::new();
     io::stdin().read_line(&mut answer)?;

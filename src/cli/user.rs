@@ -3,10 +3,12 @@
 use std::io::Write;
 use std::time::Duration;
 
-use handfast_client::{Handfast, MadeKey, NewKey, Rights};
+use handfast_client::{Handfast, MadeKey, NewKey, Rights, UserView};
 use handfast_records::{KeyRecord, UserChanged, UserRecord};
 
-use super::output::{print_done, print_list, print_one};
+use super::escape::one_line;
+use super::output::{print_done, print_list, print_note, print_one, print_pairs};
+use super::subject::canonical_subject;
 use super::{CommandError, Ended, Options, OutputFormat, parse_duration, rights};
 
 #[derive(Debug, clap::Args)]
@@ -77,7 +79,7 @@ enum Action {
     /// Let a user enter with a client certificate; see --client-ca of: handfast serve
     Certificate {
         name: String,
-        /// The subject of the certificate, such as CN=till,O=Shop
+        /// The subject of the certificate, such as CN=till,O=Shop, or as openssl x509 -noout -subject prints it
         subject: String,
         /// Take the certificate away from its user
         #[arg(long)]
@@ -119,7 +121,9 @@ impl Args {
                 let records: Vec<UserRecord> = handfast.users().await?.into_iter().map(UserRecord::from).collect();
                 match output {
                     OutputFormat::Json => print_list(output, &records, &[])?,
-                    OutputFormat::Text => print_users(&records)?,
+                    OutputFormat::Text => {
+                        print_pairs(&records.iter().map(|user| (user.name(), user.summary())).collect::<Vec<_>>())?;
+                    }
                 }
             }
             Action::Grant { name, rights } => rights::change(&handfast, output, None, &name, &rights, &[]).await?,
@@ -160,6 +164,10 @@ async fn change(handfast: &Handfast, output: OutputFormat, action: Action) -> Re
             (name, "left", sentence)
         }
         Action::Certificate { name, subject, remove } => {
+            // A subject that was stored in another form is removed in that form.
+            let is_stored = |users: Vec<UserView>| users.iter().any(|user| user.certificates.contains(&subject));
+            let is_verbatim = remove && handfast.users().await.is_ok_and(is_stored);
+            let subject = if is_verbatim { subject } else { canonical_subject(&subject)? };
             handfast.bind_certificate(&subject, (!remove).then_some(name.as_str())).await?;
             let sentence = match remove {
                 true => format!("the certificate {subject} belongs to nobody"),
@@ -183,19 +191,15 @@ fn show_key(output: OutputFormat, name: &str, made: &MadeKey) -> Result<(), Comm
         OutputFormat::Json => print_one(output, &KeyRecord::new(name, made))?,
         OutputFormat::Text => {
             let mut out = std::io::stdout().lock();
-            writeln!(out, "export HANDFAST_SERVER='{}'\nexport HANDFAST_KEY={}", made.server, made.key)?;
+            writeln!(
+                out,
+                "export HANDFAST_SERVER='{}'\nexport HANDFAST_KEY={}",
+                one_line(&made.server),
+                one_line(&made.key)
+            )?;
             out.flush()?;
         }
     }
-    made.notes.iter().for_each(|note| eprintln!("{note}"));
+    made.notes.iter().for_each(|note| print_note(note));
     Ok(())
-}
-
-fn print_users(records: &[UserRecord]) -> Result<(), CommandError> {
-    let mut out = std::io::stdout().lock();
-    let width = records.iter().map(|record| record.name().chars().count()).max().unwrap_or(0);
-    for record in records {
-        writeln!(out, "{:width$}   {}", record.name(), record.summary())?;
-    }
-    Ok(out.flush()?)
 }

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::harness::{Run, Server};
+use crate::harness::{Run, Server, handfast, until};
 
 /// Runs a command of ours as if `typed` were typed at a terminal. Both of its outputs come as one.
 fn at_terminal(server: &Server, args: &str, typed: &str) -> Run {
@@ -41,4 +41,50 @@ fn a_send_without_a_body_says_what_it_waits_for() {
     assert!(lines.text().contains("type one message a line; end it with Ctrl-D"), "{}", lines.text());
     assert_eq!(server.bodies("orders"), ["tea\n", "milk"]);
     server.run_with(&["send", "orders"], b"quiet").ok();
+}
+
+/// Clears the screen in two ways, turns the rest of its line around, and begins a line of its own.
+const HOSTILE: &str = "\u{1b}[2J\u{9b}2J\u{202e}\nforged";
+
+#[track_caller]
+fn assert_is_text(printed: &str) {
+    assert!(printed.contains("forged") && !printed.contains(['\u{1b}', '\u{9b}', '\u{202e}']), "{printed:?}");
+}
+
+#[test]
+fn text_of_users_reaches_a_terminal_as_text_and_a_pipe_unchanged() {
+    let server = Server::start();
+    server.run(&["queue", "create", "orders", "--label", HOSTILE]).ok();
+    server.run(&["send", "orders", HOSTILE, "--label", HOSTILE]).ok();
+    server.run(&["user", "add", "shop", "--label", HOSTILE]).done();
+    let listings = [
+        "peek orders --places",
+        "peek orders --output json",
+        "queue show orders",
+        "queue list --output json",
+        "user list",
+    ];
+    for command in listings.into_iter().chain(["queue set orders --label new"]) {
+        let run = at_terminal(&server, command, "");
+        assert_is_text(run.text());
+        assert!(!run.text().contains("\nforged"), "{command}: {}", run.text());
+    }
+    assert_is_text(server.run(&["trigger", "run", HOSTILE]).refused(1));
+    assert_eq!(server.run(&["peek", "orders"]).ok(), format!("{HOSTILE}\n"));
+    server.run_with(&["send", "orders"], b"\x9b2J\xff").ok();
+    let received = at_terminal(&server, "receive orders --count 2", "");
+    assert_eq!(received.text(), "\\u{1b}[2J\\u{9b}2J\\u{202e}\r\nforged\r\n\\x9b2J\\xff\r\n");
+}
+
+#[test]
+fn each_event_of_a_log_is_one_line_of_text() {
+    let text = |args: &[&str]| handfast(args);
+    let json = |args: &[&str]| handfast(&[&["serve", "--log-format", "json"], &args[1..]].concat());
+    for program in [text, json] {
+        // The server logs the name of its directory.
+        let server = Server::start_on(program, tempfile::TempDir::with_prefix(HOSTILE).unwrap());
+        until("the start is logged", || server.log().contains("forged"));
+        assert_is_text(&server.log());
+        assert!(!server.log().contains("\nforged"), "{}", server.log());
+    }
 }
