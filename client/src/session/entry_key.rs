@@ -14,8 +14,10 @@ const VARIABLE: &str = "HANDFAST_KEY";
 pub struct EntryKey(Arc<HeaderValue>);
 
 impl EntryKey {
-    /// `None` if the text has not the form of a key. It is not repeated, because it may be a password.
+    /// `None` if the text has not the form of a key. It is not repeated, because it may be a password. White space around
+    /// it is dropped: a secret that was made from a file ends with a line feed.
     pub fn new(text: &str) -> Option<EntryKey> {
+        let text = text.trim_start_matches('\u{feff}').trim();
         if !is_key(text) {
             return None;
         }
@@ -58,7 +60,10 @@ mod tests {
         let key = EntryKey::new(&text).unwrap();
         assert_eq!(key.header().to_str().unwrap(), format!("Bearer {text}"));
         assert!(!format!("{key:?} {:?}", key.header()).contains("0a0a"));
-        for other in ["", "s3cret", "hfk_", &text[1..], &format!("{text}0"), &text.replace('a', "g")] {
+        for padded in [format!("{text}\n"), format!("\u{feff} {text}\r\n")] {
+            assert_eq!(EntryKey::new(&padded).unwrap().header(), key.header());
+        }
+        for other in ["", "\n", "s3cret", "hfk_", &text[1..], &format!("{text}0"), &text.replace('a', "g")] {
             assert!(EntryKey::new(other).is_none(), "{other}");
         }
     }
