@@ -1,22 +1,26 @@
 //! The certificate that the server shows. It is exchanged while the server runs, because one that has ended stops every client.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use handfast_tls::provider;
 use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, KeyPair, KeyUsagePurpose};
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use x509_cert::Certificate;
-use x509_cert::der::Decode;
+use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
+use x509_cert::der::{Decode, Encode};
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 
 use super::authority::{Authority, date};
+use super::host_names::HostName;
+use super::log_throttle::LogThrottle;
+use super::pem_files;
 use super::tls_error::TlsError;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -24,6 +28,9 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 /// The life of a certificate of the server's own authority, and the rest of it at which the next one takes its place.
 const LIFE: Duration = Duration::from_secs(365 * 24 * 3600);
 const RENEWED_BEFORE: Duration = Duration::from_secs(30 * 24 * 3600);
+
+/// The pause before files that could not be used are read again although they have not changed.
+const RETRIED_AFTER: Duration = Duration::from_secs(1);
 
 /// The longest name that certificates have room for outside of their list of names.
 const COMMON_NAME_BYTES_MAX: usize = 64;
@@ -38,20 +45,26 @@ pub enum Source {
 pub struct Certificates {
     source: Source,
     current: Mutex<Current>,
+    warnings: LogThrottle,
 }
 
 #[derive(Clone)]
 struct Current {
     shown: Arc<CertifiedKey>,
     ends: SystemTime,
-    /// The files' times of change when they were read.
-    changed: [Option<SystemTime>; 2],
+    /// The files as they were at the last attempt to read them.
+    changed: [Option<FileVersion>; 2],
+    /// The time of that attempt, if it failed.
+    failed_at: Option<SystemTime>,
 }
+
+/// The inode of a file, its length, and its time of change, which `chown` and `cp -p` set too.
+type FileVersion = (u64, u64, i64, i64);
 
 impl Certificates {
     pub fn new(source: Source) -> Result<Certificates, TlsError> {
         let current = source.read(SystemTime::now())?;
-        Ok(Certificates { source, current: Mutex::new(current) })
+        Ok(Certificates { source, current: Mutex::new(current), warnings: LogThrottle::default() })
     }
 
     /// The end of the certificate that is shown now.
@@ -59,17 +72,21 @@ impl Certificates {
         self.at(SystemTime::now()).ends
     }
 
-    /// The host names in the certificate.
+    /// The host names in the certificate: its alternative names, or without any its common name.
     pub fn names(&self) -> Vec<String> {
         let shown = self.at(SystemTime::now()).shown;
-        let certificate = shown.cert.first().and_then(|certificate| Certificate::from_der(certificate).ok());
-        let names =
-            certificate.and_then(|certificate| certificate.tbs_certificate.get::<SubjectAltName>().ok().flatten());
+        let Some(Ok(certificate)) = shown.cert.first().map(|der| Certificate::from_der(der)) else { return Vec::new() };
         let dns = |name| match name {
             GeneralName::DnsName(name) => Some(name.to_string()),
             _ => None,
         };
-        names.map(|(_, SubjectAltName(names))| names.into_iter().filter_map(dns).collect()).unwrap_or_default()
+        if let Ok(Some((_, SubjectAltName(names)))) = certificate.tbs_certificate.get() {
+            return names.into_iter().filter_map(dns).collect();
+        }
+        let parts = certificate.tbs_certificate.subject.0.iter().flat_map(|part| part.0.iter());
+        let common = parts.filter(|part| part.oid == COMMON_NAME);
+        let common = common.filter_map(|part| String::from_utf8(part.value.value().to_vec()).ok());
+        common.filter(|name| name.trim_start_matches("*.").parse::<HostName>().is_ok()).collect()
     }
 
     /// The certificate to show at this time. If the next one cannot be had, the old one stays.
@@ -79,9 +96,11 @@ impl Certificates {
             match self.source.read(now) {
                 Ok(next) => *current = next,
                 Err(error) => {
-                    tracing::warn!(%error, "the certificate is not exchanged");
                     // Certificate and key are often replaced one after the other, so this may be the half of it.
-                    current.changed = self.source.changed();
+                    if self.warnings.pass(&error.to_string()).is_some() {
+                        tracing::warn!(%error, "the certificate is not exchanged");
+                    }
+                    (current.changed, current.failed_at) = (self.source.changed(), Some(now));
                 }
             }
         }
@@ -105,12 +124,16 @@ impl Source {
     fn is_due(&self, current: &Current, now: SystemTime) -> bool {
         match self {
             Source::Authority { .. } => now + RENEWED_BEFORE > current.ends,
-            Source::Files { .. } => self.changed() != current.changed,
+            Source::Files { .. } => {
+                self.changed() != current.changed
+                    || current.failed_at.is_some_and(|failed| now >= failed + RETRIED_AFTER)
+            }
         }
     }
 
-    fn changed(&self) -> [Option<SystemTime>; 2] {
-        let changed = |file: &Path| fs::metadata(file).and_then(|file| file.modified()).ok();
+    fn changed(&self) -> [Option<FileVersion>; 2] {
+        let changed =
+            |file: &Path| fs::metadata(file).ok().map(|file| (file.ino(), file.len(), file.ctime(), file.ctime_nsec()));
         match self {
             Source::Authority { .. } => [None, None],
             Source::Files { certificate, key } => [changed(certificate), changed(key)],
@@ -124,7 +147,7 @@ impl Source {
             Source::Authority { authority, names } => issue(authority, names, now)?,
             Source::Files { certificate, key } => read(certificate, key)?,
         };
-        Ok(Current { shown: Arc::new(shown), ends, changed })
+        Ok(Current { shown: Arc::new(shown), ends, changed, failed_at: None })
     }
 }
 
@@ -147,21 +170,28 @@ fn issue(authority: &Authority, names: &[String], now: SystemTime) -> Result<(Ce
     Ok((CertifiedKey::from_der(chain, PrivateKeyDer::from(key), &provider())?, ends))
 }
 
+/// The server's certificate is the one that matches the key, wherever it stands in its file.
 fn read(certificate: &Path, key: &Path) -> Result<(CertifiedKey, SystemTime), TlsError> {
-    let unreadable = |file: &Path| {
-        let file = file.to_owned();
-        move |cause| TlsError::Unreadable { file, cause }
-    };
-    let chain = CertificateDer::pem_file_iter(certificate).map_err(unreadable(certificate))?;
-    let chain = chain.collect::<Result<Vec<_>, _>>().map_err(unreadable(certificate))?;
-    let first = chain.first().and_then(|first| Certificate::from_der(first).ok());
-    let first = first.ok_or_else(|| TlsError::NoCertificate { file: certificate.to_owned() })?;
-    let ends = first.tbs_certificate.validity.not_after.to_system_time();
-    let signs = PrivateKeyDer::from_pem_file(key).map_err(unreadable(key))?;
-    let pair = CertifiedKey::from_der(chain, signs, &provider());
-    let pair =
-        pair.map_err(|cause| TlsError::Pair { certificate: certificate.to_owned(), key: key.to_owned(), cause })?;
-    Ok((pair, ends))
+    let signer = provider().key_provider.load_private_key(pem_files::private_key(key)?);
+    let signer = signer.map_err(|_| TlsError::UnsupportedKey { file: key.to_owned() })?;
+    let mut chain = pem_files::certificates(certificate)?;
+    let parsed = |der: &CertificateDer<'_>| Certificate::from_der(der).ok().map(|parsed| parsed.tbs_certificate);
+    let own = chain.iter().enumerate().find_map(|(place, der)| {
+        let parsed = parsed(der)?;
+        let public = parsed.subject_public_key_info.to_der().ok()?;
+        (*signer.public_key()? == *public).then_some((place, parsed))
+    });
+    let mismatch = || TlsError::KeyMismatch { certificate: certificate.to_owned(), key: key.to_owned() };
+    let (place, own) = own.ok_or_else(mismatch)?;
+    chain[..=place].rotate_right(1);
+    // TLS 1.2 wants each certificate to be followed by that of its issuer.
+    for next in 1..chain.len() {
+        let issuer = parsed(&chain[next - 1]).map(|signed| signed.issuer);
+        if let Some(distance) = chain[next..].iter().position(|der| parsed(der).map(|found| found.subject) == issuer) {
+            chain[next..=next + distance].rotate_right(1);
+        }
+    }
+    Ok((CertifiedKey::new(chain, signer), own.validity.not_after.to_system_time()))
 }
 
 #[cfg(test)]
@@ -193,27 +223,39 @@ mod tests {
     fn files_are_read_again_when_they_have_changed() {
         let directory = tempfile::tempdir().unwrap();
         let [certificate, key] = ["server.crt", "server.key"].map(|name| directory.path().join(name));
-        let put = |name: &str, hour: u64| {
+        let put = |name: &str| {
             let pair = rcgen::generate_simple_self_signed(vec![name.to_owned()]).unwrap();
             for (file, text) in [(&certificate, pair.cert.pem()), (&key, pair.signing_key.serialize_pem())] {
-                fs::write(file, text).unwrap();
-                let changed = SystemTime::UNIX_EPOCH + Duration::from_secs(hour * 3600);
-                fs::File::open(file).unwrap().set_modified(changed).unwrap();
+                fs::write(directory.path().join("next"), text).unwrap();
+                fs::rename(directory.path().join("next"), file).unwrap();
             }
         };
-        put("one.example.org", 1);
+        put("one.example.org");
         let source = Source::Files { certificate: certificate.clone(), key: key.clone() };
         let certificates = Certificates::new(source).unwrap();
         assert_eq!(certificates.names(), ["one.example.org"]);
-        put("two.example.org", 2);
+        put("two.example.org");
         assert_eq!(certificates.names(), ["two.example.org"]);
         // Only a half is there: the old pair stays.
         fs::write(&key, "x").unwrap();
         assert_eq!(certificates.names(), ["two.example.org"]);
-        put("three.example.org", 3);
+        put("three.example.org");
         assert_eq!(certificates.names(), ["three.example.org"]);
         fs::write(&key, "x").unwrap();
         let refused = Certificates::new(Source::Files { certificate, key }).unwrap_err().to_string();
-        assert!(refused.contains("server.key cannot be read as PEM"), "{refused}");
+        assert!(refused.contains("server.key has no private key"), "{refused}");
+    }
+
+    #[test]
+    fn files_that_could_not_be_read_are_tried_again_without_a_change() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let pair = rcgen::generate_simple_self_signed(vec!["one.example.org".to_owned()]).unwrap();
+        fs::write(&file, pair.cert.pem() + &pair.signing_key.serialize_pem()).unwrap();
+        let (source, now) =
+            (Source::Files { certificate: file.path().into(), key: file.path().into() }, SystemTime::now());
+        let read = source.read(now).unwrap();
+        assert!(!source.is_due(&read, now + DAY));
+        let failed = Current { failed_at: Some(now), ..read };
+        assert_eq!([now, now + RETRIED_AFTER].map(|at| source.is_due(&failed, at)), [false, true]);
     }
 }

@@ -3,6 +3,7 @@
 
 use std::io;
 use std::net::{self, SocketAddr};
+use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -12,20 +13,25 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::server::graceful::GracefulShutdown;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream, UnixStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 use tokio_rustls::server::TlsStream;
 use tonic::codegen::Service;
 
+use super::descriptors;
+use super::door::too_many_connections;
 use super::entry::{Arrival, Door};
 use super::handshakes::Handshakes;
 use super::limits::{
-    ACCEPT_PAUSE, ENTERED_WITHIN, HEAD_BYTES_MAX, HTTP2_FRAME_BYTES, HTTP2_STREAMS_MAX, HTTP2_WINDOW_BYTES,
+    ACCEPT_PAUSE, HEAD_BYTES_MAX, HTTP2_FRAME_BYTES, HTTP2_STREAMS_MAX, HTTP2_WINDOW_BYTES, LISTEN_BACKLOG,
+    REFUSALS_MAX, REFUSED_WITHIN, UNAUTHENTICATED_OF_ADDRESS_MAX,
 };
 use super::local_listener::{Listening, LocalListener};
+use super::log_throttle::LogThrottle;
 use super::session::Peer;
 use super::strangers::{Stranger, Strangers};
+use super::unread_body::drained;
 
 /// The sockets of a server, not yet registered with a runtime.
 pub struct Listeners {
@@ -46,8 +52,11 @@ pub struct Routers {
 
 impl Listeners {
     /// To be called inside a tokio runtime.
-    pub async fn bind(address: SocketAddr) -> io::Result<Listeners> {
-        let port = TcpListener::bind(address).await?.into_std()?;
+    pub fn bind(address: SocketAddr) -> io::Result<Listeners> {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        let port = socket.listen(LISTEN_BACKLOG)?.into_std()?;
         let address = port.local_addr()?;
         let door = if address.ip().is_loopback() { Door::Loopback } else { Door::Network };
         let local = LocalListener::bind(address, door)?;
@@ -71,35 +80,38 @@ impl Listeners {
         let port = TcpListener::from_std(self.port)?;
         let local = self.local.map(LocalListener::listen).transpose()?;
         let file = self.file.map(LocalListener::listen).transpose()?;
-        let connections =
-            Connections { http: http(self.door), pages, door: self.door, graceful: GracefulShutdown::new() };
-        let strangers = Strangers::default();
+        let connections = Connections::new(self.door, pages);
+        let refusals = [(); 3].map(|()| Arc::new(Semaphore::new(REFUSALS_MAX)));
         // Dropped at the end, with those who have not said anything yet.
         let mut greeted = JoinSet::new();
         tokio::pin!(stopped);
         loop {
             let accepted = tokio::select! {
-                accepted = port.accept() => accepted.map(|(stream, from)| {
+                accepted = with_permit(&refusals[0], port.accept()) => accepted.map(|((stream, from), permit)| {
                     // An answer of several segments must not wait for the client to acknowledge the first ones.
                     stream.set_nodelay(true).ok();
-                    let Some(arrival) = arrival(self.door, from, &strangers) else { return };
-                    match &tls {
-                        Some(tls) => drop(greeted.spawn(greet(stream, arrival, Arc::clone(tls)))),
-                        None => connections.serve(stream, arrival),
+                    if let Some(admission) = connections.admit(&stream, self.door, Some(from), permit) {
+                        greeted.spawn(greet(stream, admission, tls.clone(), Arc::clone(&connections.warnings)));
                     }
                 }),
-                accepted = accept(local.as_ref()) => accepted.map(|(stream, door)| connections.serve_local(stream, door)),
-                accepted = accept(file.as_ref()) => accepted.map(|(stream, door)| connections.serve_local(stream, door)),
+                accepted = with_permit(&refusals[1], accept(local.as_ref())) => {
+                    accepted.map(|((stream, door), permit)| connections.serve_local(stream, door, permit))
+                }
+                accepted = with_permit(&refusals[2], accept(file.as_ref())) => {
+                    accepted.map(|((stream, door), permit)| connections.serve_local(stream, door, permit))
+                }
                 Some(greeted) = greeted.join_next() => {
-                    if let Ok(Some((stream, arrival))) = greeted {
-                        connections.welcome(stream, arrival);
+                    if let Ok(Some((stream, admission))) = greeted {
+                        connections.welcome(stream, admission);
                     }
                     Ok(())
                 }
                 () = &mut stopped => break,
             };
             if let Err(error) = accepted {
-                tracing::warn!(%error, "a connection could not be taken");
+                if let Some(suppressed) = connections.warnings.pass("accept") {
+                    tracing::warn!(%error, suppressed, "a connection could not be taken");
+                }
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -109,6 +121,15 @@ impl Listeners {
     }
 }
 
+/// Accepts a connection only when the listener could also refuse it, because a refusal uses a reserved descriptor.
+async fn with_permit<T>(
+    refusals: &Arc<Semaphore>,
+    accept: impl Future<Output = io::Result<T>>,
+) -> io::Result<(T, OwnedSemaphorePermit)> {
+    let permit = Arc::clone(refusals).acquire_owned().await.map_err(io::Error::other)?;
+    Ok((accept.await?, permit))
+}
+
 async fn accept(local: Option<&Listening>) -> io::Result<(UnixStream, Door)> {
     match local {
         Some(local) => local.accept().await,
@@ -116,20 +137,24 @@ async fn accept(local: Option<&Listening>) -> io::Result<(UnixStream, Door)> {
     }
 }
 
-/// `None` if there are too many strangers.
-fn arrival(door: Door, from: SocketAddr, strangers: &Strangers) -> Option<Arrival> {
-    let stranger = match door {
-        Door::Network => match strangers.admit(from.ip()) {
-            Some(stranger) => Some(Arc::new(stranger)),
-            None => {
-                tracing::debug!(%from, "a connection is closed: too many have not shown who they are");
-                return None;
-            }
-        },
-        // Programs of today open hundreds of connections there.
-        Door::Own | Door::Loopback => None,
-    };
-    Some(Arrival { door, peer: Peer::at(Some(from)), from: Some(from.ip()), certificate: None, stranger })
+/// The decision about an accepted connection.
+struct Admission {
+    arrival: Arrival,
+    stranger: Arc<Stranger>,
+    /// Held by a connection that is only told that the server is full.
+    refusal: Option<OwnedSemaphorePermit>,
+}
+
+impl Admission {
+    /// Runs one step of the connection; `None` if it has to be closed before the step ends.
+    async fn in_time<T>(&self, step: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            done = step => Some(done),
+            () = tokio::time::sleep(REFUSED_WITHIN), if self.refusal.is_some() => None,
+            () = self.stranger.outstays() => None,
+        }
+    }
 }
 
 /// A connection that has said whether it speaks TLS.
@@ -141,21 +166,37 @@ enum Greeted {
 /// The first byte of every TLS connection.
 const HANDSHAKE: u8 = 0x16;
 
-/// Waits for the first byte of a connection, and for its handshake.
-async fn greet(stream: TcpStream, arrival: Arrival, tls: Arc<Handshakes>) -> Option<(Greeted, Arrival)> {
-    let mut first = [0];
-    match arrival.door {
-        Door::Network => timeout(ENTERED_WITHIN, stream.peek(&mut first)).await.ok()?.ok()?,
-        // Programs of today open connections ahead.
-        Door::Own | Door::Loopback => stream.peek(&mut first).await.ok()?,
-    };
-    if first != [HANDSHAKE] {
-        return Some((Greeted::Plain(stream), arrival));
+/// Waits for the turn of a connection, for its first byte, and for its handshake.
+async fn greet(
+    stream: TcpStream,
+    mut admission: Admission,
+    tls: Option<Arc<Handshakes>>,
+    warnings: Arc<LogThrottle>,
+) -> Option<(Greeted, Admission)> {
+    let Some(tls) = tls else { return Some((Greeted::Plain(stream), admission)) };
+    let from = admission.arrival.from.map(tracing::field::display);
+    if admission.refusal.is_none() && admission.stranger.await_turn().await.is_none() {
+        if let Some(suppressed) = warnings.pass("turn") {
+            tracing::warn!(from, suppressed, "a connection is closed: too many others have not authenticated yet");
+        }
+        return None;
     }
-    match tls.shake(stream).await {
-        Ok((stream, certificate)) => Some((Greeted::Protected(Box::new(stream)), Arrival { certificate, ..arrival })),
-        Err(error) => {
-            tracing::debug!(%error, "no TLS connection");
+    let mut first = [0];
+    admission.in_time(stream.peek(&mut first)).await?.ok()?;
+    if first != [HANDSHAKE] {
+        return Some((Greeted::Plain(stream), admission));
+    }
+    let shaken = admission.in_time(tls.shake(stream)).await;
+    match shaken.unwrap_or_else(|| Err("the client has not finished it in time".to_owned())) {
+        Ok((stream, certificate)) => {
+            admission.stranger.report_progress();
+            admission.arrival.certificate = certificate;
+            Some((Greeted::Protected(Box::new(stream)), admission))
+        }
+        Err(cause) => {
+            if let Some(suppressed) = warnings.pass(&cause) {
+                tracing::warn!(from, suppressed, "a TLS handshake failed: {cause}");
+            }
             None
         }
     }
@@ -164,53 +205,103 @@ async fn greet(stream: TcpStream, arrival: Arrival, tls: Arc<Handshakes>) -> Opt
 struct Connections {
     http: auto::Builder<TokioExecutor>,
     pages: Routers,
-    door: Door,
+    /// The answer while the server has too many connections.
+    full: Router,
+    strangers: Strangers,
+    warnings: Arc<LogThrottle>,
     graceful: GracefulShutdown,
 }
 
 impl Connections {
-    fn welcome(&self, stream: Greeted, arrival: Arrival) {
-        match stream {
-            Greeted::Protected(stream) => self.serve(*stream, arrival),
-            Greeted::Plain(stream) => match self.door {
-                Door::Network => self.answer(stream, arrival, self.pages.plain.clone()),
-                Door::Own | Door::Loopback => self.serve(stream, arrival),
-            },
+    fn new(door: Door, pages: Routers) -> Connections {
+        Connections {
+            http: http(door),
+            pages,
+            full: Router::new().fallback(too_many_connections),
+            strangers: Strangers::new(),
+            warnings: Arc::default(),
+            graceful: GracefulShutdown::new(),
         }
     }
 
-    fn serve_local(&self, stream: UnixStream, door: Door) {
-        self.serve(stream, Arrival { door, ..Arrival::own() });
+    /// `None` if the connection is closed without an answer. `from` is `None` for a local socket.
+    fn admit(
+        &self,
+        stream: &impl AsRawFd,
+        door: Door,
+        from: Option<SocketAddr>,
+        permit: OwnedSemaphorePermit,
+    ) -> Option<Admission> {
+        let stranger = Arc::new(match from {
+            Some(from) if door == Door::Network => self.count_remote(from)?,
+            _ => self.strangers.local(),
+        });
+        let refusal = (!descriptors::can_keep(stream, door)).then_some(permit);
+        if refusal.is_some() {
+            self.strangers.report_shortage();
+            if let Some(suppressed) = self.warnings.pass("descriptors") {
+                tracing::warn!(
+                    open_files_limit = descriptors::limit(),
+                    suppressed,
+                    "too many connections: new ones are refused; close idle ones, or raise the limit of open files \
+                     (ulimit -n, LimitNOFILE)"
+                );
+            }
+        }
+        let peer = if from.is_some() { Peer::at(from) } else { Peer::Local };
+        let from = from.map(|from| from.ip());
+        let arrival = Arrival { door, peer, from, certificate: None, stranger: Some(Arc::clone(&stranger)) };
+        Some(Admission { arrival, stranger, refusal })
     }
 
-    fn serve(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, arrival: Arrival) {
-        self.answer(stream, arrival, self.pages.served.clone());
+    /// One address never gets all descriptors before it has authenticated.
+    fn count_remote(&self, from: SocketAddr) -> Option<Stranger> {
+        let most = UNAUTHENTICATED_OF_ADDRESS_MAX.min(descriptors::ceiling(descriptors::limit()) / 4 * 3);
+        let stranger = self.strangers.remote(from.ip(), most);
+        if stranger.is_none()
+            && let Some(suppressed) = self.warnings.pass("address")
+        {
+            let from = from.ip();
+            tracing::warn!(%from, suppressed, "a connection is closed: {most} of this address have not authenticated yet");
+        }
+        stranger
     }
 
-    fn answer(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, arrival: Arrival, routes: Router) {
-        let stranger = arrival.stranger.clone();
+    fn welcome(&self, stream: Greeted, admission: Admission) {
+        match (stream, admission.arrival.door) {
+            (Greeted::Protected(stream), _) => self.answer(*stream, admission, &self.pages.served),
+            (Greeted::Plain(stream), Door::Network) => self.answer(stream, admission, &self.pages.plain),
+            (Greeted::Plain(stream), Door::Own | Door::Loopback) => self.answer(stream, admission, &self.pages.served),
+        }
+    }
+
+    fn serve_local(&self, stream: UnixStream, door: Door, permit: OwnedSemaphorePermit) {
+        if let Some(admission) = self.admit(&stream, door, None, permit) {
+            self.answer(stream, admission, &self.pages.served);
+        }
+    }
+
+    fn answer(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        admission: Admission,
+        routes: &Router,
+    ) {
+        let routes = if admission.refusal.is_some() { &self.full } else { routes }.clone();
+        let arrival = admission.arrival.clone();
         let service = service_fn(move |mut request| {
             request.extensions_mut().insert(arrival.clone());
-            routes.clone().call(request)
+            routes.clone().call(drained(request))
         });
         let connection = self.http.serve_connection_with_upgrades(TokioIo::new(stream), service).into_owned();
         let connection = self.graceful.watch(connection);
         tokio::spawn(async move {
-            let served = tokio::select! {
-                served = connection => served,
-                () = outstays(stranger.as_deref()) => return tracing::debug!("nobody has entered by a connection in time"),
-            };
-            if let Err(error) = served {
-                tracing::debug!(error, "connection lost");
+            match admission.in_time(connection).await {
+                Some(Ok(())) => {}
+                Some(Err(error)) => tracing::debug!(error, "connection lost"),
+                None => tracing::debug!("a connection has not authenticated in time"),
             }
         });
-    }
-}
-
-async fn outstays(stranger: Option<&Stranger>) {
-    match stranger {
-        Some(stranger) => stranger.outstays().await,
-        None => std::future::pending().await,
     }
 }
 

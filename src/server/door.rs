@@ -7,7 +7,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, Version, header};
 use axum::middleware::Next;
 use axum::response::Response;
 use handfast_wire::{NO_PAGE_HEADER, SESSION_PATH};
@@ -85,10 +85,23 @@ pub async fn speaks_tls() -> Response {
     answer(StatusCode::FORBIDDEN, &"this server speaks TLS: use https://")
 }
 
+/// Answers a connection for which the server has no file descriptor to spare (S17).
+pub async fn too_many_connections(version: Version) -> Response {
+    let reason =
+        "this server has too many connections; try again later, close idle ones, or raise its limit of open files";
+    let mut response = answer(StatusCode::SERVICE_UNAVAILABLE, &reason);
+    response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+    if version < Version::HTTP_2 {
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
+}
+
 /// The body tells people the reason, and the headers tell the same to gRPC clients.
 fn answer(code: StatusCode, reason: &dyn Display) -> Response {
     let status = match code {
         StatusCode::UNAUTHORIZED => Status::unauthenticated(reason.to_string()),
+        StatusCode::SERVICE_UNAVAILABLE => Status::unavailable(reason.to_string()),
         _ => Status::permission_denied(reason.to_string()),
     };
     let mut response = status.into_http::<Body>();

@@ -48,12 +48,6 @@ pub struct Arrival {
     pub stranger: Option<Arc<Stranger>>,
 }
 
-impl Arrival {
-    pub fn own() -> Arrival {
-        Arrival { door: Door::Own, peer: Peer::Local, from: None, certificate: None, stranger: None }
-    }
-}
-
 /// A user who has entered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entered {
@@ -99,7 +93,8 @@ pub enum NotEntered {
     #[error("this key opens nothing here: it was removed, it has ended, or it is another server's")]
     WrongKey,
     #[error(
-        "the certificate of {name} belongs to no user; an administrator binds it with: handfast user certificate NAME '{name}'"
+        "the certificate of {name} belongs to no user; an administrator binds it with: handfast user certificate NAME '{}'",
+        name.replace('\'', "\\27")
     )]
     WrongCertificate { name: Arc<str> },
 }
@@ -274,7 +269,7 @@ mod tests {
     }
 
     fn arrival(door: Door) -> Arrival {
-        Arrival { door, ..Arrival::own() }
+        Arrival { door, peer: Peer::Local, from: None, certificate: None, stranger: None }
     }
 
     fn with(key: &str) -> HeaderMap {

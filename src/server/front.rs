@@ -34,12 +34,15 @@ pub struct Protection {
 
 impl Front {
     /// An address beyond loopback speaks TLS from its first start (S4). One of loopback speaks it beside plain HTTP if the server
-    /// has a certificate.
+    /// has a certificate, or is to check those of clients.
     pub fn open(data: &Path, address: SocketAddr, door: Door, settings: &ServerBuilder) -> Result<Front, TlsError> {
         let advertised = settings.advertised.as_ref();
         let mut names = HostNames::of_machine(settings.host_names.clone());
         names.add(advertised.map(|address| address.host()));
-        let speaks_tls = door == Door::Network || settings.certificate.is_some() || Authority::exists(data);
+        let speaks_tls = door == Door::Network
+            || settings.certificate.is_some()
+            || settings.client_authority.is_some()
+            || Authority::exists(data);
         let usual = match advertised {
             Some(address) => address.host().to_owned(),
             None if address.ip().is_unspecified() => names.of_this_machine().to_owned(),

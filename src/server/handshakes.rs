@@ -7,12 +7,11 @@ use std::sync::Arc;
 use handfast_protocol::Timestamp;
 use handfast_tls::provider;
 use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use rustls::server::WebPkiClientVerifier;
-use rustls::{RootCertStore, ServerConfig};
+use rustls::{AlertDescription, CertificateError, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio::time::timeout;
+use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use x509_cert::Certificate;
@@ -20,7 +19,8 @@ use x509_cert::der::Decode;
 
 use super::certificates::Certificates;
 use super::entry::ClientCertificate;
-use super::limits::{ENTERED_WITHIN, HANDSHAKE_THREADS};
+use super::limits::HANDSHAKE_THREADS;
+use super::pem_files;
 use super::tls_error::TlsError;
 
 /// The protocols that clients may choose between.
@@ -49,18 +49,22 @@ impl Handshakes {
         };
         let mut config = config.with_cert_resolver(certificates);
         config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).into();
-        let runtime =
-            Builder::new_multi_thread().worker_threads(HANDSHAKE_THREADS).thread_name("tls").enable_time().build();
+        let runtime = Builder::new_multi_thread().worker_threads(HANDSHAKE_THREADS).thread_name("tls").build();
         let runtime = runtime.map_err(TlsError::Thread)?;
         let threads = runtime.handle().clone();
         Ok(Handshakes { acceptor: TlsAcceptor::from(Arc::new(config)), threads, runtime: Some(runtime) })
     }
 
-    /// The safe connection, and the client's certificate.
-    pub async fn shake(&self, stream: TcpStream) -> io::Result<(TlsStream<TcpStream>, Option<Arc<ClientCertificate>>)> {
-        let accepting = self.acceptor.accept(stream);
-        let shaken = self.threads.spawn(async move { timeout(ENTERED_WITHIN, accepting).await });
-        let stream = shaken.await.map_err(io::Error::other)???;
+    /// The safe connection, and the client's certificate. The error is the cause, worded for the log.
+    pub async fn shake(
+        &self,
+        stream: TcpStream,
+    ) -> Result<(TlsStream<TcpStream>, Option<Arc<ClientCertificate>>), String> {
+        // Dropping the set ends the handshake.
+        let mut handshake = JoinSet::new();
+        handshake.spawn_on(self.acceptor.accept(stream), &self.threads);
+        let Some(Ok(shaken)) = handshake.join_next().await else { return Err("its task has ended".to_owned()) };
+        let stream = shaken.map_err(|error| cause(&error))?;
         let (_, connection) = stream.get_ref();
         let certificate = connection.peer_certificates().and_then(<[_]>::first).and_then(read);
         Ok((stream, certificate))
@@ -75,10 +79,39 @@ impl Drop for Handshakes {
     }
 }
 
+/// The cause of a failed handshake, with the remedy if there is a usual one.
+fn cause(error: &io::Error) -> String {
+    let remedy = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
+            "no authority in --client-ca has signed the client's certificate, or the client sent no intermediate one"
+        }
+        // rustls has no names of its own for these two.
+        Some(error) if error.to_string().contains("UnsupportedCertVersion") => {
+            "the client's certificate is of X.509 version 1; sign it again with an extension, which makes it version 3: \
+             openssl x509 -req -extfile <(echo extendedKeyUsage=clientAuth) ..."
+        }
+        Some(error) if error.to_string().contains("CaUsedAsEndEntity") => {
+            "the client's certificate is that of an authority; make one with basicConstraints=CA:FALSE"
+        }
+        Some(rustls::Error::InvalidCertificate(_)) => "the client's certificate is not valid",
+        Some(rustls::Error::AlertReceived(
+            AlertDescription::UnknownCA
+            | AlertDescription::BadCertificate
+            | AlertDescription::HandshakeFailure
+            | AlertDescription::CertificateExpired
+            | AlertDescription::CertificateUnknown,
+        )) => "the client does not accept the server's certificate; check its authority, its names and its end",
+        Some(rustls::Error::PeerIncompatible(_)) => {
+            "the client needs TLS 1.2 or 1.3, with ECDHE and AES-GCM or ChaCha20"
+        }
+        _ => return error.to_string(),
+    };
+    format!("{remedy} ({error})")
+}
+
 fn authorities(file: &Path) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_file_iter(file).map_err(|error| unusable(file, &error))? {
-        let certificate = certificate.map_err(|error| unusable(file, &error))?;
+    for certificate in pem_files::certificates(file)? {
         roots.add(certificate).map_err(|error| unusable(file, &error))?;
     }
     Ok(roots)

@@ -68,23 +68,31 @@ impl FromStr for PublicAddress {
 
 /// All names of one server.
 #[derive(Debug, Clone, Default)]
-pub struct HostNames(Vec<HostName>);
+pub struct HostNames {
+    names: Vec<HostName>,
+    /// The domains of wildcards: `shop.example` for `*.shop.example`.
+    domains: Vec<HostName>,
+}
 
 impl HostNames {
     /// The machine's own name, and `others`.
     pub fn of_machine(others: Vec<HostName>) -> HostNames {
         let own = gethostname().ok().and_then(|name| name.to_str()?.parse().ok());
-        HostNames(own.into_iter().chain(others).collect())
+        HostNames { names: own.into_iter().chain(others).collect(), domains: Vec::new() }
     }
 
-    /// Adds those that are host names. An IP address is known without that.
+    /// Adds those that are host names or wildcards. An IP address is known without that.
     pub fn add<'a>(&mut self, names: impl IntoIterator<Item = &'a str>) {
-        let names = names.into_iter().filter(|name| name.parse::<IpAddr>().is_err());
-        self.0.extend(names.filter_map(|name| name.parse().ok()));
+        for name in names.into_iter().filter(|name| name.parse::<IpAddr>().is_err()) {
+            match name.strip_prefix("*.") {
+                Some(domain) => self.domains.extend(domain.parse().ok()),
+                None => self.names.extend(name.parse().ok()),
+            }
+        }
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(|name| name.0.as_str())
+        self.names.iter().map(|name| name.0.as_str())
     }
 
     /// The name that stands for this machine.
@@ -100,7 +108,13 @@ impl HostNames {
             return true;
         }
         let Ok(host) = host.parse::<HostName>() else { return false };
-        LOOPBACK.contains(&host.0.as_str()) || host.0.ends_with(".localhost") || self.0.contains(&host)
+        // As in TLS, a wildcard stands for exactly one label.
+        let domain = host.0.split_once('.').map(|(_, domain)| domain);
+        let is_covered = self.domains.iter().any(|known| Some(known.0.as_str()) == domain);
+        LOOPBACK.contains(&host.0.as_str())
+            || host.0.ends_with(".localhost")
+            || self.names.contains(&host)
+            || is_covered
     }
 }
 
@@ -117,6 +131,14 @@ mod tests {
         for text in ["", "https://queue.example.org", "queue.example.org:", "queue.example.org:99999", "a b", "u@h"] {
             assert_eq!(read(text), Err(NotAHostName), "{text}");
         }
+    }
+
+    #[test]
+    fn s2_a_wildcard_covers_one_label() {
+        let mut names = HostNames::default();
+        names.add(["*.Shop.example"]);
+        let hosts = ["queue.shop.example", "shop.example", "a.b.shop.example", "queue.workshop.example"];
+        assert_eq!(hosts.map(|host| names.include(host)), [true, false, false, false]);
     }
 
     #[test]

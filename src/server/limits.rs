@@ -94,12 +94,49 @@ pub const HTTP2_STREAMS_MAX: u32 = 200;
 /// server once.
 pub const HTTP2_FRAME_BYTES: u32 = 64 << 10;
 
-/// Connections from other machines by which nobody has entered yet: in all, and from one address (S17).
-pub const STRANGERS_MAX: usize = 256;
-pub const STRANGERS_OF_ADDRESS_MAX: usize = 16;
+/// Unauthenticated connections from other machines that are served at a time: in all, and from one address (S17). A pool
+/// may finish the handshakes of all its connections before it sends the first request.
+pub const STRANGERS_MAX: usize = 2048;
+pub const STRANGERS_OF_ADDRESS_MAX: usize = 512;
 
-/// A connection from another machine ends if nobody has entered by it until then.
+/// Unauthenticated connections from one address, including those that wait for their turn and cost only a descriptor.
+pub const UNAUTHENTICATED_OF_ADDRESS_MAX: u64 = 4096;
+
+/// The longest wait for a turn.
+pub const TURN_AWAITED_FOR: Duration = Duration::from_secs(30);
+
+/// The time of an unauthenticated connection for each of its steps: first byte, TLS handshake, and first request.
 pub const ENTERED_WITHIN: Duration = Duration::from_secs(5);
+
+/// That time is granted again while other connections of the same address make progress, so many times in all. A busy
+/// client that opens a large pool needs longer for each connection.
+pub const AUTHENTICATION_ROUNDS_MAX: usize = 6;
+
+/// Connections that the kernel holds until the server accepts them. `net.core.somaxconn` may allow fewer.
+pub const LISTEN_BACKLOG: u32 = 4096;
+
+/// File descriptors that connections never get: 256 for the store, 64 for the log, compactions and a backup, and 32 for
+/// administrators and refusals.
+pub const DESCRIPTORS_RESERVED: u64 = 352;
+
+/// Beside those, one descriptor in so many is kept for connections to databases and remotes.
+pub const OUTGOING_DESCRIPTORS_SHARE: u64 = 8;
+
+/// Reserved descriptors that the local socket may use, so that an administrator can look at a full server.
+pub const ADMINISTRATOR_DESCRIPTORS: u64 = 8;
+
+/// Connections of one listener that are being told that the server is full, and the time for each of their steps. Further
+/// ones wait in the backlog.
+pub const REFUSALS_MAX: usize = 8;
+pub const REFUSED_WITHIN: Duration = Duration::from_secs(1);
+
+/// A warning that clients can cause is logged once in this time for each cause, and for so many causes.
+pub const WARNING_REPEATED_AFTER: Duration = Duration::from_secs(10);
+pub const WARNING_CAUSES_MAX: usize = 8;
+
+/// The rest of a refused request's body is read for so long, unless the client pauses.
+pub const UNREAD_BODY_DISCARDED_FOR: Duration = Duration::from_secs(5);
+pub const UNREAD_BODY_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The longest head of a request from another machine.
 pub const HEAD_BYTES_MAX: u32 = 16 << 10;

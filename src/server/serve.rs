@@ -137,7 +137,7 @@ impl Server {
 
     pub(super) async fn start_as(options: ServeOptions, settings: ServerBuilder) -> Result<Server, ServeError> {
         let directory = DataDirectory::open(&options.data, options.role)?;
-        let listeners = Listeners::bind(options.listen).await;
+        let listeners = Listeners::bind(options.listen);
         let mut listeners = listeners.map_err(|cause| ServeError::Listen { address: options.listen, cause })?;
         if let Some(path) = &settings.socket {
             listeners.bind_file(path).map_err(|cause| ServeError::Socket { path: path.clone(), cause })?;

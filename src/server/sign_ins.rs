@@ -112,10 +112,11 @@ fn cookie_name(secret: &str) -> String {
     format!("{COOKIE}{:08x}", u32::from_be_bytes([first, second, third, fourth]))
 }
 
-/// The values of our cookies.
+/// The values of our cookies. Those of other applications on the same host may hold any bytes.
 fn secrets(headers: &HeaderMap) -> impl Iterator<Item = &str> {
-    let cookies = headers.get_all(header::COOKIE).iter().filter_map(|header| header.to_str().ok());
-    let pairs = cookies.flat_map(|header| header.split(';')).filter_map(|pair| pair.trim().split_once('='));
+    let cookies =
+        headers.get_all(header::COOKIE).iter().flat_map(|header| header.as_bytes().split(|byte| *byte == b';'));
+    let pairs = cookies.filter_map(|cookie| std::str::from_utf8(cookie).ok()?.trim().split_once('='));
     pairs.filter(|(name, _)| name.starts_with(COOKIE)).map(|(_, value)| value)
 }
 
@@ -126,7 +127,7 @@ mod tests {
     use super::*;
 
     fn with_cookie(set: &str) -> HeaderMap {
-        let cookie = format!("theme=dark; {}", set.split(';').next().unwrap());
+        let cookie = [b"town=K\xc3\xb6ln; old=K\xf6ln; ", set.split(';').next().unwrap().as_bytes()].concat();
         HeaderMap::from_iter([(header::COOKIE, HeaderValue::try_from(cookie).unwrap())])
     }
 

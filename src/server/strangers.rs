@@ -1,89 +1,198 @@
-//! Connections from other machines by which nobody has entered yet (S17). They are few, and have little time.
+//! Connections that have not authenticated yet (S17). Those from other machines are served in limited numbers and for a
+//! limited time, and further ones wait. Local ones may stay until the server runs short of file descriptors.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::limits::{ENTERED_WITHIN, STRANGERS_MAX, STRANGERS_OF_ADDRESS_MAX};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::{sleep, timeout};
 
-/// The number of strangers from each address.
-#[derive(Debug, Clone, Default)]
-pub struct Strangers(Arc<Mutex<BTreeMap<IpAddr, usize>>>);
+use super::limits::{
+    AUTHENTICATION_ROUNDS_MAX, ENTERED_WITHIN, STRANGERS_MAX, STRANGERS_OF_ADDRESS_MAX, TURN_AWAITED_FOR,
+};
+
+#[derive(Debug, Clone)]
+pub struct Strangers {
+    turns: Arc<Semaphore>,
+    addresses: Arc<Mutex<BTreeMap<IpAddr, Address>>>,
+    shortage: watch::Sender<()>,
+}
+
+#[derive(Debug)]
+struct Address {
+    /// Those that are served, and those that wait.
+    connections: u64,
+    turns: Arc<Semaphore>,
+    /// The number of handshakes and authentications that its connections have finished.
+    progress: Arc<AtomicU64>,
+}
 
 impl Strangers {
-    /// Counts one more; `None` if there are too many.
-    pub fn admit(&self, from: IpAddr) -> Option<Stranger> {
-        let from = from.to_canonical();
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (all, own) = (counts.values().sum::<usize>(), counts.get(&from).copied().unwrap_or(0));
-        if all >= STRANGERS_MAX || own >= STRANGERS_OF_ADDRESS_MAX {
-            return None;
-        }
-        counts.insert(from, own + 1);
-        drop(counts);
-        Some(Stranger { strangers: self.clone(), from, is_strange: AtomicBool::new(true) })
+    pub fn new() -> Strangers {
+        let turns = Arc::new(Semaphore::new(STRANGERS_MAX));
+        Strangers { turns, addresses: Arc::default(), shortage: watch::Sender::new(()) }
     }
 
-    fn forget(&self, from: IpAddr) {
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        match counts.get_mut(&from) {
-            Some(count) if *count > 1 => *count -= 1,
-            _ => {
-                counts.remove(&from);
-            }
+    /// A connection from another machine; `None` if its address has `connections_max` already.
+    pub fn remote(&self, from: IpAddr, connections_max: u64) -> Option<Stranger> {
+        let from = from.to_canonical();
+        let mut addresses = lock(&self.addresses);
+        if addresses.get(&from).is_some_and(|address| address.connections >= connections_max) {
+            return None;
+        }
+        let first = || Address {
+            connections: 0,
+            turns: Arc::new(Semaphore::new(STRANGERS_OF_ADDRESS_MAX)),
+            progress: Arc::default(),
+        };
+        let address = addresses.entry(from).or_insert_with(first);
+        address.connections += 1;
+        let queues = [Arc::clone(&address.turns), Arc::clone(&self.turns)];
+        let counted = Counted { strangers: self.clone(), from };
+        Some(Stranger::new(Kind::Remote { queues, progress: Arc::clone(&address.progress) }, Some(counted)))
+    }
+
+    /// A connection by loopback or by a local socket. Programs open hundreds of those ahead of their use.
+    pub fn local(&self) -> Stranger {
+        Stranger::new(Kind::Local { shortage: self.shortage.subscribe() }, None)
+    }
+
+    /// Ends the local connections that are open now, unless they authenticate in time.
+    pub fn report_shortage(&self) {
+        self.shortage.send_replace(());
+    }
+}
+
+/// Counts a connection for its address while it lives.
+#[derive(Debug)]
+struct Counted {
+    strangers: Strangers,
+    from: IpAddr,
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        let mut addresses = lock(&self.strangers.addresses);
+        match addresses.get_mut(&self.from) {
+            Some(address) if address.connections > 1 => address.connections -= 1,
+            _ => drop(addresses.remove(&self.from)),
         }
     }
 }
 
-/// One connection. It counts until a user enters by it, or it ends.
+/// One connection. It counts until it authenticates or ends.
 #[derive(Debug)]
 pub struct Stranger {
-    strangers: Strangers,
-    from: IpAddr,
-    is_strange: AtomicBool,
+    kind: Kind,
+    /// `None` once it has authenticated.
+    held: Mutex<Option<Held>>,
+}
+
+#[derive(Debug)]
+enum Kind {
+    /// The address's queue comes first, so that one address cannot fill the common one.
+    Remote {
+        queues: [Arc<Semaphore>; 2],
+        progress: Arc<AtomicU64>,
+    },
+    Local {
+        shortage: watch::Receiver<()>,
+    },
+}
+
+#[derive(Debug)]
+struct Held {
+    _counted: Option<Counted>,
+    turns: Vec<OwnedSemaphorePermit>,
 }
 
 impl Stranger {
-    /// A user has entered by this connection.
-    pub fn has_entered(&self) {
-        if self.is_strange.swap(false, Ordering::Relaxed) {
-            self.strangers.forget(self.from);
+    fn new(kind: Kind, counted: Option<Counted>) -> Stranger {
+        Stranger { kind, held: Mutex::new(Some(Held { _counted: counted, turns: Vec::new() })) }
+    }
+
+    /// Waits until the connection may be served; `None` if that takes too long.
+    pub async fn await_turn(&self) -> Option<()> {
+        let Kind::Remote { queues, .. } = &self.kind else { return Some(()) };
+        let turn = async {
+            for queue in queues {
+                let turn = Arc::clone(queue).acquire_owned().await.ok()?;
+                lock(&self.held).as_mut()?.turns.push(turn);
+            }
+            Some(())
+        };
+        timeout(TURN_AWAITED_FOR, turn).await.ok()?
+    }
+
+    /// Gives the other connections of this address more time.
+    pub fn report_progress(&self) {
+        if let Kind::Remote { progress, .. } = &self.kind {
+            progress.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// Returns when the time is over and nobody has entered. If somebody has, it never returns.
+    /// A user has authenticated by this connection.
+    pub fn has_entered(&self) {
+        if lock(&self.held).take().is_some() {
+            self.report_progress();
+        }
+    }
+
+    /// Returns when the connection has to be closed. If it has authenticated, this never returns.
     pub async fn outstays(&self) {
-        tokio::time::sleep(ENTERED_WITHIN).await;
-        if !self.is_strange.load(Ordering::Relaxed) {
+        let is_due = match &self.kind {
+            Kind::Remote { progress, .. } => {
+                for _ in 0..AUTHENTICATION_ROUNDS_MAX {
+                    let before = progress.load(Ordering::Relaxed);
+                    sleep(ENTERED_WITHIN).await;
+                    if progress.load(Ordering::Relaxed) == before {
+                        break;
+                    }
+                }
+                true
+            }
+            Kind::Local { shortage } => {
+                sleep(ENTERED_WITHIN).await;
+                shortage.clone().changed().await.is_ok()
+            }
+        };
+        if !is_due || lock(&self.held).is_none() {
             std::future::pending::<()>().await;
         }
     }
 }
 
-impl Drop for Stranger {
-    fn drop(&mut self) {
-        self.has_entered();
-    }
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
+
     use super::*;
 
-    #[test]
-    fn s17_strangers_are_bounded_and_users_are_not() {
-        let strangers = Strangers::default();
+    fn has_turn(stranger: &Stranger) -> bool {
+        tokio::task::unconstrained(stranger.await_turn()).now_or_never().is_some()
+    }
+
+    #[tokio::test]
+    async fn s17_unauthenticated_connections_are_bounded_and_further_ones_wait() {
+        let (strangers, most) = (Strangers::new(), STRANGERS_OF_ADDRESS_MAX as u64 + 1);
         let one: IpAddr = "192.0.2.1".parse().unwrap();
-        let mut from_one: Vec<Stranger> = std::iter::from_fn(|| strangers.admit(one)).collect();
-        assert_eq!(from_one.len(), STRANGERS_OF_ADDRESS_MAX);
-        assert!(strangers.admit("::ffff:192.0.2.1".parse().unwrap()).is_none(), "the same address in another form");
+        let from_one: Vec<Stranger> = std::iter::from_fn(|| strangers.remote(one, most)).collect();
+        assert_eq!(from_one.len() as u64, most);
+        assert!(strangers.remote("::ffff:192.0.2.1".parse().unwrap(), most).is_none(), "the same address");
+        assert_eq!(from_one.iter().filter(|stranger| has_turn(stranger)).count(), STRANGERS_OF_ADDRESS_MAX);
         from_one[0].has_entered();
-        from_one.push(strangers.admit(one).unwrap());
+        assert!(has_turn(from_one.last().unwrap()));
         let others = (0..).map(|number: u32| IpAddr::from((0x0a00_0000 | number).to_be_bytes()));
-        let others: Vec<Stranger> = others.map_while(|from| strangers.admit(from)).collect();
+        let others: Vec<Stranger> = others.map_while(|from| strangers.remote(from, most).filter(has_turn)).collect();
         assert_eq!(others.len(), STRANGERS_MAX - STRANGERS_OF_ADDRESS_MAX);
         drop((from_one, others));
-        assert!(strangers.0.lock().unwrap().is_empty());
+        assert!(lock(&strangers.addresses).is_empty());
+        assert_eq!(strangers.turns.available_permits(), STRANGERS_MAX);
     }
 }

@@ -72,8 +72,8 @@ const _: () = assert!(DELETIONS_SHARE > 0.5);
 /// One thread flushes, one compacts: on a machine of two cores neither may starve the owner of the store.
 pub const BACKGROUND_JOBS: i32 = 2;
 
-/// 8 GiB of files stay open; beyond that the least used are closed. Far below the usual limit of 1,024 for a process, which
-/// needs the rest for its connections.
+/// 8 GiB of files stay open; beyond that the least used are closed. The store takes at most a quarter of the process's limit
+/// of open files, because connections need the rest.
 pub const OPEN_FILES: i32 = 256;
 
 /// Threads that open the files of each family at a start. By default RocksDB starts 16 of them, even for a single file,

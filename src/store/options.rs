@@ -6,6 +6,7 @@ use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType, InfoLogger, LogLevel,
     LruCacheOptions, Options, ReadOptions, WriteOptions,
 };
+use rustix::process::{Resource, getrlimit};
 
 use super::limits;
 
@@ -25,7 +26,7 @@ pub fn database() -> Options {
     options.set_atomic_flush(true);
     options.set_paranoid_checks(true);
     options.set_max_background_jobs(limits::BACKGROUND_JOBS);
-    options.set_max_open_files(limits::OPEN_FILES);
+    options.set_max_open_files(open_files());
     options.set_max_file_opening_threads(limits::OPENING_THREADS);
     options.set_db_write_buffer_size(limits::MEMTABLES_WRITTEN);
     options.set_bytes_per_sync(limits::SYNC_STEP);
@@ -34,6 +35,11 @@ pub fn database() -> Options {
     options.set_stats_dump_period_sec(0);
     options.set_stats_persist_period_sec(0);
     options
+}
+
+fn open_files() -> i32 {
+    let quarter = getrlimit(Resource::Nofile).current.and_then(|limit| i32::try_from(limit / 4).ok());
+    quarter.map_or(limits::OPEN_FILES, |quarter| quarter.min(limits::OPEN_FILES))
 }
 
 /// Writes RocksDB's messages to the log of this process. RocksDB's own log file would begin with 850 lines of options

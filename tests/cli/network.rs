@@ -131,6 +131,38 @@ fn s1_s4_strangers_are_told_what_is_missing() {
     );
 }
 
+#[tokio::test]
+async fn s17_a_pool_may_finish_all_its_handshakes_before_its_first_request() {
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
+
+    let mut server = Open::start(&[]);
+    server.line();
+    let shop = server.add(&["shop"]);
+    let pin = shop.server.split_once('#').unwrap().1.parse().unwrap();
+    let tls = handfast_tls::Connector::new(&handfast_tls::Trust::Pinned(pin)).unwrap();
+    let connect = async |_| {
+        let stream = tokio::net::TcpStream::connect(("127.0.0.1", server.port)).await.unwrap();
+        tls.connect("localhost", stream).await.unwrap()
+    };
+    let mut pool = futures_util::future::join_all((0..100).map(connect)).await;
+    let request = format!("GET /v1/queues HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer {}\r\n\r\n", shop.key);
+    for stream in &mut pool {
+        stream.write_all(request.as_bytes()).await.unwrap();
+    }
+    for stream in pool {
+        let line = tokio::io::BufReader::new(stream).lines().next_line().await.unwrap();
+        assert_eq!(line.as_deref(), Some("HTTP/1.1 200 OK"));
+    }
+}
+
+#[test]
+fn a_key_may_end_with_a_line_feed() {
+    let mut server = Open::start(&[]);
+    server.line();
+    let shop = server.add(&["shop"]);
+    Entry { key: shop.key + "\r\n", ..shop }.run(&["queue", "create", "orders"]).ok();
+}
+
 #[test]
 fn s6_a_removed_user_has_to_leave() {
     let mut server = Open::start(&[]);
