@@ -10,12 +10,11 @@ use handfast_trigger::{Parameters, TriggerFile};
 use rusqlite::Connection;
 use serde_json::Value;
 
-const DIALECTS: [Dialect; 2] = [Dialect::Postgres, Dialect::Sqlite];
+const DIALECTS: [Dialect; 3] = [Dialect::Postgres, Dialect::Sqlite, Dialect::Mysql];
 
 /// Reads the bytes as a statement, a zero byte and a message's body, and all of them as a trigger file.
 pub fn check(bytes: &[u8]) {
-    if let Ok(text) = std::str::from_utf8(bytes)
-        && let Ok(file) = TriggerFile::parse(Path::new("trigger.toml"), text)
+    if let Ok(file) = TriggerFile::from_bytes(Path::new("trigger.toml"), bytes)
         && let Some(database) = file.database
     {
         for dialect in DIALECTS {
@@ -56,10 +55,15 @@ fn check_values(body: &[u8], wanted: &[Parameter]) {
         Err(_) => return assert!(!serde_json::from_slice::<Value>(body).is_ok_and(|body| body.is_object())),
     };
     let Ok(values) = parameters.values(wanted) else { return };
+    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let body: Value = serde_json::from_slice(body).expect("it was read as an object");
     for (parameter, value) in wanted.iter().zip(&values) {
         let found = parameter.path.iter().try_fold(&body, |value, name| member(value, name));
-        check_value(found.unwrap_or_else(|| panic!("there is no {parameter}")), value);
+        match found {
+            Some(found) => check_value(found, value),
+            // It is a member with a point in its name.
+            None => assert!(parameter.path.len() > 1 && body.to_string().contains('.'), "there is no {parameter}"),
+        }
     }
 }
 

@@ -3,8 +3,8 @@
 //! The file does not say which kind of database its resource is. The server tells that before the first message, and
 //! then the statements are parsed as SQL ([`Statement::parse`]).
 
-use std::fs;
-use std::io;
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use handfast_protocol::{QueueName, ResourceName, parse_duration};
 use serde::Deserialize;
 use toml::Spanned;
 
+use super::encoding::decode;
 use super::limits::{FILE_BYTES_MAX, STATEMENTS_MAX, TIMEOUT_DEFAULT, TIMEOUT_MAX};
 
 /// A trigger's work on each message.
@@ -90,12 +91,24 @@ struct SendContent {
 
 impl TriggerFile {
     pub fn read(path: &Path) -> Result<TriggerFile, TriggerFileError> {
-        let unreadable = |cause| TriggerFileError::Read { path: path.to_owned(), cause };
-        let length = fs::metadata(path).map_err(unreadable)?.len();
-        if length > FILE_BYTES_MAX as u64 {
+        // A pipe does not tell its length.
+        let mut bytes = Vec::new();
+        let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes));
+        read.map_err(|cause| TriggerFileError::Read { path: path.to_owned(), cause })?;
+        TriggerFile::from_bytes(path, &bytes)
+    }
+
+    /// Parses the content of the file at `path`: UTF-8, or UTF-16 with a byte order mark.
+    pub fn from_bytes(path: &Path, bytes: &[u8]) -> Result<TriggerFile, TriggerFileError> {
+        if bytes.len() > FILE_BYTES_MAX {
             return Err(TriggerFileError::TooLarge { path: path.to_owned() });
         }
-        TriggerFile::parse(path, &fs::read_to_string(path).map_err(unreadable)?)
+        let text = decode(bytes).map_err(|line| TriggerFileError::Content {
+            path: path.to_owned(),
+            line,
+            what: "this is neither UTF-8 nor UTF-16 with a byte order mark; save the file as UTF-8".to_owned(),
+        })?;
+        TriggerFile::parse(path, &text)
     }
 
     /// Parses the text of the file at `path`. Errors name that path.
@@ -266,6 +279,26 @@ mod tests {
         for (text, expected) in table {
             assert!(refusal(text).starts_with(expected), "{text}: {}", refusal(text));
         }
+    }
+
+    #[test]
+    fn a_file_from_windows_is_read_and_another_encoding_is_named() {
+        let plain = "queue = 'a'\n[database]\nresource = 'b'\nstatements = [\n\"select 'ö'\"]\n";
+        let windows = format!("\u{feff}{}", plain.replace('\n', "\r\n"));
+        let utf16 = |unit: fn(u16) -> [u8; 2]| windows.encode_utf16().flat_map(unit).collect::<Vec<u8>>();
+        let read =
+            |bytes: &[u8]| TriggerFile::from_bytes(Path::new("a.toml"), bytes).map_err(|error| error.to_string());
+        for bytes in [windows.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+            assert_eq!(read(&bytes), Ok(parse(plain).unwrap()));
+        }
+        for (bytes, line) in [(&b"queue = 'a'\n# M\xfcller"[..], 2), (&utf16(u16::to_le_bytes)[2..], 1)] {
+            assert!(read(bytes).unwrap_err().starts_with(&format!("a.toml:{line}: this is neither UTF-8 nor")));
+        }
+    }
+
+    #[test]
+    fn a_stream_is_read_only_up_to_the_limit() {
+        assert!(matches!(TriggerFile::read(Path::new("/dev/zero")), Err(TriggerFileError::TooLarge { .. })));
     }
 
     #[test]

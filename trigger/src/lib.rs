@@ -3,6 +3,7 @@
 //!
 //! Nothing is run here. `trigger/runner` runs the statements.
 
+mod encoding;
 mod file;
 mod limits;
 mod parameters;

@@ -1,10 +1,13 @@
 //! The values of a statement's parameters, taken from a message's JSON body. Each database binds them in its own way.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use handfast_database::sql::Parameter;
 use handfast_database::{Value, ValueKind};
 use serde_json::value::RawValue;
+
+use crate::encoding::{UTF8_MARK, is_utf16};
 
 /// The members of an object, each as its source text.
 type Members<'a> = BTreeMap<String, &'a RawValue>;
@@ -22,6 +25,8 @@ pub struct Parameters<'a> {
 pub enum ParameterError {
     #[error("the body is not JSON: {0}")]
     NotJson(#[from] serde_json::Error),
+    #[error("the body is UTF-16 or UTF-32, and JSON has to be UTF-8; change the encoding at its sender")]
+    Utf16,
     #[error("the body is {found}; statements take their parameters from a JSON object")]
     NotObject { found: &'static str },
     #[error("the body has no {}, which a statement asks for; if it may be missing, add {} to the trigger's file", .0, optional(.0))]
@@ -40,7 +45,9 @@ fn name(parameter: &Parameter) -> String {
 
 impl<'a> Parameters<'a> {
     pub fn parse(body: &'a [u8]) -> Result<Parameters<'a>, ParameterError> {
-        let body: &RawValue = serde_json::from_slice(body)?;
+        let body: &RawValue =
+            serde_json::from_slice(body.strip_prefix(UTF8_MARK).unwrap_or(body))
+                .map_err(|cause| if is_utf16(body) { ParameterError::Utf16 } else { ParameterError::NotJson(cause) })?;
         let found = match ValueKind::of(body) {
             ValueKind::Object => {
                 return Ok(Parameters { members: serde_json::from_str(body.get())?, optional: &[] });
@@ -76,14 +83,22 @@ impl<'a> Parameters<'a> {
     }
 
     fn find(&self, parameter: &Parameter) -> Result<Option<&'a RawValue>, ParameterError> {
-        let Some((first, others)) = parameter.path.split_first() else { return Ok(None) };
-        let mut found = member(&self.members, first);
-        for name in others {
-            let Some(value) = found.filter(|value| ValueKind::of(value) == ValueKind::Object) else { return Ok(None) };
-            let members: Members<'a> = serde_json::from_str(value.get())?;
-            found = member(&members, name);
+        let mut pending = vec![(Cow::Borrowed(&self.members), parameter.path.as_slice())];
+        // A flattened export has one member `customer.city`. Nested objects come first, so they are pushed last.
+        let mut flattened = None;
+        while let Some((members, path)) = pending.pop() {
+            match member(&members, &path.join(".")) {
+                Some(found) if path.len() == 1 => return Ok(Some(found)),
+                found => flattened = flattened.or(found),
+            }
+            for length in (1..path.len()).rev() {
+                let inner = member(&members, &path[..length].join("."));
+                if let Some(inner) = inner.filter(|inner| ValueKind::of(inner) == ValueKind::Object) {
+                    pending.push((Cow::Owned(serde_json::from_str(inner.get())?), &path[length..]));
+                }
+            }
         }
-        Ok(found)
+        Ok(flattened)
     }
 }
 
@@ -110,7 +125,7 @@ mod tests {
 
     #[test]
     fn a_path_leads_through_objects() {
-        let body = r#"{"customer": {"city": "Ulm", "Zip Code": 1}, "a.b": 2, "tags": []}"#;
+        let body = r#"{"customer": {"city": "Ulm", "Zip Code": 1, "home.city": "Ghent"}, "customer.city": 0, "a.b": 2, "tags": []}"#;
         let parameters = Parameters::parse(body.as_bytes()).unwrap();
         let found = |text: &str| {
             let parameter = [parameter(text)];
@@ -125,7 +140,8 @@ mod tests {
         assert_eq!(found(":customer.city"), Ok("Ulm".to_owned()));
         assert_eq!(found(":customer.\"Zip Code\""), Ok("1".to_owned()));
         assert_eq!(found(":\"a.b\""), Ok("2".to_owned()));
-        assert_eq!(found(":a.b"), missing(":a.b"));
+        assert_eq!(found(":a.b"), Ok("2".to_owned()));
+        assert_eq!(found(":customer.home.city"), Ok("Ghent".to_owned()));
         assert_eq!(found(":tags.x"), missing(":tags.x"));
         assert_eq!(found(":customer.street"), missing(":customer.street"));
     }
@@ -156,6 +172,8 @@ mod tests {
         let error = |body: &str| Parameters::parse(body.as_bytes()).unwrap_err().to_string();
         assert_eq!(error("[1]"), "the body is an array; statements take their parameters from a JSON object");
         assert!(error("tea").starts_with("the body is not JSON: "), "{}", error("tea"));
+        assert!(error("{\0}\0").starts_with("the body is UTF-16"));
+        assert!(Parameters::parse("\u{feff}{}".as_bytes()).is_ok());
         assert!(Parameters::parse("[".repeat(100_000).as_bytes()).is_err());
         let lone = Parameters::parse(br#"{"a": "\ud800"}"#).unwrap();
         assert!(matches!(lone.values(&[parameter(":a")]), Err(ParameterError::NotJson(_))));

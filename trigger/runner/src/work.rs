@@ -86,7 +86,7 @@ impl From<ParameterError> for FailureKind {
     fn from(error: ParameterError) -> FailureKind {
         let text = error.to_string();
         match error {
-            ParameterError::NotJson(_) => FailureKind::Unusable { error: text },
+            ParameterError::NotJson(_) | ParameterError::Utf16 => FailureKind::Unusable { error: text },
             ParameterError::NotObject { .. } | ParameterError::Missing(_) => FailureKind::Message { error: text },
         }
     }
