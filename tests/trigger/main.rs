@@ -18,6 +18,7 @@ mod postgres;
 mod snapshot;
 mod sqlite;
 mod too_large;
+mod values;
 
 use handfast_client::Handfast;
 use serde_json::{Value, json};

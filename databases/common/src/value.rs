@@ -62,6 +62,14 @@ impl<'a> Value<'a> {
         &self.source
     }
 
+    /// The elements of an array.
+    ///
+    /// # Errors
+    /// The value is no array, or has a string that is no valid text.
+    pub fn elements(&self) -> Result<Vec<Value<'_>>, serde_json::Error> {
+        serde_json::from_str::<Vec<&RawValue>>(&self.source)?.into_iter().map(Value::new).collect()
+    }
+
     /// The content of a string, the source of every other value.
     pub fn text(&self) -> &str {
         self.string.as_deref().unwrap_or(&self.source)

@@ -27,6 +27,8 @@ pub fn of_mysql(error: &Error, stage: StatementStage) -> Fault {
     match error {
         Error::Server(said) => of_number(said.code, stage),
         Error::Driver(DriverError::StmtParamsNumberExceedsLimit { .. } | DriverError::PacketTooLarge) => Fault::Message,
+        // The driver reports a packet that is too large as an I/O error, and does not export its type.
+        Error::Io(cause) if cause.to_string().contains("max_allowed_packet") => Fault::Message,
         _ => Fault::World,
     }
 }

@@ -30,3 +30,13 @@ pub const PACKET_MAX: usize = 0xFF_FFFF;
 /// Digits of a DECIMAL, and those of them behind the point.
 pub const DECIMAL_DIGITS_MAX: usize = 65;
 pub const DECIMALS_MAX: usize = 38;
+pub const DECIMALS_OF_MYSQL_MAX: usize = 30;
+
+/// A trigger looks up the types of its columns again after this time, because a table may have been altered.
+pub const COLUMN_TYPES_KEPT: Duration = Duration::from_secs(1);
+
+/// An error quotes this many characters of a value.
+pub const VALUE_SHOWN_MAX: usize = 100;
+
+/// Behind a load balancer, a client connects this often to reach the node of a session that it has to end.
+pub const KILL_CONNECTIONS_MAX: usize = 8;

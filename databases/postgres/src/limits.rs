@@ -21,5 +21,15 @@ pub const IDLE_CONNECTION_AGE_MAX: Duration = Duration::from_secs(300);
 /// The values of a statement have few combinations of types. If they have more, their SQL is made anew.
 pub const QUERIES_KEPT_MAX: usize = 1_000;
 
+/// The search for the types of a statement's parameters ends after this many refusals. Each is a round trip, and a line in the
+/// database's log.
+pub const TYPINGS_TRIED_MAX: usize = 500;
+
+/// One step of that search gives another type to this many parameters, such as the arguments of a function.
+pub const RETYPED_AT_ONCE_MAX: usize = 32;
+
+/// PostgreSQL's limit for the dimensions of an array.
+pub const ARRAY_DIMENSIONS_MAX: usize = 6;
+
 const _: () = assert!(PRESENCE_BEAT.as_millis() * 2 < PRESENCE_WAIT.as_millis());
 const _: () = assert!(PRESENCE_WAIT.as_millis() < CALL_TIMEOUT.as_millis());

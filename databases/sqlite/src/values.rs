@@ -1,36 +1,83 @@
 //! The values of a message in a trigger's statement, as SQLite takes them.
 //!
 //! An integer of up to 64 bits stays an integer. Any other number is sent as text if a column converts it: a TEXT column keeps
-//! `12.50`, and a NUMERIC one has the number. In an expression it is a REAL, as the literal would be. A boolean is 0 or 1, and a
-//! list or an object is its JSON text.
+//! `12.50`, and a NUMERIC one has the number. In an expression it is a REAL, as the literal would be, unless it is compared with a
+//! TEXT column. A boolean is 0 or 1, and a list or an object is its JSON text.
 
-use handfast_database::sql::{ParameterRole, StatementParameter};
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use handfast_database::sql::{ColumnSource, ColumnUse, ParameterRole, StatementParameter};
 use handfast_database::{Bound, Value, ValueKind};
 use rusqlite::types::{ToSqlOutput, Value as SqliteValue};
 
 /// One parameter of a query.
 #[derive(Debug)]
 pub struct Binding<'v> {
-    value: &'v Value<'v>,
-    /// It goes straight into a column, which converts it.
+    value: Cow<'v, Value<'v>>,
+    /// It goes straight into a column, or is compared with a TEXT column, which converts it.
     is_converted: bool,
 }
 
-/// The SQL, and its parameters in their order.
-pub fn query<'v>(bound: &'v Bound<'_>) -> (String, Vec<Binding<'v>>) {
+/// The queries for the columns whose types matter for these values. SQLite itself converts an integer for a TEXT column, but a REAL
+/// has lost the digits that were written.
+pub fn compared_columns<'b>(bound: &Bound<'b>) -> BTreeSet<&'b str> {
+    let matters = |place: &&StatementParameter| {
+        let value = &bound.values[place.parameter];
+        match value.kind() {
+            ValueKind::Number => matches!(integer(value.source()), SqliteValue::Text(_)),
+            kind => kind == ValueKind::Array,
+        }
+    };
+    bound.statement.places.iter().filter(matters).filter_map(compared_column).collect()
+}
+
+fn compared_column(place: &StatementParameter) -> Option<&str> {
+    match &place.context.column {
+        Some((ColumnUse::Compared, ColumnSource::Query(query))) => Some(query),
+        _ => None,
+    }
+}
+
+/// Whether a column of this declared type has TEXT affinity.
+pub fn is_text(declared: &str) -> bool {
+    let declared = declared.to_ascii_uppercase();
+    !declared.contains("INT") && ["CHAR", "CLOB", "TEXT"].iter().any(|name| declared.contains(name))
+}
+
+/// The SQL, and its parameters in their order. `texts` are those of the [`compared_columns`] that have TEXT affinity.
+pub fn query<'v>(bound: &'v Bound<'_>, texts: &[&str]) -> (String, Vec<Binding<'v>>) {
     let mut given = Vec::with_capacity(bound.values.len());
     let sql = bound.statement.with(|place: &StatementParameter| {
-        let value = &bound.values[place.parameter];
-        given.push(Binding { value, is_converted: place.role == ParameterRole::Column });
-        let number = given.len();
-        let ParameterRole::List { is_negated } = place.role else { return format!("?{number}") };
-        let not = if is_negated { "not " } else { "" };
-        match value.kind() {
-            ValueKind::Array => format!("{not}in (select value from json_each(?{number}))"),
-            _ => format!("{not}in (?{number})"),
-        }
+        let (mut value, number) = (Cow::Borrowed(&bound.values[place.parameter]), given.len() + 1);
+        let is_text = place.context.is_pattern || compared_column(place).is_some_and(|query| texts.contains(&query));
+        let written = match place.role {
+            ParameterRole::List { is_negated } => {
+                let not = if is_negated { "not " } else { "" };
+                if is_text && let Some(list) = with_numbers_as_texts(&value) {
+                    value = Cow::Owned(Value::string(&list));
+                }
+                match bound.values[place.parameter].kind() {
+                    ValueKind::Array => format!("{not}in (select value from json_each(?{number}))"),
+                    _ => format!("{not}in (?{number})"),
+                }
+            }
+            ParameterRole::Column | ParameterRole::Expression => format!("?{number}"),
+        };
+        given.push(Binding { value, is_converted: is_text || place.role == ParameterRole::Column });
+        written
     });
     (sql, given)
+}
+
+/// The JSON of a list as a TEXT column would store its elements. SQLite does not convert the rows of `json_each` for a comparison.
+fn with_numbers_as_texts(list: &Value<'_>) -> Option<String> {
+    let json = |element: &Value<'_>| match element.kind() {
+        ValueKind::Number => format!("\"{}\"", element.source()),
+        ValueKind::Bool => format!("\"{}\"", u8::from(element.source() == "true")),
+        _ => element.source().to_owned(),
+    };
+    Some(format!("[{}]", list.elements().ok()?.iter().map(json).collect::<Vec<_>>().join(",")))
 }
 
 impl rusqlite::ToSql for Binding<'_> {
@@ -81,7 +128,7 @@ mod tests {
     fn sent(json: &str, is_converted: bool) -> Result<SqliteValue, String> {
         let raw: &RawValue = serde_json::from_str(json).unwrap();
         let value = Value::new(raw).unwrap();
-        match (Binding { value: &value, is_converted }).to_sql() {
+        match (Binding { value: Cow::Borrowed(&value), is_converted }).to_sql() {
             Ok(ToSqlOutput::Owned(value)) => Ok(value),
             Ok(_) => panic!("values are owned"),
             Err(refused) => Err(refused.to_string()),
@@ -122,7 +169,7 @@ mod tests {
             let statement = Statement::parse(Dialect::Sqlite, text).unwrap();
             let raw: Vec<&RawValue> = json.iter().map(|json| serde_json::from_str(json).unwrap()).collect();
             let values = raw.into_iter().map(|raw| Value::new(raw).unwrap()).collect();
-            query(&Bound { statement: &statement, values }).0
+            query(&Bound { statement: &statement, values }, &[]).0
         };
         let text = "insert into t values (:a, :a * 2, :b || 'x', :b, f(:a))";
         assert_eq!(sql(text, &["9.5", "\"x\""]), "insert into t values (?1, ?2 * 2, ?3 || 'x', ?4, f(?5))");

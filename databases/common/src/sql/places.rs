@@ -1,7 +1,10 @@
-//! The place of a parameter in its statement. If the value goes straight into a column, the column converts it. Anywhere else it
-//! acts like the literal that somebody would type there.
+//! The place of a parameter in its statement. If the value goes straight into a column, the column converts it. In an expression it
+//! acts like the literal that somebody would type there, unless it is compared with a column ([`TypeContext`]).
 
 use std::ops::Range;
+
+use super::columns::TypeContext;
+use super::outline::Outline;
 
 /// A parameter in the text of a statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -11,6 +14,7 @@ pub struct StatementParameter {
     /// Its number among the statement's parameters, from 0.
     pub parameter: usize,
     pub role: ParameterRole,
+    pub context: TypeContext,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,13 +66,14 @@ struct Level {
     is_in_set: bool,
 }
 
-pub fn find(tokens: &[Token]) -> Vec<StatementParameter> {
-    let mut reader = Reader { tokens, levels: vec![Level::default()] };
+pub fn find(sql: &str, tokens: &[Token]) -> Vec<StatementParameter> {
+    let mut reader = Reader { tokens, outline: Outline::new(sql, tokens), levels: vec![Level::default()] };
     (0..tokens.len()).filter_map(|at| reader.take(at)).collect()
 }
 
 struct Reader<'a> {
     tokens: &'a [Token],
+    outline: Outline<'a>,
     /// The last is the innermost. The first is never left.
     levels: Vec<Level>,
 }
@@ -120,15 +125,12 @@ impl Reader<'_> {
             [',', ')', ';'].iter().any(|symbol| kind.is_symbol(*symbol)) || ENDS_OF_SET.iter().any(|word| kind.is(word))
         });
         let range = self.tokens[at].range.clone();
-        match list(self.tokens, at) {
-            Some((range, is_negated)) => {
-                StatementParameter { range, parameter, role: ParameterRole::List { is_negated } }
-            }
-            None if (begins || is_assigned) && ends => {
-                StatementParameter { range, parameter, role: ParameterRole::Column }
-            }
-            None => StatementParameter { range, parameter, role: ParameterRole::Expression },
-        }
+        let (range, role) = match list(self.tokens, at) {
+            Some((range, is_negated)) => (range, ParameterRole::List { is_negated }),
+            None if (begins || is_assigned) && ends => (range, ParameterRole::Column),
+            None => (range, ParameterRole::Expression),
+        };
+        StatementParameter { range, parameter, role, context: self.outline.type_context(at) }
     }
 
     fn is_before(&self, at: usize, back: usize, judge: impl Fn(&TokenKind) -> bool) -> bool {

@@ -78,7 +78,8 @@ impl Statement {
             ScanPosition::Before => Err(StatementError::Empty),
             ScanPosition::Inside | ScanPosition::Behind => {
                 let words = Words::new(&scanner.statement.sql, &scanner.tokens);
-                Ok(Statement { places: places::find(&scanner.tokens), words, ..scanner.statement })
+                let places = places::find(&scanner.statement.sql, &scanner.tokens);
+                Ok(Statement { places, words, ..scanner.statement })
             }
         }
     }

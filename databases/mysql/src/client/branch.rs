@@ -15,6 +15,7 @@ use mysql_async::{Error, Params, Row};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
+use super::auto_increment::exhausted;
 use super::blocked::{WAITS_BEGUN, watch_for_locks};
 use super::connection::{MysqlConnection, is_in_transaction};
 use super::end::DoneBranch;
@@ -69,8 +70,6 @@ pub struct MysqlBranch {
     until: Instant,
     /// The first statement is still to come: it begins the transaction there.
     is_due: bool,
-    /// The number of checks of the transaction that its begin provides for.
-    checks: usize,
     failure: Option<BranchFailure>,
     /// When the database last answered.
     heard: Instant,
@@ -94,7 +93,6 @@ impl MysqlBranch {
             connection: Some(connection),
             until,
             is_due: true,
-            checks: 1,
             failure,
             heard,
             is_running: false,
@@ -136,7 +134,7 @@ impl MysqlBranch {
         let nature = check(Dialect::Mysql, sql)?;
         self.is_running = true;
         self.waits.begin_statement();
-        let (is_due, until, checks) = (std::mem::take(&mut self.is_due), self.until, self.checks);
+        let (is_due, until) = (std::mem::take(&mut self.is_due), self.until);
         let connection = self.connection_mut();
         if nature == Nature::Session {
             connection.mark_used_otherwise();
@@ -144,7 +142,7 @@ impl MysqlBranch {
         let mut stage = StatementStage::Read;
         let done = async {
             if is_due {
-                connection.begin(until.saturating_duration_since(Instant::now()), checks).await?;
+                connection.begin(until.saturating_duration_since(Instant::now()), 1).await?;
             }
             // Outside of the transaction the session refuses to prepare a statement that writes.
             let statement = connection.conn.prep(values::with_kinds(sql, &params)).await?;
@@ -181,25 +179,74 @@ impl MysqlBranch {
     }
 
     async fn run_all(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
+        self.start(statements, time).await?;
         for (index, bound) in statements.iter().enumerate() {
-            let stopped = |fault, error| Stopped { index: Some(index), fault, error };
-            let (sql, given) = values::query(bound).map_err(|error| stopped(Fault::Message, error.to_string()))?;
-            let (size, most) = (values::size(&given), self.connection().packet_max);
-            if size >= most {
-                return Err(stopped(Fault::Message, Unfit::TooLarge { size, most }.to_string()));
-            }
-            if let Err(error) = self.carry_out_patiently(&sql, Params::Positional(given), time).await {
-                let fault = match (self.fault().unwrap_or(Fault::World), &error) {
-                    (Fault::Statement, _) if self.takes(&sql, &values::neutral(bound)).await => Fault::Message,
-                    (_, MysqlStatementError::Database { cause, .. }) if is_mistake(bound.statement, cause) => {
-                        Fault::Statement
-                    }
-                    (fault, _) => fault,
-                };
-                return Err(stopped(fault, error.words()));
+            self.run_one(bound, time).await.map_err(|(fault, error)| Stopped { index: Some(index), fault, error })?;
+            // These can make a temporary table, or choose another database.
+            if matches!(bound.statement.words.first(), "CREATE" | "CALL" | "USE") {
+                self.connection_mut().column_types.forget();
+                self.look_up_columns(&statements[index + 1..]).await?;
             }
         }
         Ok(())
+    }
+
+    async fn run_one(&mut self, bound: &Bound<'_>, time: Time) -> Result<(), (Fault, String)> {
+        let query = values::query(bound, |source| self.connection().column_types.get(source));
+        let (sql, given) = query.map_err(|error| (Fault::Message, error.to_string()))?;
+        let (size, most) = (values::size(&sql, &given), self.connection().packet_max);
+        if size >= most {
+            return Err((Fault::Message, Unfit::TooLarge { size, most }.to_string()));
+        }
+        let Err(error) = self.carry_out_patiently(&sql, Params::Positional(given), time).await else { return Ok(()) };
+        let (fault, words) = (self.fault().unwrap_or(Fault::World), error.words());
+        let MysqlStatementError::Database { cause, .. } = &error else { return Err((fault, words)) };
+        if let Some(remedy) = exhausted(&mut self.connection_mut().conn, bound, cause).await {
+            return Err((Fault::World, format!("{words}: {remedy}")));
+        }
+        let fault = match fault {
+            Fault::Statement if self.takes(&sql, &values::neutral(bound.statement)).await => Fault::Message,
+            _ if is_mistake(bound.statement, cause) => Fault::Statement,
+            fault => fault,
+        };
+        Err((fault, words))
+    }
+
+    /// Looks up the columns of all statements at once: a query between two of them would change `ROW_COUNT()`.
+    async fn look_up_columns(&mut self, statements: &[Bound<'_>]) -> Result<(), Stopped> {
+        for bound in statements {
+            self.is_running = true;
+            let MysqlConnection { conn, column_types, .. } = self.connection_mut();
+            let found = column_types.look_up(conn, bound.statement).await;
+            self.is_running = false;
+            found.map_err(|cause| self.stopped_by(cause))?;
+        }
+        Ok(())
+    }
+
+    /// Looks up the columns and then begins the transaction, so that the lookup takes no snapshot for it.
+    async fn start(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
+        // A check follows each command, and a careful run puts a command before each statement.
+        let is_command = |bound: &&Bound<'_>| check(Dialect::Mysql, &bound.statement.sql) != Ok(Nature::Rows);
+        let checks = statements.iter().filter(is_command).count() + if time.is_careful { statements.len() } else { 0 };
+        let is_due = std::mem::take(&mut self.is_due);
+        self.connection_mut().column_types.expire();
+        self.look_up_columns(statements).await?;
+        if is_due {
+            let left = self.until.saturating_duration_since(Instant::now());
+            self.is_running = true;
+            let begun = self.connection_mut().begin(left, checks.max(1)).await;
+            self.is_running = false;
+            begun.map_err(|cause| self.stopped_by(cause))?;
+        }
+        Ok(())
+    }
+
+    /// Notes the failure of a statement that is Handfast's own.
+    fn stopped_by(&mut self, cause: Error) -> Stopped {
+        let resource = self.resource().name.clone();
+        let error = self.fail(MysqlStatementError::Database { resource, cause }, Fault::World);
+        Stopped { index: None, fault: Fault::World, error: error.words() }
     }
 
     /// Whether the values of a message made the text that was refused: the database takes the statement with others.
@@ -259,16 +306,13 @@ impl DatabaseBranch for MysqlBranch {
     }
 
     async fn run(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
-        // A check follows each command, and a careful run puts a command before each statement.
-        let is_command = |bound: &&Bound<'_>| check(Dialect::Mysql, &bound.statement.sql) != Ok(Nature::Rows);
-        let added = if time.is_careful { statements.len() } else { 0 };
-        self.checks = (statements.iter().filter(is_command).count() + added).max(1);
         if !time.is_careful {
             return self.run_all(statements, time).await;
         }
-        let begun = self.exec_first::<(String, String)>(WAITS_BEGUN, ()).await;
-        let stopped = |error: MysqlStatementError| Stopped { index: None, fault: Fault::World, error: error.words() };
-        let (_, begun) = begun.map_err(stopped)?.unwrap_or_default();
+        self.is_running = true;
+        let begun = self.connection_mut().conn.query_first::<(String, String), _>(WAITS_BEGUN).await;
+        self.is_running = false;
+        let (_, begun) = begun.map_err(|cause| self.stopped_by(cause))?.unwrap_or_default();
         let (session, resource, waits) = (self.connection().conn.id(), Arc::clone(self.resource()), self.waits.clone());
         tokio::select! {
             done = self.run_all(statements, time) => done,

@@ -12,9 +12,10 @@ use mysql_async::{Conn, Error, OptsBuilder};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
+use super::column_types::ColumnTypes;
 use crate::address::MysqlAddress;
 use crate::connect::{ConnectError, connect};
-use crate::limits::IDLE_AGE_MAX;
+use crate::limits::{IDLE_AGE_MAX, KILL_CONNECTIONS_MAX};
 use crate::recipe::RECIPE;
 use crate::run::{Run, run};
 
@@ -32,6 +33,9 @@ pub struct MysqlConnection {
     pub packet_max: usize,
     /// The spare savepoints that the open transaction has left.
     spares: usize,
+    pub column_types: ColumnTypes,
+    /// Tells the server from the others behind the same address.
+    node: String,
 }
 
 #[derive(Debug)]
@@ -81,8 +85,18 @@ impl MysqlConnection {
 
     fn new(resource: &Arc<Resource>, conn: Conn, lent: Option<Lent>) -> MysqlConnection {
         let (opened, idle_since) = (Instant::now(), Instant::now());
-        let (resource, packet_max) = (Arc::clone(resource), usize::MAX);
-        MysqlConnection { resource, conn, lent, is_clean: true, opened, idle_since, packet_max, spares: 0 }
+        MysqlConnection {
+            resource: Arc::clone(resource),
+            conn,
+            lent,
+            is_clean: true,
+            opened,
+            idle_since,
+            packet_max: usize::MAX,
+            spares: 0,
+            column_types: ColumnTypes::default(),
+            node: String::new(),
+        }
     }
 
     /// Sets the session, and looks at the server: the registered database (P3), which takes writes and flushes each commit.
@@ -90,12 +104,12 @@ impl MysqlConnection {
         self.run(&RECIPE.session.set).await.result.map_err(database)?;
         let sql = format!(
             "SELECT (SELECT resource_id FROM {}), {}, {}, @@GLOBAL.innodb_flush_log_at_trx_commit, \
-             @@GLOBAL.sync_binlog, @@SESSION.max_allowed_packet",
+             @@GLOBAL.sync_binlog, @@SESSION.max_allowed_packet, CONCAT_WS(' ', @@hostname, @@port, @@server_id)",
             self.resource.table(marker::RESOURCE_TABLE),
             RECIPE.condition.takes_writes,
             RECIPE.condition.is_flushed
         );
-        let row: Option<(Option<String>, bool, bool, u64, u64, usize)> = match self.conn.query_first(sql).await {
+        let row: Option<(Option<String>, _, _, _, _, _, _)> = match self.conn.query_first(sql).await {
             Ok(row) => row,
             Err(Error::Server(said)) if said.code == NO_TABLE => {
                 return Err(JoinError::Wrong { expected: self.resource.id, found: None });
@@ -106,7 +120,8 @@ impl MysqlConnection {
             }
             Err(error) => return Err(database(error)),
         };
-        let (found, takes_writes, is_flushed, flush, sync_binlog, packet_max) = row.ok_or(JoinError::Broken)?;
+        let (found, takes_writes, is_flushed, flush, sync_binlog, packet_max, node): (_, bool, bool, _, _, _, _) =
+            row.ok_or(JoinError::Broken)?;
         if found.as_ref() != Some(&self.resource.id.to_string()) {
             return Err(JoinError::Wrong { expected: self.resource.id, found });
         }
@@ -117,7 +132,7 @@ impl MysqlConnection {
             // Somebody may set them back at any time.
             return Err(JoinError::Database(Box::new(NotFlushed { flush, sync_binlog })));
         }
-        self.packet_max = packet_max;
+        (self.packet_max, self.node) = (packet_max, node);
         Ok(())
     }
 
@@ -184,12 +199,28 @@ impl MysqlConnection {
         }
     }
 
+    /// Behind a load balancer a connection may lead to another node, where the same number belongs to another session.
+    async fn connect_to_node(resource: &Arc<Resource>, node: &str) -> Option<MysqlConnection> {
+        // They stay open, so that a balancer that counts connections goes on to the next node.
+        let mut others = Vec::new();
+        while others.len() < KILL_CONNECTIONS_MAX {
+            match MysqlConnection::connect(resource).await {
+                Ok(connection) if connection.node == node => return Some(connection),
+                Ok(connection) => others.push(Some(connection)),
+                Err(JoinError::ReadOnly) => others.push(None),
+                Err(_) => break,
+            }
+        }
+        None
+    }
+
     /// Ends the statement that nobody waits for any more, and with it the transaction.
     pub async fn kill(self) {
         let (id, resource, age) = (self.conn.id(), Arc::clone(&self.resource), self.opened.elapsed());
+        let node = self.node.clone();
         drop(self);
         let killed = async {
-            let mut other = MysqlConnection::connect(&resource).await.ok()?;
+            let mut other = MysqlConnection::connect_to_node(&resource, &node).await?;
             // A server that was started again gives the same numbers to others.
             let uptime = "SHOW GLOBAL STATUS LIKE 'Uptime'";
             let (_, seconds) = other.conn.query_first::<(String, u64), _>(uptime).await.ok()??;

@@ -20,14 +20,14 @@ use tokio::time::Instant;
 
 use crate::world::{IDENTITY, MysqlClient, add, secrets};
 
-struct World {
-    client: MysqlClient,
-    resource: Arc<Resource>,
+pub struct World {
+    pub client: MysqlClient,
+    pub resource: Arc<Resource>,
     site: Arc<dyn Site>,
 }
 
 impl World {
-    async fn new(settings: &[&str]) -> World {
+    pub async fn new(settings: &[&str]) -> World {
         let server = MariadbServer::start(settings).unwrap();
         let resource = Arc::new(add(&server.url()).await);
         let client = MysqlClient::new(server).await;
@@ -42,7 +42,12 @@ impl World {
         (branch as Box<dyn Any>).downcast().unwrap()
     }
 
-    async fn join(&self) -> Box<MysqlBranch> {
+    pub fn use_user(&mut self, user: &str) {
+        let address = &mut Arc::make_mut(&mut self.resource).address;
+        *address = address.replace("app@", &format!("{user}@"));
+    }
+
+    pub async fn join(&self) -> Box<MysqlBranch> {
         self.join_with(None).await
     }
 
@@ -55,7 +60,7 @@ fn id(sequence: u64) -> GlobalId {
     GlobalId { coordinator: IDENTITY.coordinator, incarnation: IDENTITY.incarnation, epoch: 5, sequence }
 }
 
-async fn finish(branch: Box<MysqlBranch>, sequence: u64) -> Box<dyn LastResource> {
+pub async fn finish(branch: Box<MysqlBranch>, sequence: u64) -> Box<dyn LastResource> {
     match branch.finish(id(sequence), true).await.unwrap() {
         Finished::Last(last) => last,
         Finished::Prepared => panic!("it prepares nothing"),
@@ -109,6 +114,36 @@ async fn p48_a_transaction_that_is_not_the_one_that_was_begun_does_not_commit() 
     }
 }
 
+/// MariaDB sets no savepoint in such a transaction. MySQL takes its default engine for the table.
+#[tokio::test]
+async fn p48_a_transaction_that_reads_an_aria_table_commits_and_is_still_proved() {
+    let world = World::new(&["--sql-mode="]).await;
+    for sql in [
+        "CREATE TABLE rate (amount int) ENGINE = Aria; INSERT INTO rate VALUES (5)",
+        "CREATE PROCEDURE book(id int) INSERT INTO booking SELECT id, amount, 'a' FROM rate",
+        "CREATE PROCEDURE begins_anew() BEGIN ROLLBACK; START TRANSACTION READ WRITE; CALL book(9); END",
+    ] {
+        world.client.run(sql).await;
+    }
+    let mut branch = world.join().await;
+    run_all(&mut branch, &["call book(1)", "call book(2)", "call book(3)"], "{}").await.unwrap();
+    assert!(matches!(finish(branch, 1).await.commit().await, Decision::Committed));
+
+    let mut branch = world.join().await;
+    let stopped =
+        run_all(&mut branch, &["call book(4)", "call book(5)", "call begins_anew()"], "{}").await.unwrap_err();
+    assert_eq!((stopped.index, stopped.fault), (Some(2), Fault::Statement));
+    branch.roll_back().await;
+
+    // An application does not say how many statements will come. At the latest its commit fails.
+    let mut branch = world.join().await;
+    branch.exec_drop("call book(6)", ()).await.unwrap();
+    if branch.exec_drop("call begins_anew()", ()).await.is_ok() {
+        assert!(matches!(finish(branch, 2).await.commit().await, Decision::RolledBack(_)));
+    }
+    assert_eq!(world.bookings().await, "1\t5.00\ta\n2\t5.00\ta\n3\t5.00\ta");
+}
+
 #[tokio::test]
 async fn p49_nothing_commits_while_the_server_does_not_flush() {
     let world = World::new(&[]).await;
@@ -145,12 +180,19 @@ async fn run(branch: &mut MysqlBranch, text: &str) -> Result<(), Stopped> {
     run_for(branch, text, MESSAGE).await
 }
 
-async fn run_for(branch: &mut MysqlBranch, text: &str, message: &str) -> Result<(), Stopped> {
-    let statement = Statement::parse(Dialect::Mysql, text).unwrap();
+pub async fn run_for(branch: &mut MysqlBranch, text: &str, message: &str) -> Result<(), Stopped> {
+    run_all(branch, &[text], message).await
+}
+
+pub async fn run_all(branch: &mut MysqlBranch, texts: &[&str], message: &str) -> Result<(), Stopped> {
+    let statements: Vec<_> = texts.iter().map(|text| Statement::parse(Dialect::Mysql, text).unwrap()).collect();
     let body: std::collections::BTreeMap<String, &RawValue> = serde_json::from_str(message).unwrap();
-    let values = statement.parameters.iter().map(|name| Value::new(body[&name.path[0]]).unwrap()).collect();
+    let values = |statement: &Statement| {
+        statement.parameters.iter().map(|name| Value::new(body[&name.path[0]]).unwrap()).collect()
+    };
+    let bound: Vec<_> = statements.iter().map(|statement| Bound { statement, values: values(statement) }).collect();
     let time = Time { until: Instant::now() + Duration::from_secs(10), is_careful: false };
-    branch.run(&[Bound { statement: &statement, values }], time).await
+    branch.run(&bound, time).await
 }
 
 /// MySQL keeps the types of the first values with a prepared statement.
@@ -171,13 +213,13 @@ async fn a_text_behind_a_number_is_compared_as_a_text() {
 }
 
 #[tokio::test]
-async fn a_bit_column_takes_a_number_in_an_expression() {
+async fn a_bit_column_takes_a_number() {
     let world = World::new(&[]).await;
     world.client.run("CREATE TABLE flags (id int, set_ones bit(8))").await;
     let mut branch = world.join().await;
-    run(&mut branch, "insert into flags values (1, :a + 0)").await.unwrap();
+    run(&mut branch, "insert into flags values (1, :a + 0), (2, :a)").await.unwrap();
     assert!(matches!(finish(branch, 1).await.commit().await, Decision::Committed));
-    assert_eq!(world.client.server.lock().await.sql("SELECT set_ones + 0 FROM flags").unwrap(), "9");
+    assert_eq!(world.client.server.lock().await.sql("SELECT set_ones + 0 FROM flags").unwrap(), "9\n9");
 }
 
 #[tokio::test]

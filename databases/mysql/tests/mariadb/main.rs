@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "in a test")]
 
+mod balancer;
 mod client;
 mod coordinator;
+mod values;
 mod world;

@@ -12,6 +12,7 @@ use handfast_database::{
 use handfast_protocol::{Blame, GlobalId, Resource, ResourceName};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout};
+use tokio_postgres::error::DbError;
 use tokio_postgres::types::{IsNull, ToSql, Type};
 use tokio_postgres::{Row, Statement};
 
@@ -156,6 +157,11 @@ impl PostgresBranch {
     /// Whether the database can prepare this text now. It is asked before the transaction begins there, so that a refusal costs
     /// nothing. `None` if it cannot be asked, such as after the begin, or when the connection broke.
     pub async fn can_prepare(&mut self, sql: &str) -> Option<bool> {
+        Some(self.try_prepare(sql).await?.is_ok())
+    }
+
+    /// The same, with the database's refusal.
+    pub(crate) async fn try_prepare(&mut self, sql: &str) -> Option<Result<(), Box<DbError>>> {
         if !self.is_due || self.first_failure().is_some() || check(Dialect::Postgres, sql) != Ok(Nature::Rows) {
             return None;
         }
@@ -163,8 +169,8 @@ impl PostgresBranch {
         let prepared = self.connection_mut().statement(sql).await;
         self.is_running = false;
         match prepared {
-            Ok(_) => Some(true),
-            Err(error) => error.as_db_error().map(|_| false),
+            Ok(_) => Some(Ok(())),
+            Err(error) => error.as_db_error().map(|said| Err(Box::new(said.clone()))),
         }
     }
 
@@ -192,9 +198,9 @@ impl PostgresBranch {
             return Err(self.fail(PostgresStatementError::Parameters { expected, given: params.len() }));
         }
         self.stage = match nature {
-            Nature::Session => StatementStage::RanWithoutValues,
+            Nature::Session if params.is_empty() => StatementStage::RanWithoutValues,
             Nature::Rows if is_from_before => StatementStage::RanFromBefore,
-            Nature::Rows => StatementStage::Ran,
+            Nature::Rows | Nature::Session => StatementStage::Ran,
         };
         Ok(statement)
     }

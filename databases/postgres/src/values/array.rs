@@ -1,9 +1,19 @@
 //! A JSON array as PostgreSQL writes its own: `{1,2}`, `{new,"red, large"}`.
 
+use serde::de::Error as _;
 use serde_json::value::RawValue;
+
+use crate::limits::ARRAY_DIMENSIONS_MAX;
 
 /// `source` is an array. The elements of `json[]` and `jsonb[]` stay JSON.
 pub fn array(source: &str, holds_json: bool) -> Result<String, serde_json::Error> {
+    nested(source, holds_json, 1)
+}
+
+fn nested(source: &str, holds_json: bool, dimension: usize) -> Result<String, serde_json::Error> {
+    if dimension > ARRAY_DIMENSIONS_MAX {
+        return Err(serde_json::Error::custom(format!("an array has at most {ARRAY_DIMENSIONS_MAX} dimensions")));
+    }
     let elements: Vec<&RawValue> = serde_json::from_str(source)?;
     let mut text = String::from("{");
     for (index, element) in elements.iter().enumerate() {
@@ -13,7 +23,7 @@ pub fn array(source: &str, holds_json: bool) -> Result<String, serde_json::Error
         let element = element.get();
         match element.as_bytes() {
             [b'n', ..] if !holds_json => text.push_str("NULL"),
-            [b'[', ..] if !holds_json => text.push_str(&array(element, holds_json)?),
+            [b'[', ..] if !holds_json => text.push_str(&nested(element, holds_json, dimension + 1)?),
             [b'"', ..] if !holds_json => push_quoted(&mut text, &serde_json::from_str::<String>(element)?),
             _ => push_quoted(&mut text, element),
         }

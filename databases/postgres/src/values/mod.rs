@@ -5,6 +5,7 @@ mod binding;
 mod literal;
 mod queries;
 mod query;
+mod search;
 
 pub use queries::Queries;
 pub use query::Query;

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use handfast_database::Bound;
+use handfast_database::sql::Statement;
 
 use super::literal::Literal;
 use super::query::{Form, Query};
+use super::search::search;
 use crate::client::PostgresBranch;
 use crate::limits::QUERIES_KEPT_MAX;
 
@@ -21,7 +23,7 @@ struct Kept {
 }
 
 impl Queries {
-    /// Chooses the first form that PostgreSQL can prepare. A statement may need a table that an earlier statement makes. Then
+    /// Chooses types with which PostgreSQL can prepare the statement. A statement may need a table that an earlier statement makes. Then
     /// PostgreSQL infers the types when the statement runs.
     ///
     /// The flag tells whether the query was known from an earlier message. Somebody may have changed the tables since.
@@ -34,15 +36,10 @@ impl Queries {
         if literals.is_empty() {
             return (self.keep(bound, query(Form::Inferred), literals.clone()), false);
         }
-        for form in Form::ALL {
-            let query = query(form);
-            match branch.can_prepare(&query.sql).await {
-                Some(true) => return (self.keep(bound, query, literals), false),
-                Some(false) => {}
-                None => break,
-            }
+        match choose(branch, bound.statement, &literals).await {
+            Some(query) => (self.keep(bound, query, literals), false),
+            None => (Arc::new(query(Form::Inferred)), false),
         }
-        (Arc::new(query(Form::Inferred)), false)
     }
 
     /// Forgets all queries, so that each is chosen anew.
@@ -68,4 +65,24 @@ impl Queries {
     fn kept(&self) -> MutexGuard<'_, Kept> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Prefers the types of the literals, then as few changes to them as possible. If all types are inferred, two numbers are compared as texts.
+async fn choose(branch: &mut PostgresBranch, statement: &Statement, literals: &[Literal]) -> Option<Query> {
+    for query in Form::TYPED.map(|form| Query::new(statement, form, literals)) {
+        if branch.can_prepare(&query.sql).await? {
+            return Some(query);
+        }
+    }
+    for start in [Form::Typed, Form::TypedTexts] {
+        if let Some(query) = search(branch, statement, literals, start).await {
+            return Some(query);
+        }
+    }
+    for query in Form::INFERRED.map(|form| Query::new(statement, form, literals)) {
+        if branch.can_prepare(&query.sql).await? {
+            return Some(query);
+        }
+    }
+    None
 }

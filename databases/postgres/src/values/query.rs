@@ -4,6 +4,8 @@
 //! number or a boolean. If the value goes straight into a column, the column converts the text that was sent, and no digit is
 //! lost.
 
+use std::ops::Range;
+
 use handfast_database::Value;
 use handfast_database::sql::{ParameterRole, Statement, StatementParameter};
 
@@ -26,7 +28,8 @@ pub enum Form {
 }
 
 impl Form {
-    pub const ALL: [Form; 5] = [Form::Typed, Form::TypedTexts, Form::TypedOnce, Form::Inferred, Form::Converted];
+    pub const TYPED: [Form; 3] = [Form::Typed, Form::TypedTexts, Form::TypedOnce];
+    pub const INFERRED: [Form; 2] = [Form::Inferred, Form::Converted];
 
     /// Whether a name that comes again is one parameter.
     fn is_shared(self) -> bool {
@@ -38,11 +41,51 @@ impl Form {
     }
 }
 
+/// The types that PostgreSQL is told.
+#[derive(Debug, Clone)]
+pub struct Typing {
+    /// For each place of a parameter. `None` leaves it to PostgreSQL.
+    pub declared: Vec<Option<&'static str>>,
+    /// A name that comes again is one parameter.
+    pub is_shared: bool,
+    /// Every value is sent as if a column converted it.
+    pub is_inferred: bool,
+}
+
+impl Typing {
+    pub fn new(statement: &Statement, form: Form, literals: &[Literal]) -> Typing {
+        let declared = |place: &StatementParameter| match (form, literals[place.parameter]) {
+            _ if form.is_inferred() => None,
+            (Form::TypedTexts, Literal::Quoted) => Some("text"),
+            (_, literal) => literal.postgres_type(),
+        };
+        let declared = statement.places.iter().map(declared).collect();
+        Typing { declared, is_shared: form.is_shared(), is_inferred: form.is_inferred() }
+    }
+
+    /// The same with another type at these places.
+    pub fn with(&self, places: Range<usize>, declared: Option<&'static str>) -> Typing {
+        let mut changed = self.clone();
+        changed.declared[places].fill(declared);
+        changed
+    }
+}
+
 /// The SQL, and which values it takes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Query {
     pub sql: String,
+    pub places: Vec<Place>,
     order: Vec<Taken>,
+}
+
+/// A place of a parameter in the SQL.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Place {
+    /// Its bytes, with its cast.
+    pub range: Range<usize>,
+    /// The number after its `$`.
+    pub number: usize,
 }
 
 /// One parameter of the SQL.
@@ -57,9 +100,23 @@ struct Taken {
 impl Query {
     /// `literals` are those of the values.
     pub fn new(statement: &Statement, form: Form, literals: &[Literal]) -> Query {
-        let mut order = Vec::new();
-        let sql = statement.with(|place| value(&mut order, form, place, literals[place.parameter]));
-        Query { sql, order }
+        Query::with_typing(statement, &Typing::new(statement, form, literals), literals)
+    }
+
+    pub fn with_typing(statement: &Statement, typing: &Typing, literals: &[Literal]) -> Query {
+        let (mut order, mut places, mut copied) = (Vec::new(), Vec::<Place>::new(), 0);
+        let sql = statement.with(|place| {
+            let is_column = place.role == ParameterRole::Column;
+            let taken = Taken { parameter: place.parameter, is_converted: is_column || typing.is_inferred };
+            let number = number(&mut order, taken, typing.is_shared);
+            let declared = typing.declared[places.len()].filter(|_| !is_column);
+            let written = value(number, declared, place.role, literals[place.parameter]);
+            let start = places.last().map_or(0, |last| last.range.end) + place.range.start - copied;
+            places.push(Place { range: start..start + written.len(), number });
+            copied = place.range.end;
+            written
+        });
+        Query { sql, places, order }
     }
 
     /// The number of the SQL's parameters.
@@ -74,21 +131,12 @@ impl Query {
     }
 }
 
-fn value(order: &mut Vec<Taken>, form: Form, place: &StatementParameter, literal: Literal) -> String {
-    let is_column = place.role == ParameterRole::Column;
-    let taken = Taken { parameter: place.parameter, is_converted: is_column || form.is_inferred() };
-    let number = number(order, taken, form);
-    let declared = match (form, literal) {
-        (_, Literal::List) => None,
-        _ if form.is_inferred() => None,
-        (Form::TypedTexts, Literal::Quoted) => Some("text"),
-        _ => literal.postgres_type(),
-    };
-    let value = match declared.filter(|_| !is_column) {
+fn value(number: usize, declared: Option<&str>, role: ParameterRole, literal: Literal) -> String {
+    let value = match declared {
         None => format!("${number}"),
         Some(declared) => format!("(${number}::{declared})"),
     };
-    match (place.role, literal) {
+    match (role, literal) {
         (ParameterRole::List { is_negated: true }, Literal::List) => format!("<> all({value})"),
         (ParameterRole::List { is_negated: false }, Literal::List) => format!("= any({value})"),
         (ParameterRole::List { is_negated: true }, _) => format!("not in ({value})"),
@@ -98,8 +146,8 @@ fn value(order: &mut Vec<Taken>, form: Form, place: &StatementParameter, literal
 }
 
 /// The number of the parameter in the SQL, from 1.
-fn number(order: &mut Vec<Taken>, taken: Taken, form: Form) -> usize {
-    let is_same = |known: &Taken| form.is_shared() && known.parameter == taken.parameter;
+fn number(order: &mut Vec<Taken>, taken: Taken, is_shared: bool) -> usize {
+    let is_same = |known: &Taken| is_shared && known.parameter == taken.parameter;
     let known = order.iter().position(is_same);
     known.unwrap_or_else(|| {
         order.push(taken);
@@ -128,7 +176,7 @@ mod tests {
             "insert into t values ($1, $1 * 2, $2 || 'x', $2, f($1))",
             "insert into t values ($1, $2 * 2, $3 || 'x', $4, f($5))",
         ];
-        for (form, expected) in Form::ALL.into_iter().zip(forms) {
+        for (form, expected) in Form::TYPED.into_iter().chain(Form::INFERRED).zip(forms) {
             assert_eq!(sql(form, text, &literals), expected);
         }
     }

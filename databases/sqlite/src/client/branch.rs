@@ -235,7 +235,13 @@ impl DatabaseBranch for SqliteBranch {
 
     async fn run(&mut self, statements: &[Bound<'_>], _: Time) -> Result<(), Stopped> {
         for (index, bound) in statements.iter().enumerate() {
-            let (sql, given) = values::query(bound);
+            let mut texts = Vec::new();
+            for query in values::compared_columns(bound) {
+                let declared =
+                    self.connection.call(|reply| Command::DeclaredType { query: query.to_owned(), reply }).await;
+                texts.extend(declared.flatten().is_some_and(|declared| values::is_text(&declared)).then_some(query));
+            }
+            let (sql, given) = values::query(bound, &texts);
             let given: Vec<&(dyn ToSql + Sync)> = given.iter().map(|value| value as _).collect();
             // A statement may return rows, which `execute` takes for a mistake.
             if let Err(error) = self.query(&sql, &given).await {

@@ -26,6 +26,7 @@ pub enum Command {
     Begin { reply: Reply<rusqlite::Result<()>> },
     Execute { sql: String, params: Vec<Value>, reply: Reply<Result<usize, Refused>> },
     Query { sql: String, params: Vec<Value>, reply: Reply<Result<Rows, Refused>> },
+    DeclaredType { query: String, reply: Reply<Option<String>> },
     Commit { id: GlobalId, go: oneshot::Receiver<()>, reply: Reply<Decision> },
     Rollback { reply: Reply<rusqlite::Result<()>> },
 }
@@ -197,6 +198,7 @@ impl Worker {
                 Command::Begin { reply } => drop(reply.send(self.connection.execute_batch(&RECIPE.transaction.begin))),
                 Command::Execute { sql, params, reply } => drop(reply.send(self.execute(&sql, params))),
                 Command::Query { sql, params, reply } => drop(reply.send(self.query(&sql, params))),
+                Command::DeclaredType { query, reply } => drop(reply.send(self.declared_type(&query))),
                 Command::Commit { id, go, reply } => {
                     let marked = self.mark(id);
                     if go.blocking_recv().is_err() {
@@ -225,6 +227,12 @@ impl Worker {
 
     fn query(&self, sql: &str, params: Vec<Value>) -> Result<Rows, Refused> {
         self.rows(sql, params).map_err(|cause| self.refused(sql, cause))
+    }
+
+    /// The declared type of a query's first column. The query is not run.
+    fn declared_type(&self, query: &str) -> Option<String> {
+        let prepared = self.connection.prepare(query).ok()?;
+        prepared.columns().first()?.decl_type().map(str::to_owned)
     }
 
     fn refused(&self, sql: &str, cause: rusqlite::Error) -> Refused {

@@ -1,0 +1,120 @@
+//! Looks up the types of the columns that a trigger's values are stored in or compared with.
+
+use std::collections::BTreeMap;
+
+use handfast_database::Fault;
+use handfast_database::sql::{ColumnSource, Statement};
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Error, Row};
+use tokio::time::Instant;
+
+use crate::fault::{StatementStage, of_mysql};
+use crate::limits::COLUMN_TYPES_KEPT;
+use crate::values::ColumnType;
+
+const ARGUMENTS: &str = "\
+    SELECT parameter_name, dtd_identifier FROM information_schema.parameters \
+    WHERE specific_schema = COALESCE(?, DATABASE()) AND specific_name = ? AND routine_type = 'PROCEDURE' ORDER BY ordinal_position";
+
+/// The recent answers of one session. A column that was not found has no type, and its value acts as a literal.
+#[derive(Debug, Default)]
+pub struct ColumnTypes {
+    found: BTreeMap<Lookup, Vec<Column>>,
+    since: Option<Instant>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Lookup {
+    Query(String),
+    Table(String),
+    Procedure(Option<String>, String),
+}
+
+#[derive(Debug)]
+struct Column {
+    /// In lower case.
+    name: String,
+    kind: Option<ColumnType>,
+    is_visible: bool,
+}
+
+impl ColumnTypes {
+    /// Forgets old answers, because a table may have been altered.
+    pub fn expire(&mut self) {
+        if self.since.is_none_or(|since| since.elapsed() >= COLUMN_TYPES_KEPT) {
+            self.forget();
+        }
+    }
+
+    pub fn forget(&mut self) {
+        *self = ColumnTypes { found: BTreeMap::new(), since: Some(Instant::now()) };
+    }
+
+    /// Asks for the columns of the statement that are not known. It fails only if a later try may succeed.
+    pub async fn look_up(&mut self, conn: &mut Conn, statement: &Statement) -> Result<(), Error> {
+        for (_, source) in statement.places.iter().filter_map(|place| place.context.column.as_ref()) {
+            let lookup = Lookup::of(source);
+            if !self.found.contains_key(&lookup) {
+                let columns = match lookup.run(conn).await {
+                    Err(error) if of_mysql(&error, StatementStage::Read) == Fault::Statement => Vec::new(),
+                    columns => columns?,
+                };
+                self.found.insert(lookup, columns);
+            }
+        }
+        Ok(())
+    }
+
+    pub fn get(&self, source: &ColumnSource) -> Option<ColumnType> {
+        let mut columns = self.found.get(&Lookup::of(source))?.iter();
+        let column = match source {
+            ColumnSource::Query(_) => columns.next(),
+            ColumnSource::Named { column, .. } => {
+                let name = column.to_lowercase();
+                columns.find(|column| column.name == name)
+            }
+            ColumnSource::Numbered { position, .. } | ColumnSource::Argument { position, .. } => {
+                columns.filter(|column| column.is_visible).nth(*position)
+            }
+        };
+        column?.kind
+    }
+}
+
+impl Lookup {
+    fn of(source: &ColumnSource) -> Lookup {
+        match source {
+            ColumnSource::Query(query) => Lookup::Query(query.clone()),
+            ColumnSource::Named { table, .. } | ColumnSource::Numbered { table, .. } => Lookup::Table(table.clone()),
+            ColumnSource::Argument { schema, procedure, .. } => Lookup::Procedure(schema.clone(), procedure.clone()),
+        }
+    }
+
+    async fn run(&self, conn: &mut Conn) -> Result<Vec<Column>, Error> {
+        let rows: Vec<Row> = match self {
+            Lookup::Query(query) => {
+                let prepared = conn.prep(query).await?;
+                let kind = prepared.columns().first().and_then(|column| ColumnType::of_result(column.column_type()));
+                // The driver would answer from its cache the next time.
+                conn.close(prepared).await?;
+                return Ok(vec![Column { name: String::new(), kind, is_visible: true }]);
+            }
+            Lookup::Table(table) => conn.query(format!("SHOW COLUMNS FROM {table}")).await?,
+            Lookup::Procedure(schema, name) => conn.exec(ARGUMENTS, (schema.clone(), name.clone())).await?,
+        };
+        Ok(rows.iter().map(Column::of).collect())
+    }
+}
+
+impl Column {
+    /// Reads the name, the type, and the sixth field of `SHOW COLUMNS`, which is `Extra`.
+    fn of(row: &Row) -> Column {
+        let field =
+            |index: usize| row.get_opt::<String, _>(index).and_then(Result::ok).unwrap_or_default().to_lowercase();
+        Column {
+            name: field(0),
+            kind: ColumnType::of_declaration(&field(1)),
+            is_visible: !field(5).contains("invisible"),
+        }
+    }
+}
