@@ -43,6 +43,30 @@ def queue(server: Handfast) -> str:
     return name
 
 
+def left(hf: handfast.Handfast, queue: str) -> list[str]:
+    """The messages in a queue. They are gone then."""
+    found = []
+    while True:
+        try:
+            found.append(hf.receive(queue, wait=0).text)
+        except handfast.NoMessage:
+            return found
+
+
+def counts(hf: handfast.Handfast, queue: str) -> tuple[int, int]:
+    """Receives a message. Returns its `attempts` and `abandoned`."""
+    message = hf.receive(queue, wait=30)
+    return message.attempts, message.abandoned
+
+
+@pytest.fixture
+def dead_letters(server: Handfast, queue: str) -> str:
+    """The dead-letter queue of `queue` alone."""
+    server.run("queue", "create", f"{queue}-dead")
+    server.run("queue", "set", queue, "--dead-letter", f"{queue}-dead")
+    return f"{queue}-dead"
+
+
 @pytest.fixture(scope="session")
 def postgres() -> Iterator[str]:
     with private_servers.postgres() as url:
@@ -95,6 +119,7 @@ class Database:
 
 
 Databases = Callable[..., Database]
+Proxies = Callable[[int], Proxy]
 
 
 @pytest.fixture(scope="session")

@@ -69,8 +69,10 @@ class Witness:
 
 
 def told(message: handfast.Received | handfast.Message) -> dict[str, object]:
+    by = message.headers.get(SENT_BY, b"")
     assert isinstance(message.body, bytes)
-    by = message.headers.get(SENT_BY)
+    assert isinstance(message.correlation_id, bytes)
+    assert isinstance(by, bytes)
     found = {"key": message.correlation_id.decode(), "digest": crc32c(message.body)}
     return {**found, "by": by.decode()} if by else found
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 import contextlib
 import socket
 import threading
+from typing import Callable
 
 # The beginnings of these requests on the wire.
-COMMIT, REPORT_OUTCOME = b"\xa2\x03", b"\xaa\x03"
+SEND, BRANCH_COMMIT, COMMIT, REPORT_OUTCOME = b"\xa2\x01", b"\x82\x02", b"\xa2\x03", b"\xaa\x03"
 
 
 class Proxy:
@@ -19,6 +20,8 @@ class Proxy:
         self.port: int = self._listener.getsockname()[1]
         self.lose_answer_to: bytes | None = None
         self.lose_request: bytes | None = None
+        self.before_request: Callable[[], None] = lambda: None
+        """Called while a request is held back, and its sender waits for the answer."""
         threading.Thread(target=self._accept, daemon=True).start()
 
     def close(self) -> None:
@@ -41,6 +44,7 @@ class Proxy:
                 if self.lose_answer_to and self.lose_answer_to in data:
                     self.lose_answer_to = None
                     self._losing = near
+                self.before_request()
                 far.sendall(data)
         _close(near, far)
 

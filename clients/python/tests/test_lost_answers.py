@@ -6,13 +6,11 @@ import contextlib
 from typing import Callable
 
 import pytest
-from conftest import Database, Databases, Kind
+from conftest import Database, Databases, Kind, Proxies, left
 from private_servers import Handfast
-from proxy import COMMIT, REPORT_OUTCOME, Proxy
+from proxy import BRANCH_COMMIT, COMMIT, REPORT_OUTCOME, SEND
 
 import handfast
-
-Proxies = Callable[[int], Proxy]
 
 
 def book(hf: handfast.Handfast, queue: str, database: Database, port: int, armed: Callable[[], None]) -> None:
@@ -96,6 +94,27 @@ def test_a_prepared_transaction_whose_answer_is_lost_is_rolled_back(
     with pytest.raises(handfast.RolledBack):
         book(hf, queue, database, proxy.port, arm)
     assert hf.receive(queue, wait=5).text == "order"
+
+
+def test_a_lost_send_is_retryable_only_inside_a_transaction(
+    server: Handfast, hf: handfast.Handfast, queue: str, proxies: Proxies
+) -> None:
+    proxy = proxies(server.port)
+    with handfast.Handfast(f"http://127.0.0.1:{proxy.port}") as far:
+        proxy.lose_answer_to = SEND
+        with pytest.raises(handfast.Lost) as inside, far.transaction() as tx:
+            tx.send(queue, "never")
+        proxy.lose_answer_to = SEND
+        with pytest.raises(handfast.Lost, match="may have taken effect") as outside:
+            far.send(queue, "once")
+        branch = far.branch()
+        branch.tpc_begin(branch.xid(7, queue, "queues"))
+        branch.send(queue, "branch")
+        proxy.lose_answer_to = BRANCH_COMMIT
+        with pytest.raises(handfast.Lost) as one_phase:
+            branch.tpc_commit()
+    assert [each.value.is_retryable for each in (inside, outside, one_phase)] == [True, False, False]
+    assert left(hf, queue) == ["once", "branch"]
 
 
 def test_an_outcome_that_is_not_known_yet_can_be_asked_for(queue: str, hf: handfast.Handfast) -> None:

@@ -54,7 +54,8 @@ def test_the_first_program_runs_as_it_stands(tmp_path: Path) -> None:
         ended = subprocess.run(
             [sys.executable, "-c", program], cwd=tmp_path, env=environment, capture_output=True, text=True
         )
-        assert (ended.stdout, ended.stderr) == ('done: {"id": 1, "amount": 9.90}\n', "")
+        assert ended.stdout == 'done: {"id": 1, "amount": 9.90}\n'
+        assert not ended.stderr or "UnsafeSqliteWarning" in ended.stderr
         assert server.run("receive", "shipments", "--output", "text").strip().endswith("ship it")
     finally:
         server.kill()

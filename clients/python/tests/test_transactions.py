@@ -4,26 +4,17 @@ from __future__ import annotations
 
 import sqlite3
 import threading
+import warnings
 from contextlib import closing
 from pathlib import Path
 from typing import Any, cast
 
 import psycopg
 import pytest
-from conftest import Database, Databases
+from conftest import Database, Databases, left
 from private_servers import Handfast
 
 import handfast
-
-
-def left(hf: handfast.Handfast, queue: str) -> list[str]:
-    """The messages in a queue. They are gone then."""
-    found = []
-    while True:
-        try:
-            found.append(hf.receive(queue, wait=0).text)
-        except handfast.NoMessage:
-            return found
 
 
 def test_all_of_it_happens_together(hf: handfast.Handfast, queue: str, database: Database) -> None:
@@ -44,7 +35,7 @@ def test_all_of_it_happens_together(hf: handfast.Handfast, queue: str, database:
     assert left(hf, queue) == []
 
 
-def test_an_exception_rolls_back_and_blames_nobody(hf: handfast.Handfast, queue: str, database: Database) -> None:
+def test_an_exception_rolls_back_and_counts_no_attempt(hf: handfast.Handfast, queue: str, database: Database) -> None:
     hf.send(queue, "order")
     with closing(database.connect()) as db:
 
@@ -80,34 +71,13 @@ def test_a_message_that_the_database_refuses_counts_an_attempt(
     assert (order.text, order.attempts) == ("bad", 1)
 
 
-def test_a_commit_of_the_program_ends_the_transaction(hf: handfast.Handfast, queue: str, database: Database) -> None:
-    hf.send(queue, "order")
+@pytest.mark.parametrize("returning", ["", " returning body"])
+def test_a_connection_inside_a_transaction_cannot_join(
+    hf: handfast.Handfast, database: Database, returning: str
+) -> None:
     with closing(database.connect()) as db:
-
-        def work(is_going_on: bool) -> None:
-            with hf.transaction() as tx:
-                tx.join(database.name, db)
-                tx.receive(queue, wait=5)
-                db.cursor().execute(database.insert, ["committed"])
-                db.commit()
-                if is_going_on:
-                    # Python begins another transaction. MariaDB lets nobody write outside of the one that was begun.
-                    is_mariadb = database.kind.startswith("mariadb")
-                    db.cursor().execute("select 1" if is_mariadb else "insert into booking values ('never')")
-
-        for is_going_on in (False, True):
-            with pytest.raises(handfast.RolledBack, match="ended"):
-                work(is_going_on)
-        # The connection can be used again.
-        with hf.transaction() as tx:
-            tx.join(database.name, db)
-            db.cursor().execute(database.insert, [tx.receive(queue, wait=5).text])
-    assert database.has(["committed", "committed", "order"])
-
-
-def test_a_connection_inside_a_transaction_cannot_join(hf: handfast.Handfast, database: Database) -> None:
-    with closing(database.connect()) as db:
-        db.cursor().execute(database.insert, ["kept"])
+        # PyMySQL does not update its status after a statement that gives rows.
+        db.cursor().execute(database.insert + returning, ["kept"])
 
         def work() -> None:
             with hf.transaction() as tx:
@@ -117,6 +87,39 @@ def test_a_connection_inside_a_transaction_cannot_join(hf: handfast.Handfast, da
             work()
         db.commit()
     assert database.has(["kept"])
+
+
+def test_a_transaction_that_reads_an_aria_table_commits(hf: handfast.Handfast, databases: Databases) -> None:
+    database = databases("mariadb")
+    with closing(database.connect()) as db:
+        db.cursor().execute("create or replace table price (amount int) engine = Aria")
+        with hf.transaction() as tx:
+            tx.join(database.name, db)
+            db.cursor().execute("select * from price")
+            db.cursor().execute(database.insert, ["row"])
+    assert database.has(["row"])
+
+
+def test_sqlite_joins_with_the_programs_factories(hf: handfast.Handfast, databases: Databases) -> None:
+    database = databases("sqlite")
+    with closing(database.connect()) as db:
+        db.text_factory, db.row_factory = bytes, lambda _, row: {"values": row}
+        join(hf, database, db)
+        assert db.execute("select 'text'").fetchone() == {"values": (b"text",)}
+
+
+@pytest.mark.parametrize(
+    "version", ["3.40.1", "3.44.5", "3.44.6 fixed", "3.45.0", "3.50.7 fixed", "3.51.2", "3.51.3 fixed"]
+)
+def test_join_warns_of_a_sqlite_that_can_lose_rows(
+    hf: handfast.Handfast, databases: Databases, monkeypatch: pytest.MonkeyPatch, version: str
+) -> None:
+    database = databases("sqlite")
+    monkeypatch.setattr(sqlite3, "sqlite_version_info", tuple(map(int, version.split()[0].split("."))))
+    with closing(database.connect()) as db, warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always", handfast.UnsafeSqliteWarning)
+        join(hf, database, db)
+    assert [each.category for each in caught] == ([] if "fixed" in version else [handfast.UnsafeSqliteWarning])
 
 
 def test_nothing_is_done_in_another_database(
@@ -135,7 +138,7 @@ def test_nothing_is_done_in_another_database(
     for path, error in ((":memory:", "its id is missing"), (str(copy), "a copy of it")):
         with closing(sqlite3.connect(path)) as db, pytest.raises(handfast.JoinError, match=error):
             join(hf, file, db)
-    with closing(sqlite3.connect(copy)) as db, pytest.raises(handfast.JoinError, match="give a connection of psycopg"):
+    with closing(sqlite3.connect(copy)) as db, pytest.raises(handfast.JoinError, match="of psycopg 3, not sqlite3"):
         join(hf, one, db)
 
 

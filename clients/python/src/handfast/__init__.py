@@ -14,6 +14,7 @@ from ._asyncio import AsyncHandfast, AsyncTransaction
 from ._blocking import Handfast, Transaction
 from ._foreign import Branch, Xid
 from .errors import (
+    EndedByProgram,
     HandfastError,
     Heuristic,
     JoinError,
@@ -27,6 +28,7 @@ from .errors import (
     Unknown,
     Unreachable,
     Unreadable,
+    UnsafeSqliteWarning,
 )
 from .messages import DeadLetter, Message, Received
 
@@ -37,6 +39,7 @@ __all__ = [
     "AsyncTransaction",
     "Branch",
     "DeadLetter",
+    "EndedByProgram",
     "Handfast",
     "HandfastError",
     "Heuristic",
@@ -54,6 +57,7 @@ __all__ = [
     "Unknown",
     "Unreachable",
     "Unreadable",
+    "UnsafeSqliteWarning",
     "Xid",
     "connect",
 ]

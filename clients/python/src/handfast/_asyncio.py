@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine, Sequence
+from collections.abc import Coroutine, Iterable
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
+from . import _single as single
 from . import _wire as wire
-from ._blocking import TIMEOUT, server_url
-from ._ending import ask_outcome, blame
-from ._io import Asyncio
+from ._blame import blame
+from ._blocking import server_url
+from ._ending import ask_outcome
+from ._io import Asyncio, clean_up
 from ._session import Server
-from ._work import Work, send
+from ._work import TIMEOUT, Work
 from .errors import Outcome
 from .messages import Message, Received
 
@@ -21,7 +23,11 @@ if TYPE_CHECKING:
 
 
 class AsyncHandfast:
-    """`Handfast` for asyncio. It belongs to the loop in which it is used first."""
+    """`Handfast` for asyncio. Each event loop that uses it has connections of its own.
+
+    If `send`, `send_many` or `receive` is cancelled too late to stop it, it returns its result, and the task is
+    cancelled at its next wait.
+    """
 
     def __init__(self, url: str | None = None) -> None:
         self._server = Server(server_url(url), Asyncio())
@@ -34,18 +40,15 @@ class AsyncHandfast:
         """Sends a message in a transaction of its own. Returns its id. The message is durable then."""
         return (await self.send_many(queue, [message]))[0]
 
-    async def send_many(self, queue: str, messages: Sequence[str | bytes | Message]) -> list[str]:
-        """Sends all of the messages or none, up to 1,000 and about 3 MB."""
-        session = await self._server.session()
-        try:
-            return await send(session, queue, messages, None)
-        finally:
-            self._server.keep(session)
+    async def send_many(self, queue: str, messages: Iterable[str | bytes | Message]) -> list[str]:
+        """Sends all of the messages or none, up to 1,000."""
+        # A cancellation that the call before has postponed is raised here, before anything is sent.
+        await asyncio.sleep(0)
+        return await single.send(self._server, queue, messages)
 
     async def receive(self, queue: str, wait: float = TIMEOUT) -> Received:
         """Receives a message in a transaction of its own. If the work on it may fail, use `transaction()`."""
-        async with self.transaction() as tx:
-            return await tx.receive(queue, wait)
+        return await single.receive(self._server, queue, wait)
 
     async def outcome(self, id: str) -> Outcome:  # noqa: A002
         """Asks how a transaction ended. Waits up to five seconds if it is not decided yet."""
@@ -73,6 +76,11 @@ class AsyncTransaction:
         """The id by which the server's tools show the transaction. It begins with its first call."""
         return self._work.id
 
+    @property
+    def outcome(self) -> Outcome | None:
+        """How the transaction has ended, also if its commit was cancelled. `None` before its end."""
+        return self._work.outcome
+
     async def receive(self, queue: str, wait: float | None = None) -> Received:
         """Receives the next message, which stays locked until the end. Raises `NoMessage` after `wait` seconds.
 
@@ -84,7 +92,7 @@ class AsyncTransaction:
         """Sends a message. Returns its id. It can be received when the transaction has committed."""
         return (await self.send_many(queue, [message]))[0]
 
-    async def send_many(self, queue: str, messages: Sequence[str | bytes | Message]) -> list[str]:
+    async def send_many(self, queue: str, messages: Iterable[str | bytes | Message]) -> list[str]:
         """Sends several messages with one request, in their order."""
         return await self._work.send(queue, messages)
 
@@ -97,18 +105,18 @@ class AsyncTransaction:
 
     async def commit(self) -> None:
         """Commits before the end of the block. Raises a `NotCommitted` if that is not certain."""
-        await _to_its_end(self._work.commit())
+        await self._to_its_end(self._work.commit())
 
     async def rollback(self, error: str | None = None) -> None:
         """Rolls back before the end of the block, without an exception.
 
         `error`: the received messages are to blame. An attempt is counted, and the last one makes them dead letters.
         """
-        await _to_its_end(self._work.roll_back(told=blame(error)))
+        await self._to_its_end(self._work.roll_back(blame(error)))
 
     async def reject(self, error: str) -> None:
         """Rolls back. The received messages can never be processed, and are dead letters at once."""
-        await _to_its_end(self._work.roll_back(told=blame(error, wire.Blame.REJECT)))
+        await self._to_its_end(self._work.roll_back(blame(error, wire.Blame.REJECT)))
 
     async def __aenter__(self) -> AsyncTransaction:
         return self
@@ -116,20 +124,17 @@ class AsyncTransaction:
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        await _to_its_end(self._work.leave(error))
+        await self._to_its_end(self._work.leave(error))
 
-
-async def _to_its_end(end: Coroutine[Any, Any, None]) -> None:
-    """Nobody can stop the end of a transaction half way (P21). When this returns, nothing uses its connections."""
-    ending, cancelled = asyncio.ensure_future(end), None
-    while not ending.done():
+    async def _to_its_end(self, end: Coroutine[Any, Any, None]) -> None:
+        """Nobody can stop the end of a transaction half way (P21). When this returns, nothing uses its connections."""
+        if not self._work.can_wait:
+            await end
+            return
+        io = Asyncio()
         try:
-            await asyncio.shield(ending)
+            await io.shielded(end)
         except asyncio.CancelledError as error:
-            cancelled = error
-        except Exception:  # `result` raises it below.
-            break
-    if cancelled:
-        ending.exception()  # It was looked at.
-        raise cancelled
-    ending.result()
+            # A loop that shuts down cancels every task, so the end may not have begun.
+            await clean_up(io, error, self._work.leave(error))
+            raise

@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+import atexit
+import contextlib
+import logging
 import os
-from collections.abc import Sequence
+from collections.abc import Iterable
 from types import TracebackType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from . import _single as single
 from . import _wire as wire
-from ._ending import ask_outcome, blame
+from ._blame import blame
+from ._ending import ask_outcome
 from ._foreign import Branch
 from ._io import Blocking, run
 from ._session import Server
-from ._work import Work, send
-from .errors import Outcome
+from ._work import TIMEOUT, Work
+from .errors import HandfastError, Outcome
 from .messages import Message, Received
 
 if TYPE_CHECKING:
@@ -21,22 +26,24 @@ if TYPE_CHECKING:
 
 SERVER = "http://127.0.0.1:1801"
 
-# The time limit of a transaction, which the server has as well.
-TIMEOUT = 60.0
-
 
 def server_url(url: str | None) -> str:
     return url or os.environ.get("HANDFAST_SERVER") or SERVER
 
 
 class Handfast:
-    """A client of one server. Threads can share it.
+    """A client of one server. Threads can share it, and a forked process opens connections of its own.
 
     `url`: by default the variable `HANDFAST_SERVER`, or else `http://127.0.0.1:1801`. The first call connects.
     """
 
     def __init__(self, url: str | None = None) -> None:
         self._server = Server(server_url(url), Blocking())
+        # Messages whose receive was interrupted too late to stop it, by process and queue.
+        self._kept: dict[tuple[int, str], list[Received]] = {}
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self._server.url_with_fingerprint,)
 
     def transaction(self, timeout: float = TIMEOUT) -> Transaction:
         """A transaction for a `with` block. The server rolls it back after `timeout` seconds."""
@@ -46,21 +53,20 @@ class Handfast:
         """Sends a message in a transaction of its own. Returns its id. The message is durable then."""
         return self.send_many(queue, [message])[0]
 
-    def send_many(self, queue: str, messages: Sequence[str | bytes | Message]) -> list[str]:
-        """Sends all of the messages or none, up to 1,000 and about 3 MB."""
-        return run(self._send(queue, messages))
-
-    async def _send(self, queue: str, messages: Sequence[str | bytes | Message]) -> list[str]:
-        session = await self._server.session()
-        try:
-            return await send(session, queue, messages, None)
-        finally:
-            self._server.keep(session)
+    def send_many(self, queue: str, messages: Iterable[str | bytes | Message]) -> list[str]:
+        """Sends all of the messages or none, up to 1,000."""
+        return run(single.send(self._server, queue, messages))
 
     def receive(self, queue: str, wait: float = TIMEOUT) -> Received:
         """Receives a message in a transaction of its own. If the work on it may fail, use `transaction()`."""
-        with self.transaction() as tx:
-            return tx.receive(queue, wait)
+
+        def keep(message: Received) -> None:
+            self._kept.setdefault((os.getpid(), queue), []).append(message)
+            atexit.register(self.close)
+
+        with contextlib.suppress(KeyError, IndexError, TypeError):
+            return self._kept[os.getpid(), queue].pop(0)
+        return run(single.receive(self._server, queue, wait, keep))
 
     def outcome(self, id: str) -> Outcome:  # noqa: A002
         """Asks how a transaction ended. Waits up to five seconds if it is not decided yet."""
@@ -72,7 +78,22 @@ class Handfast:
 
     def close(self) -> None:
         """Closes the idle connections. The client can be used again."""
+        for process, queue in list(self._kept):
+            messages = self._kept.pop((process, queue), [])
+            if process == os.getpid():
+                self._send_back(queue, messages)
         self._server.close()
+
+    def _send_back(self, queue: str, messages: list[Received]) -> None:
+        for old in messages:
+            new = Message(
+                old.body, old.label, old.correlation_id, old.response_queue, old.priority, headers=old.headers
+            )
+            try:
+                self.send(queue, new)
+            except HandfastError as error:
+                self._kept.setdefault((os.getpid(), queue), []).append(old)
+                logging.getLogger("handfast").error("%r was received and cannot be sent back: %s", old, error)  # noqa: TRY400
 
     def __enter__(self) -> Handfast:
         return self
@@ -84,7 +105,7 @@ class Handfast:
 class Transaction:
     """Receives messages, changes databases and sends messages: all of it happens, or nothing does.
 
-    Leaving its block commits. An exception rolls back, and counts an attempt if a database has refused the message.
+    Leaving its block commits. An exception rolls back. Calls from several threads take turns.
     """
 
     def __init__(self, work: Work) -> None:
@@ -94,6 +115,11 @@ class Transaction:
     def id(self) -> str | None:
         """The id by which the server's tools show the transaction. It begins with its first call."""
         return self._work.id
+
+    @property
+    def outcome(self) -> Outcome | None:
+        """How the transaction has ended, also if its commit was interrupted. `None` before its end."""
+        return self._work.outcome
 
     def receive(self, queue: str, wait: float | None = None) -> Received:
         """Receives the next message, which stays locked until the end. Raises `NoMessage` after `wait` seconds.
@@ -106,7 +132,7 @@ class Transaction:
         """Sends a message. Returns its id. It can be received when the transaction has committed."""
         return self.send_many(queue, [message])[0]
 
-    def send_many(self, queue: str, messages: Sequence[str | bytes | Message]) -> list[str]:
+    def send_many(self, queue: str, messages: Iterable[str | bytes | Message]) -> list[str]:
         """Sends several messages with one request, in their order."""
         return run(self._work.send(queue, messages))
 
@@ -126,11 +152,11 @@ class Transaction:
 
         `error`: the received messages are to blame. An attempt is counted, and the last one makes them dead letters.
         """
-        run(self._work.roll_back(told=blame(error)))
+        run(self._work.roll_back(blame(error)))
 
     def reject(self, error: str) -> None:
         """Rolls back. The received messages can never be processed, and are dead letters at once."""
-        run(self._work.roll_back(told=blame(error, wire.Blame.REJECT)))
+        run(self._work.roll_back(blame(error, wire.Blame.REJECT)))
 
     def __enter__(self) -> Transaction:
         return self

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import time
 import uuid
+import weakref
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple, Union
 
-from ._io import Io
-from ._wire import Resource
+from ._blame import is_of
+from ._io import Io, clean_up
+from ._wire import Blame, Resource
 from .errors import JoinError
 
 if TYPE_CHECKING:
@@ -25,15 +28,19 @@ if TYPE_CHECKING:
 # its transaction.
 COMMIT_WITHIN = 20.0
 
-ENDED = "its transaction was ended by the program; leave commit() and rollback() to Handfast"
+ENDED = "its transaction has ended already"
+
+# The branch that each connection joined last, by the connection's `id`. A pool may lend it out again too early.
+_users: weakref.WeakValueDictionary[int, Branch] = weakref.WeakValueDictionary()
 
 
 class Failure(Exception):
-    """The work cannot be committed, and nothing of it was. `is_to_blame`: the received messages caused it (P22)."""
+    """The work cannot be committed, and nothing of it was. `kind`: the blame for the received messages (P22)."""
 
-    def __init__(self, error: str, *, is_to_blame: bool = False) -> None:
+    def __init__(self, error: str, kind: int = Blame.NONE, *, is_retryable: bool = True) -> None:
         super().__init__(error)
-        self.is_to_blame = is_to_blame
+        self.kind = kind
+        self.is_retryable = is_retryable
 
 
 class Decision(NamedTuple):
@@ -51,6 +58,8 @@ class Joining:
     resource: Resource
     gtrid: str
     seconds_left: float
+    until: float = float("inf")
+    """The join gives up waiting for the database at this time of `time.monotonic`."""
 
     @property
     def name(self) -> str:
@@ -80,18 +89,70 @@ class Joining:
             raise JoinError(f"{self.name} is another database than this connection's: {said}; {remedy}")
 
     def transaction_is_open(self) -> JoinError:
-        return JoinError(f"the connection given for {self.name} is inside a transaction; commit or roll back first")
+        state = "is inside a transaction, which a SELECT may have opened as well"
+        return JoinError(f"the connection given for {self.name} {state}; commit or roll back first")
 
 
 class Branch(ABC):
     """A database that joined a transaction, which has begun there."""
 
-    def __init__(self, joining: Joining) -> None:
+    def __init__(self, joining: Joining, connection: object) -> None:
         self.joining = joining
         self.io = joining.io
         self.name = joining.name
         self.is_last = joining.resource.kind.endswith("-marker")
         """Its commit is the decision of the whole transaction (P11)."""
+        self.is_ended = False
+        """Handfast has committed or rolled back there, and the connection is the program's again."""
+        self.is_lost = False
+        """The database did not answer the rollback."""
+        self.was_committed = self.was_rolled_back = False
+        """The rollback found that the program had ended the transaction in this way."""
+        self.statement_bytes_max = float("inf")
+        self._is_joined = False
+        self._is_proved = False
+        """The end has found the transaction open, so the program has not ended it."""
+        self._key = id(connection)
+
+    @property
+    def patience(self) -> float:
+        """The seconds for which a statement of Handfast may wait."""
+        left = COMMIT_WITHIN if self._is_joined else self.joining.until - time.monotonic()
+        return max(0.1, min(COMMIT_WITHIN, left))
+
+    async def start(self) -> None:
+        await self.check()
+        _users[self._key] = self
+        try:
+            await self.begin()
+        except BaseException as error:
+            await clean_up(self.io, error, self.end_by_rollback())
+            raise
+        self._is_joined = True
+
+    def is_given_away(self) -> bool:
+        """Whether the program has closed the connection, or has let it join another transaction."""
+        return _users.get(self._key) is not self or self.is_closed_by_program()
+
+    async def end_by_rollback(self) -> None:
+        if not self.is_ended and not self.is_given_away():
+            self.is_lost = not await self.roll_back()
+        self.is_ended = True
+
+    def release(self) -> None:
+        if _users.get(self._key) is self:
+            _users.pop(self._key, None)
+
+    @abstractmethod
+    async def check(self) -> None:
+        """Raises a `JoinError` if the connection is closed or inside a transaction. Changes nothing."""
+
+    @abstractmethod
+    async def begin(self) -> None:
+        """Checks that this is the registered database (P3), and begins the transaction there."""
+
+    @abstractmethod
+    def is_closed_by_program(self) -> bool: ...
 
     @abstractmethod
     async def finish(self) -> None:
@@ -106,7 +167,10 @@ class Branch(ABC):
 
     @abstractmethod
     async def roll_back(self) -> bool:
-        """Rolls back what is open. False if the database did not answer; then the connection is closed."""
+        """Rolls back what is open, and sets `was_committed` or `was_rolled_back`.
+
+        Returns false if the database did not answer; then the connection is closed.
+        """
 
     @abstractmethod
     def close(self) -> None:
@@ -119,7 +183,6 @@ class Branch(ABC):
 
 async def join(joining: Joining, connection: Connection) -> Branch:
     """Checks that the connection leads to the registered database, and begins the work there."""
-    of_driver = {kind.__module__.partition(".")[0] for kind in type(connection).__mro__}
     kind = joining.resource.kind
     database, driver = {
         "postgres-marker": ("PostgreSQL", "psycopg"),
@@ -127,18 +190,35 @@ async def join(joining: Joining, connection: Connection) -> Branch:
         "sqlite-marker": ("SQLite", "sqlite3"),
         "mysql-marker": ("MariaDB or MySQL", "pymysql"),
     }.get(kind, (kind, ""))
-    if driver not in of_driver:
-        needed = f"give a connection of {driver}" if driver else "this client cannot join it"
-        raise JoinError(f"{joining.name} is registered as {database}; {needed}")
+    if not driver:
+        raise JoinError(f"{joining.name} is registered as {database}; this client cannot join it")
+    # `pymysql.install_as_MySQLdb()` can load PyMySQL's classes under the other name. mysqlclient has no `_sock`.
+    packages = [driver, "MySQLdb"] if driver == "pymysql" and hasattr(connection, "_sock") else [driver]
+    if not is_of(connection, packages, "Connection", "AsyncConnection"):
+        raise JoinError(f"{joining.name} is registered as {database}; {_needed(driver, connection)}")
     # Each of these modules imports its driver, which need not be installed.
+    branch: Branch
     if driver == "psycopg":
         from ._postgres import PostgresBranch
 
-        return await PostgresBranch.join(joining, connection)  # type: ignore[arg-type]
-    if driver == "sqlite3":
+        branch = PostgresBranch(joining, connection)  # type: ignore[arg-type]
+    elif driver == "sqlite3":
         from ._sqlite import SqliteBranch
 
-        return await SqliteBranch.join(joining, connection)  # type: ignore[arg-type]
-    from ._mysql import MysqlBranch
+        branch = SqliteBranch(joining, connection)  # type: ignore[arg-type]
+    else:
+        from ._mysql import MysqlBranch
 
-    return await MysqlBranch.join(joining, connection)  # type: ignore[arg-type]
+        branch = MysqlBranch(joining, connection)  # type: ignore[arg-type]
+    await branch.start()
+    return branch
+
+
+def _needed(driver: str, given: object) -> str:
+    name = "psycopg 3" if driver == "psycopg" else driver
+    text = f"give a connection of {name}, not {type(given).__module__}.{type(given).__name__}"
+    if is_of(given, ["sqlalchemy"]):
+        return f"{text}; SQLAlchemy's Connection has it in .connection.driver_connection"
+    if is_of(given, ["django"]):
+        return f"{text}; Django's has it in .connection, after ensure_connection()"
+    return text

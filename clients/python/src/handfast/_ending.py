@@ -13,15 +13,20 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
+import functools
 import time
-from dataclasses import dataclass
+from typing import Callable, TypeVar
 
 from . import _wire as wire
-from ._branch import Branch, Failure
-from ._io import Blocking, run
+from ._arguments import as_text
+from ._blame import blame, is_outage
+from ._branch import Branch, Decision, Failure
+from ._io import run
 from ._session import Server, Session
 from .errors import (
     COMMIT_UNDER_WAY,
+    EndedByProgram,
     Heuristic,
     Outcome,
     Refused,
@@ -29,6 +34,8 @@ from .errors import (
     RolledBack,
     Unknown,
 )
+
+R = TypeVar("R", wire.Rollback, wire.BranchRollback)
 
 # The time for the answer to the commit itself.
 ANSWERED_WITHIN = 60.0
@@ -39,40 +46,46 @@ OUTCOME_WAIT = 5.0
 
 PAUSE_MIN, PAUSE_MAX = 0.05, 2.0
 
-ERROR_BYTES_MAX = 2 << 10
+# The first version of the wire that has `Blame.UNKNOWN`.
+UNKNOWN_BLAME_SINCE = 7
 
-UNDECIDED = Outcome("undecided")
+UNDECIDED, COMMITTED, ROLLED_BACK = Outcome("undecided"), Outcome("committed"), Outcome("rolled back")
+
+LEAVE_IT = (
+    "leave commit() and rollback() to Handfast, and open the connection, or take it from its pool, "
+    "outside of the transaction's block"
+)
 
 
-@dataclass
 class Ending:
-    server: Server
-    # The session that began the transaction. Only its report decides (P11).
-    session: Session
-    id: str
-    branches: list[Branch]
+    """`session` began the transaction, and only its report decides (P11). Without an id nothing has begun."""
+
+    def __init__(self, server: Server, session: Session | None, id: str | None, branches: list[Branch]) -> None:  # noqa: A002
+        self.outcome = UNDECIDED
+        self._server = server
+        self._session = session
+        self._id = id or ""
+        self._branches = branches
+        # How far it has come, for `recover`.
+        self._is_asked = False
+        self._deciding: Branch | None = None
+        self._decision: Decision | None = None
 
     async def commit(self) -> None:
         """Commits. Anything else is raised."""
-        prepared, last = [], None
-        for branch in self.branches:
-            try:
-                await branch.finish()
-            except Failure as failure:
-                raise await self._fail(branch, failure) from failure
-            if branch.is_last:
-                last = branch  # The coordinator allows only one.
-            else:
-                prepared.append(branch.name)
-        ask = wire.Commit(self.id, prepared)
+        if self._session is None or not self._id:
+            self.outcome = COMMITTED
+            return
+        ask, last = await self._finish()
         try:
-            answer = await self.session.ask_either(ask, wire.Go, wire.TransactionOutcome, ANSWERED_WITHIN)
+            self._is_asked = True
+            answer = await self._session.ask_either(ask, wire.Go, wire.TransactionOutcome, ANSWERED_WITHIN)
         except RequestError as error:
             # No `go` came, and a late one is ignored: the last resource rolls back (P21).
             await self._roll_back_databases()
             if not error.may_have_happened and not (isinstance(error, Refused) and error.code == COMMIT_UNDER_WAY):
-                await self._tell_rollback(wire.Blame())
-                raise RolledBack(f"rolled back: {error}", self.id, is_retryable=error.is_retryable) from error
+                await self._tell_rollback(blame(None if is_outage(error) else error, wire.Blame.UNKNOWN), str(error))
+                raise RolledBack(f"rolled back: {error}", self._id, is_retryable=error.is_retryable) from error
             outcome = await self._ask_until(time.monotonic() + ASKED_FOR)
         else:
             if isinstance(answer, wire.Go):
@@ -88,11 +101,31 @@ class Ending:
             outcome = Outcome("heuristic", f"{last.name} has not committed")
         self._conclude(outcome)
 
+    async def _finish(self) -> tuple[wire.Commit, Branch | None]:
+        """Makes all branches ready. Returns the request for the commit, and the last resource."""
+        for branch in self._branches:
+            if branch.is_given_away():
+                await self._roll_back_databases()
+                raise await self._reject(f"closed or reused its connection to {branch.name}, and may have committed")
+        ask, last = wire.Commit(self._id), None
+        for branch in self._branches:
+            try:
+                await branch.finish()
+            except Failure as failure:
+                raise await self._fail(branch, failure) from failure
+            if branch.is_last:
+                last = branch  # The coordinator allows only one.
+            else:
+                ask.prepared.append(branch.name)
+        return ask, last
+
     async def _decide(self, last: Branch) -> None:
         """Commits at the last resource after `go`."""
         try:
-            decision = await last.commit()
+            self._deciding = last
+            decision = self._decision = await last.commit()
         except Failure as failure:
+            self._deciding = None
             raise await self._fail(last, failure) from failure
         outcome = await self._report(decision.is_committed)
         if outcome.state == "rolled back" and decision.is_committed:
@@ -103,101 +136,146 @@ class Ending:
 
     async def _report(self, is_committed: bool) -> Outcome:
         """Reports the result of the commit. Returns the coordinator's outcome."""
+        assert self._session
         until = time.monotonic() + ASKED_FOR
         try:
-            outcome = known(
-                await self.session.ask(wire.ReportOutcome(self.id, is_committed), wire.TransactionOutcome, ASKED_FOR)
-            )
+            ask = wire.ReportOutcome(self._id, is_committed)
+            outcome = known(await self._session.ask(ask, wire.TransactionOutcome, ASKED_FOR))
         except RequestError:
             # A report over another session decides nothing (P11). The coordinator asks the database itself.
+            self._session.close()
             outcome = UNDECIDED
         return await self._ask_until(until) if outcome.state == "undecided" else outcome
+
+    async def recover(self) -> None:
+        """Ends the transaction after an interrupt at any point of its end, and learns the outcome. Counts nothing."""
+        if self._session is None or not self._id or self.outcome != UNDECIDED:
+            return
+        if self._is_asked or self._session.is_torn:
+            await self._session.settle()
+        if self._deciding is not None:
+            if self._decision is None:
+                self._deciding.close()
+            self.outcome = await self._report(self._decision is not None and self._decision.is_committed)
+            return
+        await self._roll_back_databases()
+        await tell_rollback(self._session, wire.Rollback(self._id))
+        self.outcome = await self._ask_until(time.monotonic() + ASKED_FOR) if self._is_asked else ROLLED_BACK
+
+    def release(self) -> None:
+        """Gives the connections back. Without an outcome it closes them, so that the coordinator finds out (P21)."""
+        for branch in self._branches:
+            if self.outcome == UNDECIDED and not branch.is_ended:
+                branch.close()
+            branch.release()
+        if self._session is None:
+            return
+        if self.outcome == UNDECIDED:
+            self._session.close()
+        self._server.keep(self._session)
 
     async def _ask_until(self, until: float) -> Outcome:
         """Asks until it is decided."""
         pause = PAUSE_MIN
         while True:
             try:
-                outcome = await ask_outcome(self.server, self.id, until - time.monotonic())
+                outcome = await ask_outcome(self._server, self._id, until - time.monotonic())
             except RequestError as error:
                 if not error.is_retryable:
                     return UNDECIDED
                 outcome = UNDECIDED
             if outcome.state != "undecided" or time.monotonic() + pause >= until:
                 return outcome
-            await self.server.io.sleep(pause)
+            await self._server.io.sleep(pause)
             pause = min(2 * pause, PAUSE_MAX)
 
     def _conclude(self, outcome: Outcome) -> None:
+        self.outcome = outcome
         if outcome.state == "rolled back":
-            raise RolledBack(f"rolled back: {outcome.reason}", self.id)
+            raise RolledBack(f"rolled back: {outcome.reason}", self._id)
         if outcome.state == "heuristic":
-            look = f"look at it with: handfast transaction show {self.id}"
-            raise Heuristic(f"transaction {self.id} ended otherwise than decided: {outcome.reason}; {look}", self.id)
+            look = f"look at it with: handfast transaction show {self._id}"
+            raise Heuristic(f"transaction {self._id} ended otherwise than decided: {outcome.reason}; {look}", self._id)
         if outcome.state != "committed":
             raise self._unknown()
 
     def _unknown(self) -> Unknown:
-        return Unknown(self.id, lambda: ask_blocking(self.server.url, self.id))
+        return Unknown(self._id, functools.partial(ask_blocking, self._server, self._id))
 
     async def _fail(self, branch: Branch, failure: Failure) -> RolledBack:
-        answers = await self._roll_back_databases()
-        # A refusal says nothing about the messages if the database is not well otherwise (P22).
-        is_to_blame = failure.is_to_blame and branch.name in answers
+        await self._roll_back_databases()
+        if error := await self._reject_if_committed():
+            return error
         text = f"{branch.name} could not commit: {failure}"
-        await self._tell_rollback(blame(text if is_to_blame else None))
-        return RolledBack(f"rolled back: {text}", self.id, is_retryable=not is_to_blame)
+        if branch.was_rolled_back:
+            text = f"the transaction at {branch.name} was ended by a rollback of the program; {LEAVE_IT}"
+            await self._tell_rollback(blame(text), text)
+            return EndedByProgram(text, self._id)
+        # A refusal says nothing about the messages if the database is not well otherwise (P22).
+        kind = wire.Blame.NONE if failure.kind == wire.Blame.MESSAGE and branch.is_lost else failure.kind
+        await self._tell_rollback(blame(text, kind), text)
+        is_retryable = failure.is_retryable and kind != wire.Blame.MESSAGE
+        return RolledBack(f"rolled back: {text}", self._id, is_retryable=is_retryable)
 
-    async def roll_back(self, error: BaseException | None, told: wire.Blame | None) -> None:
+    async def roll_back(self, error: BaseException | None, told: Callable[[], wire.Blame]) -> None:
         """Rolls back the databases first, so that their rows are free when the messages are back in their queues.
 
-        `error`: the exception that ended the work. Without `told`, it is the messages' fault if it is a refusal of a
-        database that is well otherwise and that the messages caused (P22).
+        `error`: the exception that ended the work. `told` gives the blame, once it is known which databases are well.
         """
-        answers = await self._roll_back_databases()
-        if told is None:
-            well = [branch for branch in self.branches if branch.name in answers]
-            refusals = (str(cause) for cause in causes(error) if any(branch.blames(cause) for branch in well))
-            told = blame(next(refusals, None))
-        await self._tell_rollback(told)
+        await self._roll_back_databases()
+        ended = await self._reject_if_committed()
+        if ended is None:
+            await self._tell_rollback(told(), "")
+        elif error is None or isinstance(error, Exception):
+            raise ended from error
 
-    async def _roll_back_databases(self) -> set[str]:
-        """Returns the names of those that have answered. The coordinator rolls back the prepared branches, by name."""
-        return {branch.name for branch in self.branches if await branch.roll_back()}
+    async def _reject_if_committed(self) -> EndedByProgram | None:
+        names = ", ".join(branch.name for branch in self._branches if branch.was_committed)
+        return await self._reject(f"committed at {names}") if names else None
 
-    async def _tell_rollback(self, told: wire.Blame) -> None:
-        # If the server does not hear it, it rolls back when it learns that this session is gone.
-        with contextlib.suppress(RequestError):
-            await self.session.ask(wire.Rollback(self.id, told), wire.Done, ASKED_FOR)
+    async def _reject(self, deed: str) -> EndedByProgram:
+        """Dead-letters the received messages at once, because each further delivery would write their rows again."""
+        text = (
+            f"the transaction was ended by the program, its pool or its ORM, which {deed}. Committed rows stay, "
+            f"nothing was sent, and received messages are dead-lettered; {LEAVE_IT}"
+        )
+        await self._tell_rollback(blame(text, wire.Blame.REJECT), text)
+        return EndedByProgram(text, self._id)
+
+    async def _roll_back_databases(self) -> None:
+        """The coordinator rolls back the prepared branches, by name."""
+        for branch in self._branches:
+            await branch.end_by_rollback()
+
+    async def _tell_rollback(self, told: wire.Blame, reason: str) -> None:
+        if self._session and self._id:
+            await tell_rollback(self._session, wire.Rollback(self._id, told))
+        self.outcome = Outcome("rolled back", reason)
 
 
-def causes(error: BaseException | None) -> list[BaseException]:
-    """The error and those behind it: a library may have wrapped the driver's."""
-    found: list[BaseException] = []
-    while error is not None and error not in found:
-        found.append(error)
-        error = error.__cause__ or error.__context__
-    return found
+def understood(ask: R, session: Session) -> R:
+    """The rollback as the session's server understands it."""
+    if ask.blame and ask.blame.kind == wire.Blame.UNKNOWN and session.version < UNKNOWN_BLAME_SINCE:
+        return dataclasses.replace(ask, blame=None)
+    return ask
 
 
-def blame(error: str | None, kind: int = wire.Blame.MESSAGE) -> wire.Blame:
-    if error is None:
-        return wire.Blame()
-    return wire.Blame(kind, error.encode()[:ERROR_BYTES_MAX].decode(errors="ignore"))
+async def tell_rollback(session: Session, ask: R) -> None:
+    """If the server does not hear it, it rolls back when it learns that the session is gone."""
+    ask = understood(ask, session)
+    with contextlib.suppress(RequestError):
+        await (session.server if session.is_torn else session).ask(ask, wire.Done, ASKED_FOR)
 
 
 async def ask_outcome(server: Server, id: str, within: float = 2 * OUTCOME_WAIT) -> Outcome:  # noqa: A002
     """Asks the coordinator once. Waits up to five seconds for a decision."""
-    ask = wire.AskOutcome(id, int(max(0, min(OUTCOME_WAIT, within)) * 1000))
+    ask = wire.AskOutcome(as_text("id", id), int(max(0, min(OUTCOME_WAIT, within)) * 1000))
     return known(await server.ask(ask, wire.TransactionOutcome, 2 * OUTCOME_WAIT))
 
 
-def ask_blocking(url: str, id: str) -> Outcome:  # noqa: A002
-    server = Server(url, Blocking())
-    try:
-        return run(ask_outcome(server, id))
-    finally:
-        server.close()
+def ask_blocking(server: Server, id: str) -> Outcome:  # noqa: A002
+    with contextlib.closing(server.blocking()) as blocking:
+        return run(ask_outcome(blocking, id))
 
 
 def known(outcome: wire.TransactionOutcome) -> Outcome:

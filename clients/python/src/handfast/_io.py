@@ -9,14 +9,17 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import ipaddress
+import os
 import select
 import socket
 import ssl
+import sys
 import threading
 import time
-from collections.abc import Coroutine
+import weakref
+from collections.abc import AsyncIterator, Coroutine
 from contextlib import AbstractAsyncContextManager
-from typing import Any, Callable, Protocol, TypeVar
+from typing import Any, Callable, NamedTuple, Protocol, TypeVar, cast
 
 T = TypeVar("T")
 
@@ -24,6 +27,21 @@ READ_BYTES = 64 << 10
 
 # If the other side takes nothing for so long, it is gone.
 WRITTEN_WITHIN = 30.0
+
+
+class Broken(ConnectionError):
+    """A stream's connection failed. A class of its own, because a signal handler may raise an `OSError` as well."""
+
+
+class Owner(NamedTuple):
+    """The process, and in asyncio the event loop, that alone may use a connection."""
+
+    process: int
+    loop: asyncio.AbstractEventLoop | None = None
+
+    @property
+    def is_gone(self) -> bool:
+        return self.process != os.getpid() or (self.loop is not None and self.loop.is_closed())
 
 
 class Stream(Protocol):
@@ -35,16 +53,25 @@ class Stream(Protocol):
 
     async def write(self, data: bytes) -> None: ...
 
-    async def read(self, within: float) -> None:
-        """Waits for more bytes. Raises an `OSError` if the connection is lost, or if none come in time."""
+    async def read(self, within: float) -> bool:
+        """Waits for more bytes. Returns false if none came in time. Raises `Broken` if the connection is lost."""
 
     def is_open(self) -> bool:
         """Whether the connection is still there, as far as this machine knows. Does not wait."""
+
+    def fileno(self) -> int:
+        """The socket's descriptor, or -1 once it is closed."""
 
     def close(self) -> None: ...
 
 
 class Io(Protocol):
+    def owner(self) -> Owner:
+        """The caller's process and event loop."""
+
+    async def at_exit(self, close: Callable[[], None]) -> object:
+        """Calls `close` when the caller's event loop shuts down, or when the returned object is dropped."""
+
     async def connect(self, host: str, port: int, within: float, tls: ssl.SSLContext | None) -> Stream: ...
 
     async def sleep(self, seconds: float) -> None: ...
@@ -55,7 +82,40 @@ class Io(Protocol):
     async def call(self, function: Callable[[], T]) -> T:
         """Carries out a function that blocks."""
 
+    async def shielded(self, work: Coroutine[Any, Any, None]) -> None:
+        """Runs `work` to its end. If the task is cancelled meanwhile, the cancellation is raised afterwards."""
+
+    def postpone(self, interrupt: BaseException) -> bool:
+        """Has a caught cancellation raised again at the task's next wait. Returns false for any other interrupt."""
+
     def lock(self) -> AbstractAsyncContextManager[object]: ...
+
+
+_streams: weakref.WeakSet[Stream] = weakref.WeakSet()
+
+
+def _drop_inherited_sockets() -> None:
+    """Runs in the child of a fork. Its copies of the sockets would keep a dead parent's messages locked."""
+    inherited = [fileno for stream in list(_streams) if (fileno := stream.fileno()) >= 0]
+    _streams.clear()
+    if inherited:
+        # The descriptors stay taken, because their socket objects close them later.
+        with open(os.devnull, "rb") as null:
+            for fileno in inherited:
+                os.dup2(null.fileno(), fileno, inheritable=False)
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_drop_inherited_sockets)
+
+
+async def clean_up(io: Io, interrupt: BaseException, work: Coroutine[Any, Any, None]) -> None:
+    """Runs `work` while `interrupt` is being handled. Further cancellations add nothing to it."""
+    if isinstance(interrupt, GeneratorExit):
+        work.close()  # A coroutine that is being closed cannot wait any more.
+        return
+    with contextlib.suppress(asyncio.CancelledError):
+        await io.shielded(work)
 
 
 def is_here(address: Any) -> bool:
@@ -73,7 +133,23 @@ def run(work: Coroutine[Any, Any, T]) -> T:
     raise RuntimeError("this connection belongs to asyncio; use AsyncHandfast")
 
 
+def _is_ready(fileno: int, *, is_writing: bool, within: float) -> bool:
+    within = max(within, 0)
+    if hasattr(select, "poll"):
+        # `select` refuses descriptors above 1023.
+        poll = select.poll()
+        poll.register(fileno, select.POLLIN | (select.POLLOUT if is_writing else 0))
+        return bool(poll.poll(within * 1000))
+    return any(select.select([fileno], [fileno] if is_writing else [], [], within))
+
+
 class Blocking:
+    def owner(self) -> Owner:
+        return Owner(os.getpid())
+
+    async def at_exit(self, close: Callable[[], None]) -> object:
+        return None
+
     async def connect(self, host: str, port: int, within: float, tls: ssl.SSLContext | None) -> Stream:
         connected = socket.create_connection((host, port), within)
         if tls is None:
@@ -88,18 +164,17 @@ class Blocking:
         time.sleep(seconds)
 
     async def wait_for_socket(self, fileno: int, *, is_writing: bool, within: float) -> None:
-        if hasattr(select, "poll"):
-            # `select` refuses descriptors above 1023.
-            poll = select.poll()
-            poll.register(fileno, select.POLLIN | (select.POLLOUT if is_writing else 0))
-            is_ready = bool(poll.poll(within * 1000))
-        else:
-            is_ready = any(select.select([fileno], [fileno] if is_writing else [], [], within))
-        if not is_ready:
+        if not _is_ready(fileno, is_writing=is_writing, within=within):
             raise TimeoutError("no answer in time")
 
     async def call(self, function: Callable[[], T]) -> T:
         return function()
+
+    async def shielded(self, work: Coroutine[Any, Any, None]) -> None:
+        await work
+
+    def postpone(self, interrupt: BaseException) -> bool:
+        return False
 
     def lock(self) -> AbstractAsyncContextManager[object]:
         return BlockingLock()
@@ -107,7 +182,8 @@ class Blocking:
 
 class BlockingLock:
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        # Reentrant, so that the rollback gets it even if a KeyboardInterrupt has skipped a release.
+        self._lock = threading.RLock()
 
     async def __aenter__(self) -> None:
         self._lock.acquire()
@@ -122,44 +198,105 @@ class BlockingStream:
         self.received = bytearray()
         self.is_private = is_private
         self._socket = connected
+        _streams.add(self)
 
     async def write(self, data: bytes) -> None:
-        self._socket.settimeout(WRITTEN_WITHIN)
-        self._socket.sendall(data)
+        try:
+            self._socket.settimeout(WRITTEN_WITHIN)
+            self._socket.sendall(data)
+        except OSError as error:
+            raise Broken(str(error)) from error
 
-    async def read(self, within: float) -> None:
-        self._socket.settimeout(max(within, 0.001))
-        self._take()
+    async def read(self, within: float) -> bool:
+        until = time.monotonic() + within
+        while not self._take():
+            if not _is_ready(self.fileno(), is_writing=False, within=until - time.monotonic()):
+                return False
+        return True
 
     def is_open(self) -> bool:
-        self._socket.settimeout(0)
         try:
-            while True:
-                self._take()
-        except (BlockingIOError, ssl.SSLWantReadError):
-            return True
-        except OSError:
+            while self._take():
+                pass
+        except Broken:
             return False
+        return True
 
-    def _take(self) -> None:
-        data = self._socket.recv(READ_BYTES)
-        if not data:
-            raise ConnectionError("the server ended it")
-        self.received += data
+    def _take(self) -> bool:
+        """Reads the bytes that have come, without waiting. Returns false if there are none."""
+        had = len(self.received)
+        try:
+            self._socket.settimeout(0)
+            # Python runs no signal handler between calls that `map` makes, so a KeyboardInterrupt drops no bytes.
+            any(map(self.received.extend, map(self._socket.recv, [READ_BYTES])))
+        except (BlockingIOError, ssl.SSLWantReadError):
+            return False
+        except OSError as error:
+            raise Broken(str(error)) from error
+        if len(self.received) == had:
+            raise Broken("the server ended it")
+        return True
+
+    def fileno(self) -> int:
+        return self._socket.fileno()
 
     def close(self) -> None:
         self._socket.close()
 
 
-class Asyncio:
-    async def connect(self, host: str, port: int, within: float, tls: ssl.SSLContext | None) -> Stream:
-        loop = asyncio.get_running_loop()
-        connecting = loop.create_connection(AsyncioStream, host, port, ssl=tls)
+def _running_loop() -> asyncio.AbstractEventLoop | None:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None
+
+
+async def _to_its_end(work: asyncio.Future[T]) -> T:
+    """Waits for `work`, however often the task is cancelled. Then raises the cancellation, if there was one."""
+    cancelled = None
+    while not work.done():
         try:
-            _, stream = await asyncio.wait_for(connecting, within)
-        except asyncio.TimeoutError:  # In Python 3.9 and 3.10 this is no `OSError`.
-            raise TimeoutError("no answer in time") from None
-        return stream
+            await asyncio.wait([work])
+        except asyncio.CancelledError as error:
+            cancelled = error
+    if cancelled:
+        raise cancelled from None if work.cancelled() else work.exception()
+    return work.result()
+
+
+class Asyncio:
+    def owner(self) -> Owner:
+        return Owner(os.getpid(), _running_loop())
+
+    async def at_exit(self, close: Callable[[], None]) -> object:
+        # asyncio has no hook for the end of a loop, but it closes the asynchronous generators that have started.
+        async def hook() -> AsyncIterator[None]:
+            try:
+                yield
+            finally:
+                close()
+
+        started = hook()
+        await started.__anext__()
+        return started
+
+    async def connect(self, host: str, port: int, within: float, tls: ssl.SSLContext | None) -> Stream:
+        def discard(_: object) -> None:
+            if not connecting.cancelled() and connecting.exception() is None:
+                connecting.result()[1].close()
+
+        loop = asyncio.get_running_loop()
+        connecting = loop.create_task(loop.create_connection(AsyncioStream, host, port, ssl=tls))
+        try:
+            # Before Python 3.12, `wait_for` can swallow a cancellation.
+            await asyncio.wait([connecting], timeout=within)
+            if not connecting.done():
+                raise TimeoutError("no answer in time")
+        except BaseException:
+            connecting.cancel()
+            connecting.add_done_callback(discard)
+            raise
+        return connecting.result()[1]
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
@@ -186,13 +323,27 @@ class Asyncio:
                 loop.remove_writer(fileno)
 
     async def call(self, function: Callable[[], T]) -> T:
-        called = asyncio.get_running_loop().run_in_executor(None, function)
-        try:
-            return await asyncio.shield(called)
-        except asyncio.CancelledError:
-            # Nobody else may use the function's connection before it is done.
-            await asyncio.wait([called])
-            raise
+        # Nobody else may use the function's connection before it is done.
+        return await _to_its_end(asyncio.get_running_loop().run_in_executor(None, function))
+
+    async def shielded(self, work: Coroutine[Any, Any, None]) -> None:
+        await _to_its_end(asyncio.ensure_future(work))
+
+    def postpone(self, interrupt: BaseException) -> bool:
+        task = asyncio.current_task()
+        if task is None or not isinstance(interrupt, asyncio.CancelledError):
+            return False
+
+        def cancel_again() -> None:
+            if sys.version_info >= (3, 11):
+                if not task.cancelling():
+                    return  # The block of `asyncio.timeout` has ended, and has withdrawn its request.
+                task.uncancel()
+            task.cancel(*interrupt.args[:1])
+
+        # A task that is cancelled right now would lose its result if it returned without another wait.
+        task.get_loop().call_soon(cancel_again)
+        return True
 
     def lock(self) -> AbstractAsyncContextManager[object]:
         return asyncio.Lock()
@@ -204,64 +355,65 @@ class AsyncioStream(asyncio.Protocol):
     def __init__(self) -> None:
         self.received = bytearray()
         self.is_private = False
+        self._process = os.getpid()
+        self._loop = asyncio.get_running_loop()
         self._reader: asyncio.Future[None] | None = None
-        self._room = asyncio.Event()
-        self._room.set()
-        self._lost: Exception | None = None
+        self._lost: str | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        assert isinstance(transport, asyncio.Transport)
-        self._transport = transport
+        self._transport = cast(asyncio.Transport, transport)
+        self._socket = transport.get_extra_info("socket")
         is_protected = transport.get_extra_info("sslcontext") is not None
-        self.is_private = is_protected or is_here(transport.get_extra_info("peername"))
+        peer = transport.get_extra_info("peername")
+        self.is_private = is_protected or (peer is not None and is_here(peer))
+        _streams.add(self)
 
     def data_received(self, data: bytes) -> None:
         self.received += data
         self._wake()
 
     def connection_lost(self, error: Exception | None) -> None:
-        self._lost = error or ConnectionError("the server ended it")
-        self._room.set()
+        self._lost = str(error or "the server ended it")
         self._wake()
-
-    def pause_writing(self) -> None:
-        self._room.clear()
-
-    def resume_writing(self) -> None:
-        self._room.set()
 
     def _wake(self) -> None:
         if self._reader and not self._reader.done():
             self._reader.set_result(None)
 
     async def write(self, data: bytes) -> None:
-        if self._lost:
-            raise ConnectionError(str(self._lost))
+        # The caller waits for the answer next, so the transport never buffers more than one request.
+        if self._lost is not None:
+            raise Broken(self._lost)
         self._transport.write(data)
-        if not self._room.is_set():
-            try:
-                await asyncio.wait_for(self._room.wait(), WRITTEN_WITHIN)
-            except asyncio.TimeoutError:
-                raise TimeoutError("no room for more requests") from None
 
-    async def read(self, within: float) -> None:
+    async def read(self, within: float) -> bool:
         had = len(self.received)
-        loop = asyncio.get_running_loop()
-        self._reader = loop.create_future()
-        if self._lost:
-            raise ConnectionError(str(self._lost))
-        timer = loop.call_later(within, self._wake)
-        try:
-            await self._reader
-        finally:
-            timer.cancel()
-            self._reader = None
-        if len(self.received) == had:
-            raise ConnectionError(str(self._lost)) if self._lost else TimeoutError("no answer in time")
+        if self._lost is None:
+            self._reader = self._loop.create_future()
+            timer = self._loop.call_later(within, self._wake)
+            try:
+                await self._reader
+            finally:
+                timer.cancel()
+                self._reader = None
+        if len(self.received) == had and self._lost is not None:
+            raise Broken(self._lost)
+        return len(self.received) > had
 
     def is_open(self) -> bool:
         return self._lost is None and not self._transport.is_closing()
 
+    def fileno(self) -> int:
+        return -1 if self._lost is not None else int(self._socket.fileno())
+
     def close(self) -> None:
-        with contextlib.suppress(RuntimeError):  # The loop is closed already.
+        if self._process != os.getpid():
+            return  # The transport would remove the socket from the selector, which the parent shares.
+        if self._loop is _running_loop():
             self._transport.abort()
+            return
+        # The loop is closed, stopped or in another thread. The server learns of the end without it.
+        with contextlib.suppress(OSError):
+            self._socket.shutdown(socket.SHUT_RDWR)
+        with contextlib.suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(self._transport.abort)

@@ -15,8 +15,10 @@ import pymysql
 from pymysql.constants import CLIENT, SERVER_STATUS
 from pymysql.cursors import Cursor
 
-from ._branch import COMMIT_WITHIN, Branch, Decision, Failure, Joining
+from ._blame import MYSQL_DRIVERS, MYSQL_SESSION_LIMITS, is_of, mysql_number
+from ._branch import ENDED, Branch, Decision, Failure, Joining
 from ._recipe import recipe
+from ._wire import Blame
 from .errors import JoinError
 
 RECIPE = recipe("mysql")
@@ -24,6 +26,9 @@ RECIPE = recipe("mysql")
 OUTCOME_TABLE = "handfast_outcome"
 
 NO_TABLE = 1146
+
+# The session's counters tell in which way a transaction has ended whose savepoint is gone.
+COUNTERS = "SHOW SESSION STATUS WHERE Variable_name IN ('Com_commit', 'Com_rollback', 'Handler_rollback')"
 
 # The place of the marker row's statement at the end, and of the commit.
 MARK, COMMIT = 2, 3
@@ -35,41 +40,58 @@ WAIT_LONGER = 30
 class Run(NamedTuple):
     answered: int
     """The number of statements that succeeded."""
-    row: Sequence[Any]
-    """The last row that one of them gave."""
-    error: pymysql.err.MySQLError | None
+    rows: Sequence[Sequence[Any]]
+    """The last rows that one of them gave."""
+    error: Exception | None
+
+    @property
+    def row(self) -> Sequence[Any]:
+        return self.rows[0] if self.rows else ()
 
 
 class MysqlBranch(Branch):
     def __init__(self, joining: Joining, connection: pymysql.connections.Connection[Any]) -> None:
-        super().__init__(joining)
+        super().__init__(joining, connection)
         self._connection = connection
         self._restore: list[str] = []
+        self._counters: dict[str, str] = {}
+        self._session_id: object = None
 
-    @classmethod
-    async def join(cls, joining: Joining, connection: pymysql.connections.Connection[Any]) -> MysqlBranch:
-        branch = cls(joining, connection)
-        if not connection.open:
-            raise JoinError(f"the connection given for {joining.name} is closed")
-        await branch._note_settings()
-        try:
-            await branch._check()
-            seconds = str(int(joining.seconds_left) + WAIT_LONGER)
-            await branch._do(*RECIPE.text("transaction", "begin", seconds=seconds).split("; "))
-        except BaseException:
-            await branch.roll_back()
-            raise
-        return branch
+    async def check(self) -> None:
+        if not self._connection.open:
+            raise JoinError(f"the connection given for {self.name} is closed")
+        await self._note_settings()
+
+    async def begin(self) -> None:
+        await self._check()
+        counters = await self._read_counters()
+        seconds = str(int(self.joining.seconds_left) + WAIT_LONGER)
+        await self._do(*RECIPE.text("transaction", "begin", seconds=seconds).split("; "))
+        self._counters, self._session_id = counters, self._thread_id()
+
+    def is_closed_by_program(self) -> bool:
+        # A connection that PyMySQL has lost is not open either, but lacks this flag.
+        return bool(getattr(self._connection, "_closed", False))
+
+    def _thread_id(self) -> object:
+        """The server's number of the session. It changes if the program reconnects, as `ping()` may."""
+        return self._connection.thread_id()  # type: ignore[no-untyped-call]
+
+    async def _read_counters(self) -> dict[str, str]:
+        return {row[0]: row[1] for row in (await self._run(COUNTERS)).rows}
 
     async def _note_settings(self) -> None:
         """Notes how the session is, to set it so again at the end."""
-        version = (await self._do("SELECT VERSION()")).row[0]
+        version, packet_bytes = (await self._do("SELECT VERSION(), @@max_allowed_packet")).row
+        self.statement_bytes_max = int(packet_bytes)
         # The variable for the access mode has another name at each of the two.
         access = "tx_read_only" if "MariaDB" in version else "transaction_read_only"
         settings = await self._do(
             "SELECT CONCAT('SET SESSION autocommit = ', @@SESSION.autocommit, ', SESSION completion_type = ', "
             "QUOTE(@@SESSION.completion_type), ', SESSION wait_timeout = ', @@SESSION.wait_timeout), "
-            f"CONCAT('SET SESSION TRANSACTION ', IF(@@SESSION.{access}, 'READ ONLY', 'READ WRITE'))"
+            f"CONCAT('SET SESSION TRANSACTION ', IF(@@SESSION.{access}, 'READ ONLY', 'READ WRITE'))",
+            # PyMySQL updates `server_status` only after a statement without rows.
+            "DO 0",
         )
         if self._connection.server_status & SERVER_STATUS.SERVER_STATUS_IN_TRANS:  # type: ignore[attr-defined]
             raise self.joining.transaction_is_open()
@@ -84,7 +106,7 @@ class MysqlBranch(Branch):
         run = await self._run(
             f"SELECT (SELECT resource_id FROM {self.joining.table('handfast_resource')}), {takes_writes}, {is_flushed}"
         )
-        if run.error and _number(run.error) == NO_TABLE:
+        if run.error and mysql_number(run.error) == NO_TABLE:
             self.joining.check_id(None)
         found, is_primary, is_durable = self._answered(run).row
         self.joining.check_id(found)
@@ -95,11 +117,14 @@ class MysqlBranch(Branch):
             raise JoinError(f"{self.name} can lose commits when the power fails; {remedy}")
 
     async def finish(self) -> None:
-        # A failure that is found before the coordinator is asked costs nothing.
-        run = await self._run(RECIPE.text("transaction", "is_begun"), "SAVEPOINT handfast_begun")
+        # A lost connection that is found before the coordinator is asked costs nothing. The savepoint is left to the
+        # commit: MariaDB cannot set it again after a read of an Aria table.
+        run = await self._run("DO 0")
         if run.error:
-            remedy = "leave commit() and rollback() to Handfast, and do the work again after a deadlock"
-            raise Failure(f"its transaction has ended already ({_text(run.error)}); {remedy}")
+            is_limit = mysql_number(run.error) in MYSQL_SESSION_LIMITS
+            raise Failure(_text(run.error), Blame.UNKNOWN if is_limit else Blame.NONE)
+        if self._thread_id() != self._session_id:
+            raise Failure("its connection was lost, and has been opened again")
 
     async def commit(self) -> Decision:
         names = {"outcome": self.joining.table(OUTCOME_TABLE), "gtrid": self.joining.gtrid_bytes.hex()}
@@ -110,13 +135,17 @@ class MysqlBranch(Branch):
             RECIPE.text("transaction", "mark", **names),
             RECIPE.text("transaction", "commit"),
         )
-        verdict = judge(run)
+        verdict, self._is_proved = judge(run), run.answered > 0
         if verdict == "committed":
+            self.is_ended = True
             await self._end()
             return Decision(True)
         if verdict == "taken":
             return await self._read_outcome(RECIPE.text("transaction", "read_outcome", **names))
         error = _text(run.error) if run.error else ""
+        if verdict == "rolled back" and not self._is_proved:
+            # Unless the counters tell that the program has ended it, the program has caught a deadlock.
+            raise Failure(f"{ENDED} ({error}); do the work again after a deadlock", Blame.UNKNOWN)
         if verdict == "rolled back":
             raise Failure(error)
         self.close()
@@ -132,7 +161,22 @@ class MysqlBranch(Branch):
         await self.roll_back()
         return Decision(outcome == "committed")
 
+    async def _find_own_end(self) -> None:
+        """Finds out whether the program has ended the transaction, and in which way."""
+        if self._thread_id() != self._session_id:
+            return
+        error = (await self._run(RECIPE.text("transaction", "is_begun"))).error
+        if error is None:
+            self._is_proved = True
+        elif mysql_number(error) in RECIPE.numbers("answer", "ended") and (now := await self._read_counters()):
+            changed = {name for name, count in now.items() if count != self._counters.get(name)}
+            # DDL and other statements that commit implicitly change none of them.
+            self.was_committed = "Com_commit" in changed or not changed
+            self.was_rolled_back = "Com_rollback" in changed
+
     async def roll_back(self) -> bool:
+        if self._connection.open and self._counters and not self._is_proved:
+            await self._find_own_end()
         if self._connection.open and not (await self._run(RECIPE.text("transaction", "roll_back"))).error:
             return await self._end()
         self.close()
@@ -150,7 +194,7 @@ class MysqlBranch(Branch):
             self._connection.close()
 
     def blames(self, error: BaseException) -> bool:
-        number = _number(error) if isinstance(error, pymysql.err.MySQLError) else None
+        number = mysql_number(error)
         return number is not None and number not in RECIPE.numbers("blame", "cut", "connection", "world")
 
     async def _do(self, *statements: str) -> Run:
@@ -168,9 +212,9 @@ class MysqlBranch(Branch):
         return await self.io.call(lambda: self._run_now(statements))
 
     def _run_now(self, messages: Sequence[str]) -> Run:
-        answered, row = 0, list[Any]()
+        answered, rows = 0, list[Any]()
         timeout = self._connection._read_timeout  # type: ignore[attr-defined]
-        self._connection._read_timeout = COMMIT_WITHIN  # type: ignore[attr-defined]
+        self._connection._read_timeout = self.patience  # type: ignore[attr-defined]
         try:
             cursor = Cursor(self._connection)
             for message in messages:
@@ -179,21 +223,23 @@ class MysqlBranch(Branch):
                 while has_next:
                     answered += 1
                     # Without `use_unicode` texts come as bytes.
-                    found = cursor.fetchone() or row
-                    row = [value.decode() if isinstance(value, bytes) else value for value in found]
+                    found = cursor.fetchall() or rows
+                    rows = [[value.decode() if isinstance(value, bytes) else value for value in row] for row in found]
                     has_next = cursor.nextset()
-        except pymysql.err.MySQLError as error:
-            return Run(answered, row, error)
+        except Exception as error:
+            if not is_of(error, MYSQL_DRIVERS):
+                raise
+            return Run(answered, rows, error)
         finally:
             self._connection._read_timeout = timeout  # type: ignore[attr-defined]
-        return Run(answered, row, None)
+        return Run(answered, rows, None)
 
 
 def judge(run: Run) -> str:
     """The meaning of the answers to the end."""
     if run.error is None:
         return "committed" if run.answered == COMMIT + 1 else "uncertain"
-    number = _number(run.error)
+    number = mysql_number(run.error)
     if number is None or number in RECIPE.numbers("blame", "connection"):
         return "uncertain"
     if run.answered == MARK and number in RECIPE.numbers("answer", "taken"):
@@ -203,11 +249,5 @@ def judge(run: Run) -> str:
     return "uncertain"
 
 
-def _number(error: pymysql.err.MySQLError) -> int | None:
-    """The server's number of the error; `None` if the driver raised it itself."""
-    number = error.args[0] if error.args else None
-    return number if isinstance(number, int) and number > 0 else None
-
-
-def _text(error: pymysql.err.MySQLError) -> str:
+def _text(error: Exception) -> str:
     return ": ".join(map(str, error.args))

@@ -11,6 +11,7 @@ psycopg hides the number of answers, so the statements go through its libpq wrap
 
 from __future__ import annotations
 
+import contextlib
 import time
 from typing import Any, NamedTuple
 
@@ -18,8 +19,10 @@ import psycopg
 from psycopg import pq
 from psycopg.conninfo import conninfo_to_dict
 
-from ._branch import COMMIT_WITHIN, ENDED, Branch, Decision, Failure, Joining
+from ._blame import POSTGRES_MISUSE, POSTGRES_SESSION_LIMITS
+from ._branch import ENDED, Branch, Decision, Failure, Joining
 from ._recipe import recipe
+from ._wire import Blame
 from .errors import JoinError
 
 RECIPE = recipe("postgres")
@@ -28,6 +31,10 @@ OUTCOME_TABLE = "handfast_outcome"
 
 # The outcome is null if the open transaction is not the one that was begun.
 NOT_NULL = "23502"
+
+# Two settings of the session tell whether the program has committed. The first names the transaction that joined last,
+# because a pooler changes the sessions. The second is turned on inside the transaction, and so stays on after a commit.
+JOINED, WITNESS = "handfast.joined", "handfast.committed"
 
 # The number of statements in the last message, and the place of the marker row's among them.
 LAST, MARK = 5, 3
@@ -63,32 +70,46 @@ class Error(NamedTuple):
     def is_the_messages(self) -> bool:
         return bool(self.code) and not self.code.startswith(RECIPE.codes("blame", "cut", "world"))
 
+    def failure(self, *, is_of_work: bool) -> Failure:
+        """`is_of_work`: the statement ran the program's deferred constraints and triggers, and nothing of ours."""
+        if is_of_work and self.is_the_messages:
+            return Failure(self.text, Blame.MESSAGE)
+        if self.code.startswith(POSTGRES_MISUSE):
+            remedy = "to go on after an error, put the statement into `with connection.transaction():`"
+            text = f"the program caught an error that had aborted the transaction ({self.text}); {remedy}"
+            return Failure(text, Blame.UNKNOWN, is_retryable=False)
+        may_recur = self.code.startswith((*POSTGRES_SESSION_LIMITS, *RECIPE.codes("blame", "cut", "unlisted")))
+        return Failure(self.text, Blame.UNKNOWN if may_recur else Blame.NONE)
+
 
 class PostgresBranch(Branch):
     def __init__(self, joining: Joining, connection: psycopg.Connection[Any] | psycopg.AsyncConnection[Any]) -> None:
-        super().__init__(joining)
+        super().__init__(joining, connection)
         self._connection = connection
         self._own_user = ""
 
-    @classmethod
-    async def join(
-        cls, joining: Joining, connection: psycopg.Connection[Any] | psycopg.AsyncConnection[Any]
-    ) -> PostgresBranch:
-        branch = cls(joining, connection)
-        if connection.closed:
-            raise JoinError(f"the connection given for {joining.name} is closed")
-        if connection.pgconn.transaction_status != Status.IDLE:
-            raise joining.transaction_is_open()
-        await branch._check()
+    async def check(self) -> None:
+        if self._connection.closed:
+            raise JoinError(f"the connection given for {self.name} is closed")
+        if self._connection.pgconn.pipeline_status:
+            raise JoinError(f"the connection given for {self.name} is in pipeline mode; enter the pipeline after join")
+        if self._connection.pgconn.transaction_status != Status.IDLE:
+            raise self.joining.transaction_is_open()
+
+    async def begin(self) -> None:
+        await self._check()
         begin = RECIPE.text("transaction", "begin")
-        if connection.isolation_level is not None:
-            level = psycopg.IsolationLevel(connection.isolation_level).name.replace("_", " ")
+        if self._connection.isolation_level is not None:
+            level = psycopg.IsolationLevel(self._connection.isolation_level).name.replace("_", " ")
             begin += f"; SET TRANSACTION ISOLATION LEVEL {level}"
-        begun = await branch._run(begin)
+        values = {JOINED: self._literal(self.joining.gtrid), WITNESS: "'off'"}
+        note = ", ".join(f"pg_catalog.set_config('{name}', {value}, false)" for name, value in values.items())
+        begun = await self._run(f"BEGIN; SELECT {note}; COMMIT; {begin}; SET {WITNESS} = 'on'")
         if begun.error:
-            await branch.roll_back()
-            raise JoinError(f"{joining.name} cannot be used: {begun.error.text}", is_retryable=True)
-        return branch
+            raise JoinError(f"{self.name} cannot be used: {begun.error.text}", is_retryable=True)
+
+    def is_closed_by_program(self) -> bool:
+        return self._connection.closed and not self._connection.broken
 
     async def _check(self) -> None:
         """Checks that this is the registered database (P3) and takes writes. Notes the user that it works as.
@@ -127,17 +148,23 @@ class PostgresBranch(Branch):
         return None if user is None else str(user)
 
     async def finish(self) -> None:
+        pgconn = self._connection.pgconn
+        if not self._connection.closed and (pgconn.pipeline_status or pgconn.transaction_status == Status.ACTIVE):
+            text = "a statement, a COPY or a pipeline is still running; finish it inside the transaction's block"
+            raise Failure(text, Blame.UNKNOWN, is_retryable=False)
         if self.is_last:
             # A failure that is found before the coordinator is asked costs nothing.
             await self._examine()
             return
         # It may be prepared all the same, if only the answer was lost. The coordinator finds it by its name and rolls
         # it back (P8).
+        self._is_proved = True  # An interrupt may hide the PREPARE, which keeps the witness as a commit does.
         run = await self._end(RECIPE.text("transaction", "prepare", name=f"handfast:{self.joining.gtrid}:{self.name}"))
+        self._is_proved = run.error is None
         if run.error and run.error.code == NOT_NULL and run.rows:
-            raise Failure(ENDED)
+            raise self._ended()
         if run.error:
-            raise Failure(run.error.text, is_to_blame=not run.rows and run.error.is_the_messages)
+            raise run.error.failure(is_of_work=not run.rows)
         if not _is_whole(run):
             raise Failure("it did not prepare")
 
@@ -148,17 +175,23 @@ class PostgresBranch(Branch):
         look = f"SELECT {begun}, pg_catalog.to_regclass({self._literal(table)}) IS NOT NULL"
         run = await self._run(f"{RECIPE.text('transaction', 'deferred')}; {self._own_user}; {look}")
         if run.error:
-            raise Failure(run.error.text, is_to_blame=not run.rows and run.error.is_the_messages)
+            raise run.error.failure(is_of_work=not run.rows)
         if run.row[:1] != ["t"]:
-            raise Failure(ENDED)
+            raise self._ended()
+        self._is_proved = True
         if run.row[1:] != ["t"]:
             raise Failure(f"there is no table {table}")
+
+    def _ended(self) -> Failure:
+        self.was_rolled_back = True  # Unless the witness tells of a commit.
+        return Failure(ENDED)
 
     async def commit(self) -> Decision:
         run = await self._end(RECIPE.text("transaction", "commit"))
         error = run.error
         if error is None:
             if _is_whole(run):
+                self.is_ended = True
                 return Decision(True)
         elif len(run.rows) < LAST - 1 and error.is_of_statement:
             if error.code == "23505" and (error.table, error.schema) == (OUTCOME_TABLE, self._bare_schema()):
@@ -166,7 +199,7 @@ class PostgresBranch(Branch):
                 await self.roll_back()
                 return Decision(False, "recovery had ended it before")
             # The marker row is ours, so no message is to blame for its failure.
-            raise Failure(error.text, is_to_blame=not run.rows and error.is_the_messages)
+            raise error.failure(is_of_work=not run.rows)
         self.close()
         # If the database said nothing, only the connection is known to be gone.
         return Decision(False, error.text if error and error.code else "")
@@ -179,13 +212,24 @@ class PostgresBranch(Branch):
 
     async def roll_back(self) -> bool:
         status = self._connection.pgconn.transaction_status
+        if status == Status.IDLE and self._is_proved:
+            return True
         if status == Status.ACTIVE:
             # A statement that nobody waits for any more. Else its locks would outlive the connection.
-            self._connection.pgconn.get_cancel().cancel()
-        elif status == Status.IDLE or not (await self._run(RECIPE.text("transaction", "roll_back"))).error:
+            with contextlib.suppress(psycopg.Error):
+                self._connection.pgconn.get_cancel().cancel()
+            self.close()
             return True
-        self.close()
-        return False
+        roll_back = "" if status == Status.IDLE else RECIPE.text("transaction", "roll_back") + "; "
+        settings = ", ".join(f"pg_catalog.current_setting('{name}', true)" for name in (JOINED, WITNESS))
+        run = await self._run(f"{roll_back}SELECT {settings}")
+        if run.error:
+            self.close()
+            return False
+        if not self._is_proved:
+            # If a pool has reset the session, a transaction that is gone at the commit may well have been committed.
+            self.was_committed = run.row[1] == "on" if run.row[0] == self.joining.gtrid else self.was_rolled_back
+        return True
 
     def close(self) -> None:
         self._connection.pgconn.finish()
@@ -194,12 +238,15 @@ class PostgresBranch(Branch):
         if not isinstance(error, psycopg.Error) or error.diag.source_function in RECIPE.codes("blame", "refuses_all"):
             return False
         code = error.sqlstate or ""
+        if not code:
+            # psycopg refuses some values itself, such as a text with NUL.
+            return isinstance(error, psycopg.DataError)
         return code.startswith(RECIPE.codes("blame", "unlisted")) or Error("", code).is_the_messages
 
     async def _run(self, sql: str) -> Run:
         """Runs these statements in one message."""
         run = Run([], [], None)
-        pgconn, until = self._connection.pgconn, time.monotonic() + COMMIT_WITHIN
+        pgconn, until = self._connection.pgconn, time.monotonic() + self.patience
         try:
             pgconn.send_query(sql.encode(self._connection.info.encoding))
             while pgconn.flush():

@@ -1,31 +1,36 @@
-"""A session with a server: one request and its answer at a time, on a connection of its own."""
+"""A session with a server, on a connection of its own, and the pool of idle sessions."""
 
 from __future__ import annotations
 
 import contextlib
+import copy
 import os
 import re
 import ssl
 import time
 from collections import deque
 from collections.abc import Iterator
-from typing import TypeVar
+from dataclasses import dataclass
+from typing import Any, Callable, TypeVar
 from urllib.parse import unquote_to_bytes, urlsplit
 
 from . import _wire as wire
-from ._io import Io, Stream
-from ._tls import Distrusted, Trust
-from .errors import Lost, Refused, RequestError, Unreachable, Unreadable
+from ._arguments import as_text
+from ._io import Blocking, Broken, Io, Owner, Stream
+from ._tls import Distrusted, Trust, is_overloaded
+from .errors import ACCESS_DENIED, TOO_LARGE, Lost, Refused, RequestError, Unreachable, Unreadable
 
 A = TypeVar("A", bound=wire.Answer)
 B = TypeVar("B", bound=wire.Answer)
 
-VERSION = 3
+VERSION = 7
 CLIENT = "handfast-python 0.1.0"
+
+# Programs compare `Refused.code` with the codes of version 3, which this client spoke first.
+RELEASED_CODES = {23: 8, 25: 8, ACCESS_DENIED: 1}
 
 # The variable with the key of the user, if the server has users.
 KEY = "HANDFAST_KEY"
-ACCESS_DENIED = 60
 
 USUAL_PORTS = {"http": 80, "https": 443}
 
@@ -33,38 +38,85 @@ CONNECT_WITHIN = 5.0
 # The server sends heartbeats at this interval. If it misses three, it is gone.
 HEARTBEAT = 10.0
 SILENCE_MAX = 3 * HEARTBEAT
+# A wait that can be withdrawn checks for that at this interval.
+POLL = 0.25
+# An interrupted call waits so long for the answer to its request, and so long if the request may not have left.
+SETTLED_WITHIN, SETTLED_SOON = 15.0, 2.0
+# The server closes a connection that sends a larger request.
+REQUEST_BYTES_MAX = 16 << 20
 # The largest answer is a message whose body is not stored apart.
 ANSWER_BYTES_MAX = 64 << 20
-# Idle sessions that a client keeps.
+# Idle sessions that a client keeps for each event loop.
 IDLE_MAX = 100
+
+
+class Withdrawn(Exception):
+    """The caller does not want the answer any more. The request is still open at the server."""
+
+
+class Pool:
+    """The idle sessions of one process and event loop. It has no lock, which a fork or a finalizer could find taken."""
+
+    def __init__(self) -> None:
+        self.idle: deque[Session] = deque()
+        self.exit_hook: object = None
+
+    def taken(self) -> Iterator[Session]:
+        # Other threads take sessions as well.
+        with contextlib.suppress(IndexError):
+            while True:
+                yield self.idle.pop()
+
+    def close(self) -> None:
+        for session in self.taken():
+            session.close()
 
 
 class Server:
     """The address of a server, and the idle sessions with it."""
 
     def __init__(self, url: str, io: Io) -> None:
-        parts = urlsplit(url)
+        parts = urlsplit(as_text("url", url).strip())
+        # Errors and pickles have the URL, so a password in it is left out.
+        parts = parts._replace(netloc=parts.netloc.rpartition("@")[2])
+        url = parts.geturl()
         if parts.scheme not in USUAL_PORTS or not parts.hostname or parts.path not in ("", "/"):
             raise ValueError(f"{url} is not the URL of a server; it looks like http://127.0.0.1:1801")
         if parts.fragment and parts.scheme != "https":
             raise ValueError(f"{url}: only https:// has a fingerprint")
-        self.url, self.io = url.partition("#")[0], io
+        self.url, self.url_with_fingerprint, self.io = url.partition("#")[0], url, io
         self.host, self.port = parts.hostname, parts.port or USUAL_PORTS[parts.scheme]
         self._trust = Trust(parts.fragment) if parts.scheme == "https" else None
-        self._idle: deque[Session] = deque()
+        # The key that the server has accepted.
+        self._key = ""
+        self._pools: dict[Owner, Pool] = {}
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """A pickle has neither sessions nor the key."""
+        return Server, (self.url_with_fingerprint, self.io)
+
+    def blocking(self) -> Server:
+        """The same server with the same settings, for a caller that blocks."""
+        twin = copy.copy(self)
+        twin.io, twin._trust, twin._key = Blocking(), self._trust, self._key
+        return twin
 
     async def session(self) -> Session:
-        for session in self._taken():
+        for session in (await self._pool()).taken():
             if session.is_fit():
                 return session
             session.close()
         return await self.connect()
 
-    def _taken(self) -> Iterator[Session]:
-        # Other threads take sessions as well.
-        with contextlib.suppress(IndexError):
-            while True:
-                yield self._idle.pop()
+    async def _pool(self) -> Pool:
+        owner = self.io.owner()
+        if owner not in self._pools:
+            for other in list(self._pools):
+                if other.is_gone:
+                    self._pools.pop(other, Pool()).close()
+            pool = self._pools.setdefault(owner, Pool())
+            pool.exit_hook = await self.io.at_exit(pool.close)
+        return self._pools[owner]
 
     async def ask(self, ask: wire.Ask, kind: type[A], within: float | None = None) -> A:
         """Asks something that belongs to no session."""
@@ -75,6 +127,18 @@ class Server:
             self.keep(session)
 
     async def connect(self) -> Session:
+        """A client stays the same user when the variable changes. It takes the new key once its own is refused."""
+        current = os.environ.get(KEY, "").strip()
+        if self._key and current and current != self._key:
+            with contextlib.suppress(Refused):
+                return await self._connect(self._key)
+            return await self._connect(current)
+        return await self._connect(self._key or current)
+
+    async def _connect(self, key: str) -> Session:
+        if not re.fullmatch("[!-~]*", key):
+            remedy = "set it to the key alone, as `handfast user add` printed it"
+            raise Refused(f"{KEY} has a space or another character that no key has; {remedy}", ACCESS_DENIED)
         try:
             trust = self._trust
             tls = await trust.context(self.io, self.host, self.port, CONNECT_WITHIN) if trust else None
@@ -86,37 +150,52 @@ class Server:
             raise Unreachable(f"{self.url} cannot be reached: {error}; {remedy}") from error
         session = Session(self, stream)
         try:
-            await session.open()
+            await session.open(key)
         except Lost as error:
             raise Unreachable(str(error)) from error
         except BaseException:
             session.close()
             raise
+        self._key = key
         return session
 
     def keep(self, session: Session) -> None:
         """Takes a session that nobody uses any more."""
-        if session.is_fit() and len(self._idle) < IDLE_MAX:
-            self._idle.append(session)
+        pool = self._pools.get(session.owner)
+        if pool and len(pool.idle) < IDLE_MAX and not session.owner.is_gone and session.is_fit():
+            pool.idle.append(session)
         else:
             session.close()
 
     def close(self) -> None:
-        for session in self._taken():
-            session.close()
+        for pool in list(self._pools.values()):
+            pool.close()
+
+
+@dataclass
+class Call:
+    """A request and its reply. The session keeps both, so that the reply outlives an interrupt of the caller."""
+
+    ask: wire.Ask
+    is_written: bool = False
+    reply: wire.ServerFrame | None = None
 
 
 class Session:
+    """One caller uses it at a time."""
+
     def __init__(self, server: Server, stream: Stream) -> None:
         self.server = server
+        self.owner = server.io.owner()
+        self.version = 0
         self._stream = stream
-        self._turn = server.io.lock()
         self._next_id = 1
-        self._unanswered: set[int] = set()
+        self._unanswered: dict[int, Call] = {}
+        self._last: Call | None = None
         self._heard = time.monotonic()
         self._is_closed = False
 
-    async def open(self) -> None:
+    async def open(self, key: str) -> None:
         host = f"[{self.server.host}]" if ":" in self.server.host else self.server.host
         lines = [
             "GET /session HTTP/1.1",
@@ -125,99 +204,165 @@ class Session:
             "Upgrade: handfast",
         ]
         # A key never travels in clear.
-        if (key := os.environ.get(KEY)) and self._stream.is_private:
+        if key and self._stream.is_private:
             lines.append(f"Authorization: Bearer {key}")
         request = "\r\n".join([*lines, "", ""])
         received = self._stream.received
         try:
             await self._stream.write(request.encode())
             while b"\r\n\r\n" not in received and len(received) < 8 << 10:
-                await self._stream.read(CONNECT_WITHIN)
-        except OSError as error:
+                if not await self._stream.read(CONNECT_WITHIN):
+                    raise Broken("no answer in time")
+        except Broken as error:
             raise Unreachable(f"{self.server.url} does not answer: {error}") from error
         head, _, _ = bytes(received).partition(b"\r\n\r\n")
-        if head.split(b" ")[1:2] in ([b"401"], [b"403"]):
-            # Our servers say the reason in the header of gRPC.
-            reason = re.search(rb"\r\ngrpc-message: *([^\r]*)", head, re.IGNORECASE)
-            text = unquote_to_bytes(reason[1]).decode("utf-8", "replace") if reason else "it gives no reason"
-            raise Refused(f"{self.server.url} does not let you in: {text}", ACCESS_DENIED)
-        if head.split(b" ")[1:2] != [b"101"]:
-            said = head.split(b"\r\n")[0].decode("latin-1")
-            raise Unreadable(f"{self.server.url} is no Handfast server: it answered {said!r}")
+        self._check_upgrade(head)
         del received[: len(head) + 4]
         welcome = await self.ask(wire.Hello(VERSION, CLIENT), wire.Welcome, CONNECT_WITHIN)
         if not 1 <= welcome.version <= VERSION:
             said = f"speaks version {welcome.version} of the protocol; this client speaks 1 to {VERSION}"
             raise Unreadable(f"{self.server.url} {said}; update the package handfast")
+        self.version = welcome.version
+
+    def _check_upgrade(self, head: bytes) -> None:
+        status, line = head.split(b" ")[1:2], head.split(b"\r\n")[0].decode("latin-1")
+        # Our servers say the reason in the header of gRPC.
+        found = re.search(rb"\r\ngrpc-message: *([^\r]*)", head, re.IGNORECASE)
+        reason = unquote_to_bytes(found[1]).decode("utf-8", "replace") if found else None
+        if status in ([b"401"], [b"403"]):
+            raise Refused(f"{self.server.url} does not let you in: {reason or 'it gives no reason'}", ACCESS_DENIED)
+        if is_overloaded(head):
+            raise Unreachable(f"{self.server.url} is not available for now: {reason or repr(line)}")
+        if status != [b"101"]:
+            raise Unreadable(f"{self.server.url} is no Handfast server: it answered {line!r}")
 
     async def ask(self, ask: wire.Ask, kind: type[A], within: float | None = None) -> A:
         """Sends a request and waits for its answer. `within`: after this many seconds the connection is given up."""
         return await self.ask_either(ask, kind, kind, within)
 
-    async def ask_either(self, ask: wire.Ask, kind: type[A], other: type[B], within: float | None = None) -> A | B:
-        """The same for a request with two kinds of answers."""
-        async with self._turn:
-            request_id = await self._send(ask)
-            until = None if within is None else time.monotonic() + within
-            answer = await self._answer(request_id, until)
+    async def ask_either(
+        self,
+        ask: wire.Ask,
+        kind: type[A],
+        other: type[B],
+        within: float | None = None,
+        is_wanted: Callable[[], bool] | None = None,
+    ) -> A | B:
+        """The same for a request with two kinds of answers. Raises `Withdrawn` once `is_wanted` returns false."""
+        call = await self._send(ask)
+        if not await self._wait(call, within, is_wanted):
+            raise self._lost("no answer in time")
+        answer = self._answer(call)
         if isinstance(answer, wire.Refusal):
-            raise Refused(answer.text, answer.code)
+            raise Refused(answer.text, RELEASED_CODES.get(answer.code, answer.code))
         if not isinstance(answer, (kind, other)):
             raise self._unreadable(f"it answered {type(ask).__name__} with something else")
         return answer
 
-    async def _send(self, ask: wire.Ask) -> int:
-        if self._is_closed:
+    def has_sent(self, ask: wire.Ask) -> bool:
+        """Whether `ask` is the last request, and may have left."""
+        return self._last is not None and self._last.ask is ask
+
+    def late_answer(self, ask: wire.Ask) -> wire.Answer | None:
+        """The answer to the last request, whose caller was interrupted. `None` if it has not come."""
+        with contextlib.suppress(RequestError):
+            return self._answer(self._last) if self._last and self._last.ask is ask else None
+        return None
+
+    async def settle(self) -> None:
+        """Waits a while for the answer to the last request."""
+        if self._last and not self._is_closed:
+            with contextlib.suppress(RequestError):
+                await self._wait(self._last, SETTLED_WITHIN if self._last.is_written else SETTLED_SOON)
+
+    async def settle_receive(self, ask: wire.Receive) -> None:
+        """Waits for the answer to a receive if that is on its way, and returns soon if the receive waits for a message.
+
+        The server handles a session's requests in their order, so the answer to any later one tells which it is.
+        """
+        receive = self._last
+        if receive is None or receive.ask is not ask or receive.reply or self.is_torn:
+            await self.settle()
+            return
+        with contextlib.suppress(RequestError):
+            await self._wait(await self._send(wire.ShowQueue(ask.queue)), SETTLED_SOON)
+        self._last = receive
+
+    @property
+    def is_torn(self) -> bool:
+        """An interrupt has cut a write, so the server may have half a request. No other one can follow it."""
+        return not all(call.is_written for call in self._unanswered.values())
+
+    async def _send(self, ask: wire.Ask) -> Call:
+        if self._is_closed or self.is_torn:
             raise Unreachable(f"the connection to {self.server.url} was lost before")
         request_id = self._next_id
         self._next_id += 1
-        self._unanswered.add(request_id)
+        request = wire.frames(request_id, ask)
+        if len(request) > REQUEST_BYTES_MAX:
+            size = f"{len(request)} bytes, and the limit is {REQUEST_BYTES_MAX}"
+            raise Refused(f"the request is too large: it has {size}; send fewer messages at a time", TOO_LARGE)
+        call = self._last = self._unanswered[request_id] = Call(ask)
         try:
-            await self._stream.write(wire.frames(request_id, ask))
-        except OSError as error:
+            await self._stream.write(request)
+        except Broken as error:
             raise self._lost(error) from error
-        return request_id
+        call.is_written = True
+        return call
 
-    async def _answer(self, request_id: int, until: float | None) -> wire.Answer | None:
+    async def _wait(self, call: Call, within: float | None, is_wanted: Callable[[], bool] | None = None) -> bool:
+        """Reads until the call has its reply. Returns false if `within` seconds pass before."""
+        self._heard = time.monotonic()
+        until = float("inf") if within is None else self._heard + within
         while True:
+            self._take()
+            if call.reply:
+                return True
+            if is_wanted and not is_wanted():
+                raise Withdrawn
+            seconds = min(POLL if is_wanted else HEARTBEAT, until - time.monotonic())
             try:
-                frames = self._take()
-                # The answer to a request that was given up is passed over.
-                found = [frame.answer() for frame in frames if frame.id == request_id]
-            except (ValueError, IndexError) as error:
-                raise self._unreadable(str(error)) from error
-            self._unanswered.difference_update(frame.id for frame in frames)
-            if found:
-                return found[0]
-            if frames:
-                continue
-            within = SILENCE_MAX if until is None else min(SILENCE_MAX, until - time.monotonic())
-            try:
-                await self._stream.read(within)
-            except OSError as error:
+                has_read = await self._stream.read(seconds)
+            except Broken as error:
                 raise self._lost(error) from error
-            self._heard = time.monotonic()
+            if has_read:
+                self._heard = time.monotonic()
+            elif time.monotonic() >= until:
+                return False
+            elif time.monotonic() - self._heard >= SILENCE_MAX:
+                raise self._lost("no answer in time")
 
-    def _take(self) -> list[wire.ServerFrame]:
-        """The frames of the next message that has come whole. A message without frames is a heartbeat."""
+    def _take(self) -> None:
+        """Gives the replies that have come whole to their calls. A message without frames is a heartbeat."""
         received = self._stream.received
-        while received:
-            try:
-                length, begin = wire.read_varint(received, 0)
-            except IndexError:
-                break
-            if length > ANSWER_BYTES_MAX:
-                raise wire.Malformed(f"it sent a message of {length} bytes")
-            if len(received) < begin + length:
-                break
-            message = bytes(received[begin : begin + length])
-            del received[: begin + length]
-            if message:
-                return wire.ServerFrames.decode(message).frames
-        return []
+        try:
+            while received:
+                try:
+                    length, begin = wire.read_varint(received, 0)
+                except IndexError:
+                    return
+                if length > ANSWER_BYTES_MAX:
+                    raise wire.Malformed(f"it sent a message of {length} bytes")
+                if len(received) < begin + length:
+                    return
+                for frame in wire.ServerFrames.decode(bytes(received[begin : begin + length])).frames:
+                    if frame.id in self._unanswered:
+                        self._unanswered[frame.id].reply = frame
+                        del self._unanswered[frame.id]
+                del received[: begin + length]
+        except (ValueError, IndexError) as error:
+            raise self._unreadable(str(error)) from error
+
+    def _answer(self, call: Call) -> wire.Answer | None:
+        try:
+            return call.reply.answer() if call.reply else None
+        except (ValueError, IndexError) as error:
+            raise self._unreadable(str(error)) from error
 
     def is_fit(self) -> bool:
         """Whether another transaction may use it. Nobody reads between requests, so the heartbeats have gathered."""
+        # An idle session does not hold on to the bodies of its last request.
+        self._last = None
         if self._is_closed or self._unanswered or not self._stream.is_open():
             return False
         # A heartbeat is one byte.
@@ -225,13 +370,13 @@ class Session:
         return time.monotonic() - heard_until < SILENCE_MAX
 
     def close(self) -> None:
-        """The server rolls back what this session has begun and not ended."""
+        """The server rolls back what this session has begun and not ended, and counts its messages as abandoned."""
         self._is_closed = True
         self._stream.close()
 
-    def _lost(self, error: OSError) -> RequestError:
+    def _lost(self, reason: object) -> RequestError:
         self.close()
-        return Lost(f"the connection to {self.server.url} was lost before the answer came: {error}")
+        return Lost(f"the connection to {self.server.url} was lost before the answer came: {reason}")
 
     def _unreadable(self, what: str) -> RequestError:
         self.close()

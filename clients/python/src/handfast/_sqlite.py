@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sqlite3
 import time
+import warnings
 from typing import Any
 
+from ._blame import sqlite_code
 from ._branch import COMMIT_WITHIN, ENDED, Branch, Decision, Failure, Joining
 from ._recipe import recipe
-from .errors import JoinError
+from ._wire import Blame
+from .errors import JoinError, UnsafeSqliteWarning
 
 RECIPE = recipe("sqlite")
 
@@ -21,32 +25,55 @@ FULL, EXTRA = 2, 3
 BEGUN = "SAVEPOINT handfast_begun"
 IS_BEGUN = "RELEASE handfast_begun"
 
+# A number of the connection that is raised inside the transaction, and so stays raised only if somebody commits.
+WITNESS = "PRAGMA temp.user_version"
+
+
+def has_wal_reset_bug(version: tuple[int, ...]) -> bool:
+    """See https://www.sqlite.org/wal.html#walresetbug. Two older release lines got the fix as well."""
+    return not (version >= (3, 51, 3) or (3, 50, 7) <= version < (3, 51) or (3, 44, 6) <= version < (3, 45))
+
 
 class SqliteBranch(Branch):
     def __init__(self, joining: Joining, connection: sqlite3.Connection) -> None:
-        super().__init__(joining)
+        super().__init__(joining, connection)
         self._connection = connection
         self._synchronous = 0
+        self._witness: int | None = None
 
-    @classmethod
-    async def join(cls, joining: Joining, connection: sqlite3.Connection) -> SqliteBranch:
-        branch = cls(joining, connection)
-        try:
-            branch._check()
-            await branch._begin()
-        except sqlite3.Error as error:
-            raise JoinError(f"{joining.name} cannot be used: {error}", is_retryable=True) from error
-        return branch
-
-    def _check(self) -> None:
-        """Checks that this is the registered database (P3) and has no transaction. Makes it flush each commit (P13)."""
-        name = self.name
+    async def check(self) -> None:
+        if self.is_closed_by_program():
+            raise JoinError(f"the connection given for {self.name} is closed")
         if getattr(self._connection, "autocommit", None) is False:
             raise JoinError(
-                f"the connection given for {name} is never outside of a transaction; leave out autocommit=False"
+                f"the connection given for {self.name} is never outside of a transaction; leave out autocommit=False"
             )
         if self._connection.in_transaction:
             raise self.joining.transaction_is_open()
+
+    async def begin(self) -> None:
+        try:
+            self._check()
+            witness = (self._rows(WITNESS)[0][0] + 1) % (1 << 31)
+            # It takes the write lock at once: a transaction that reads first and writes later may not get it (P15).
+            await self._patiently(RECIPE.text("transaction", "begin"), self.joining.until - time.monotonic())
+            self._run(f"{WITNESS} = {witness}")
+            self._witness = witness
+            self._run(BEGUN)
+        except sqlite3.Error as error:
+            is_retryable = not isinstance(error, sqlite3.ProgrammingError)
+            raise JoinError(f"{self.name} cannot be used: {error}", is_retryable=is_retryable) from error
+
+    def is_closed_by_program(self) -> bool:
+        try:
+            self._connection.in_transaction  # noqa: B018
+        except sqlite3.ProgrammingError:
+            return True
+        return False
+
+    def _check(self) -> None:
+        """Checks that this is the registered database (P3). Makes it flush each commit (P13)."""
+        name = self.name
         files = dict(self._rows("SELECT name, file FROM pragma_database_list"))
         attached = set(files) - {"main", "temp"}
         if attached:
@@ -62,6 +89,12 @@ class SqliteBranch(Branch):
             # Recovery would not find the marker row there.
             raise JoinError(f"the connection given for {name} is of {files['main']}, a copy of it; open {address}")
         is_wal = self._rows("PRAGMA journal_mode")[0][0].lower() == "wal"
+        if is_wal and has_wal_reset_bug(sqlite3.sqlite_version_info):
+            text = (
+                f"SQLite {sqlite3.sqlite_version} can lose committed rows of {name} in rare cases "
+                "(https://www.sqlite.org/wal.html#walresetbug); use a Python with SQLite 3.51.3 or later"
+            )
+            warnings.warn(text, UnsafeSqliteWarning, stacklevel=1)
         self._run(RECIPE.text("session", "flushed_in_wal" if is_wal else "flushed_elsewhere"))
         for pragma in RECIPE.text("session", "through_caches").split("; "):
             self._run(pragma)
@@ -73,11 +106,6 @@ class SqliteBranch(Branch):
         if found != self._synchronous:
             raise JoinError(f"{self.name} would not be flushed: synchronous is {found}, {self._synchronous} expected")
 
-    async def _begin(self) -> None:
-        """Takes the write lock at once: a transaction that reads first and writes later may not get it (P15)."""
-        await self._patiently(RECIPE.text("transaction", "begin"), self.joining.seconds_left)
-        self._run(BEGUN)
-
     async def _patiently(self, sql: str, within: float) -> None:
         """Tries again while others hold a lock. SQLite's own wait would stop all tasks of asyncio, even the holder."""
         until, pause = time.monotonic() + within, 0.001
@@ -88,7 +116,7 @@ class SqliteBranch(Branch):
                 try:
                     return self._run(sql)
                 except sqlite3.OperationalError as error:
-                    if not _is_busy(error) or time.monotonic() >= until:
+                    if sqlite_code(error) != BUSY or time.monotonic() >= until:
                         raise
                 await self.io.sleep(pause)
                 pause = min(2 * pause, 0.05)
@@ -98,9 +126,11 @@ class SqliteBranch(Branch):
     async def finish(self) -> None:
         """Writes the marker row, so that only the COMMIT is left for `go`."""
         try:
-            self._check_flush()
             self._check_begun()
+            self._check_flush()
             self._run(RECIPE.text("transaction", "mark"), self.joining.gtrid_bytes)
+        except sqlite3.ProgrammingError as error:  # The connection belongs to another thread.
+            raise Failure(str(error), Blame.UNKNOWN, is_retryable=False) from error
         except (sqlite3.Error, JoinError) as error:
             # The row is ours, so no message is to blame for its failure.
             raise Failure(str(error)) from error
@@ -109,7 +139,12 @@ class SqliteBranch(Branch):
         try:
             self._run(IS_BEGUN)
         except sqlite3.OperationalError as error:
+            if sqlite_code(error) == BUSY:
+                text = f"a statement is still running ({error}); fetch all of its rows inside the transaction's block"
+                raise Failure(text, Blame.UNKNOWN, is_retryable=False) from error
+            self.was_rolled_back = True  # Unless the witness tells of a commit.
             raise Failure(ENDED) from error
+        self._is_proved = True
 
     async def commit(self) -> Decision:
         try:
@@ -118,30 +153,34 @@ class SqliteBranch(Branch):
         except sqlite3.Error as error:
             # A transaction that is still open has not committed.
             if self._connection.in_transaction and await self.roll_back():
-                raise Failure(str(error), is_to_blame=self.blames(error)) from error
+                raise Failure(str(error), Blame.MESSAGE if self.blames(error) else Blame.NONE) from error
             self.close()
             return Decision(False, str(error))
+        self.is_ended = True
         return Decision(True)
 
     async def roll_back(self) -> bool:
         try:
             if self._connection.in_transaction:
                 self._run(RECIPE.text("transaction", "roll_back"))
+            if self._witness is not None and not self._is_proved:
+                self.was_committed = self._rows(WITNESS)[0][0] == self._witness
         except sqlite3.Error:
             self.close()
             return False
         return True
 
     def close(self) -> None:
-        self._connection.close()
+        with contextlib.suppress(sqlite3.ProgrammingError):  # Only its own thread can close it.
+            self._connection.close()
 
     def blames(self, error: BaseException) -> bool:
         if not isinstance(error, sqlite3.Error):
             return False
-        code = _code(error)
+        code = sqlite_code(error)
         if code is None:
             return isinstance(error, (sqlite3.IntegrityError, sqlite3.DataError))
-        return code & 0xFF not in RECIPE.numbers("blame", "cut", "world")
+        return code not in RECIPE.numbers("blame", "cut", "world")
 
     def _run(self, sql: str, *parameters: object) -> None:
         self._connection.cursor().execute(sql, parameters)
@@ -149,14 +188,8 @@ class SqliteBranch(Branch):
     def _rows(self, sql: str) -> list[tuple[Any, ...]]:
         cursor = self._connection.cursor()
         cursor.row_factory = None
-        return cursor.execute(sql).fetchall()
-
-
-def _code(error: sqlite3.Error) -> int | None:
-    """The extended result code. Python tells it from 3.11 on."""
-    return getattr(error, "sqlite_errorcode", None)
-
-
-def _is_busy(error: sqlite3.Error) -> bool:
-    code = _code(error)
-    return str(error) == "database is locked" if code is None else code & 0xFF == BUSY
+        text_factory, self._connection.text_factory = self._connection.text_factory, str
+        try:
+            return cursor.execute(sql).fetchall()
+        finally:
+            self._connection.text_factory = text_factory

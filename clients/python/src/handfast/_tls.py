@@ -7,7 +7,7 @@ import re
 import ssl
 import time
 
-from ._io import Io
+from ._io import Broken, Io
 
 PREFIX = "sha256:"
 CERTIFICATE_BYTES_MAX = 64 << 10
@@ -61,14 +61,25 @@ async def _fetch_authority(io: Io, host: str, port: int, within: float) -> str:
         while not (found := CERTIFICATE.search(stream.received)):
             if len(stream.received) > CERTIFICATE_BYTES_MAX:
                 break
-            await stream.read(until - time.monotonic())
-    except ConnectionError:
+            if not await stream.read(until - time.monotonic()):
+                raise TimeoutError("no answer in time")
+    except Broken:
+        # A server that drops the connection without a word is restarting or overloaded.
+        if not stream.received:
+            raise
         found = None
     finally:
         stream.close()
+    if not found and is_overloaded(bytes(stream.received)):
+        raise ConnectionError("it takes no more connections for now")
     if not found:
         raise Distrusted("the server has no authority of its own, which the fingerprint in the URL could name")
     return found[0].decode("ascii")
+
+
+def is_overloaded(response: bytes) -> bool:
+    """Whether an HTTP response says that the server, or a proxy before it, may serve the request later."""
+    return response.split(b" ")[1:2] in ([b"429"], [b"502"], [b"503"], [b"504"])
 
 
 def fingerprint(certificate: bytes) -> str:

@@ -230,6 +230,12 @@ class Hello(Ask):
 
 
 @dataclasses.dataclass
+class ShowQueue(Ask):
+    ASKS = 14
+    name: str = _text(1)
+
+
+@dataclasses.dataclass
 class NewMessage(Message):
     queue: str = _text(1)
     properties: Properties | None = _optional(2, Properties)
@@ -276,7 +282,7 @@ class ReadBody(Ask):
 
 @dataclasses.dataclass
 class Blame(Message):
-    NONE, MESSAGE, REJECT = 0, 1, 2
+    NONE, MESSAGE, REJECT, UNKNOWN = 0, 1, 2, 3
     kind: int = _number(1)
     error: str = _text(2)
 

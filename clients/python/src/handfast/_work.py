@@ -2,150 +2,290 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
+import os
+import sys
 import time
-from collections.abc import Coroutine, Sequence
-from typing import TYPE_CHECKING, Any, Callable
+from collections.abc import Coroutine, Iterable
+from contextlib import AbstractAsyncContextManager
+from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
 from . import _wire as wire
+from ._arguments import as_seconds, as_text
+from ._blame import blame_for
+from ._bodies import ids, stage, whole_body
 from ._branch import Branch, Joining, join
-from ._ending import Ending
-from ._session import Server, Session
-from .errors import HandfastError, JoinError, NoMessage, NotCommitted, RequestError, RolledBack, Unreadable
+from ._ending import Ending, tell_rollback
+from ._io import Owner, clean_up, run
+from ._session import Server, Session, Withdrawn
+from .errors import HandfastError, JoinError, NoMessage, NotCommitted, Outcome, RequestError, RolledBack
 from .messages import Message, Received, outgoing, received
 
 if TYPE_CHECKING:
     from ._branch import Connection
 
-# A larger body travels in parts.
-PART_BYTES_MAX = 256 << 10
-BODY_BYTES_MAX = 64 << 20
+# The time limit of a transaction, which the server has as well.
+TIMEOUT = 60.0
+
+# A join gives up so long before the transaction's time is up. Else a busy database would count against the messages.
+JOIN_MARGIN = 2.0
+
+HAS_ENDED = "this transaction has ended; begin another one"
+
+
+class Fault(NamedTuple):
+    """The first call of a transaction that went wrong. After it the transaction can only be rolled back."""
+
+    call: str
+    error: BaseException
+
+    @property
+    def is_interrupt(self) -> bool:
+        return not isinstance(self.error, HandfastError)
+
+    def rolled_back(self, words: str, id: str | None) -> RolledBack:  # noqa: A002
+        if not isinstance(self.error, HandfastError):
+            return RolledBack(f"{words}: {self.call} was given up before it was answered", id)
+        error = RolledBack(f"{words}: {self.call} failed: {self.error}", id, is_retryable=self.error.is_retryable)
+        error.__cause__ = self.error
+        return error
 
 
 class Work:
-    """It begins with its first call. If that is a receive, the transaction exists only if there is a message."""
+    """It begins with its first call. If that is a receive, the transaction exists only if there is a message.
+
+    Concurrent calls take turns, and so does the end.
+    """
 
     def __init__(self, server: Server, timeout: float) -> None:
         self.id: str | None = None
+        self.outcome: Outcome | None = None
         # The name by which requests belong to the transaction.
         self._name: wire.Transaction | None = None
         self._server = server
-        self._timeout = timeout
+        self._timeout = as_seconds("timeout", timeout)
         # The server rolls the transaction back at this time.
         self._deadline = 0.0
         self._session: Session | None = None
         self._branches: dict[str, Branch] = {}
-        # The first thing that went wrong. After it the transaction can only be rolled back.
-        self._failure: str | None = None
+        self._fault: Fault | None = None
+        self._received_bytes = 0
+        self._outer = sys.exc_info()[1]
+        # The owner of the first call, and the lock for the turns. Before Python 3.10 a lock needs its loop to be made.
+        self._turns: list[tuple[Owner, AbstractAsyncContextManager[object]]] = []
+        self._is_ending = False
         self._is_over = False
 
     async def receive(self, queue: str, wait: float | None) -> Received:
-        session = await self._enter()
-        ask = wire.Receive(queue=queue)
-        if self._name is None:
-            seconds_left, ask.begin = self._timeout, wire.Begin(round(self._timeout * 1000))
-        else:
-            seconds_left, ask.transaction = self._seconds_left(), self._name
-        seconds = seconds_left if wait is None else min(wait, seconds_left)
-        ask.wait_ms = round(seconds * 1000)
-        try:
-            answer = await session.ask_either(ask, wire.Received, wire.NoMessage)
-            if isinstance(answer, wire.NoMessage):
-                raise NoMessage(f"no message came to queue {queue} within {seconds:g} s")
-            if answer.begun:
-                self._begun(wire.Transaction(answer.begun.gtrid))
-            if answer.apart_body:
-                answer.body = await _whole_body(session, answer)
-            return received(answer)
-        except NoMessage:
-            raise
-        except BaseException as error:
-            # The server may have locked a message that nobody has seen. A commit would remove it.
-            self._fail("a receive", error)
-            raise
+        ask = wire.Receive(queue=as_text("queue", queue))
+        wait = None if wait is None else as_seconds("wait", wait, may_be_past=True)
+        async with self._turn():
+            session = await self._enter()
+            if self._name is None:
+                # The time of the transaction begins with its first message.
+                seconds, ask.begin = self._timeout if wait is None else wait, wire.Begin(self._timeout_ms())
+            else:
+                seconds = self._seconds_left() if wait is None else min(wait, self._seconds_left())
+                ask.transaction = self._name
+            ask.wait_ms = round(seconds * 1000)
+            try:
+                message = await self._receive(session, ask)
+            except BaseException as error:
+                raise await self._receive_failed(session, ask, error)  # noqa: B904
+        if message is None:
+            reason = ", when the transaction's time was up" if wait is not None and seconds < wait else ""
+            raise NoMessage(f"no message came to queue {queue} within {seconds:g} s{reason}")
+        return message
 
-    async def send(self, queue: str, messages: Sequence[str | bytes | Message]) -> list[str]:
-        session, transaction = await self.begin()
+    async def _receive(self, session: Session, ask: wire.Receive) -> Received | None:
+        answer = await session.ask_either(ask, wire.Received, wire.NoMessage, is_wanted=lambda: not self._is_ending)
+        if isinstance(answer, wire.NoMessage):
+            return None
+        if answer.begun:
+            self._begun(wire.Transaction(answer.begun.gtrid))
+        if answer.apart_body:
+            answer.body = await whole_body(session, answer)
+        if self._is_ending:
+            raise Withdrawn  # The commit would remove the message before the caller has worked on it.
+        self._received_bytes += len(answer.body)
+        return received(answer)
+
+    async def _receive_failed(self, session: Session, ask: wire.Receive, error: BaseException) -> BaseException:
+        """Returns the exception to raise. The server may have locked a message that nobody has seen."""
+        is_undone = ask.begin is not None and not isinstance(error, HandfastError)
+        if isinstance(error, Withdrawn):
+            error = HandfastError("the transaction was ended while this receive was waiting; await each call first")
+        if is_undone:
+            await clean_up(self._server.io, error, self._undo_first_receive(session, ask))
+        if not is_undone or self._session is not None:
+            self._fail("a receive", error)
+        return error
+
+    async def _undo_first_receive(self, session: Session, ask: wire.Receive) -> None:
+        """Puts the message back, if one was taken. The transaction is as new then."""
         try:
-            return await send(session, queue, messages, transaction)
-        except BaseException as error:
-            if not isinstance(error, RequestError) or error.may_have_happened:
-                self._fail("a send", error)
-            raise
+            await session.settle_receive(ask)
+            answer = session.late_answer(ask)
+            gtrid = answer.begun.gtrid if isinstance(answer, wire.Received) and answer.begun else self.id
+            if gtrid:
+                await tell_rollback(session, wire.Rollback(gtrid))
+        finally:
+            self._session = self._name = self.id = None
+            # A receive that still waits ends with its connection.
+            self._server.keep(session)
+
+    async def send(self, queue: str, messages: Iterable[str | bytes | Message]) -> list[str]:
+        new = outgoing(queue, messages)
+        async with self._turn():
+            session, transaction = await self._begin()
+            try:
+                await stage(session, new)
+                return ids(await session.ask(wire.Send(transaction, new), wire.Sent), len(new))
+            except BaseException as error:
+                self._fail_unless_refused("a send", error)
+                raise
 
     async def join(self, name: str, connection: Connection) -> None:
-        session, transaction = await self.begin()
-        if name in self._branches:
-            raise JoinError(f"{name} has joined the transaction already")
-        try:
-            enlisted = await session.ask(wire.Enlist(transaction.gtrid, name), wire.Enlisted)
-            resource = enlisted.resource or wire.Resource(name)
-            joining = Joining(self._server.io, resource, transaction.gtrid, self._seconds_left())
-            self._branches[name] = await join(joining, connection)
-        except BaseException as error:
-            if not isinstance(error, RequestError) or error.may_have_happened:
-                self._fail(f"joining {name}", error)
-            raise
+        as_text("the name of the resource", name)
+        async with self._turn():
+            session, transaction = await self._begin()
+            if name in self._branches:
+                raise JoinError(f"{name} has joined the transaction already")
+            until = self._deadline - min(JOIN_MARGIN, self._seconds_left() / 2)
+            try:
+                resource = await _enlist(session, wire.Enlist(transaction.gtrid, name), until)
+                joining = Joining(self._server.io, resource, transaction.gtrid, self._seconds_left(), until)
+                self._branches[name] = await join(joining, connection)
+            except BaseException as error:
+                self._fail_unless_refused(f"joining {name}", error)
+                raise
+
+    async def begin(self) -> None:
+        async with self._turn():
+            await self._begin()
 
     async def commit(self) -> None:
-        if self._failure is not None:
-            await self.roll_back()
-            raise RolledBack(f"rolled back: {self._failure}", self.id)
-        await self._end(lambda ending: ending.commit())
+        if not await self._end(self._commit):
+            raise HandfastError(HAS_ENDED)
 
-    async def roll_back(self, error: BaseException | None = None, told: wire.Blame | None = None) -> None:
-        """`error`: the exception that ended the work. It says whose fault that was, if `told` does not."""
-        await self._end(lambda ending: ending.roll_back(error, told))
+    async def _commit(self, ending: Ending) -> None:
+        if self._fault is None:
+            await ending.commit()
+            return
+        error = self._fault.rolled_back("rolled back", self.id)
+        await ending.roll_back(error, lambda: self.blame_for(error))
+        raise error
 
-    async def start_branch(self, xid: wire.Xid) -> None:
-        """Begins a branch of another manager's transaction. Until its end it belongs to this session."""
-        session = await self._enter()
-        await session.ask(wire.BranchStart(xid, round(self._timeout * 1000)), wire.Done)
-        self._begun(wire.Transaction(xid=xid))
+    async def roll_back(self, told: wire.Blame) -> None:
+        if not await self._end(lambda ending: ending.roll_back(None, lambda: told)):
+            raise HandfastError(HAS_ENDED)
 
-    async def end_branch(self) -> wire.Xid:
-        session = await self._enter()
-        assert self._name
-        assert self._name.xid
-        await session.ask(wire.BranchEnd(self._name.xid), wire.Done)
-        self._release(session)
-        return self._name.xid
-
-    async def roll_back_branch(self) -> None:
-        if self._session and self._name:
-            # If the server does not hear it, it rolls back when it learns that this session is gone.
-            with contextlib.suppress(RequestError):
-                await self._session.ask(wire.BranchRollback(self._name.xid), wire.Done)
-            self._release(self._session)
-
-    def _release(self, session: Session) -> None:
-        self._is_over = True
-        self._server.keep(session)
+    async def give_back(self) -> None:
+        """Rolls back and counts nothing, unless the transaction has ended."""
+        await self._end(lambda ending: ending.roll_back(None, wire.Blame))
 
     async def leave(self, error: BaseException | None) -> None:
         """The end of the block: commits, or rolls back after an exception."""
-        if self._is_over:
-            return
         if error is None:
-            await self.commit()
-        else:
-            await self.roll_back(error)
+            if not self._is_over or self._is_owner():
+                await self._end(self._commit)
+        elif self._is_owner():
+            await self._end(lambda ending: ending.roll_back(error, lambda: self.blame_for(error)))
+        elif self._turns[0][0].process == os.getpid():
+            self._discard()
+
+    @property
+    def can_wait(self) -> bool:
+        """Whether the caller runs in the transaction's event loop. A finalizer may not."""
+        return self._server.io.owner().loop is not None and self._is_owner()
+
+    def _discard(self) -> None:
+        """Rolls back from outside of the transaction's event loop, as a finalizer does when that loop is gone."""
+        if self._is_over or self._session is None:
+            return
+        self._is_over = True
+        for branch in self._branches.values():
+            branch.close()
+        with contextlib.suppress(RequestError), contextlib.closing(self._server.blocking()) as server:
+            if self.id:
+                run(server.ask(wire.Rollback(self.id), wire.Done, JOIN_MARGIN))
+        self._session.close()
+
+    def blame_for(self, error: BaseException | None) -> wire.Blame:
+        fault = self._fault
+        # `wait_for` around a call of ours turns its cancellation into a timeout.
+        is_timeout = isinstance(error, (asyncio.TimeoutError, TimeoutError))
+        if fault and fault.is_interrupt and (is_timeout or error is fault.error):
+            return wire.Blame()
+        return blame_for(error, list(self._branches.values()), self._outer, self._received_bytes)
+
+    async def start_branch(self, xid: wire.Xid) -> None:
+        """Begins a branch of another manager's transaction. Until its end it belongs to this session."""
+        async with self._turn():
+            session = await self._enter()
+            try:
+                await session.ask(wire.BranchStart(xid, self._timeout_ms()), wire.Done)
+            except BaseException:
+                session.close()
+                raise
+            self._begun(wire.Transaction(xid=xid))
+
+    async def end_branch(self, xid: wire.Xid) -> None:
+        async with self._last_turn():
+            session = await self._enter()
+            try:
+                await session.ask(wire.BranchEnd(xid), wire.Done)
+            except BaseException as error:
+                self._fail("the end of the branch", error)
+                raise
+            self._is_over = True
+            self._server.keep(session)
+
+    async def roll_back_branch(self, ask: wire.BranchRollback) -> None:
+        async with self._last_turn():
+            assert self._session
+            self._is_over = True
+            try:
+                await tell_rollback(self._session, ask)
+            finally:
+                self._server.keep(self._session)
+
+    def _is_owner(self) -> bool:
+        return not self._turns or self._turns[0][0] == self._server.io.owner()
+
+    def _turn(self) -> AbstractAsyncContextManager[object]:
+        """Every call begins here."""
+        if not self._turns:
+            # If two threads come here at once, both use the first entry.
+            self._turns.append((self._server.io.owner(), self._server.io.lock()))
+        owner, lock = self._turns[0]
+        if owner.process != os.getpid():
+            raise HandfastError("this transaction belongs to the process that forked this one; begin another one")
+        if not self._is_owner():
+            raise HandfastError("this transaction belongs to another event loop; begin another one")
+        return lock
+
+    def _last_turn(self) -> AbstractAsyncContextManager[object]:
+        """The turn of the end. A receive that still waits gives way to it."""
+        turn = self._turn()
+        self._is_ending = True
+        return turn
 
     async def _enter(self) -> Session:
-        """Every call begins here."""
         if self._is_over:
-            raise HandfastError("this transaction has ended; begin another one")
-        if self._failure is not None:
-            raise RolledBack(f"the transaction can only be rolled back: {self._failure}", self.id)
+            raise HandfastError(HAS_ENDED)
+        if self._fault is not None:
+            raise self._fault.rolled_back("the transaction can only be rolled back", self.id)
         if self._session is None:
             self._session = await self._server.session()
         return self._session
 
-    async def begin(self) -> tuple[Session, wire.Transaction]:
+    async def _begin(self) -> tuple[Session, wire.Transaction]:
         session = await self._enter()
         if self._name is None:
             try:
-                begun = await session.ask(wire.Begin(round(self._timeout * 1000)), wire.Begun)
+                begun = await session.ask(wire.Begin(self._timeout_ms()), wire.Begun)
                 self._begun(wire.Transaction(begun.gtrid))
             except BaseException as error:
                 self._fail("the begin", error)
@@ -155,73 +295,45 @@ class Work:
 
     def _begun(self, name: wire.Transaction) -> None:
         self._name, self.id = name, name.gtrid or None
-        self._deadline = time.monotonic() + self._timeout
+        # Zero selects the server's default.
+        self._deadline = time.monotonic() + (self._timeout or TIMEOUT)
+
+    def _timeout_ms(self) -> int:
+        return round(self._timeout * 1000)
 
     def _seconds_left(self) -> float:
         return max(0.0, self._deadline - time.monotonic())
 
     def _fail(self, call: str, error: BaseException) -> None:
-        if self._failure is None:
-            is_answered = isinstance(error, Exception)
-            self._failure = f"{call} failed: {error}" if is_answered else f"{call} was given up before it was answered"
+        self._fault = self._fault or Fault(call, error)
 
-    async def _end(self, end: Callable[[Ending], Coroutine[Any, Any, None]]) -> None:
-        if self._is_over:
-            raise HandfastError("this transaction has ended; begin another one")
-        self._is_over = True
-        session = self._session
-        if session is None:
-            return
-        try:
-            if self.id is not None:
-                await end(Ending(self._server, session, self.id, list(self._branches.values())))
-        except NotCommitted:
-            raise
-        except BaseException:
-            # Nobody knows how far it came. The coordinator finds out when the connections are gone (P11, P21).
-            session.close()
-            for branch in self._branches.values():
-                branch.close()
-            raise
-        finally:
-            self._server.keep(session)
+    def _fail_unless_refused(self, call: str, error: BaseException) -> None:
+        if not isinstance(error, RequestError) or error.may_have_happened:
+            self._fail(call, error)
 
-
-async def send(
-    session: Session,
-    queue: str,
-    messages: Sequence[str | bytes | Message],
-    transaction: wire.Transaction | None,
-) -> list[str]:
-    """Sends all of the messages or none. Returns their ids."""
-    new = [outgoing(queue, message) for message in messages]
-    for message in new:
-        if message.body is not None and len(message.body) > PART_BYTES_MAX:
-            message.staged_body, message.body = await _stage(session, message.body), None
-    sent = await session.ask(wire.Send(transaction, new), wire.Sent)
-    ids = []
-    for run in sent.ids:
-        manager, _, first = run.first.rpartition("-")
-        ids += [f"{manager}-{int(first) + n}" for n in range(min(run.count, len(new)))]
-    if len(ids) != len(new):
-        raise Unreadable(f"a send of {len(new)} messages was answered with {len(ids)} ids")
-    return ids
+    async def _end(self, end: Callable[[Ending], Coroutine[Any, Any, None]]) -> bool:
+        """Returns false if the transaction had ended before."""
+        async with self._last_turn():
+            if self._is_over:
+                return False
+            ending = Ending(self._server, self._session, self.id, list(self._branches.values()))
+            try:
+                self._is_over = True
+                await end(ending)
+            except NotCommitted:
+                raise
+            except BaseException as error:
+                await clean_up(self._server.io, error, ending.recover())
+                raise
+            finally:
+                self.outcome, self._outer = ending.outcome, None
+                ending.release()
+            return True
 
 
-async def _stage(session: Session, body: bytes) -> int:
-    staged = 0
-    for at in range(0, len(body), PART_BYTES_MAX):
-        staged = (await session.ask(wire.StageBody(staged, body[at : at + PART_BYTES_MAX]), wire.Staged)).body
-    return staged
-
-
-async def _whole_body(session: Session, answer: wire.Received) -> bytes:
-    if answer.body_length > BODY_BYTES_MAX:
-        raise Unreadable(f"a body of {answer.body_length} bytes is larger than any may be")
-    parts = (answer.body_length + PART_BYTES_MAX - 1) // PART_BYTES_MAX
-    body = b"".join(
-        [(await session.ask(wire.ReadBody(answer.apart_body, part), wire.BodyPart)).part for part in range(parts)]
-    )
-    if len(body) != answer.body_length:
-        raise Unreadable(f"a body of {answer.body_length} bytes came as {len(body)}")
-    return body
+async def _enlist(session: Session, ask: wire.Enlist, until: float) -> wire.Resource:
+    try:
+        enlisted = await session.ask_either(ask, wire.Enlisted, wire.Enlisted, None, lambda: time.monotonic() < until)
+    except Withdrawn:
+        raise JoinError(f"{ask.resource} takes no more transactions for now", is_retryable=True) from None
+    return enlisted.resource or wire.Resource(ask.resource)

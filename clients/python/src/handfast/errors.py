@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Callable, Literal, NamedTuple
+import pickle
+from typing import Any, Callable, Literal, NamedTuple
+
+from .messages import Received
 
 State = Literal["committed", "rolled back", "heuristic", "undecided", "forgotten"]
 
@@ -21,7 +24,15 @@ class HandfastError(Exception):
     """The base of all errors of this package."""
 
     is_retryable = False
-    """Whether the same work may succeed later, from its beginning."""
+    """Whether nothing took effect, and the same work may succeed later, from its beginning."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # By default `pickle` and `copy` call the constructor with `args`, which has the text alone.
+        return _restore, (type(self), self.args), vars(self)
+
+
+def _restore(kind: type[HandfastError], args: tuple[object, ...]) -> HandfastError:
+    return kind.__new__(kind, *args)
 
 
 class RequestError(HandfastError):
@@ -38,7 +49,7 @@ class Unreachable(RequestError):
 
 
 class Lost(RequestError):
-    """The connection was lost before the answer came."""
+    """The connection was lost before the answer came. Retryable inside a transaction, which is rolled back then."""
 
     is_retryable = may_have_happened = True
 
@@ -49,9 +60,9 @@ class Unreadable(RequestError):
     may_have_happened = True
 
 
-# The codes of the wire after which the same work may succeed later, and the two that matter by themselves.
-UNKNOWN, COMMIT_UNDER_WAY = 18, 16
-_RETRYABLE = {4, 5, 6, 8, 9, 10, 15, UNKNOWN, 19, 20}
+# Refusal codes of `handfast.proto`.
+COMMIT_UNDER_WAY, UNKNOWN, STOPPING, TOO_LARGE, ACCESS_DENIED = 16, 18, 20, 24, 60
+_RETRYABLE = {4, 5, 6, 8, 9, 10, 15, UNKNOWN, 19, STOPPING}
 
 
 class Refused(RequestError):
@@ -62,7 +73,7 @@ class Refused(RequestError):
         self.code = code
         """The number of the refusal in `handfast.proto`."""
         self.is_retryable = code in _RETRYABLE
-        self.may_have_happened = code == UNKNOWN
+        self.may_have_happened = code in (UNKNOWN, STOPPING)
 
 
 class NoMessage(HandfastError):
@@ -96,6 +107,17 @@ class RolledBack(NotCommitted):
         self.is_retryable = is_retryable
 
 
+class EndedByProgram(RolledBack):
+    """The program, its pool or its ORM committed, rolled back or closed a connection that had joined.
+
+    The rest of the transaction is rolled back, but committed rows stay. Correct the program: a retry would duplicate
+    them.
+    """
+
+    def __init__(self, text: str, id: str | None = None) -> None:  # noqa: A002
+        super().__init__(text, id, is_retryable=False)
+
+
 class Heuristic(NotCommitted):
     """A part ended otherwise than decided. An operator has to look."""
 
@@ -106,11 +128,37 @@ class Unknown(NotCommitted):
     In asyncio, `await client.outcome(error.id)` asks instead of `ask_again()`, which blocks.
     """
 
+    received: Received | None = None
+    """After `Handfast.receive`: the message. It has left its queue if the outcome is `committed`."""
+
     def __init__(self, id: str, ask: Callable[[], Outcome]) -> None:  # noqa: A002
         super().__init__(f"the outcome of {id} is not known yet; ask again, or run: handfast transaction show {id}", id)
         self.id: str = id
-        self._ask = ask
+        self._query = _Query(ask)
 
     def ask_again(self) -> Outcome:
         """Asks the coordinator. Waits up to five seconds for a decision."""
-        return self._ask()
+        if self._query.ask is None:
+            raise HandfastError(f"this copy of the error has no server; call outcome({self.id!r}) on a client")
+        return self._query.ask()
+
+
+class _Query:
+    """Holds the function of an `Unknown`, so that the error can be pickled even if the function cannot."""
+
+    def __init__(self, ask: Callable[[], Outcome] | None) -> None:
+        self.ask = ask
+
+    def __deepcopy__(self, _: object) -> _Query:
+        return self
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        try:
+            pickle.dumps(self.ask)
+        except (pickle.PicklingError, AttributeError, TypeError):
+            return _Query, (None,)
+        return _Query, (self.ask,)
+
+
+class UnsafeSqliteWarning(RuntimeWarning):
+    """Python's SQLite library has a bug that can lose committed rows when several processes write to a file."""

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from typing import Any
 
 from . import _wire as wire
+from ._arguments import as_bytes, as_seconds, as_text
 
 
 @dataclass(frozen=True)
@@ -18,8 +20,8 @@ class Message:
     body: str | bytes
     label: str = ""
     """A text for people, of up to 249 characters."""
-    correlation_id: bytes = b""
-    """By custom the id of the message that this one answers. At most 64 bytes."""
+    correlation_id: str | bytes = b""
+    """By custom the id of the message that this one answers. At most 64 bytes; a text is sent as UTF-8."""
     response_queue: str = ""
     """The queue for the answer."""
     priority: int = 3
@@ -28,8 +30,8 @@ class Message:
     """If nobody has received the message after these seconds, it moves to the dead-letter queue."""
     drop_expired: bool = False
     """After that time it is dropped instead."""
-    headers: Mapping[str, bytes] = field(default_factory=dict)
-    """Names and values of your own, at most 32 KiB in all."""
+    headers: Mapping[str, str | bytes] = field(default_factory=dict)
+    """Names and values of your own, at most 32 KiB in all. A text is sent as UTF-8."""
 
     @staticmethod
     def json(value: object, **properties: Any) -> Message:
@@ -62,7 +64,7 @@ class Received:
     attempts: int
     """The number of failures that the message has caused."""
     abandoned: int
-    """The number of consumers that vanished while they held it."""
+    """The number of deliveries that failed without a known cause: an exception, a timeout or a lost consumer."""
     sent_at: datetime
     arrived_at: datetime
     dead_letter: DeadLetter | None
@@ -76,22 +78,47 @@ class Received:
         return json.loads(self.body)
 
 
-def outgoing(queue: str, message: str | bytes | Message) -> wire.NewMessage:
-    if not isinstance(message, Message):
-        message = Message(message)
+def outgoing(queue: str, messages: Iterable[str | bytes | Message]) -> list[wire.NewMessage]:
+    """Validates the arguments of a send, and converts them for the wire."""
+    if isinstance(messages, (str, bytes, bytearray, memoryview, Mapping)) or not isinstance(messages, Iterable):
+        raise TypeError(f"send_many takes a list of messages, not {type(messages).__name__}; use send for one message")
+    queue = as_text("queue", queue)
+    return [_new(queue, each if isinstance(each, Message) else Message(each)) for each in messages]
+
+
+def _new(queue: str, message: Message) -> wire.NewMessage:
+    body = as_bytes("the body of a message", message.body, "; Message.json(value) sends a value as JSON")
+    if not hasattr(message.headers, "items"):
+        raise TypeError(f"headers must be a dict, not {type(message.headers).__name__}")
     span = message.time_to_be_received
+    # `None` stands for a property that is not set.
     properties = wire.Properties(
-        label=message.label,
-        correlation_id=message.correlation_id,
-        response_queue=message.response_queue,
-        priority=message.priority,
-        time_to_be_received_ms=None if span is None else round(span * 1000),
-        drop_expired=message.drop_expired,
-        extension=[wire.Header(name, value) for name, value in message.headers.items()],
+        label=as_text("label", message.label or ""),
+        correlation_id=as_bytes("correlation_id", message.correlation_id or b""),
+        response_queue=as_text("response_queue", message.response_queue or ""),
+        priority=_priority(message.priority),
+        time_to_be_received_ms=None if span is None else round(as_seconds("time_to_be_received", span) * 1000),
+        drop_expired=bool(message.drop_expired),
+        extension=[
+            wire.Header(as_text("a name in headers", name), as_bytes(f"headers[{name!r}]", _or_empty(value)))
+            for name, value in message.headers.items()
+        ],
     )
-    # `bytes` alone would take a number for a length.
-    body = message.body.encode() if isinstance(message.body, str) else bytes(memoryview(message.body))
     return wire.NewMessage(queue, properties, body)
+
+
+def _or_empty(value: object) -> object:
+    return b"" if value is None else value
+
+
+def _priority(priority: int | None) -> int | None:
+    if priority is None:
+        return None
+    # The server checks the range of every number that the wire can hold.
+    with contextlib.suppress(TypeError, ValueError):
+        if 0 <= int(priority) < 1 << 32:
+            return int(priority)
+    raise ValueError(f"priority must be a number from 0 to 7, not {priority!r}")
 
 
 def received(answer: wire.Received) -> Received:

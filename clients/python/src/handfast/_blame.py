@@ -1,0 +1,152 @@
+"""Decides what a rollback counts against the received messages (P22, P103).
+
+- A joined database refused their values: an attempt.
+- An interrupt, or an outage of a database or of the server: nothing.
+- Any other exception has an unknown cause: it counts in `abandoned`.
+
+A driver's error is recognized by the names of its classes. It may come before `join`, from a driver that is not
+imported here, or from a second copy of the module, as after `pymysql.install_as_MySQLdb()`.
+"""
+
+from __future__ import annotations
+
+import concurrent.futures
+import traceback
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from . import _wire as wire
+from ._recipe import recipe
+from .errors import HandfastError, JoinError, NoMessage, Refused, RequestError, Unknown, UnsafeSqliteWarning
+
+if TYPE_CHECKING:
+    from ._branch import Branch
+
+ERROR_BYTES_MAX = 2 << 10
+
+POSTGRES_DRIVERS = ("psycopg", "psycopg2", "asyncpg")
+MYSQL_DRIVERS = ("pymysql", "MySQLdb", "mysql")
+
+# The recipes list these errors as the database's fault, but in a program one message can cause them every time.
+# A statement after an error that the program caught, and others that do not suit the state of the transaction:
+POSTGRES_MISUSE = ("25000", "25001", "25P01", "25P02", "2D")
+# The database ended the session, because the handler was too slow or a statement was too large:
+POSTGRES_SESSION_LIMITS = ("25P03", "25P04")
+MYSQL_SESSION_LIMITS = (1153, 4031)
+
+# Refusals of a login that the recipe lists otherwise or not at all, and the numbers of the client library's errors.
+MYSQL_LOGIN = (1044, 1049, 1130, 1698, 1862, 3118, 4151)
+MYSQL_CLIENT = range(2000, 2014)
+
+# The result codes of SQLite's texts. Python tells the code itself from 3.11 on.
+SQLITE_CODES = {
+    "database is locked": 5,
+    "database table is locked": 6,
+    "attempt to write a readonly database": 8,
+    "disk I/O error": 10,
+    "database disk image is malformed": 11,
+    "database or disk is full": 13,
+    "unable to open database file": 14,
+    "locking protocol": 15,
+    "file is not a database": 26,
+}
+
+
+def blame(error: object, kind: int = wire.Blame.MESSAGE) -> wire.Blame:
+    """A blame with `error` as its text. `None` blames nobody."""
+    if error is None or kind == wire.Blame.NONE:
+        return wire.Blame()
+    return wire.Blame(kind, str(error).encode(errors="backslashreplace")[:ERROR_BYTES_MAX].decode(errors="ignore"))
+
+
+def blame_for(
+    error: BaseException | None, branches: Sequence[Branch], outer: BaseException | None, received_bytes: int
+) -> wire.Blame:
+    """The blame for the exception that ended a transaction, whose `branches` have been rolled back.
+
+    `outer`: the exception that was being handled when the transaction began. Python links it to every later one.
+    """
+    if not isinstance(error, Exception) or isinstance(error, (concurrent.futures.CancelledError, NoMessage)):
+        return wire.Blame()
+    found = causes(error, outer)
+    for cause in found:
+        if any(branch.blames(cause) for branch in branches if not branch.is_lost):
+            return blame(cause)
+    is_down = any(map(is_outage, found)) or any(branch.is_lost for branch in branches)
+    # MariaDB drops the connection at a statement that is too large. Escaping can double the size of a value.
+    is_too_large = any(branch.is_lost and 2 * received_bytes > branch.statement_bytes_max for branch in branches)
+    if is_down and not is_too_large and not any(map(_is_session_limit, found)):
+        return wire.Blame()
+    return blame("".join(traceback.format_exception_only(type(error), error)).strip(), wire.Blame.UNKNOWN)
+
+
+def causes(error: BaseException, outer: BaseException | None) -> list[BaseException]:
+    """The error and those behind it: a library may have wrapped the driver's, or put it into a group."""
+    found = [error]
+    for each in found:
+        members = getattr(each, "exceptions", None)
+        behind = [each.__cause__ or each.__context__, getattr(each, "orig", None)]
+        for cause in [*behind, *(members if isinstance(members, tuple) else ())]:
+            if isinstance(cause, BaseException) and all(cause is not seen for seen in (outer, *found)):
+                found.append(cause)
+    return found
+
+
+def is_outage(error: BaseException) -> bool:
+    """Whether the error says that the server or a database cannot work now, whichever message is at hand."""
+    if isinstance(error, Refused):
+        return error.is_retryable or error.may_have_happened
+    if isinstance(error, (RequestError, Unknown, JoinError, UnsafeSqliteWarning)):
+        return True
+    if isinstance(error, HandfastError):
+        return error.is_retryable and not isinstance(error, NoMessage)
+    if is_of(error, POSTGRES_DRIVERS):
+        return _is_postgres_outage(error)
+    if is_of(error, MYSQL_DRIVERS):
+        number = mysql_number(error)
+        if number is None:
+            return is_of(error, MYSQL_DRIVERS, "InterfaceError", "PoolError")
+        return number in {*recipe("mysql").numbers("blame", "connection", "world"), *MYSQL_LOGIN, *MYSQL_CLIENT}
+    if is_of(error, ("sqlite3",)):
+        return sqlite_code(error) in recipe("sqlite").numbers("blame", "world")
+    return is_of(error, ("sqlalchemy",), "TimeoutError", "DisconnectionError")
+
+
+def _is_postgres_outage(error: BaseException) -> bool:
+    code, postgres = _sqlstate(error), recipe("postgres")
+    if not code:
+        # The errors of psycopg_pool are of the first class too. psycopg2 has the last one for a closed connection.
+        is_closed = is_of(error, POSTGRES_DRIVERS, "InterfaceError") and "connection" in str(error)
+        return is_closed or is_of(error, POSTGRES_DRIVERS, "OperationalError", "PoolError")
+    if getattr(getattr(error, "diag", None), "source_function", None) in postgres.codes("blame", "refuses_all"):
+        return True
+    others = (*POSTGRES_MISUSE, *postgres.codes("blame", "unlisted"))
+    return code.startswith(postgres.codes("blame", "world")) and not code.startswith(others)
+
+
+def _is_session_limit(error: BaseException) -> bool:
+    return _sqlstate(error) in POSTGRES_SESSION_LIMITS or mysql_number(error) in MYSQL_SESSION_LIMITS
+
+
+def is_of(value: object, packages: Sequence[str], *names: str) -> bool:
+    """Whether `value` has a class from one of the packages; with `names`, a class of one of these names."""
+    return any(
+        kind.__module__.partition(".")[0] in packages and (not names or kind.__name__ in names)
+        for kind in type(value).__mro__
+    )
+
+
+def _sqlstate(error: BaseException) -> str:
+    return str(getattr(error, "sqlstate", None) or getattr(error, "pgcode", None) or "")
+
+
+def mysql_number(error: BaseException) -> int | None:
+    """The number of an error of MariaDB or MySQL; `None` if the driver gave it none."""
+    number = error.args[0] if error.args and is_of(error, MYSQL_DRIVERS) else None
+    return number if isinstance(number, int) and number > 0 else None
+
+
+def sqlite_code(error: BaseException) -> int | None:
+    """The primary result code of an error of SQLite, as far as it is known."""
+    code: int | None = getattr(error, "sqlite_errorcode", None)
+    return SQLITE_CODES.get(str(error).partition(":")[0]) if code is None else code & 0xFF

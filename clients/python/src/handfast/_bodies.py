@@ -1,0 +1,60 @@
+"""Message bodies on the wire: large ones, and those of large batches, travel in parts."""
+
+from __future__ import annotations
+
+from . import _wire as wire
+from ._session import Session
+from .errors import TOO_LARGE, Refused, Unreadable
+
+# A larger body travels in parts.
+PART_BYTES_MAX = 256 << 10
+BODY_BYTES_MAX = 64 << 20
+# If the bodies of one send have more, the largest ones are staged ahead of it. Small ones are not worth a round trip.
+INLINE_BYTES_MAX = 8 << 20
+STAGED_BYTES_MIN = 4 << 10
+# The server stages no more for all of its clients together.
+SEND_BYTES_MAX = 256 << 20
+
+
+async def stage(session: Session, messages: list[wire.NewMessage]) -> None:
+    """Sends bodies ahead until the rest fits into one request. Staged bodies have no effect until a send names them."""
+    inline = sum(map(_size, messages))
+    if inline > SEND_BYTES_MAX:
+        size = f"{inline} bytes, and the limit is {SEND_BYTES_MAX}"
+        raise Refused(f"the send is too large: its bodies have {size}; send less at a time", TOO_LARGE)
+    for message in sorted(messages, key=_size, reverse=True):
+        body = message.body or b""
+        if len(body) <= (STAGED_BYTES_MIN if inline > INLINE_BYTES_MAX else PART_BYTES_MAX):
+            return
+        staged = 0
+        for at in range(0, len(body), PART_BYTES_MAX):
+            staged = (await session.ask(wire.StageBody(staged, body[at : at + PART_BYTES_MAX]), wire.Staged)).body
+        message.staged_body, message.body = staged, None
+        inline -= len(body)
+
+
+def _size(message: wire.NewMessage) -> int:
+    return len(message.body or b"")
+
+
+def ids(sent: wire.Sent, count: int) -> list[str]:
+    """The ids of the `count` messages of a send."""
+    found = []
+    for run in sent.ids:
+        manager, _, first = run.first.rpartition("-")
+        found += [f"{manager}-{int(first) + n}" for n in range(min(run.count, count))]
+    if len(found) != count:
+        raise Unreadable(f"a send of {count} messages was answered with {len(found)} ids")
+    return found
+
+
+async def whole_body(session: Session, answer: wire.Received) -> bytes:
+    if answer.body_length > BODY_BYTES_MAX:
+        raise Unreadable(f"a body of {answer.body_length} bytes is larger than any may be")
+    parts = (answer.body_length + PART_BYTES_MAX - 1) // PART_BYTES_MAX
+    body = b"".join(
+        [(await session.ask(wire.ReadBody(answer.apart_body, part), wire.BodyPart)).part for part in range(parts)]
+    )
+    if len(body) != answer.body_length:
+        raise Unreadable(f"a body of {answer.body_length} bytes came as {len(body)}")
+    return body

@@ -1,0 +1,111 @@
+"""The usual slips of a Python program, and errors and messages as pickles."""
+
+from __future__ import annotations
+
+import copy
+import math
+import pickle
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from conftest import left
+from private_servers import Handfast
+
+import handfast
+from handfast import Message
+
+
+def test_a_wrong_argument_is_named_and_leaves_the_transaction_whole(hf: handfast.Handfast, queue: str) -> None:
+    wrong: Any = 7
+    with hf.transaction() as tx:
+        loose: Any = tx
+        for named, call in [
+            ("list of messages", lambda: loose.send_many(queue, "one text")),
+            ("list of messages", lambda: loose.send_many(queue, b"bytes")),
+            ("list of messages", lambda: loose.send_many(queue, {"id": 1})),
+            ("list of messages", lambda: loose.send_many(queue, Message("one"))),
+            (r"Message\.json", lambda: loose.send(queue, {"id": 1})),
+            ("body", lambda: loose.send(queue, "\ud800")),
+            ("queue", lambda: loose.send(b"orders", "body")),
+            ("label", lambda: loose.send(queue, Message("", label=wrong))),
+            ("correlation_id", lambda: loose.send(queue, Message("", correlation_id=wrong))),
+            ("'count'", lambda: loose.send(queue, Message("", headers={"count": wrong}))),
+            ("priority", lambda: loose.send(queue, Message("", priority=-1))),
+            ("time_to_be_received", lambda: loose.send(queue, Message("", time_to_be_received=-1))),
+            ("wait", lambda: loose.receive(queue, "5s")),
+            ("wait", lambda: loose.receive(queue, math.nan)),
+            ("timeout", lambda: hf.transaction(-1)),
+        ]:
+            with pytest.raises((TypeError, ValueError), match=named):
+                call()  # type: ignore[no-untyped-call]
+        tx.send(queue, "kept")
+    assert left(hf, queue) == ["kept"]
+
+
+def test_arguments_with_one_meaning_work(server: Handfast, queue: str) -> None:
+    with handfast.Handfast(server.url + "\n") as hf:
+        loose: Any = hf
+        hf.send_many(queue, (Message(body, correlation_id="id-1", headers={"city": "Köln"}) for body in "abc"))
+        for wait in (math.inf, timedelta(seconds=5), -0.1):
+            answer = loose.receive(queue, wait)
+            assert (answer.correlation_id, answer.headers) == (b"id-1", {"city": "Köln".encode()})
+
+
+def test_a_large_batch_is_sent_or_refused_for_its_size(hf: handfast.Handfast, queue: str) -> None:
+    bodies = [f"{number:03}" * 60_000 for number in range(100)]
+    hf.send_many(queue, bodies)
+    assert left(hf, queue) == bodies
+    with hf.transaction() as tx:
+        for send, batch in (
+            (hf.send_many, [b""] * 1_001),
+            (hf.send_many, [bytes(1 << 20)] * 300),
+            (tx.send_many, [bytes(4_000)] * 5_000),
+        ):
+            with pytest.raises(handfast.Refused, match=r"too (large|many)") as raised:
+                send(queue, batch)
+            assert not raised.value.is_retryable
+        tx.send(queue, "kept")
+    assert left(hf, queue) == ["kept"]
+
+
+def test_a_full_queue_has_the_code_that_programs_know(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
+    server.run("queue", "set", queue, "--quota-messages", "1")
+    hf.send(queue, "first")
+    with pytest.raises(handfast.Refused) as raised:
+        hf.send(queue, "second")
+    assert (raised.value.code, raised.value.is_retryable) == (8, True)
+
+
+def copies(value: Any) -> list[Any]:
+    return [copy.copy(value), copy.deepcopy(value), pickle.loads(pickle.dumps(value))]
+
+
+def test_every_error_can_be_pickled_and_copied() -> None:
+    special: dict[type, Any] = {
+        handfast.Refused: handfast.Refused("no", 18),
+        handfast.JoinError: handfast.JoinError("no", is_retryable=True),
+        handfast.RolledBack: handfast.RolledBack("no", "id", is_retryable=False),
+        handfast.Unknown: handfast.Unknown("id", lambda: handfast.Outcome("committed")),
+    }
+    for kind in vars(handfast).values():
+        if isinstance(kind, type) and issubclass(kind, Exception):
+            error = special.get(kind) or kind("no")
+            for other in copies(error):
+                assert (type(other), str(other)) == (kind, str(error))
+                for name in ("id", "code", "is_retryable", "may_have_happened"):
+                    assert getattr(other, name, None) == getattr(error, name, None)
+    shallow, deep, unpickled = copies(special[handfast.Unknown])
+    assert shallow.ask_again() == deep.ask_again() == ("committed", "")
+    with pytest.raises(handfast.HandfastError, match="outcome"):
+        unpickled.ask_again()
+
+
+def test_messages_can_be_pickled_and_copied(hf: handfast.Handfast, queue: str, dead_letters: str) -> None:
+    message = Message("order", headers={"shop": b"north"})
+    hf.send(queue, message)
+    with hf.transaction() as tx:
+        tx.receive(queue)
+        tx.reject("no")
+    for value in (message, hf.receive(dead_letters, wait=30), tx.outcome, handfast.Xid(7, b"a", b"b")):
+        assert copies(value) == [value] * 3

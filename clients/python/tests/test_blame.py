@@ -1,0 +1,342 @@
+"""No message stops a worker for ever, and no outage dead-letters a good one."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import sqlite3
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from typing import Any, Callable
+
+import psycopg
+import psycopg_pool
+import pymysql
+import pytest
+import sqlalchemy
+import sqlalchemy.orm
+from conftest import Database, Databases, Kind, Proxies, counts
+from private_servers import Handfast, free_port
+
+import handfast
+
+
+def fail(hf: handfast.Handfast, queue: str, work: Callable[[handfast.Transaction], object]) -> BaseException:
+    """Receives a new message, and returns the exception with which `work` ends its transaction."""
+    hf.send(queue, "order")
+    try:
+        with hf.transaction() as tx:
+            tx.receive(queue)
+            work(tx)
+    except BaseException as error:
+        return error
+    pytest.fail("the transaction has committed")
+
+
+def raising(error: BaseException) -> Callable[[object], None]:
+    def work(_: object) -> None:
+        raise error
+
+    return work
+
+
+def test_an_exception_dead_letters_its_message_in_the_end(
+    server: Handfast, hf: handfast.Handfast, queue: str, dead_letters: str
+) -> None:
+    server.run("queue", "set", queue, "--max-abandoned", "3", "--retry", "10ms")
+    hf.send(queue, "<html>")
+    for abandoned in range(3):
+        with pytest.raises(ValueError, match="Expecting value"), hf.transaction() as tx:
+            order = tx.receive(queue, wait=30)
+            assert (order.attempts, order.abandoned) == (0, abandoned)
+            order.json()
+    dead = hf.receive(dead_letters, wait=30).dead_letter
+    assert dead
+    assert "JSONDecodeError: Expecting value" in dead.error
+
+
+def test_a_slow_handler_counts(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
+    hf.send(queue, "order")
+    with pytest.raises(handfast.RolledBack, match="timeout"), hf.transaction(timeout=0.2) as tx:
+        tx.receive(queue)
+        assert counts(hf, queue) == (0, 1)
+
+    async def main() -> None:
+        async with handfast.AsyncHandfast(server.url) as hf, hf.transaction() as tx:
+            await hf.send(queue, "order")
+            await tx.receive(queue)
+            await asyncio.wait_for(asyncio.sleep(600), 0.01)
+
+    with pytest.raises(asyncio.TimeoutError):
+        asyncio.run(main())
+    assert counts(hf, queue) == (0, 1)
+
+
+def test_errors_of_unknown_cause_count_as_abandoned(hf: handfast.Handfast, queue: str) -> None:
+    works: list[Callable[[handfast.Transaction], object]] = [
+        raising(ValueError("a lone surrogate: \ud800")),
+        raising(ConnectionRefusedError("a service of the program")),
+        raising(psycopg.ProgrammingError("cannot adapt type 'dict'")),
+        raising(psycopg.errors.QueryCanceled()),
+        lambda tx: tx.send("no-such-queue", "reply"),
+    ]
+    for work in works:
+        error = fail(hf, queue, work)
+        assert counts(hf, queue) == (0, 1), error
+    # An outage that was being handled before the transaction began is not the cause.
+    try:
+        raise psycopg.OperationalError
+    except psycopg.OperationalError:
+        fail(hf, queue, raising(KeyError()))
+    assert counts(hf, queue) == (0, 1)
+
+
+def test_interrupts_and_outages_count_nothing(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
+    port, full = free_port(), f"{queue}-full"
+    server.run("queue", "create", full, "--quota-messages", "1")
+    hf.send(full, "first")
+
+    def from_a_pool(_: object) -> None:
+        with psycopg_pool.ConnectionPool(f"host=127.0.0.1 port={port}", open=True) as pool:
+            pool.getconn(timeout=0.1)
+
+    def wrapped(_: object) -> None:
+        try:
+            sqlalchemy.create_engine(f"mysql+pymysql://127.0.0.1:{port}").connect()
+        except sqlalchemy.exc.OperationalError as error:
+            raise RuntimeError("no database") from error
+
+    works: list[Callable[[handfast.Transaction], object]] = [
+        *map(raising, (KeyboardInterrupt(), SystemExit(), asyncio.CancelledError(), sqlalchemy.exc.TimeoutError())),
+        lambda _: psycopg.connect(f"host=127.0.0.1 port={port}"),
+        lambda _: pymysql.connect(host="127.0.0.1", port=port),
+        lambda _: sqlite3.connect("/no/such/directory/shop.db"),
+        from_a_pool,
+        wrapped,
+        lambda _: handfast.Handfast(f"http://127.0.0.1:{port}").send(queue, "never"),
+        lambda tx: tx.send(full, "second"),
+        lambda tx: tx.receive(queue, wait=0),
+    ]
+    for work in works:
+        error = fail(hf, queue, work)
+        assert counts(hf, queue) == (0, 0), error
+
+
+def test_a_busy_sqlite_counts_nothing(hf: handfast.Handfast, queue: str, databases: Databases) -> None:
+    database = databases("sqlite")
+    hf.send(queue, "order")
+    with closing(database.connect()) as other, closing(database.connect()) as db:
+        other.execute("begin immediate")
+        with pytest.raises(handfast.JoinError, match="locked"), hf.transaction(timeout=4) as tx:
+            tx.receive(queue)
+            tx.join(database.name, db)
+    assert counts(hf, queue) == (0, 0)
+
+
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_a_lost_database_counts_nothing_if_its_error_is_caught(
+    hf: handfast.Handfast, queue: str, databases: Databases, proxies: Proxies, kind: Kind
+) -> None:
+    database = databases(kind)
+    proxy = proxies(database.port)
+
+    def work(tx: handfast.Transaction) -> None:
+        tx.join(database.name, db)
+        proxy.lose_request = b"select"
+        with contextlib.suppress(Exception):
+            db.cursor().execute("select 1")
+
+    with closing(database.connect(proxy.port)) as db:
+        error = fail(hf, queue, work)
+    assert isinstance(error, handfast.RolledBack)
+    assert error.is_retryable
+    assert counts(hf, queue) == (0, 0)
+
+
+@pytest.mark.parametrize("kind", ["postgres", "two-phase"])
+@pytest.mark.parametrize("goes_on", [False, True])
+def test_a_caught_error_of_postgres_counts(
+    hf: handfast.Handfast, queue: str, databases: Databases, kind: Kind, goes_on: bool
+) -> None:
+    database = databases(kind)
+
+    def work(tx: handfast.Transaction) -> None:
+        tx.join(database.name, db)
+        with contextlib.suppress(psycopg.Error):
+            db.execute(database.insert, ["bad"])
+        if goes_on:
+            db.execute(database.insert, ["good"])
+
+    with closing(database.connect()) as db:
+        assert not getattr(fail(hf, queue, work), "is_retryable", False)
+    assert counts(hf, queue) == (0, 1)
+
+
+def test_a_value_that_psycopg_refuses_counts_an_attempt(
+    hf: handfast.Handfast, queue: str, databases: Databases
+) -> None:
+    database = databases("postgres")
+
+    def work(tx: handfast.Transaction) -> None:
+        tx.join(database.name, db)
+        db.execute(database.insert, ["Ann\0"])
+
+    with closing(database.connect()) as db:
+        fail(hf, queue, work)
+    assert counts(hf, queue) == (1, 0)
+
+
+def test_a_message_that_is_too_large_for_mariadb_counts(
+    hf: handfast.Handfast, queue: str, databases: Databases
+) -> None:
+    database = databases("mariadb")
+    hf.send(queue, "x" * 4_000_000)
+    with closing(database.connect()) as admin:
+        admin.cursor().execute("set global max_allowed_packet = 65536")
+        db = database.connect()
+        admin.cursor().execute("set global max_allowed_packet = default")
+    with closing(db), pytest.raises(pymysql.OperationalError), hf.transaction() as tx:
+        tx.join(database.name, db)
+        db.cursor().execute(database.insert, [tx.receive(queue).text])
+    assert counts(hf, queue) == (0, 1)
+
+
+@pytest.mark.parametrize("is_caught", [False, True])
+def test_a_deadlock_at_mariadb_is_no_commit_of_the_program(
+    hf: handfast.Handfast, queue: str, databases: Databases, is_caught: bool
+) -> None:
+    database, lock = databases("mariadb"), "update stock set amount = amount + 1 where id = %s"
+
+    def work(tx: handfast.Transaction) -> None:
+        tx.join(database.name, db)
+        db.cursor().execute(lock, [1])
+        # InnoDB rolls back the transaction that has changed less.
+        other.cursor().executemany(database.insert, [["other"]] * 50)
+        other.cursor().execute(lock, [2])
+        threads.submit(other.cursor().execute, lock, [1])
+        with contextlib.suppress(pymysql.OperationalError) if is_caught else contextlib.nullcontext():
+            db.cursor().execute(lock, [2])
+
+    with closing(database.connect()) as other, ThreadPoolExecutor() as threads, closing(database.connect()) as db:
+        db.cursor().execute("drop table if exists stock")
+        db.cursor().execute("create table stock (id int primary key, amount int)")
+        db.cursor().execute("insert into stock values (1, 0), (2, 0)")
+        db.commit()
+        error = fail(hf, queue, work)
+    assert type(error) is (handfast.RolledBack if is_caught else pymysql.OperationalError)
+    assert counts(hf, queue) == (0, int(is_caught))
+
+
+def test_sqlalchemy_works_on_a_joined_connection(hf: handfast.Handfast, queue: str, databases: Databases) -> None:
+    database = databases("postgres")
+    engine = sqlalchemy.create_engine("postgresql+psycopg://", creator=database.connect, poolclass=sqlalchemy.NullPool)
+
+    def work(tx: handfast.Transaction, body: str) -> None:
+        driver: Any = session.connection().connection.driver_connection
+        tx.join(database.name, driver)
+        session.execute(sqlalchemy.text("insert into booking values (:body)"), {"body": body})
+
+    with sqlalchemy.orm.Session(engine) as session:
+        with hf.transaction() as tx:
+            work(tx, "good")
+        assert isinstance(fail(hf, queue, lambda tx: work(tx, "bad")), sqlalchemy.exc.IntegrityError)
+    assert database.has(["good"])
+    assert counts(hf, queue) == (1, 0)
+
+
+AS_MYSQLDB = """
+import contextlib, sys, pymysql
+pymysql.install_as_MySQLdb()
+import MySQLdb.converters, MySQLdb.err, MySQLdb.connections, handfast
+url, queue, name, port, database = sys.argv[1:]
+db = MySQLdb.connect(host="127.0.0.1", port=int(port), user="app", database=database)
+with contextlib.suppress(MySQLdb.Error), handfast.connect(url).transaction() as tx:
+    tx.join(name, db)
+    db.cursor().execute("insert into booking values (%s)", [tx.receive(queue).text])
+"""
+
+
+def test_a_refusal_counts_if_pymysql_is_installed_as_mysqldb(
+    server: Handfast, hf: handfast.Handfast, queue: str, databases: Databases
+) -> None:
+    database = databases("mariadb")
+    hf.send(queue, "bad")
+    arguments = [server.url, queue, database.name, str(database.port), database.address]
+    subprocess.run([sys.executable, "-c", AS_MYSQLDB, *arguments], check=True)
+    assert counts(hf, queue) == (1, 0)
+
+
+def commit_implicitly(database: Database, db: Any) -> None:
+    if database.kind == "sqlite":
+        db.executescript("select 1")
+    else:
+        db.cursor().execute("create table other (body text)" if "mariadb" in database.kind else "commit")
+
+
+@pytest.mark.parametrize("then", ["end", "implicitly", "go on", "raise", "roll back", "close", "join again"])
+def test_a_commit_of_the_program_dead_letters_the_message(
+    hf: handfast.Handfast, queue: str, dead_letters: str, database: Database, then: str
+) -> None:
+    db, other = database.connect(), hf.transaction()
+
+    def work(tx: handfast.Transaction) -> None:
+        tx.join(database.name, db)
+        tx.send(queue, "never")
+        db.cursor().execute(database.insert, ["once"])
+        commit_implicitly(database, db) if then == "implicitly" else db.commit()
+        if then == "go on":
+            db.cursor().execute(database.insert, ["never"])
+        elif then == "raise":
+            tx.receive(queue, wait=0)
+        elif then == "roll back":
+            tx.rollback()
+        elif then == "close":
+            db.close()
+        elif then == "join again":
+            # A pool has lent the connection to another transaction, whose work must not be touched.
+            other.join(database.name, db)
+            db.cursor().execute(database.insert, ["other"])
+
+    error = fail(hf, queue, work)
+    assert isinstance(error, handfast.EndedByProgram)
+    assert isinstance(error, handfast.RolledBack)
+    assert not error.is_retryable
+    if then != "close":
+        if then != "join again":
+            other.join(database.name, db)
+            db.cursor().execute(database.insert, ["other"])
+        assert database.has(["once"])
+        other.commit()
+        assert database.has(["once", "other"])
+        db.close()
+    dead = hf.receive(dead_letters, wait=30).dead_letter
+    assert dead
+    assert dead.error == str(error)
+
+
+def test_a_rollback_of_the_program_is_no_commit(hf: handfast.Handfast, queue: str, database: Database) -> None:
+    def work(tx: handfast.Transaction, error: BaseException | None) -> None:
+        tx.join(database.name, db)
+        db.cursor().execute(database.insert, ["never"])
+        db.rollback()
+        if error:
+            raise error
+
+    with closing(database.connect()) as db:
+        with hf.transaction() as tx:
+            tx.join(database.name, db)
+        assert isinstance(fail(hf, queue, lambda tx: work(tx, KeyboardInterrupt())), KeyboardInterrupt)
+        assert counts(hf, queue) == (0, 0)
+        assert isinstance(fail(hf, queue, lambda tx: work(tx, None)), handfast.EndedByProgram)
+        assert counts(hf, queue) == (1, 0)
+    assert database.has([])
+
+
+def test_the_first_receive_waits_longer_than_the_transaction_may_last(hf: handfast.Handfast, queue: str) -> None:
+    begun = time.monotonic()
+    with pytest.raises(handfast.NoMessage, match=r"within 0\.5 s"), hf.transaction(timeout=0.1) as tx:
+        tx.receive(queue, wait=0.5)
+    assert time.monotonic() - begun > 0.4

@@ -1,0 +1,195 @@
+"""One client or transaction in several tasks, threads, event loops and processes."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import gc
+import os
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from typing import Callable
+
+import pytest
+from conftest import counts, left
+from private_servers import Handfast
+
+import handfast
+
+PARTS = [f"part {number}" for number in range(8)]
+
+# Python warns of a fork beside threads, and the tests' proxies have some.
+forks = pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+
+
+def test_tasks_share_a_transaction_from_its_first_call(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
+    async def main() -> None:
+        async with handfast.AsyncHandfast(server.url) as hf:
+            async with hf.transaction() as tx:
+                await asyncio.gather(*(tx.send(queue, part) for part in PARTS))
+            async with hf.transaction() as tx:
+                orders = await asyncio.gather(*(tx.receive(queue) for _ in PARTS))
+                assert [order.text for order in orders] == PARTS
+                # The commit waits for a send that has been started.
+                late = asyncio.ensure_future(tx.send(queue, "late"))
+            await late
+
+    asyncio.run(main())
+    assert left(hf, queue) == ["late"]
+
+
+@pytest.mark.parametrize("is_branch", [False, True])
+def test_a_send_that_races_the_commit_arrives_or_raises(hf: handfast.Handfast, queue: str, is_branch: bool) -> None:
+    for number in range(10):
+        branch, tx = hf.branch(), hf.transaction()
+        if is_branch:
+            branch.tpc_begin(branch.xid(7, queue, str(number)))
+        send, commit = (branch.send, branch.tpc_commit) if is_branch else (tx.send, tx.commit)
+        with ThreadPoolExecutor(len(PARTS)) as threads:
+            sends = [threads.submit(send, queue, part) for part in PARTS]
+            sends[0].result()
+            commit()
+        assert all(isinstance(each.exception(), (type(None), handfast.HandfastError)) for each in sends)
+        assert sorted(left(hf, queue)) == [part for part, each in zip(PARTS, sends) if not each.exception()]
+
+
+def test_the_end_does_not_wait_for_a_receive_or_take_its_message(server: Handfast, queue: str) -> None:
+    async def main() -> None:
+        async with handfast.AsyncHandfast(server.url) as hf:
+            for has_message in (False, True):
+                if has_message:
+                    await hf.send(queue, "order")
+                with pytest.raises(handfast.RolledBack, match="await each call") as raised:
+                    async with hf.transaction(timeout=600) as tx:
+                        await tx.send(queue, "never")
+                        receiving = asyncio.ensure_future(tx.receive(queue))
+                assert not raised.value.is_retryable
+                assert isinstance(receiving.exception(), handfast.HandfastError)
+            assert (await hf.receive(queue, wait=30)).text == "order"
+
+    asyncio.run(main())
+
+
+def test_a_thread_rolls_back_while_another_waits(hf: handfast.Handfast, queue: str) -> None:
+    hf.send(queue, "order")
+    with ThreadPoolExecutor() as threads, hf.transaction(timeout=600) as tx:
+        tx.receive(queue)
+        waiting = threads.submit(tx.receive, queue)
+        time.sleep(0.1)
+        tx.rollback()
+        assert isinstance(waiting.exception(), handfast.HandfastError)
+    assert counts(hf, queue) == (0, 0)
+
+
+def test_a_client_works_in_several_event_loops(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
+    def send_all(shared: handfast.AsyncHandfast) -> None:
+        with ThreadPoolExecutor(3) as threads:
+            list(threads.map(lambda part: asyncio.run(shared.send(queue, part)), PARTS))
+
+    send_all(handfast.AsyncHandfast(server.url))
+    assert sorted(left(hf, queue)) == PARTS
+    # Each loop has closed its connections, or this would warn.
+    gc.collect()
+
+
+def test_a_transaction_stays_in_its_event_loop(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
+    async def main() -> None:
+        async with handfast.AsyncHandfast(server.url) as hf, hf.transaction() as tx:
+            await tx.send(queue, "here")
+            for call in (tx.send(queue, "there"), tx.commit()):
+                with pytest.raises(handfast.HandfastError, match="another event loop"):
+                    await asyncio.to_thread(asyncio.run, call)
+
+    asyncio.run(main())
+    assert left(hf, queue) == ["here"]
+
+
+@contextlib.contextmanager
+def forked(work: Callable[[], object]) -> Iterator[None]:
+    """Runs `work` in a child while the block runs. Fails if it raises."""
+    child = os.fork()
+    if child == 0:
+        code = 1
+        try:
+            work()
+            code = 0
+        finally:
+            os._exit(code)
+    try:
+        yield
+    finally:
+        assert os.waitpid(child, 0)[1] == 0
+
+
+@forks
+def test_a_forked_process_has_connections_of_its_own(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
+    def refused() -> None:
+        for _ in range(20):
+            with pytest.raises(handfast.Refused):
+                hf.send("no-such-queue", "never")
+        hf.close()
+
+    hf.send(queue, "first")
+    with forked(refused), forked(refused):
+        sent = [hf.send(queue, "parent") for _ in range(20)]
+    assert [hf.receive(queue).id for _ in range(21)][1:] == sent
+
+    async def main() -> None:
+        def child() -> None:
+            thread = threading.Thread(target=lambda: asyncio.run(shared.send(queue, "child")))
+            thread.start()
+            thread.join()
+            shared.close()
+
+        async with handfast.AsyncHandfast(server.url) as shared:
+            await shared.send(queue, "before")
+            with forked(child):
+                pass
+            await shared.send(queue, "after")
+
+    asyncio.run(main())
+    assert left(hf, queue) == ["before", "child", "after"]
+
+
+@forks
+def test_a_forked_process_cannot_touch_an_open_transaction(hf: handfast.Handfast, queue: str) -> None:
+    def child() -> None:
+        calls: list[Callable[[], object]] = [lambda: tx.send(queue, "never"), tx.commit, tx.rollback]
+        calls += [lambda: branch.send(queue, "never"), branch.tpc_commit, branch.tpc_rollback]
+        for call in calls:
+            with pytest.raises(handfast.HandfastError, match="forked"):
+                call()
+        tx.__exit__(SystemExit, SystemExit(), None)
+
+    branch = hf.branch()
+    branch.tpc_begin(branch.xid(7, queue, "queues"))
+    with hf.transaction() as tx:
+        tx.send(queue, "parent")
+        with forked(child):
+            branch.send(queue, "branch")
+    branch.tpc_commit()
+    assert left(hf, queue) == ["parent", "branch"]
+
+
+@forks
+def test_a_child_does_not_keep_its_dead_parents_message_locked(hf: handfast.Handfast, queue: str) -> None:
+    hf.send(queue, "order")
+    reading, writing = os.pipe()
+
+    def parent() -> None:
+        tx = hf.transaction(timeout=600)
+        tx.receive(queue)
+        if os.fork() == 0:
+            os.close(writing)
+            os.read(reading, 1)
+        os._exit(0)
+
+    with forked(parent):
+        pass
+    try:
+        assert counts(hf, queue) == (0, 1)
+    finally:
+        os.close(writing)
+        os.close(reading)

@@ -1,0 +1,275 @@
+"""A cancellation or a KeyboardInterrupt at each wait of a call: no effect, or a result that can be had."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import signal
+import sys
+import threading
+import time
+from collections.abc import Generator, Iterator
+from typing import Any, Callable
+
+import pytest
+from conftest import Database, Databases, Kind, Proxies, counts, left
+from private_servers import Handfast
+from proxy import Proxy
+
+import handfast
+
+
+class Interrupter:
+    """Interrupts a call while it waits for the answer to its first request, then for its second, and so on."""
+
+    def __init__(self, *proxies: Proxy) -> None:
+        self.url = f"http://127.0.0.1:{proxies[0].port}"
+        self.interrupt: Callable[[], object] = lambda: signal.pthread_kill(main, signal.SIGUSR1)
+        self._requests_left = 0
+        main = threading.get_ident()
+        for proxy in proxies:
+            proxy.before_request = self._count
+
+    def _count(self) -> None:
+        self._requests_left -= 1
+        if self._requests_left == 0:
+            self.interrupt()
+            time.sleep(0.05)
+
+    def rounds(self) -> Iterator[str]:
+        """Gives a text for each round. Ends after the first round that has no interrupt."""
+        for number in itertools.count(1):
+            self._requests_left = number
+            yield f"{number:02}"
+            if self._requests_left > 0:
+                self._requests_left = 0
+                assert number > 1
+                return
+
+    def task(self, work: Any) -> asyncio.Future[Any]:
+        """Starts a task, which the next interrupt cancels."""
+        task: asyncio.Future[Any] = asyncio.ensure_future(work)
+        self.interrupt = lambda: task.get_loop().call_soon_threadsafe(task.cancel)
+        return task
+
+
+@pytest.fixture(autouse=True)
+def _keyboard() -> Iterator[None]:
+    before = signal.signal(signal.SIGUSR1, signal.default_int_handler)
+    yield
+    signal.signal(signal.SIGUSR1, before)
+
+
+def check_all_or_nothing(
+    hf: handfast.Handfast, queue: str, database: Database, outcome: handfast.Outcome | None, body: str
+) -> None:
+    assert outcome
+    if outcome.state == "committed":
+        assert hf.receive(queue, wait=30).text == "shipment"
+        assert database.has([body])
+        with contextlib.closing(database.connect()) as db:
+            db.cursor().execute("delete from booking")
+            db.commit()
+    else:
+        order = hf.receive(queue, wait=30)
+        assert (outcome.state, order.text, order.attempts, order.abandoned) == ("rolled back", body, 0, 0)
+        assert database.has([])
+    assert left(hf, queue) == []
+
+
+@pytest.mark.parametrize("kind", ["postgres", "two-phase", "sqlite", "mariadb-multi"])
+@pytest.mark.parametrize("is_asyncio", [False, True])
+def test_an_interrupted_transaction_tells_its_outcome_and_counts_nothing(
+    server: Handfast,
+    hf: handfast.Handfast,
+    queue: str,
+    databases: Databases,
+    proxies: Proxies,
+    kind: Kind,
+    is_asyncio: bool,
+) -> None:
+    database = databases(kind)
+    to_database = proxies(database.port)
+    interrupter = Interrupter(proxies(server.port), to_database)
+
+    @contextlib.contextmanager
+    def uninterrupted() -> Iterator[None]:
+        """The driver's own waits are not under test."""
+        count, to_database.before_request = to_database.before_request, lambda: None
+        yield
+        to_database.before_request = count
+
+    def insert(db: Any, body: str) -> None:
+        with uninterrupted():
+            db.cursor().execute(database.insert, [body])
+
+    def blocking(db: Any) -> handfast.Outcome | None:
+        with handfast.Handfast(interrupter.url) as far, contextlib.suppress(KeyboardInterrupt), far.transaction() as tx:
+            order = tx.receive(queue)
+            tx.join(database.name, db)
+            insert(db, order.text)
+            tx.send(queue, "shipment")
+        return tx.outcome
+
+    async def in_a_task(db: Any) -> handfast.Outcome | None:
+        async def work() -> None:
+            async with tx:
+                order = await tx.receive(queue)
+                await tx.join(database.name, db)
+                insert(db, order.text)
+                await tx.send(queue, "shipment")
+
+        async with handfast.AsyncHandfast(interrupter.url) as far:
+            tx = far.transaction()
+            with contextlib.suppress(asyncio.CancelledError):
+                await interrupter.task(work())
+            return tx.outcome
+
+    for body in interrupter.rounds():
+        hf.send(queue, body)
+        with uninterrupted():
+            db = database.connect(to_database.port)
+        outcome = asyncio.run(in_a_task(db)) if is_asyncio else blocking(db)
+        check_all_or_nothing(hf, queue, database, outcome, body)
+        with uninterrupted(), contextlib.suppress(Exception):  # An interrupt may have closed it.
+            db.close()
+            time.sleep(0.02)
+
+
+def test_a_cancelled_receive_or_send_has_no_effect_or_returns(
+    server: Handfast, hf: handfast.Handfast, queue: str, proxies: Proxies
+) -> None:
+    interrupter = Interrupter(proxies(server.port))
+    large = "x" * 300_000
+
+    async def main() -> None:
+        for body in interrupter.rounds():
+            hf.send(queue, body + large)
+            async with handfast.AsyncHandfast(interrupter.url) as far:
+                try:
+                    order = await interrupter.task(far.receive(queue))
+                except asyncio.CancelledError:
+                    order = hf.receive(queue, wait=0)
+            assert (order.text, order.abandoned, left(hf, queue)) == (body + large, 0, [])
+        for _ in interrupter.rounds():
+            async with handfast.AsyncHandfast(interrupter.url) as far:
+                with contextlib.suppress(asyncio.CancelledError):
+                    sent = await interrupter.task(far.send(queue, large))
+                    assert hf.receive(queue, wait=0).id == sent
+            assert left(hf, queue) == []
+
+    asyncio.run(main())
+
+
+def test_a_postponed_cancellation_ends_the_task(
+    server: Handfast, hf: handfast.Handfast, queue: str, proxies: Proxies
+) -> None:
+    proxy = proxies(server.port)
+    interrupter = Interrupter(proxy)
+    sent: list[str] = []
+
+    async def produce(far: handfast.AsyncHandfast) -> None:
+        for _ in range(3):
+            sent.append(await far.send(queue, "order"))
+
+    async def main() -> None:
+        async with handfast.AsyncHandfast(interrupter.url) as far:
+            await far.send(queue, "first")
+            next(interrupter.rounds())
+            with pytest.raises(asyncio.CancelledError):
+                await interrupter.task(produce(far))
+            assert len(sent) == 1
+            if sys.version_info >= (3, 11):
+                # A timeout whose block has ended must not cancel the task later.
+                async with asyncio.timeout(None) as timeout:
+                    loop = asyncio.get_running_loop()
+                    interrupter.interrupt = lambda: loop.call_soon_threadsafe(timeout.reschedule, 0)
+                    next(interrupter.rounds())
+                    sent.append(await far.send(queue, "order"))
+                await asyncio.sleep(0.01)
+
+    asyncio.run(main())
+    assert len(left(hf, queue)) == 1 + len(sent)
+
+
+@pytest.mark.parametrize("is_closed", [False, True])
+def test_an_interrupted_receive_loses_no_message(
+    server: Handfast, hf: handfast.Handfast, queue: str, proxies: Proxies, is_closed: bool
+) -> None:
+    interrupter = Interrupter(proxies(server.port))
+    for body in interrupter.rounds():
+        hf.send(queue, body)
+        with handfast.Handfast(interrupter.url) as far:
+            try:
+                order = far.receive(queue)
+            except KeyboardInterrupt:
+                if is_closed:
+                    far.close()
+                order = (hf if is_closed else far).receive(queue, wait=0)
+        assert (order.text, order.abandoned, left(hf, queue)) == (body, 0, [])
+
+
+def test_an_interrupted_send_or_branch_tells_its_result(
+    server: Handfast, hf: handfast.Handfast, queue: str, proxies: Proxies
+) -> None:
+    interrupter = Interrupter(proxies(server.port))
+    for body in interrupter.rounds():
+        with handfast.Handfast(interrupter.url) as far:
+            try:
+                ids = far.send_many(queue, [body])
+            except KeyboardInterrupt as interrupt:
+                ids = getattr(interrupt, "handfast_ids", [])
+        assert [hf.receive(queue, wait=0).id for _ in ids] == ids
+        assert left(hf, queue) == []
+    for body in interrupter.rounds():
+        hf.send(queue, body)
+        with handfast.Handfast(interrupter.url) as far:
+            branch = far.branch()
+            try:
+                branch.tpc_begin(branch.xid(7, queue, body))
+                branch.receive(queue)
+                branch.tpc_prepare()
+                branch.tpc_commit()
+            except KeyboardInterrupt:
+                branch.tpc_rollback()
+        if branch.outcome != ("committed", ""):
+            assert counts(hf, queue) == (0, 0)
+        assert left(hf, queue) == []
+
+
+def test_a_transaction_goes_on_after_its_first_receive_timed_out(server: Handfast, queue: str) -> None:
+    async def main() -> None:
+        async with handfast.AsyncHandfast(server.url) as hf:
+            async with hf.transaction() as tx:
+                with pytest.raises(asyncio.TimeoutError):
+                    await asyncio.wait_for(tx.receive(queue), 0.1)
+                await tx.send(queue, "kept")
+            assert (await hf.receive(queue, wait=30)).text == "kept"
+
+    asyncio.run(main())
+
+
+def test_a_closed_generator_and_the_end_of_a_loop_count_nothing(
+    server: Handfast, hf: handfast.Handfast, queue: str
+) -> None:
+    def orders() -> Generator[handfast.Received, None, None]:
+        with hf.transaction() as tx:
+            yield tx.receive(queue)
+
+    async def main() -> None:
+        async def work() -> None:
+            async with handfast.AsyncHandfast(server.url) as hf, hf.transaction() as tx:
+                await tx.receive(queue)
+                has_received.set()
+                await asyncio.sleep(600)
+
+        has_received = asyncio.Event()
+        tasks.append(asyncio.ensure_future(work()))
+        await has_received.wait()
+
+    tasks: list[object] = []
+    hf.send(queue, "order")
+    next(orders())
+    asyncio.run(main())
+    assert counts(hf, queue) == (0, 0)
