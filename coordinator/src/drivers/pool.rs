@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use handfast_database::{Driver, Finding, InstallError, Installed, Registration, Secrets, Sighting, Target};
+use handfast_database::{
+    Driver, Finding, InstallError, Installed, Registration, Secrets, Sighting, Target, Unanswered, catch_panic,
+};
 use handfast_protocol::{Ask, CallFailed, GlobalId, Identity, Resource, ResourceKind, ResourceName, Told};
 use tokio::time::Instant;
 
@@ -12,7 +14,8 @@ use super::driver;
 use super::limits::DRIVERS;
 use super::registration::{examine, install};
 
-/// The shell calls resources through this. It opens a driver when a resource is first called, and keeps it.
+/// The shell calls resources through this. It opens a driver when a resource is first called, and keeps it. A panic of a driver
+/// fails the call that met it, and no other.
 pub struct Drivers {
     secrets: Secrets,
     /// Locked to look a driver up, never over an await.
@@ -33,7 +36,9 @@ impl Drivers {
 
     /// Puts one question to one resource. It ends within [`handfast_database::limits::CALL_TIMEOUT`].
     pub async fn call(&self, resource: &Resource, ask: Ask) -> Result<Told, CallFailed> {
-        self.ready(resource).call(ask).await
+        // The driver stays after a panic: it may hold the lock that keeps copies of this server away (P3).
+        let called = catch_panic(async { self.ready(resource).call(ask).await }).await;
+        called.unwrap_or_else(|panic| Err(panic.at(resource)))
     }
 
     /// Makes an address fit to be registered.
@@ -61,7 +66,8 @@ impl Drivers {
 
     /// The traces of a transaction at a database now. `None` for a service, which has a list of its own.
     pub async fn sight(&self, resource: &Resource, id: GlobalId) -> Option<Result<Sighting, CallFailed>> {
-        Some(handfast_databases::of(resource.kind)?.sight(resource, id, &self.secrets).await)
+        let sighted = catch_panic(handfast_databases::of(resource.kind)?.sight(resource, id, &self.secrets)).await;
+        Some(sighted.unwrap_or_else(|panic| Err(panic.at(resource))))
     }
 
     /// The findings of `resource test`.
@@ -98,5 +104,47 @@ impl Drivers {
 impl fmt::Debug for Drivers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.lock().keys()).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use async_trait::async_trait;
+    use handfast_protocol::{CoordinatorId, Incarnation};
+    use uuid::Uuid;
+
+    use super::*;
+
+    struct Panics;
+
+    #[async_trait]
+    impl Driver for Panics {
+        async fn call(&self, ask: Ask) -> Result<Told, CallFailed> {
+            tokio::task::yield_now().await;
+            assert!(matches!(ask, Ask::Scan { .. }), "out of bounds");
+            Ok(Told::Scanned(Vec::new()))
+        }
+    }
+
+    #[tokio::test]
+    async fn a_panic_of_a_driver_fails_one_call() {
+        let name = ResourceName::new("ledger").unwrap();
+        let resource = Resource {
+            name: name.clone(),
+            kind: ResourceKind::Service,
+            address: String::new(),
+            id: Uuid::nil(),
+            schema: String::new(),
+            foreign_keys: false,
+            passwords_bound: true,
+        };
+        let drivers = Drivers::new(Secrets::given([]));
+        let ready = Ready { resource: resource.clone(), driver: Arc::new(Panics), called_at: Instant::now() };
+        drivers.lock().insert(name.clone(), ready);
+        let (coordinator, incarnation) = (CoordinatorId(Uuid::nil()), Incarnation(1));
+        let fence = Ask::Fence { id: GlobalId { coordinator, incarnation, epoch: 1, sequence: 1 } };
+        let cause = "the driver panicked: out of bounds".to_owned();
+        assert_eq!(drivers.call(&resource, fence).await, Err(CallFailed::Refused { resource: name, cause }));
+        assert_eq!(drivers.call(&resource, Ask::Scan { coordinator }).await, Ok(Told::Scanned(Vec::new())));
     }
 }

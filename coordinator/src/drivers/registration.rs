@@ -1,6 +1,6 @@
 //! `resource add` and `resource test`. The registration itself is a command of the core.
 
-use handfast_database::{Finding, InstallError, Installed, Registration, Secrets, Target};
+use handfast_database::{Finding, InstallError, Installed, Registration, Secrets, Target, catch_panic};
 use handfast_protocol::Resource;
 
 use super::service;
@@ -13,10 +13,12 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
     if findings.iter().any(|finding| !finding.ok) {
         return Err(InstallError::Unfit { name: name.clone(), findings });
     }
-    let mut installed = match handfast_databases::of(*kind) {
-        Some(database) => database.install(registration, secrets).await,
-        None => service::install(registration, secrets).await,
-    }?;
+    let name = name.clone();
+    let installed = match handfast_databases::of(*kind) {
+        Some(database) => catch_panic(database.install(registration, secrets)).await,
+        None => catch_panic(service::install(registration, secrets)).await,
+    };
+    let mut installed = installed.map_err(|panic| InstallError::failed(name, panic))??;
     let noted = findings.iter().filter(|finding| finding.remedy.is_some());
     installed.notes.extend(noted.map(ToString::to_string));
     Ok(installed)
@@ -24,10 +26,12 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
 
 /// Looks and changes nothing.
 pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
-    match handfast_databases::of(target.kind()) {
-        Some(database) => database.examine(target, secrets).await,
-        None => service::examine(target, secrets).await,
-    }
+    let examined = match handfast_databases::of(target.kind()) {
+        Some(database) => catch_panic(database.examine(target, secrets)).await,
+        None => catch_panic(service::examine(target, secrets)).await,
+    };
+    let remedy = "this is a bug: report it with the server's log; other resources are not affected";
+    examined.unwrap_or_else(|panic| vec![Finding::bad(panic.to_string(), remedy)])
 }
 
 /// A setting that may make the resource behave otherwise than its owner expects.

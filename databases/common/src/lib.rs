@@ -14,6 +14,7 @@
 //!
 //! driver        the coordinator's questions to it
 //! sessions      the connections on which it asks them
+//! panics        a panic of a driver as an error
 //! attachment    which coordinator may use it (P3)
 //! registration  `resource add`
 //! findings      `resource test`
@@ -39,6 +40,7 @@ mod lent;
 pub mod limits;
 mod lock_waits;
 mod onlooker;
+mod panics;
 mod recipe;
 mod registration;
 mod rollback;
@@ -60,6 +62,7 @@ pub use kept::{Idle, IdleConnections};
 pub use lent::Lent;
 pub use lock_waits::LockWaits;
 pub use onlooker::{Columns, LookError, Onlooker};
+pub use panics::{DriverPanic, catch_panic};
 pub use recipe::{fill, recipe};
 pub use registration::{InstallError, Installed, Registration, adopt_note, tables_note};
 pub use rollback::{BranchFailure, DatabaseRefusal, RollbackCause};

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 
-use handfast_database::{Judgement, LastVisit, Secrets};
+use handfast_database::{Judgement, LastVisit, Secrets, catch_panic};
 use handfast_protocol::{Identity, Resource};
 use mysql_async::prelude::Queryable;
 use tokio::task::AbortHandle;
@@ -110,15 +110,15 @@ async fn take(session: &mut Session, name: &str, seconds: u64) -> Result<bool, F
 }
 
 /// Takes the lock again and again, so that the session is used, and that the lock is taken back if another one had it meanwhile. If the
-/// session was lost, this opens another one.
+/// session was lost, or the driver panicked, this opens another one.
 async fn keep(mut session: Session, name: String, resource: Resource, secrets: Secrets) {
     let mut was_taken = true;
     loop {
         sleep(PRESENCE_BEAT).await;
-        let Ok(is_taken) = take(&mut session, &name, 0).await else {
+        let Ok(Ok(is_taken)) = catch_panic(take(&mut session, &name, 0)).await else {
             let Ok(address) = resource.address.parse() else { return };
-            if let Ok(mut again) = Session::connect(&address, &resource.name, &secrets).await {
-                lock(&mut again, &name).await.ok();
+            if let Ok(Ok(mut again)) = catch_panic(Session::connect(&address, &resource.name, &secrets)).await {
+                catch_panic(lock(&mut again, &name)).await.ok();
                 session = again;
             }
             continue;

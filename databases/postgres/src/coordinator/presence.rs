@@ -7,7 +7,7 @@
 
 use std::sync::LazyLock;
 
-use handfast_database::{Judgement, LastVisit, Secrets};
+use handfast_database::{Judgement, LastVisit, Secrets, catch_panic};
 use handfast_protocol::{CoordinatorId, Identity, Resource};
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
@@ -145,19 +145,16 @@ impl Lock {
     }
 }
 
-/// Uses the session again and again, so that others see that it is in use. If it was lost, this opens another one.
+/// Uses the session again and again, so that others see that it is in use. If it was lost, or the driver panicked, this opens another one.
 async fn keep(mut lock: Lock, secrets: Secrets) {
     let mut was_taken = false;
     loop {
         sleep(PRESENCE_BEAT).await;
-        let taken = match lock.is_taken().await {
-            Ok(taken) => taken,
-            Err(_) => {
-                if let Ok(again) = Lock::open(&lock.resource, &secrets, lock.coordinator).await {
-                    lock = again;
-                }
-                continue;
+        let Ok(Ok(taken)) = catch_panic(lock.is_taken()).await else {
+            if let Ok(Ok(again)) = catch_panic(Lock::open(&lock.resource, &secrets, lock.coordinator)).await {
+                lock = again;
             }
+            continue;
         };
         if was_taken && !taken {
             warn!(resource = %lock.resource.name, "another session holds the lock by which this server keeps copies of itself away");
