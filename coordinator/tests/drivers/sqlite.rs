@@ -230,3 +230,26 @@ async fn p3_adding_a_database_that_is_ahead_notes_it_and_leaves_the_row() {
     assert_eq!(again.notes, [note]);
     assert_eq!(driver.call(ATTACH).await, Ok(Told::Ahead { found: later }));
 }
+
+/// SQLite itself hands the files over if it runs as root, so the test changes the database's group while they exist.
+#[tokio::test]
+async fn the_files_beside_a_database_get_its_group_or_the_remedy_is_named() {
+    use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+    const NOBODY: u32 = 65534;
+    let dir = TempDir::new().unwrap();
+    let address = path(&dir, "cash.db");
+    let open = rusqlite::Connection::open(&address).unwrap();
+    open.execute_batch("PRAGMA journal_mode = wal; CREATE TABLE cash (id int)").unwrap();
+    if chown(&address, None, Some(4242)).is_err() {
+        return eprintln!("skipped: only root may give a file to any group");
+    }
+    let resource = added(&address).await;
+    for ending in ["-wal", "-shm"] {
+        assert_eq!(fs::metadata(format!("{address}{ending}")).unwrap().gid(), 4242, "{ending}");
+    }
+    // An owner who is not in the group. The other connection keeps SQLite from opening -shm anew.
+    chown(&address, Some(NOBODY), None).unwrap();
+    fs::set_permissions(&address, fs::Permissions::from_mode(0o660)).unwrap();
+    let findings = drivers().test(Target::Registered(&resource)).await;
+    assert!(findings.iter().any(|finding| finding.to_string().contains("put the owner and")), "{findings:?}");
+}

@@ -6,6 +6,7 @@
 //! values         the values of a message, as SQLite takes them
 //! coordinator    attaches, recovers and cleans up, so that recovery needs no application (D9)
 //! file_identity  notices that another file was put in the place of the database
+//! wal_files      keeps the files beside the database open to its other users
 //! ```
 
 mod client;
@@ -15,6 +16,16 @@ pub mod limits;
 mod onlooker;
 mod recipe;
 mod values;
+#[cfg(unix)]
+mod wal_files;
+
+/// Files have no group here.
+#[cfg(not(unix))]
+mod wal_files {
+    pub fn share_with_group(_: &rusqlite::Connection) -> Option<handfast_database::Finding> {
+        None
+    }
+}
 
 use std::path::Path;
 use std::sync::Arc;

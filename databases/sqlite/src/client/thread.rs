@@ -115,6 +115,7 @@ fn open_file(resource: &Resource) -> Result<Connection, JoinError> {
         connection.busy_timeout(SQLITE_BUSY_TIMEOUT)?;
         // The mode may not change, because the file is busy or cannot have WAL. Then EXTRA makes commits durable.
         drop(connection.query_row(&RECIPE.session.journal, [], |_| Ok(())));
+        crate::wal_files::share_with_group(&connection);
         // The library is compiled to enforce foreign keys, and nobody can change that inside of a transaction.
         connection.pragma_update(None, "foreign_keys", resource.foreign_keys)?;
         Ok(connection)

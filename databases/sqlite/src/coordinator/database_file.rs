@@ -13,6 +13,7 @@ use super::failure::Failure;
 use super::tables::{SELECT_RESOURCE_ID, TABLE_EXISTS};
 use crate::file_identity::FileIdentity;
 use crate::recipe::RECIPE;
+use crate::wal_files::share_with_group;
 
 #[derive(Debug)]
 pub struct DatabaseFile {
@@ -46,6 +47,7 @@ impl DatabaseFile {
         let file = DatabaseFile::open(Path::new(&resource.address))?;
         file.check_resource(resource)?;
         file.make_durable()?;
+        share_with_group(&file.connection);
         Ok(file)
     }
 

@@ -13,6 +13,7 @@ use super::failure::Failure;
 use super::foreign_keys::foreign_keys_finding;
 use super::network::network_finding;
 use super::tables::{PROBES, TABLE_EXISTS};
+use crate::wal_files::share_with_group;
 
 pub async fn examine(target: Target<'_>) -> Vec<Finding> {
     let path = PathBuf::from(target.address());
@@ -40,7 +41,10 @@ fn look(path: &Path, registered: Option<&Resource>) -> Vec<Finding> {
         }
         Err(error) => {
             let what = format!("{shown} cannot be looked at: {error}");
-            return vec![Finding::bad(what, "let the server's user reach the file")];
+            return vec![Finding::bad(
+                what,
+                format!("let the server's user reach the file{}", hidden_by_systemd(path)),
+            )];
         }
     }
     if let Err(failure) = look_inside(path, registered, &mut findings) {
@@ -70,8 +74,16 @@ fn missing(path: &Path, registered: Option<&Resource>) -> Finding {
         directory.is_some(),
         format!("{shown} is not there and can be created"),
         format!("{shown} is not there, nor is its directory"),
-        "make the directory, or give the path of a database that is there",
+        format!("make the directory, or give the path of a database that is there{}", hidden_by_systemd(path)),
     )
+}
+
+/// The unit of the package has `ProtectHome=yes`, which `ReadWritePaths=` does not lift.
+fn hidden_by_systemd(path: &Path) -> &'static str {
+    match ["/home", "/root", "/run/user"].iter().any(|home| path.starts_with(home)) {
+        true => "; handfast.service sees a home directory only with ProtectHome=tmpfs and BindPaths=DIRECTORY",
+        false => "",
+    }
 }
 
 fn look_inside(path: &Path, registered: Option<&Resource>, findings: &mut Vec<Finding>) -> Result<(), Failure> {
@@ -82,9 +94,12 @@ fn look_inside(path: &Path, registered: Option<&Resource>, findings: &mut Vec<Fi
         mode => format!("it is a SQLite database in {mode} mode; Handfast sets WAL where the file system allows it"),
     }));
     findings.extend(network_finding(path));
+    // The installation reports this for a file that is to be added.
+    let locked_out = share_with_group(&file.connection);
     let Some(resource) = registered else {
         return Ok(());
     };
+    findings.extend(locked_out);
     let add_again =
         format!("restore it, or remove the resource and add it again: handfast resource add {}", resource.name);
     let mut whole = true;

@@ -16,6 +16,7 @@ use super::database_file::DatabaseFile;
 use super::failure::Failure;
 use super::marker::{read_last_visit, write_last_visit};
 use super::tables::{CREATE, INSERT_RESOURCE_ID, PROBES, TABLE_EXISTS};
+use crate::wal_files::share_with_group;
 
 pub async fn install(registration: Registration<'_>) -> Result<Installed, InstallError> {
     let Registration { name, address, identity, .. } = registration;
@@ -62,6 +63,7 @@ fn make_tables(name: &ResourceName, path: &Path, identity: Identity) -> Result<(
     if !was_in_wal && file.is_in_wal()? {
         notes.push(wal_note(path));
     }
+    notes.extend(share_with_group(&file.connection).as_ref().map(ToString::to_string));
     let transaction = file.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     let has_tables: bool = transaction.query_row(TABLE_EXISTS, [RESOURCE_TABLE], |row| row.get(0))?;
     transaction.execute_batch(CREATE)?;

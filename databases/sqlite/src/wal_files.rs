@@ -1,0 +1,62 @@
+//! The group of the `-wal` and `-shm` files. SQLite gives them the mode of the database, but the owner and group of the process that
+//! makes them. Other users of the database, even its owner, are then locked out for as long as that process keeps the files.
+
+use std::fs::{self, Metadata};
+use std::os::unix::fs::{MetadataExt, lchown};
+
+use handfast_database::Finding;
+use rusqlite::Connection;
+
+const GROUP_WRITES: u32 = 0o020;
+const OTHERS_WRITE: u32 = 0o002;
+
+/// Gives both files the group of the database, as far as this process may. The finding names users who stay locked out.
+///
+/// It opens neither file: closing one would release this process's locks on it.
+pub fn share_with_group(connection: &Connection) -> Option<Finding> {
+    // SQLite makes the files at the first read.
+    connection.query_row("PRAGMA schema_version", [], |_| Ok(())).ok()?;
+    let path = connection.path()?;
+    let database = fs::metadata(path).ok().filter(|database| database.mode() & OTHERS_WRITE == 0)?;
+    let findings = ["-wal", "-shm"].map(|ending| share(&format!("{path}{ending}"), &database));
+    findings.into_iter().flatten().next()
+}
+
+fn share(path: &str, database: &Metadata) -> Option<Finding> {
+    let file = fs::symlink_metadata(path).ok()?;
+    let (owner, group, group_writes) = (database.uid(), database.gid(), database.mode() & GROUP_WRITES != 0);
+    if file.gid() != group
+        && let Err(error) = lchown(path, None, Some(group))
+        && group_writes
+    {
+        return Some(Finding::noted(
+            format!(
+                "{path} cannot get the database's group {group} ({error}), so that group cannot open the database meanwhile"
+            ),
+            "give the directory that group, run chmod g+s on it, and restart the server",
+        ));
+    }
+    let is_locked_out = file.uid() != owner && owner != 0 && !(group_writes && may_be_in_group(owner, group));
+    is_locked_out.then(|| {
+        Finding::noted(
+            format!("{path} belongs to user {}, so the database's owner {owner} cannot open the database meanwhile", file.uid()),
+            "put the owner and the server's user into the database's group, run chmod g+w on the database, and restart both",
+        )
+    })
+}
+
+/// True also for a user that the system does not list.
+#[cfg(target_os = "linux")]
+fn may_be_in_group(user: u32, group: u32) -> bool {
+    use nix::unistd::{User, getgrouplist};
+    let groups = || {
+        let user = User::from_uid(user.into()).ok()??;
+        getgrouplist(&std::ffi::CString::new(user.name).ok()?, user.gid).ok()
+    };
+    groups().is_none_or(|groups| groups.contains(&group.into()))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn may_be_in_group(_: u32, _: u32) -> bool {
+    true
+}
