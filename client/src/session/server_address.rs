@@ -64,7 +64,7 @@ impl ServerAddress {
                 let trust =
                     match pin.map(str::parse::<Fingerprint>).transpose().map_err(|error| failed(format!("{error}")))? {
                         Some(fingerprint) => Trust::Pinned(fingerprint),
-                        None => Trust::Authorities { file: None, checks_name: true },
+                        None => Trust::Authorities,
                     };
                 Some(Connector::new(&trust).map_err(|error| failed(error.to_string()))?)
             }

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use handfast_coordinator::drivers::{Drivers, Installed, Secrets};
+use handfast_coordinator::drivers::{Drivers, Finding, Installed, Secrets, Target};
 use handfast_private_postgres::{Options, PostgresServer};
 use handfast_protocol::{
     Ask, CoordinatorId, GlobalId, Identity, Incarnation, Resource, ResourceKind, ResourceName, Xid,
@@ -50,4 +50,24 @@ pub async fn add(drivers: &Drivers, kind: ResourceKind, address: &str) -> Resour
     let Installed { resource, notes } = drivers.install(kind, ledger(), address, IDENTITY).await.unwrap();
     assert!(notes.iter().all(|note| note.starts_with("it has new tables, ")), "{notes:?}");
     resource
+}
+
+/// The findings of `resource test` at an address, one a line. Those that are not good begin with `refused`.
+pub async fn examined(kind: ResourceKind, address: &str, variables: &[(&str, &str)]) -> String {
+    let target = Target::Candidate { name: &ledger(), kind, address, passwords_bound: true };
+    let findings = Drivers::new(secrets(variables)).test(target).await;
+    let line = |finding: &Finding| format!("{}{finding}", if finding.ok { "" } else { "refused: " });
+    findings.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// `expected` is `encrypted`, `plain`, or a part of the refusal.
+#[track_caller]
+pub fn assert_connection(findings: &str, expected: &str, case: &str) {
+    let (is_refused, is_encrypted) = (findings.contains("refused: "), findings.contains("is encrypted"));
+    let holds = match expected {
+        "encrypted" => !is_refused && is_encrypted,
+        "plain" => !is_refused && !is_encrypted,
+        cause => findings.starts_with("refused: ") && findings.contains(cause),
+    };
+    assert!(holds, "{case}: expected {expected}, and found:\n{findings}");
 }

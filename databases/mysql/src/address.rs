@@ -1,9 +1,11 @@
 //! The address of a database as it is registered: a URL that names everything but the password.
 
-use std::path::PathBuf;
 use std::str::FromStr;
 
-use mysql_async::{Opts, SslOpts};
+use mysql_async::Opts;
+use percent_encoding::percent_decode_str;
+
+use crate::protection::{TlsOptions, Unprotected};
 
 /// Both names mean the same.
 pub const SCHEMES: [&str; 2] = ["mysql://", "mariadb://"];
@@ -21,7 +23,7 @@ pub struct MysqlAddress {
     pub opts: Opts,
     pub user: String,
     pub database: String,
-    pub tls: Option<SslOpts>,
+    pub tls: TlsOptions,
     names_port: bool,
 }
 
@@ -39,10 +41,8 @@ pub enum AddressRefused {
     Unreadable { reason: String },
     #[error("the address names no {missing}; it has the form mysql://USER@HOST:PORT/DATABASE")]
     Missing { missing: &'static str },
-    #[error("ssl-mode={mode} is unknown; there are: DISABLED, PREFERRED, REQUIRED, VERIFY_CA and VERIFY_IDENTITY")]
-    Tls { mode: String },
-    #[error("~/.my.cnf asks for ssl-mode={mode}, and the address does not: add ?ssl-mode={mode} to it")]
-    TlsInFile { mode: String },
+    #[error(transparent)]
+    Unprotected(#[from] Unprotected),
 }
 
 impl FromStr for MysqlAddress {
@@ -56,19 +56,17 @@ impl FromStr for MysqlAddress {
         if user.contains(':') || query.to_ascii_lowercase().contains("password") {
             return Err(AddressRefused::Password);
         }
-        let (mut settings, mut mode, mut authorities) = (Vec::new(), "", None);
+        let (mut settings, mut tls) = (Vec::new(), TlsOptions::default());
         for setting in query.split('&').filter(|setting| !setting.is_empty()) {
-            match setting.split_once('=') {
-                Some(("ssl-mode", word)) => mode = word,
-                Some(("ssl-ca", file)) => authorities = Some(PathBuf::from(file)),
-                Some(("socket", _)) => settings.push(setting),
-                _ => {
-                    let name = setting.split('=').next().unwrap_or_default();
-                    return Err(AddressRefused::Unreadable { reason: format!("{name} is no setting of it") });
-                }
+            let (name, value) = setting.split_once('=').map_or((setting, None), |(name, value)| (name, Some(value)));
+            let value = value.map(|value| percent_decode_str(value).decode_utf8_lossy());
+            if name == "socket" {
+                settings.push(setting);
+            } else if !tls.set(&name.replace('_', "-"), value.as_deref(), None) {
+                return Err(AddressRefused::Unreadable { reason: format!("{name} is no setting of it") });
             }
         }
-        let tls = protection(mode, authorities)?;
+        tls.check()?;
         let opts = Opts::from_url(&format!("mysql://{authority}?{}", settings.join("&")));
         let opts = opts.map_err(|error| AddressRefused::Unreadable { reason: error.to_string() })?;
         let named = |value: Option<&str>, missing| {
@@ -79,31 +77,6 @@ impl FromStr for MysqlAddress {
         let host = place.split('/').next().unwrap_or_default();
         let names_port = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
         Ok(MysqlAddress { opts, user, database, tls, names_port })
-    }
-}
-
-/// In the words of MySQL's own programs.
-pub fn asks_for_tls(ssl_mode: &str) -> bool {
-    !["", "PREFERRED", "DISABLED"].contains(&ssl_mode.to_ascii_uppercase().as_str())
-}
-
-/// TLS as the programs of the databases ask for it. Without `ssl-ca`, the authorities that browsers trust count.
-fn protection(mode: &str, authorities: Option<PathBuf>) -> Result<Option<SslOpts>, AddressRefused> {
-    if !asks_for_tls(mode) {
-        return Ok(None);
-    }
-    let checks_authority = authorities.is_some();
-    let tls = match authorities {
-        Some(file) => SslOpts::default().with_root_certs(vec![file.into()]).with_disable_built_in_roots(true),
-        None => SslOpts::default(),
-    };
-    match mode.to_ascii_uppercase().as_str() {
-        "REQUIRED" => {
-            Ok(Some(tls.with_danger_skip_domain_validation(true).with_danger_accept_invalid_certs(!checks_authority)))
-        }
-        "VERIFY_CA" => Ok(Some(tls.with_danger_skip_domain_validation(true))),
-        "VERIFY_IDENTITY" => Ok(Some(tls)),
-        _ => Err(AddressRefused::Tls { mode: mode.to_owned() }),
     }
 }
 
@@ -144,17 +117,6 @@ mod tests {
             assert_eq!((address.host(), address.port(), address.socket()), (host, port, None), "{text}");
             assert_eq!((address.user.as_str(), address.database.as_str()), ("app", "shop"));
         }
-        for (mode, expected) in [
-            ("preferred", None),
-            ("REQUIRED", Some((true, true))),
-            ("REQUIRED&ssl-ca=/etc/ca.pem", Some((false, true))),
-            ("verify_ca", Some((false, true))),
-            ("VERIFY_IDENTITY", Some((false, false))),
-        ] {
-            let address = format!("mysql://app@db/shop?ssl-mode={mode}").parse::<MysqlAddress>().unwrap();
-            let unchecked = address.tls.map(|tls| (tls.accept_invalid_certs(), tls.skip_domain_validation()));
-            assert_eq!(unchecked, expected, "{mode}");
-        }
         let address = "mysql://app@localhost/shop?socket=/run/db".parse::<MysqlAddress>().unwrap();
         assert_eq!(address.socket().as_deref(), Some("/run/db"));
         assert_eq!("mysql://app@localhost:3306/shop".parse::<MysqlAddress>().unwrap().socket(), None);
@@ -169,12 +131,15 @@ mod tests {
             ("mysql://app@db/shop?password=s3cret", AddressRefused::Password),
             ("mysql://db/shop", AddressRefused::Missing { missing: "user" }),
             ("mysql://app@db", AddressRefused::Missing { missing: "database" }),
-            ("mysql://app@db/shop?ssl-mode=REQUIERD", AddressRefused::Tls { mode: "REQUIERD".to_owned() }),
         ];
         for (address, refused) in table {
             let found = address.parse::<MysqlAddress>().unwrap_err();
             assert_eq!(found, refused, "{address}");
             assert!(!format!("{found} {found:?}").contains("s3cret"), "{found}");
+        }
+        for option in ["ssl-mode=REQUIERD", "ssl=maybe", "ssl-cipher=AES256-SHA", "sslmode=require"] {
+            let refused = format!("mysql://app@db/shop?{option}").parse::<MysqlAddress>().unwrap_err();
+            assert!(matches!(refused, AddressRefused::Unprotected(_)), "{refused}");
         }
         let unreadable = "mysql://app@db/shop?colour=red".parse::<MysqlAddress>().unwrap_err();
         assert!(matches!(unreadable, AddressRefused::Unreadable { .. }), "{unreadable}");

@@ -1,22 +1,35 @@
 //! A connection to the server that an address names. A password goes to the address that it was given for, and to no other (S13).
 
 use std::error::Error as _;
+use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use handfast_database::{PasswordFileIgnored, Secrets, in_parentheses, is_here, open_first_of};
+use handfast_database::{
+    DriverPanic, PasswordFileIgnored, Secrets, catch_panic, in_parentheses, is_here, open_first_of,
+};
 use handfast_protocol::ResourceName;
-use mysql_async::{Conn, Error, OptsBuilder};
+use handfast_tls::Connector;
+use handfast_tls::database::{DatabaseTls, TlsSettingError};
+use mysql_async::{Conn, DriverError, Error, Opts, OptsBuilder};
 use tokio::net::lookup_host;
 use tokio::time::{Instant, timeout_at};
+use tracing::warn;
 
 use crate::address::{AddressRefused, MysqlAddress};
+use crate::option_file;
 use crate::password::{Login, Lookup, find};
+use crate::protection::{Mode, Protection};
+use crate::relay::{Greeted, KEEPALIVE, RelayError};
 
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
     #[error(transparent)]
     Address(#[from] AddressRefused),
+    #[error(transparent)]
+    Tls(#[from] TlsSettingError),
+    #[error("{0}; does the user have an authentication plugin that the manual lists?")]
+    Panic(#[from] DriverPanic),
     #[error("{server} did not answer within {within:?}")]
     TimedOut { server: String, within: Duration },
     #[error("{}{}", mysql_text(cause), hint(cause, *is_here, resource, ignored.as_ref()))]
@@ -27,8 +40,13 @@ pub enum ConnectError {
 const DENIED: u16 = 1045;
 
 fn hint(cause: &Error, is_here: bool, resource: &ResourceName, ignored: Option<&PasswordFileIgnored>) -> String {
-    if !matches!(cause, Error::Server(said) if said.code == DENIED) {
-        return String::new();
+    match cause {
+        Error::Server(said) if said.code == DENIED => {}
+        Error::Driver(DriverError::UnknownAuthPlugin { .. } | DriverError::CleartextPluginDisabled) => {
+            return "; give the user one of mysql_native_password, caching_sha2_password and ed25519; sha256_password needs TLS"
+                .to_owned();
+        }
+        _ => return String::new(),
     }
     if !is_here {
         return "; a password for another machine needs ?ssl-mode=REQUIRED in the address, and a section with this host in ~/.my.cnf"
@@ -38,11 +56,17 @@ fn hint(cause: &Error, is_here: bool, resource: &ResourceName, ignored: Option<&
     format!("; a password comes from {variable}, MYSQL_PWD or ~/.my.cnf{ignored}")
 }
 
-/// A connection that is lost without a word is noticed after a while.
-const KEEPALIVE: Duration = Duration::from_secs(15);
-
 /// Connects, and no more: nothing is set and nothing is checked.
 pub async fn connect(
+    address: &MysqlAddress,
+    resource: &ResourceName,
+    secrets: &Secrets,
+    within: Duration,
+) -> Result<Conn, ConnectError> {
+    catch_panic(Box::pin(open(address, resource, secrets, within))).await?
+}
+
+async fn open(
     address: &MysqlAddress,
     resource: &ResourceName,
     secrets: &Secrets,
@@ -62,26 +86,69 @@ pub async fn connect(
     };
     let is_here = socket.is_some() || !addresses.is_empty() && addresses.iter().all(is_here);
     let (user, host, port) = (&address.user, address.host(), address.port());
-    let login = Login { resource, user, host, port, is_here, has_tls: address.tls.is_some() };
-    let Lookup { password, ignored } = find(secrets, login).await?;
+    // A socket has no TLS, whatever the options are.
+    let protection = match socket {
+        Some(_) => Protection { mode: Mode::Disabled, tls: DatabaseTls::default() },
+        None => {
+            let options = address.tls.with_files(&option_file::read_all(secrets), resource, host, port);
+            options.protection().map_err(AddressRefused::from)?
+        }
+    };
+    let login = Login { resource, user, host, port, is_here, has_tls: protection.mode == Mode::Required };
+    let Lookup { password, ignored } = find(secrets, login).await;
     let password = password.map(|password| String::from_utf8_lossy(password.as_bytes()).into_owned());
     // The crate would otherwise leave this address for a socket that the server names.
     let opts =
         OptsBuilder::from_opts(address.opts.clone()).prefer_socket(false).tcp_keepalive(Some(KEEPALIVE)).pass(password);
-    // The certificate has the server's name, and the connection is made to one of its addresses.
-    let tls = address.tls.clone().map(|tls| tls.with_danger_tls_hostname_override(Some(address.host().to_owned())));
-    let opts = opts.ssl_opts(tls.filter(|_| socket.is_none()));
     let connected = match socket {
         Some(socket) => timeout_at(end, Conn::new(opts.socket(Some(socket)))).await.map_err(timed_out)?,
         None => {
-            let open = |at: SocketAddr, _| {
-                let opts = opts.clone().ip_or_hostname(at.ip().to_string()).tcp_port(at.port());
-                Conn::new(opts.resolved_ips(Some([at.ip()])))
-            };
-            open_first_of(&addresses, end, open).await
+            let network = Network { opts: opts.into(), host, connector: protection.tls.connector()?, protection };
+            open_first_of(&addresses, end, |at, _| network.open(at)).await
         }
     };
     connected.map_err(|cause| failed(cause, is_here, ignored))
+}
+
+/// The login at a server on the network.
+struct Network<'a> {
+    opts: Opts,
+    /// The certificate has this name, and the connection is made to one of its addresses.
+    host: &'a str,
+    connector: Connector,
+    protection: Protection,
+}
+
+impl Network<'_> {
+    async fn open(&self, at: SocketAddr) -> Result<Conn, Error> {
+        let Protection { mode, tls } = &self.protection;
+        if *mode == Mode::Disabled {
+            return self.open_plain(at).await;
+        }
+        let greeted = Greeted::connect(at).await?;
+        if *mode == Mode::Required && !greeted.offers_tls() && !greeted.is_refused() {
+            let text = "the server offers no TLS, which ssl-mode, ssl-ca or another option of the address or of my.cnf asks \
+                        for; give the server a certificate, or end the address with ?ssl-mode=DISABLED";
+            return Err(io::Error::other(text).into());
+        }
+        let session = greeted.offers_tls().then_some((&self.connector, self.host));
+        match greeted.log_in(&self.opts, session).await {
+            Ok(conn) if session.is_some() => return Ok(conn),
+            // Without TLS the relay only costs time. The login was finished because a server blocks hosts that break many off.
+            Ok(conn) => conn.disconnect().await?,
+            Err(RelayError::Handshake(error)) if *mode == Mode::Preferred && *tls == DatabaseTls::default() => {
+                warn!(server = %at, %error, "TLS failed, so the connection is not encrypted");
+            }
+            Err(RelayError::Handshake(error)) => return Err(io::Error::other(format!("TLS failed: {error}")).into()),
+            Err(RelayError::Other(error)) => return Err(error),
+        }
+        self.open_plain(at).await
+    }
+
+    async fn open_plain(&self, at: SocketAddr) -> Result<Conn, Error> {
+        let opts = OptsBuilder::from_opts(self.opts.clone()).ip_or_hostname(at.ip().to_string()).tcp_port(at.port());
+        Conn::new(opts.resolved_ips(Some([at.ip()]))).await
+    }
 }
 
 fn host_and_port((host, port): (&str, u16)) -> String {

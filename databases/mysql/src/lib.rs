@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! address, connect, password   a connection to the server that an address names (S13)
+//! option_file, protection, relay   its TLS: where the options stand, what they ask for, and the session
 //! client        a transaction's work, and the commit that decides
 //! recipe, run   what a client sends to begin and end its work, in messages of several statements
 //! fault         whose fault a refusal is (P22)
@@ -17,8 +18,11 @@ mod coordinator;
 mod fault;
 pub mod limits;
 mod onlooker;
+mod option_file;
 mod password;
+mod protection;
 mod recipe;
+mod relay;
 mod run;
 mod tables;
 mod values;

@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use handfast_database::{LookError, Onlooker};
+use handfast_database::{LookError, Onlooker, Secrets};
+use handfast_protocol::ResourceName;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
-use tokio_postgres::{Client, Error, NoTls, SimpleQueryMessage};
+use tokio_postgres::{Client, Error, SimpleQueryMessage};
+
+use crate::connect::{Connected, Target, config_of, connect};
 
 /// Between two looks.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -27,13 +30,13 @@ impl PostgresOnlooker {
     /// Tries again for up to `within`, because a database needs a while after a crash.
     pub async fn connect(url: &str, within: Duration) -> Result<PostgresOnlooker, LookError> {
         let until = Instant::now() + within;
+        let config = config_of(url).map_err(failed)?;
+        let nobody = ResourceName::new("look").map_err(|error| LookError(error.into()))?;
+        let target = Target { resource: &nobody, address: url, config: &config, passwords_bound: true };
         loop {
-            match tokio_postgres::connect(url, NoTls).await {
-                Ok((client, connection)) => {
-                    let io = tokio::spawn(async move { drop(connection.await) }).abort_handle();
-                    return Ok(PostgresOnlooker { client, io });
-                }
-                Err(error) if Instant::now() > until => return Err(failed(error)),
+            match connect(target, &Secrets::from_environment(), within).await {
+                Ok(Connected { client, io, .. }) => return Ok(PostgresOnlooker { client, io: io.abort_handle() }),
+                Err(error) if Instant::now() > until => return Err(LookError(error.into())),
                 Err(_) => sleep(PAUSE * 10).await,
             }
         }

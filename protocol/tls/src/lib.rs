@@ -3,6 +3,7 @@
 //! All of it uses `ring`, which every function here names itself. So an application may choose another library for its own
 //! connections.
 
+pub mod database;
 mod fingerprint;
 mod trust;
 mod verifier;

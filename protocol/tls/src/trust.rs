@@ -1,10 +1,7 @@
 //! The servers that a client believes.
 
-use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 
 use crate::fingerprint::Fingerprint;
@@ -13,22 +10,15 @@ use crate::verifier::{Check, Verifier};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Trust {
-    /// Those with a certificate of an authority in this file, or else of one that this machine trusts. `SSL_CERT_FILE` names
-    /// another list for the machine.
-    Authorities { file: Option<PathBuf>, checks_name: bool },
+    /// Those with a certificate for their name, from an authority that this machine trusts. `SSL_CERT_FILE` names another list.
+    Authorities,
     /// The one server, or group of servers, whose authority has this key. Its names do not matter.
     Pinned(Fingerprint),
-    /// Any server. Nobody can listen, but somebody may stand between.
-    Anybody,
 }
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TrustError {
-    #[error("{} cannot be read as a list of certificates: {cause}", file.display())]
-    File { file: PathBuf, cause: rustls::pki_types::pem::Error },
-    #[error("{} has no certificate of an authority", file.display())]
-    Empty { file: PathBuf },
     #[error("this machine has no list of authorities that it trusts; name one with SSL_CERT_FILE")]
     NoSystem,
     #[error(transparent)]
@@ -39,14 +29,8 @@ impl Trust {
     /// The settings of a client that believes these servers.
     pub fn client_config(&self) -> Result<ClientConfig, TrustError> {
         let check = match self {
-            Trust::Authorities { file: Some(file), checks_name } => {
-                Check::Authorities { roots: Arc::new(in_file(file)?), checks_name: *checks_name }
-            }
-            Trust::Authorities { file: None, checks_name } => {
-                Check::Authorities { roots: of_machine()?, checks_name: *checks_name }
-            }
+            Trust::Authorities => Check::Authorities(of_machine()?),
             Trust::Pinned(fingerprint) => Check::Pinned(*fingerprint),
-            Trust::Anybody => Check::Nothing,
         };
         let provider = provider();
         let verifier = Verifier { check, algorithms: provider.signature_verification_algorithms };
@@ -54,15 +38,6 @@ impl Trust {
         let config = config.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
         Ok(config.with_no_client_auth())
     }
-}
-
-fn in_file(file: &Path) -> Result<RootCertStore, TrustError> {
-    let unreadable = |cause| TrustError::File { file: file.to_owned(), cause };
-    let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_file_iter(file).map_err(unreadable)? {
-        roots.add(certificate.map_err(unreadable)?)?;
-    }
-    if roots.is_empty() { Err(TrustError::Empty { file: file.to_owned() }) } else { Ok(roots) }
 }
 
 /// The machine's own list. It is long, so it is read once.

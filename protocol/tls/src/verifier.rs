@@ -13,9 +13,8 @@ use crate::fingerprint::Fingerprint;
 
 #[derive(Debug)]
 pub enum Check {
-    Authorities { roots: Arc<RootCertStore>, checks_name: bool },
+    Authorities(Arc<RootCertStore>),
     Pinned(Fingerprint),
-    Nothing,
 }
 
 #[derive(Debug)]
@@ -94,14 +93,11 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         match &self.check {
-            Check::Authorities { roots, checks_name } => {
+            Check::Authorities(roots) => {
                 self.check_signature(end_entity, roots, intermediates, now)?;
-                if *checks_name {
-                    verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
-                }
+                verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
             }
             Check::Pinned(pin) => self.check_pin(*pin, end_entity, intermediates, now)?,
-            Check::Nothing => {}
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -175,13 +171,10 @@ mod tests {
         let mut roots = RootCertStore::empty();
         roots.add(own[1].clone()).unwrap();
         let roots = Arc::new(roots);
-        let check = |checks_name| Check::Authorities { roots: Arc::clone(&roots), checks_name };
-        assert_eq!(checked(check(true), &own, "queue.example.org"), Ok(()));
-        assert!(checked(check(true), &own, "other.example.org").is_err());
-        assert_eq!(checked(check(false), &own, "other.example.org"), Ok(()));
-        assert!(checked(check(false), &other, "queue.example.org").is_err());
-        assert_eq!(checked(Check::Nothing, &other, "x"), Ok(()));
-        let unknown = checked(check(false), &other, "queue.example.org").unwrap_err();
+        let check = || Check::Authorities(Arc::clone(&roots));
+        assert_eq!(checked(check(), &own, "queue.example.org"), Ok(()));
+        assert!(checked(check(), &own, "other.example.org").is_err());
+        let unknown = checked(check(), &other, "queue.example.org").unwrap_err();
         assert!(unknown.contains("does not know the authority"), "{unknown}");
     }
 
@@ -200,7 +193,7 @@ mod tests {
         roots.add(listed[0].clone()).unwrap();
         roots.add(ended[0].clone()).unwrap();
         let roots = Arc::new(roots);
-        let check = || Check::Authorities { roots: Arc::clone(&roots), checks_name: true };
+        let check = || Check::Authorities(Arc::clone(&roots));
         assert_eq!(checked(check(), &listed, "queue.example.org"), Ok(()));
         assert!(checked(check(), &listed, "other.example.org").is_err());
         let unknown = checked(check(), &other, "queue.example.org").unwrap_err();

@@ -119,7 +119,7 @@ fn check_address(address: &str) -> Result<(String, Option<Trust>), Failure> {
     let url = Url::parse(address).map_err(|_| refused("it is no URL"))?;
     let trust = match (url.scheme(), url.fragment()) {
         ("http", None) => None,
-        ("https", None) => Some(Trust::Authorities { file: None, checks_name: true }),
+        ("https", None) => Some(Trust::Authorities),
         ("https", Some(pin)) => {
             let fingerprint = pin.parse::<Fingerprint>().map_err(|_| refused("no fingerprint stands behind its #"))?;
             Some(Trust::Pinned(fingerprint))

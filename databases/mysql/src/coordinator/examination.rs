@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use super::failure::{Failure, NO_TABLE};
 use super::session::Session;
 use crate::address::MysqlAddress;
-use crate::connect::is_elsewhere;
+use crate::connect::{ConnectError, is_elsewhere};
 use crate::recipe::RECIPE;
 use crate::tables::{Tables, quoted};
 
@@ -19,6 +19,7 @@ pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
     if let Err(failure) = looked.unwrap_or(Err(Failure::TimedOut)) {
         let remedy = match &failure {
             Failure::Address(_) => "name another address",
+            Failure::NotConnected(ConnectError::Address(_) | ConnectError::Tls(_)) => "then try again",
             _ if findings.is_empty() => {
                 "check that the server runs, that it listens at this host and port, and that this user may log in"
             }
@@ -44,12 +45,12 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
         let what = format!("this {product} is older than {major}.{minor}.{patch}");
         findings.push(Finding::bad(what, "use a later one"));
     }
-    if address.tls.is_none()
-        && let Some(elsewhere) = is_elsewhere(&address).await
-    {
+    if let Some(version) = status(&mut session, "Ssl_version").await?.filter(|version| !version.is_empty()) {
+        findings.push(Finding::good(format!("the connection is encrypted with {version}")));
+    } else if let Some(elsewhere) = is_elsewhere(&address).await {
         findings.push(Finding::noted(
             format!("{elsewhere} is another machine, and the connection is not encrypted: others on the way can read the rows"),
-            "use a network that you trust, or a tunnel",
+            "give the server a certificate, and use ssl-mode=VERIFY_IDENTITY",
         ));
     }
     settings(&mut session, findings).await?;
@@ -72,6 +73,11 @@ async fn settings(session: &mut Session, findings: &mut Vec<Finding>) -> Result<
         "read_only is on: the server only reads",
         "give the address of the primary",
     ));
+    if status(session, "Innodb_redo_log_enabled").await?.as_deref() == Some("OFF") {
+        let what = "the redo log is disabled: a crash can lose commits and damage the whole server";
+        findings.push(Finding::bad(what, "run ALTER INSTANCE ENABLE INNODB REDO_LOG"));
+        return Ok(());
+    }
     let remedy = match flush {
         1 => "run SET GLOBAL sync_binlog = 1, and set it in the server's configuration",
         _ => "run SET GLOBAL innodb_flush_log_at_trx_commit = 1, and set it in the server's configuration",
@@ -85,6 +91,12 @@ async fn settings(session: &mut Session, findings: &mut Vec<Finding>) -> Result<
         remedy,
     ));
     Ok(())
+}
+
+/// `None` if this server has no such status variable.
+async fn status(session: &mut Session, name: &str) -> Result<Option<String>, Failure> {
+    let row: Option<(String, String)> = session.conn.query_first(format!("SHOW STATUS LIKE '{name}'")).await?;
+    Ok(row.map(|(_, value)| value))
 }
 
 /// A trigger looks there whether work that took too long has waited for rows (P22).

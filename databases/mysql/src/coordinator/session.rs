@@ -25,7 +25,7 @@ impl Session {
         let (lock, idle) = (LOCK_TIMEOUT.as_secs(), (SESSION_IDLE * 2).as_secs());
         let set = format!(
             "SET NAMES utf8mb4; SET SESSION autocommit = 1, SESSION completion_type = 'NO_CHAIN', SESSION wait_timeout = {idle}, \
-             SESSION lock_wait_timeout = {lock}, SESSION innodb_lock_wait_timeout = {lock}; \
+             SESSION lock_wait_timeout = {lock}, SESSION innodb_lock_wait_timeout = {lock}, SESSION sql_safe_updates = 0; \
              SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED, READ WRITE"
         );
         session.run(&set).await.result?;

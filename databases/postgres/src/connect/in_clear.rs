@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_postgres::tls::{ChannelBinding, TlsStream};
 
 /// `AuthenticationCleartextPassword`, whole.
 const ASKS_IN_CLEAR: [u8; 9] = [b'R', 0, 0, 0, 8, 0, 0, 0, 3];
@@ -23,6 +24,11 @@ impl<S> NeverInClear<S> {
         NeverInClear { stream, alike: Some(0) }
     }
 
+    /// For a server that may have the password in clear.
+    pub fn unwatched(stream: S) -> NeverInClear<S> {
+        NeverInClear { stream, alike: None }
+    }
+
     fn look(&mut self, bytes: &[u8]) -> io::Result<()> {
         let Some(alike) = self.alike else { return Ok(()) };
         let expected = &ASKS_IN_CLEAR[alike..];
@@ -33,7 +39,7 @@ impl<S> NeverInClear<S> {
         }
         Err(io::Error::new(
             io::ErrorKind::PermissionDenied,
-            "it asks for the password in clear, which is sent to this machine only; let it ask for scram-sha-256 (pg_hba.conf)",
+            "it asks for the password in clear, which is sent to this machine only; let it ask for scram-sha-256 (pg_hba.conf), or use sslmode=verify-full",
         ))
     }
 }
@@ -57,6 +63,12 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for NeverInClear<S> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+impl<S: TlsStream + Unpin> TlsStream for NeverInClear<S> {
+    fn channel_binding(&self) -> ChannelBinding {
+        self.stream.channel_binding()
     }
 }
 

@@ -1,10 +1,12 @@
 //! Connects to the server of an address that takes writes. Each server, and each address of its name, has its share of the time:
 //! one that is dead or a standby does not keep the others from being tried.
 
+mod handshake;
 mod in_clear;
 mod password;
 mod protection;
 mod server;
+mod settings;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,7 +14,7 @@ use std::time::Duration;
 
 use handfast_database::{Password, PasswordElsewhere, PasswordFileIgnored, Secrets, in_parentheses, is_here, share};
 use handfast_protocol::ResourceName;
-use handfast_tls::{Trust, TrustError};
+use handfast_tls::database::TlsSettingError;
 use rustls::ClientConfig;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -20,17 +22,23 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 use tokio_postgres::config::SslMode;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, Connection, Error, NoTls, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use tracing::debug;
 
+use handshake::Handshake;
 use in_clear::NeverInClear;
 use password::Login;
-use protection::{asked, trust};
+use protection::{Mode, Protection};
 use server::Server;
+use settings::Settings;
 
-pub use protection::{Unprotected, asked_by_address, config_of};
+use crate::coordinator::postgres_words;
+
+pub use protection::{Unprotected, check_address};
 pub use server::is_elsewhere;
+pub use settings::config_of;
 
 /// The database of a resource.
 #[derive(Debug, Clone, Copy)]
@@ -53,6 +61,8 @@ pub struct Connected {
     pub server: String,
     /// The settings of a protected connection. A cancellation needs another one.
     pub tls: Option<Arc<ClientConfig>>,
+    /// The reason why `sslmode=prefer` went on without TLS, unless the server has none.
+    pub tls_failure: Option<String>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -60,7 +70,7 @@ pub enum ConnectError {
     #[error(transparent)]
     Unprotected(#[from] Unprotected),
     #[error(transparent)]
-    Trust(#[from] TrustError),
+    Trust(#[from] TlsSettingError),
     #[error(transparent)]
     PasswordElsewhere(#[from] PasswordElsewhere),
     #[error("{server} did not answer within {within:?}")]
@@ -77,9 +87,8 @@ pub async fn connect(target: Target<'_>, secrets: &Secrets, within: Duration) ->
     let end = Instant::now() + within;
     // `connect_timeout` of the address, where 0 means none.
     let most = target.config.get_connect_timeout().copied().filter(|most| !most.is_zero()).unwrap_or(within);
-    let trust = trust(target.address, secrets)?;
-    let tls = trust.as_ref().map(Trust::client_config).transpose()?.map(Arc::new);
-    let mut search = Search { target, tls, standby: None, failure: ConnectError::NoServer };
+    let settings = Settings::of(target.address, secrets)?;
+    let mut search = Search { target, settings, standby: None, failure: ConnectError::NoServer };
     for (at, server) in servers.iter().enumerate() {
         let share = share(end, servers.len() - at).min(Instant::now() + most);
         if let Some(connected) = search.try_server(server, secrets, servers.len() == 1, share).await {
@@ -94,8 +103,7 @@ pub async fn connect(target: Target<'_>, secrets: &Secrets, within: Duration) ->
 
 struct Search<'a> {
     target: Target<'a>,
-    /// For servers on the network, if somebody asked for it.
-    tls: Option<Arc<ClientConfig>>,
+    settings: Settings,
     standby: Option<Connected>,
     /// The last one.
     failure: ConnectError,
@@ -109,10 +117,6 @@ impl Search<'_> {
         is_only: bool,
         end: Instant,
     ) -> Option<Connected> {
-        if let Err(error) = asked(self.target.address, secrets, server.is_unix_socket()) {
-            self.failure = error.into();
-            return None;
-        }
         let found = timeout_at(end, server.addresses()).await;
         // The driver reports a name that has no address.
         let addresses = found.ok().and_then(Result::ok).unwrap_or_default();
@@ -120,7 +124,7 @@ impl Search<'_> {
         let login = match self.login(server, secrets, is_here).await {
             Ok(login) => login,
             Err(error) => {
-                self.failure = error.into();
+                self.failure = error;
                 return None;
             }
         };
@@ -146,7 +150,8 @@ impl Search<'_> {
         server: &'s Server,
         secrets: &Secrets,
         is_here: bool,
-    ) -> Result<ServerLogin<'s>, PasswordElsewhere> {
+    ) -> Result<ServerLogin<'s>, ConnectError> {
+        let protection = Protection::of(&self.settings, server.is_unix_socket())?;
         let Target { resource, config, passwords_bound, .. } = self.target;
         let hosts = server.names_in_password_file(passwords_bound);
         let user = config.get_user().unwrap_or_default();
@@ -160,8 +165,13 @@ impl Search<'_> {
         };
         let found = password::find(secrets, &login).await?;
         let may_go_in_clear = is_here || !passwords_bound;
-        let tls = self.tls.clone().filter(|_| !server.is_unix_socket());
-        Ok(ServerLogin { server, password: found.password, ignored: found.ignored, may_go_in_clear, tls })
+        let (tls, tls_failure) = match protection.client_config() {
+            Ok(tls) => (tls.map(Arc::new), None),
+            Err(error) if protection.mode == Mode::Require => return Err(error.into()),
+            Err(error) => (None, Some(error.to_string())),
+        };
+        let (password, ignored) = (found.password, found.ignored);
+        Ok(ServerLogin { server, password, ignored, may_go_in_clear, protection, tls, tls_failure })
     }
 
     /// Returns the connection, and whether it takes writes. The only server is not asked, because there is no other to turn to.
@@ -171,37 +181,7 @@ impl Search<'_> {
         address: Option<SocketAddr>,
         is_only: bool,
     ) -> Result<(Connected, bool), Error> {
-        let mut config = login.server.config(self.target.config, address);
-        if let Some(tls) = &login.tls {
-            config.ssl_mode(SslMode::Require);
-            if let Some(password) = &login.password {
-                config.password(password.as_bytes());
-            }
-            let connected = login.spawn(config.connect(connector(tls)).await?);
-            let takes_writes = is_only || takes_writes(&connected.client).await?;
-            return Ok((connected, takes_writes));
-        }
-        let stream = match address.filter(|_| !login.may_go_in_clear) {
-            Some(address) => TcpStream::connect(address).await.ok(),
-            None => None,
-        };
-        let connected = match stream {
-            Some(stream) => {
-                prepare(&stream, &config);
-                if let Some(password) = &login.password {
-                    config.password(password.as_bytes());
-                }
-                login.spawn(config.connect_raw(NeverInClear::new(stream), NoTls).await?)
-            }
-            None => {
-                // The driver has the best words for why there is no connection. If it connects after all, that server gets no
-                // password.
-                if let Some(password) = login.password.as_ref().filter(|_| login.may_go_in_clear) {
-                    config.password(password.as_bytes());
-                }
-                login.spawn(config.connect(NoTls).await?)
-            }
-        };
+        let connected = login.open(&login.server.config(self.target.config, address), address).await?;
         let takes_writes = is_only || takes_writes(&connected.client).await?;
         Ok((connected, takes_writes))
     }
@@ -213,10 +193,73 @@ struct ServerLogin<'a> {
     password: Option<Password>,
     ignored: Option<PasswordFileIgnored>,
     may_go_in_clear: bool,
+    protection: Protection,
     tls: Option<Arc<ClientConfig>>,
+    /// The reason why `tls` is missing although the mode allows it.
+    tls_failure: Option<String>,
 }
 
 impl ServerLogin<'_> {
+    /// Tries with and without TLS, in the order of the mode.
+    async fn open(&self, config: &Config, address: Option<SocketAddr>) -> Result<Connected, Error> {
+        let Some(tls) = &self.tls else { return self.open_plain(config, address).await };
+        let mode = self.protection.mode;
+        // Anybody on the way can answer a connection that only prefers TLS, so the rule about passwords holds inside it, too.
+        let handshake = Handshake::new(Arc::clone(tls), self.may_go_in_clear || mode == Mode::Require);
+        match mode {
+            Mode::Disable => self.open_plain(config, address).await,
+            Mode::Require => self.open_tls(config, SslMode::Require, &handshake).await,
+            Mode::Allow => match self.open_plain(config, address).await {
+                Err(refused) if refused.as_db_error().is_some() => {
+                    let second = self.open_tls(config, SslMode::Require, &handshake).await;
+                    second.map_err(|error| if handshake.has_begun() { more_telling(refused, error) } else { refused })
+                }
+                first => first,
+            },
+            Mode::Prefer => {
+                // The driver goes on in the same socket if the server has no TLS. There nothing would watch over the password.
+                let first = if self.may_go_in_clear { SslMode::Prefer } else { SslMode::Require };
+                match self.open_tls(config, first, &handshake).await {
+                    Err(failure) if handshake.has_begun() => match self.open_plain(config, address).await {
+                        Ok(connected) => Ok(Connected { tls_failure: Some(postgres_words(&failure)), ..connected }),
+                        Err(error) => Err(more_telling(failure, error)),
+                    },
+                    Err(_) if first == SslMode::Require => self.open_plain(config, address).await,
+                    result => result,
+                }
+            }
+        }
+    }
+
+    async fn open_tls(&self, config: &Config, mode: SslMode, handshake: &Handshake) -> Result<Connected, Error> {
+        let mut config = self.with_password(config);
+        config.ssl_mode(mode).channel_binding(self.protection.channel_binding);
+        let connected = self.spawn(config.connect(handshake.clone()).await?);
+        Ok(Connected { tls: self.tls.clone().filter(|_| handshake.has_begun()), ..connected })
+    }
+
+    async fn open_plain(&self, config: &Config, address: Option<SocketAddr>) -> Result<Connected, Error> {
+        if self.may_go_in_clear {
+            return Ok(self.spawn(self.with_password(config).connect(NoTls).await?));
+        }
+        if let Some(address) = address
+            && let Ok(stream) = TcpStream::connect(address).await
+        {
+            prepare(&stream, config);
+            return Ok(self.spawn(self.with_password(config).connect_raw(NeverInClear::new(stream), NoTls).await?));
+        }
+        // The driver has the best words for why there is no connection. If it connects after all, that server gets no password.
+        Ok(self.spawn(config.connect(NoTls).await?))
+    }
+
+    fn with_password(&self, config: &Config) -> Config {
+        let mut config = config.clone();
+        if let Some(password) = &self.password {
+            config.password(password.as_bytes());
+        }
+        config
+    }
+
     fn name(&self) -> String {
         format!("{}:{}", self.server.name(), self.server.port())
     }
@@ -234,8 +277,13 @@ impl ServerLogin<'_> {
                 debug!(server = %name, %error, "connection lost");
             }
         });
-        Connected { client, io, server, tls: self.tls.clone() }
+        Connected { client, io, server, tls: None, tls_failure: self.tls_failure.clone() }
     }
+}
+
+/// Of two attempts, the second one's error, unless it only says that `pg_hba.conf` has no line for that kind of connection.
+fn more_telling(first: Error, second: Error) -> Error {
+    if second.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION) { first } else { second }
 }
 
 /// The driver takes the settings of TLS in this form.

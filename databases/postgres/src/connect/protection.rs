@@ -1,179 +1,221 @@
-//! Settings that ask for a protected connection: parameters of an address, and the variables that mean the same for every program
-//! that uses PostgreSQL's own library. TLS is made as they ask. A setting that cannot be honoured is refused. None is ignored.
+//! The protection that libpq's settings ask for. A setting is honoured, or refused by its name. None is ignored.
 
 use std::path::PathBuf;
 
-use handfast_database::Secrets;
-use handfast_tls::Trust;
-use tokio_postgres::{Config, Error};
+use handfast_tls::database::{ClientIdentity, DatabaseTls, TlsSettingError, TlsVersion, Verification};
+use rustls::ClientConfig;
+use tokio_postgres::config::ChannelBinding;
 
-/// The certificates that PostgreSQL's own programs trust if no setting names others.
-const ROOTS: &str = ".postgresql/root.crt";
-
-/// Parameters that the driver does not know, or knows fewer values of.
-const OURS: [&str; 2] = ["sslmode", "sslrootcert"];
-
-/// The settings of an address for the driver. TLS is not among them: see [`trust`].
-pub fn config_of(address: &str) -> Result<Config, Error> {
-    let Some((server, query)) = address.split_once('?') else { return address.parse() };
-    let is_ours = |setting: &&str| setting.split_once('=').is_some_and(|(name, _)| OURS.contains(&name));
-    let rest: Vec<&str> = query.split('&').filter(|setting| !setting.is_empty() && !is_ours(setting)).collect();
-    if rest.is_empty() { server.parse() } else { format!("{server}?{}", rest.join("&")).parse() }
-}
-
-/// The servers to believe, if somebody asked for TLS. The words are those of PostgreSQL's library.
-pub fn trust(address: &str, secrets: &Secrets) -> Result<Option<Trust>, Unprotected> {
-    let setting = |name, variable| parameter(address, name).or_else(|| secrets.variable(variable)).unwrap_or_default();
-    let (mode, roots) = (setting("sslmode", "PGSSLMODE"), setting("sslrootcert", "PGSSLROOTCERT"));
-    let usual = || secrets.home().map(|home| home.join(ROOTS)).filter(|path| path.exists());
-    let file = match roots {
-        "" => usual(),
-        "system" => None,
-        path => Some(PathBuf::from(path)),
-    };
-    Ok(match mode {
-        // As in the library, this word means the full check.
-        "" | "prefer" | "require" | "verify-full" if roots == "system" => {
-            Some(Trust::Authorities { file: None, checks_name: true })
-        }
-        "" | "disable" | "allow" | "prefer" => None,
-        "require" if file.is_none() => Some(Trust::Anybody),
-        "require" | "verify-ca" => Some(Trust::Authorities { file, checks_name: false }),
-        "verify-full" => Some(Trust::Authorities { file, checks_name: true }),
-        other => return Err(Unprotected { setting: format!("sslmode={other}") }),
-    })
-}
+use super::settings::{Setting, Settings};
 
 /// A connection that would not be as protected as somebody asked for.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "{setting} asks for a protected connection, which Handfast cannot make yet; use a database on this machine, or a tunnel to it, and leave the setting out"
-)]
+#[error("{setting} {reason}")]
 pub struct Unprotected {
     /// `NAME=VALUE`.
     pub setting: String,
+    pub reason: &'static str,
 }
 
-struct Setting {
-    parameter: &'static str,
-    variable: &'static str,
-    /// Unknown values ask for it, too: somebody may have misspelt one.
-    asks: fn(&str) -> bool,
-    over: Over,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    Disable,
+    /// TLS if the server refuses a connection without it.
+    Allow,
+    /// TLS first. If it fails, or the server refuses the login over it, a connection without it follows.
+    Prefer,
+    Require,
 }
 
-#[derive(PartialEq)]
-enum Over {
-    Network,
-    UnixSocket,
-    Both,
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Protection {
+    pub mode: Mode,
+    tls: DatabaseTls,
+    sends_host_name: bool,
+    pub channel_binding: ChannelBinding,
 }
 
-/// As in <https://www.postgresql.org/docs/current/libpq-envars.html>.
-const SETTINGS: [Setting; 7] = [
-    Setting { parameter: "requiressl", variable: "PGREQUIRESSL", asks: |value| value != "0", over: Over::Network },
-    Setting {
-        parameter: "sslcertmode",
-        variable: "PGSSLCERTMODE",
-        asks: |value| !matches!(value, "disable" | "allow"),
-        over: Over::Network,
-    },
-    Setting {
-        parameter: "sslnegotiation",
-        variable: "PGSSLNEGOTIATION",
-        asks: |value| value != "postgres",
-        over: Over::Network,
-    },
-    Setting {
-        parameter: "channel_binding",
-        variable: "PGCHANNELBINDING",
-        asks: |value| !matches!(value, "disable" | "prefer"),
-        over: Over::Both,
-    },
-    Setting {
-        parameter: "gssencmode",
-        variable: "PGGSSENCMODE",
-        asks: |value| !matches!(value, "disable" | "prefer"),
-        over: Over::Both,
-    },
-    Setting { parameter: "require_auth", variable: "PGREQUIREAUTH", asks: |_| true, over: Over::Both },
-    Setting { parameter: "requirepeer", variable: "PGREQUIREPEER", asks: |_| true, over: Over::UnixSocket },
+/// The settings with a fixed list of values.
+const VALUES: [(&str, &[&str], &str); 8] = [
+    (
+        "sslmode",
+        &["disable", "allow", "prefer", "require", "verify-ca", "verify-full"],
+        "is unknown; there are: disable, allow, prefer, require, verify-ca and verify-full",
+    ),
+    ("requiressl", &["0", "1"], "is unknown; use sslmode"),
+    ("sslsni", &["0", "1"], "is unknown; there are: 0 and 1"),
+    ("channel_binding", &["disable", "prefer", "require"], "is unknown; there are: disable, prefer and require"),
+    ("gssencmode", &["disable", "prefer"], "is not supported; use sslmode=verify-full in its place"),
+    ("require_auth", &[], "is not supported; channel_binding=require in its place allows SCRAM alone"),
+    ("sslcertmode", &["disable", "allow"], "is not supported; leave it out, and set clientcert in pg_hba.conf"),
+    ("sslnegotiation", &["postgres"], "is not supported; leave it out, and keep sslmode"),
 ];
 
-/// Refuses the first parameter of `address` that asks for protection over the network.
-pub fn asked_by_address(address: &str) -> Result<(), Unprotected> {
-    refuse(address, |_| None, false)
+/// Refuses a parameter of `address` that no environment can make usable.
+pub fn check_address(address: &str) -> Result<(), Unprotected> {
+    let settings = Settings::of_address(address);
+    check_values(&settings)?;
+    only_version(&settings).map(drop)
 }
 
-/// Refuses the first setting that asks for protection. A parameter of the address comes before the variable of the same meaning.
-pub fn asked(address: &str, secrets: &Secrets, over_unix_socket: bool) -> Result<(), Unprotected> {
-    refuse(address, |variable| secrets.variable(variable), over_unix_socket)
-}
-
-fn refuse<'a>(
-    address: &str,
-    variable: impl Fn(&str) -> Option<&'a str>,
-    over_unix_socket: bool,
-) -> Result<(), Unprotected> {
-    let other = if over_unix_socket { Over::Network } else { Over::UnixSocket };
-    for setting in SETTINGS.iter().filter(|setting| setting.over != other) {
-        let said = match parameter(address, setting.parameter) {
-            Some(value) => Some((setting.parameter, value)),
-            None => variable(setting.variable).map(|value| (setting.variable, value)),
-        };
-        if let Some((name, value)) = said.filter(|(_, value)| !value.is_empty() && (setting.asks)(value)) {
-            return Err(Unprotected { setting: format!("{name}={value}") });
+fn check_values(settings: &Settings) -> Result<(), Unprotected> {
+    for (parameter, allowed, reason) in VALUES {
+        if let Some(setting) = settings.get(parameter).filter(|setting| !allowed.contains(&setting.value.as_str())) {
+            return Err(setting.refused(reason));
         }
     }
     Ok(())
 }
 
-fn parameter<'a>(address: &'a str, name: &str) -> Option<&'a str> {
-    let (_, query) = address.split_once('?')?;
-    query.split('&').find_map(|pair| pair.split_once('=').filter(|(key, _)| *key == name).map(|(_, value)| value))
+impl Protection {
+    /// As in libpq, a Unix socket has no TLS, whatever the settings are.
+    pub fn of(settings: &Settings, is_unix_socket: bool) -> Result<Protection, Unprotected> {
+        check_values(settings)?;
+        if let Some(peer) = settings.get("requirepeer").filter(|_| is_unix_socket) {
+            return Err(
+                peer.refused("is not supported; leave it out, and let only the server write the socket's directory")
+            );
+        }
+        let mode = if is_unix_socket { Mode::Disable } else { mode(settings) };
+        let channel_binding = match settings.get("channel_binding") {
+            Some(setting) if setting.value == "require" && mode == Mode::Disable => {
+                return Err(setting.refused("needs TLS, which a Unix socket and sslmode=disable do not have"));
+            }
+            Some(setting) if setting.value == "require" => ChannelBinding::Require,
+            Some(setting) if setting.value == "disable" => ChannelBinding::Disable,
+            _ => ChannelBinding::Prefer,
+        };
+        let tls = match mode {
+            Mode::Disable => DatabaseTls::default(),
+            _ => DatabaseTls {
+                verification: verification(settings)?,
+                identity: identity(settings)?,
+                only_version: only_version(settings)?,
+            },
+        };
+        Ok(Protection { mode, tls, sends_host_name: !settings.is("sslsni", "0"), channel_binding })
+    }
+
+    /// `None` if TLS is disabled.
+    pub fn client_config(&self) -> Result<Option<ClientConfig>, TlsSettingError> {
+        if self.mode == Mode::Disable {
+            return Ok(None);
+        }
+        let mut config = self.tls.client_config()?;
+        config.enable_sni = self.sends_host_name;
+        Ok(Some(config))
+    }
+}
+
+fn mode(settings: &Settings) -> Mode {
+    let needs_tls = settings.is("sslrootcert", "system") || settings.is("channel_binding", "require");
+    match settings.get("sslmode").map_or("prefer", |mode| &mode.value) {
+        _ if settings.is("requiressl", "1") => Mode::Require,
+        "disable" => Mode::Disable,
+        "allow" if !needs_tls => Mode::Allow,
+        "prefer" if !needs_tls => Mode::Prefer,
+        _ => Mode::Require,
+    }
+}
+
+fn verification(settings: &Settings) -> Result<Option<Verification>, Unprotected> {
+    let lists: Vec<&Setting> = ["sslcrl", "sslcrldir"].iter().filter_map(|name| settings.get(name)).collect();
+    let checks_name = settings.is("sslmode", "verify-full") || settings.is("sslrootcert", "system");
+    let roots = settings.file("sslrootcert", "root.crt").filter(|_| !settings.is("sslrootcert", "system"));
+    if roots.is_none() && !checks_name {
+        // Anybody gets a certificate from one of the machine's authorities, so without the name they prove nothing.
+        let needs_roots = settings.get("sslmode").filter(|mode| mode.value == "verify-ca").or(lists.first().copied());
+        return match needs_roots {
+            Some(setting) => Err(setting.refused(
+                "needs a root certificate; name its file in sslrootcert or PGSSLROOTCERT, or use sslmode=verify-full",
+            )),
+            None => Ok(None),
+        };
+    }
+    let revocation_lists = match lists.is_empty() {
+        true => settings.file("sslcrl", "root.crl").into_iter().collect(),
+        false => lists.iter().map(|list| PathBuf::from(&list.value)).collect(),
+    };
+    Ok(Some(Verification { roots: roots.into_iter().collect(), revocation_lists, checks_name }))
+}
+
+fn identity(settings: &Settings) -> Result<Option<ClientIdentity>, Unprotected> {
+    let certificate = settings.file("sslcert", "postgresql.crt").filter(|_| !settings.is("sslcertmode", "disable"));
+    let Some(certificate) = certificate else { return Ok(None) };
+    let key = settings.file("sslkey", "postgresql.key").ok_or_else(|| Unprotected {
+        setting: format!("sslcert={}", certificate.display()),
+        reason: "needs a key; name its file in sslkey or PGSSLKEY",
+    })?;
+    Ok(Some(ClientIdentity { certificate, key }))
+}
+
+fn only_version(settings: &Settings) -> Result<Option<TlsVersion>, Unprotected> {
+    const VERSIONS: [&str; 4] = ["TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"];
+    let minor = |setting: &Setting| {
+        let minor = VERSIONS.iter().position(|version| version.eq_ignore_ascii_case(&setting.value));
+        minor.ok_or_else(|| setting.refused("is unknown; there are: TLSv1.2 and TLSv1.3"))
+    };
+    let least = settings.get("ssl_min_protocol_version").map(minor).transpose()?.unwrap_or(2).max(2);
+    match settings.get("ssl_max_protocol_version") {
+        Some(most) if minor(most)? < least => Err(most.refused("is below TLSv1.2, or below ssl_min_protocol_version")),
+        Some(most) if minor(most)? == 2 => Ok(Some(TlsVersion::V1_2)),
+        _ => Ok((least == 3).then_some(TlsVersion::V1_3)),
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use handfast_database::Secrets;
+
     use super::*;
+    use crate::connect::config_of;
+
+    fn protection(query: &str, variables: &[(&str, &str)], is_unix_socket: bool) -> Result<Protection, Unprotected> {
+        let secrets = Secrets::given(variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).into())));
+        Protection::of(&Settings::of(&format!("postgres://app@db/shop{query}"), &secrets)?, is_unix_socket)
+    }
 
     #[test]
-    fn a_setting_that_asks_for_protection_is_refused_and_never_ignored() {
+    fn a_setting_that_cannot_be_honoured_is_refused_by_its_name() {
         let table = [
-            ("", "PGSSLNEGOTIATION", "direct", [true, false]),
-            ("?a=b&sslcertmode=require", "PGSSLCERTMODE", "disable", [true, false]),
-            ("", "PGCHANNELBINDING", "require", [true, true]),
-            ("", "PGGSSENCMODE", "require", [true, true]),
-            ("", "PGREQUIREAUTH", "scram-sha-256", [true, true]),
-            ("", "PGREQUIREPEER", "postgres", [false, true]),
-            ("", "PGAPPNAME", "require", [false, false]),
+            ("PGSSLMODE", "verify-ful", [true, true]),
+            ("PGSSLMODE", "verify-ca", [true, false]),
+            ("PGSSLCRL", "/etc/crl.pem", [true, false]),
+            ("PGSSLNEGOTIATION", "direct", [true, true]),
+            ("PGSSLCERTMODE", "require", [true, true]),
+            ("PGSSLMAXPROTOCOLVERSION", "TLSv1.1", [true, false]),
+            ("PGCHANNELBINDING", "require", [false, true]),
+            ("PGGSSENCMODE", "require", [true, true]),
+            ("PGREQUIREAUTH", "scram-sha-256", [true, true]),
+            ("PGREQUIREPEER", "postgres", [false, true]),
+            ("PGSERVICE", "in no file", [true, true]),
+            ("PGAPPNAME", "require", [false, false]),
         ];
-        for (query, variable, value, refused) in table {
-            let address = format!("postgres://app@db/shop{query}");
-            let secrets = Secrets::given([(variable.to_owned(), value.into())]);
-            let found = [false, true].map(|over_unix_socket| asked(&address, &secrets, over_unix_socket).is_err());
-            assert_eq!(found, refused, "{query} {variable}={value}");
+        for (variable, value, refused) in table {
+            let found = [false, true].map(|is_socket| protection("", &[(variable, value)], is_socket).err());
+            let expected = refused.map(|is_refused| is_refused.then(|| format!("{variable}={value}")));
+            assert_eq!(found.map(|error| error.map(|error| error.setting)), expected);
         }
     }
 
     #[test]
-    fn tls_is_made_as_the_settings_of_postgresql_ask() {
-        let authorities = |file: Option<&str>, checks_name| {
-            Ok(Some(Trust::Authorities { file: file.map(PathBuf::from), checks_name }))
-        };
+    fn the_address_comes_before_the_variables() {
         let table = [
-            ("", "", Ok(None)),
-            ("?sslmode=prefer", "require", Ok(None)),
-            ("", "require", Ok(Some(Trust::Anybody))),
-            ("?sslmode=verify-full", "", authorities(None, true)),
-            ("?sslrootcert=system", "", authorities(None, true)),
-            ("?a=b&sslmode=verify-ca&sslrootcert=/etc/ca.pem", "disable", authorities(Some("/etc/ca.pem"), false)),
-            ("?sslrootcert=/etc/ca.pem&sslmode=require", "", authorities(Some("/etc/ca.pem"), false)),
-            ("?sslmode=verify-ful", "", Err(Unprotected { setting: "sslmode=verify-ful".to_owned() })),
+            ("", "", Mode::Prefer, None),
+            ("?sslmode=prefer", "require", Mode::Prefer, None),
+            ("", "require", Mode::Require, None),
+            ("?sslmode=disable&ssl%6Dode=require", "", Mode::Require, None),
+            ("?requiressl=1", "", Mode::Require, None),
+            ("?sslmode=verify-full", "", Mode::Require, Some((None, true))),
+            ("?sslrootcert=system", "verify-ca", Mode::Require, Some((None, true))),
+            ("?sslmode=verify-ca&sslrootcert=%2Fa+b.pem", "disable", Mode::Require, Some((Some("/a+b.pem"), false))),
+            ("?sslrootcert=/ca.pem&sslmode=require", "", Mode::Require, Some((Some("/ca.pem"), false))),
         ];
-        for (query, mode, expected) in table {
-            let secrets = Secrets::given([("PGSSLMODE".to_owned(), mode.into())]);
-            assert_eq!(trust(&format!("postgres://app@db/shop{query}"), &secrets), expected, "{query} {mode}");
+        for (query, variable, mode, expected) in table {
+            let found = protection(query, &[("PGSSLMODE", variable)], false).unwrap();
+            let checks = found.tls.verification.as_ref();
+            let checks = checks.map(|checks| (checks.roots.first().and_then(|path| path.to_str()), checks.checks_name));
+            assert_eq!((found.mode, checks), (mode, expected), "{query} {variable}");
         }
         let address = "postgres://app@db/shop?sslmode=verify-full&connect_timeout=3&sslrootcert=/etc/ca.pem";
         assert_eq!(config_of(address).unwrap(), "postgres://app@db/shop?connect_timeout=3".parse().unwrap());

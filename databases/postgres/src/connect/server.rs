@@ -79,7 +79,7 @@ impl Server {
     /// The settings of `all` for this server alone, at one of its addresses. The password is left out.
     pub fn config(&self, all: &Config, address: Option<SocketAddr>) -> Config {
         let mut config = Config::new();
-        config.ssl_mode(SslMode::Disable).channel_binding(all.get_channel_binding()).port(self.port);
+        config.ssl_mode(SslMode::Disable).port(self.port);
         match &self.host {
             Some(Host::Tcp(name)) => {
                 config.host(name);
@@ -88,7 +88,10 @@ impl Server {
             Some(Host::Unix(directory)) => {
                 config.host_path(directory);
             }
-            None => {}
+            // The driver makes no TLS without a host.
+            None => {
+                config.host(self.name());
+            }
         }
         if let Some(address) = address {
             config.hostaddr(address.ip());

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use tokio_postgres::Config;
 
-use crate::connect::{Unprotected, asked_by_address, config_of};
+use crate::connect::{Unprotected, check_address, config_of};
 
 /// A checked address. It holds no password.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,7 +63,7 @@ impl FromStr for PostgresAddress {
         if names_password(rest) {
             return Err(AddressRefused::Password);
         }
-        asked_by_address(address)?;
+        check_address(address)?;
         let mut config = config_of(address).map_err(|error| {
             let reason = std::error::Error::source(&error).map_or_else(|| error.to_string(), ToString::to_string);
             AddressRefused::Unreadable { reason }
@@ -116,7 +116,6 @@ mod tests {
 
     #[test]
     fn refuses_what_it_cannot_honour_and_never_repeats_a_password() {
-        let binding = AddressRefused::Unprotected(Unprotected { setting: "channel_binding=require".to_owned() });
         let table = [
             ("host=127.0.0.1 user=app password=s3cret", AddressRefused::NotAUrl),
             ("postgres://app:s3cret@127.0.0.1/shop", AddressRefused::Password),
@@ -126,13 +125,13 @@ mod tests {
             ("postgres://app@127.0.0.1/shop?p%61ssword=s3cret", AddressRefused::Password),
             ("postgres://127.0.0.1/shop", AddressRefused::NoUser),
             ("postgres://app@/shop", AddressRefused::NoHost),
-            ("postgres://app@db/shop?sslmode=require&channel_binding=require", binding),
         ];
         for (address, refused) in table {
             let found = refusal(address);
             assert_eq!(found, refused, "{address}");
             assert!(!format!("{found} {found:?}").contains("s3cret"), "{found}");
         }
+        assert!(matches!(refusal("postgres://app@db/shop?gssencmode=require"), AddressRefused::Unprotected(_)));
         assert!(matches!(refusal("postgres://app@db:port/shop"), AddressRefused::Unreadable { .. }));
         assert!(matches!(refusal("postgres://app@db/shop?colour=red"), AddressRefused::Unreadable { .. }));
     }

@@ -59,12 +59,19 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
     let version: &str = row.try_get("version")?;
     let (server, database, user) = (&session.server, address.database(), address.user());
     findings.push(Finding::good(format!("connected to {server}/{database} as user {user}, PostgreSQL {version}")));
+    if session.is_encrypted {
+        findings.push(Finding::good("the connection is encrypted with TLS"));
+    }
+    if let Some(failure) = &session.tls_failure {
+        let what = format!("the connection is not encrypted, because TLS failed: {failure}");
+        findings.push(Finding::noted(what, "with sslmode=require such a connection is refused"));
+    }
     if !session.is_encrypted
         && let Some(elsewhere) = is_elsewhere(address.config()).await
     {
         findings.push(Finding::noted(
             format!("{elsewhere} is another machine, and the connection is not encrypted: others on the way can read the rows"),
-            "use a network that you trust, or a tunnel",
+            "turn on ssl at the server, and use sslmode=verify-full",
         ));
     }
     if is_shared(&session, &address, target, secrets).await? {

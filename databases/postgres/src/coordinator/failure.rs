@@ -95,7 +95,7 @@ fn class(error: &tokio_postgres::Error) -> Class {
 }
 
 /// The server's own words with its SQLSTATE and hint; else every cause in turn.
-fn postgres_words(error: &tokio_postgres::Error) -> String {
+pub fn postgres_words(error: &tokio_postgres::Error) -> String {
     let Some(said) = error.as_db_error() else {
         return sources(error);
     };

@@ -17,6 +17,7 @@ mod two_phase;
 
 pub use address::{AddressRefused, PostgresAddress};
 pub use examination::examine;
+pub use failure::postgres_words;
 pub use installation::install;
 pub use marker::PostgresMarker;
 pub use sighting::sight;

@@ -20,6 +20,8 @@ pub struct Session {
     /// `HOST:PORT` of the server that it is connected to: one of those in the address.
     pub server: String,
     pub is_encrypted: bool,
+    /// The reason why `sslmode=prefer` went on without TLS, unless the server has none.
+    pub tls_failure: Option<String>,
     io: JoinHandle<()>,
 }
 
@@ -34,8 +36,8 @@ impl Session {
     ) -> Result<Session, Failure> {
         let target = Target { resource: name, address: address.text(), config: address.config(), passwords_bound };
         match connect(target, secrets, CONNECT_TIMEOUT).await {
-            Ok(Connected { client, io, server, tls }) => {
-                Ok(Session { client, server, is_encrypted: tls.is_some(), io })
+            Ok(Connected { client, io, server, tls, tls_failure }) => {
+                Ok(Session { client, server, is_encrypted: tls.is_some(), tls_failure, io })
             }
             Err(ConnectError::Postgres { cause, ignored }) if is_refused_login(&cause) => {
                 let is_here = is_elsewhere(address.config()).await.is_none();

@@ -1,0 +1,218 @@
+//! TLS for a driver that cannot be given a verifier. mysql_async refuses most certificates that `mysql` accepts, and knows neither
+//! revocation lists nor the machine's authorities. So Handfast makes the TLS session itself, and a task copies between that and the
+//! driver, which connects to a port on loopback that is open for this one connection.
+//!
+//! ```text
+//! driver            relay             server
+//!        <-- greeting --   <-- greeting --
+//!        -- login ----->   -- SSLRequest, TLS handshake, login -->
+//!        <-> authentication, with the packets renumbered <->
+//!        <-> bytes, unchanged <->
+//! ```
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
+
+use handfast_tls::database::explain_handshake;
+use handfast_tls::{Connector, provider};
+use mysql_async::consts::CapabilityFlags;
+use mysql_async::{Conn, Error, Opts, OptsBuilder};
+use socket2::{SockRef, TcpKeepalive};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, copy_buf, split};
+use tokio::net::{TcpListener, TcpStream};
+use tracing::debug;
+
+/// A connection that is lost without a word is noticed after a while.
+pub const KEEPALIVE: Duration = Duration::from_secs(15);
+
+/// No packet of a login is longer.
+const LOGIN_PACKET_MAX: usize = 1 << 16;
+
+/// The buffer of each direction: one TLS record.
+const BUFFER_BYTES: usize = 1 << 14;
+
+/// The part of the login before the user's name. Sent alone, it is the SSLRequest.
+const LOGIN_HEAD: usize = 32;
+
+/// `CLIENT_SSL` in the second byte of the capabilities.
+const SSL_FLAG: u8 = CapabilityFlags::CLIENT_SSL.bits().to_le_bytes()[1];
+
+const OK: u8 = 0x00;
+const ERROR: u8 = 0xFF;
+/// `caching_sha2_password` has accepted the hash. An OK packet follows.
+const HASH_ACCEPTED: &[u8] = &[1, 3];
+/// `caching_sha2_password` and `sha256_password` ask for the password itself. Inside TLS it is sent as it is.
+const ASKS_FOR_PASSWORD: &[u8] = &[1, 4];
+const SWITCH_TO_SHA256: &[u8] = b"\xFEsha256_password\0";
+
+#[derive(Debug)]
+pub enum RelayError {
+    /// The server offers TLS, and no session came about.
+    Handshake(io::Error),
+    Other(Error),
+}
+
+impl From<io::Error> for RelayError {
+    fn from(error: io::Error) -> RelayError {
+        RelayError::Other(error.into())
+    }
+}
+
+/// A connection on which the server has sent its first packet.
+#[derive(Debug)]
+pub struct Greeted {
+    server: Packets<TcpStream>,
+    greeting: Vec<u8>,
+}
+
+impl Greeted {
+    pub async fn connect(address: SocketAddr) -> io::Result<Greeted> {
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE))?;
+        let mut server = Packets { stream, number: 0 };
+        Ok(Greeted { greeting: server.read().await?, server })
+    }
+
+    /// The packet is an error, such as "too many connections". [`Self::log_in`] returns it.
+    pub fn is_refused(&self) -> bool {
+        self.greeting.first() == Some(&ERROR)
+    }
+
+    /// Behind the server's version follow a zero, the connection's id, 9 bytes of the nonce, and the capabilities.
+    pub fn offers_tls(&self) -> bool {
+        let version_end = self.greeting.iter().position(|byte| *byte == 0);
+        let flags = version_end.and_then(|end| self.greeting.get(end + 1 + 4 + 9 + 1));
+        !self.is_refused() && flags.is_some_and(|flags| flags & SSL_FLAG != 0)
+    }
+
+    /// Lets the driver log in. `tls` has the settings, and the name that the certificate is checked for.
+    pub async fn log_in(self, opts: &Opts, tls: Option<(&Connector, &str)>) -> Result<Conn, RelayError> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let local = listener.local_addr()?;
+        // Every process of this machine can connect to the port. Only the driver knows this prefix of the user's name.
+        let mut random = [0; 16];
+        provider().secure_random.fill(&mut random).map_err(|_| io::Error::other("the system gives no random bytes"))?;
+        let token = format!("{:032x}", u128::from_le_bytes(random));
+        let user = format!("{token}{}", opts.user().unwrap_or_default());
+        let to_relay = OptsBuilder::from_opts(opts.clone()).user(Some(user)).tcp_keepalive(None::<Duration>);
+        let to_relay =
+            to_relay.ip_or_hostname(local.ip().to_string()).tcp_port(local.port()).resolved_ips(Some([local.ip()]));
+        let driver = async { Conn::new(to_relay).await.map_err(RelayError::Other) };
+        let relay = async {
+            let (stream, _) = listener.accept().await?;
+            drop(listener);
+            stream.set_nodelay(true)?;
+            self.relay(Packets { stream, number: 0 }, &token, opts.pass().unwrap_or_default(), tls).await
+        };
+        // The relay comes first: if it fails, the driver only sees a closed connection.
+        let ((), conn) = tokio::try_join!(biased; relay, driver)?;
+        Ok(conn)
+    }
+
+    async fn relay(
+        self,
+        mut driver: Packets<TcpStream>,
+        token: &str,
+        password: &str,
+        tls: Option<(&Connector, &str)>,
+    ) -> Result<(), RelayError> {
+        driver.write(&self.greeting).await?;
+        if self.is_refused() {
+            return Ok(());
+        }
+        let (mut server, login) = (self.server, driver.read().await?);
+        let parts = login
+            .split_at_checked(LOGIN_HEAD)
+            .and_then(|(head, rest)| Some([head, rest.strip_prefix(token.as_bytes())?]));
+        let mut login =
+            parts.ok_or_else(|| io::Error::other("another process connected to the port of the TLS relay"))?.concat();
+        let Some((connector, host)) = tls else { return Ok(authenticate(driver, server, &login, None).await?) };
+        login[1] |= SSL_FLAG;
+        server.write(&login[..LOGIN_HEAD]).await?;
+        let stream = connector.connect(host, server.stream).await;
+        let stream = stream.map_err(|error| RelayError::Handshake(explain_handshake(error)))?;
+        Ok(authenticate(driver, Packets { stream, number: server.number }, &login, Some(password)).await?)
+    }
+}
+
+/// Passes the login on up to the server's verdict, and then starts the task that copies. The driver believes that it has no TLS, so
+/// this answers in its place if the server asks for the `password` itself.
+async fn authenticate<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
+    mut driver: Packets<TcpStream>,
+    mut server: Packets<S>,
+    login: &[u8],
+    password: Option<&str>,
+) -> io::Result<()> {
+    server.write(login).await?;
+    loop {
+        let packet = server.read().await?;
+        if let Some(password) = password.filter(|_| packet == ASKS_FOR_PASSWORD || packet.starts_with(SWITCH_TO_SHA256))
+        {
+            server.write(&[password.as_bytes(), &[0]].concat()).await?;
+            continue;
+        }
+        driver.write(&packet).await?;
+        match packet.first() {
+            Some(&ERROR) => return Ok(()),
+            Some(&OK) => break,
+            _ if packet == HASH_ACCEPTED => {}
+            _ => server.write(&driver.read().await?).await?,
+        }
+    }
+    tokio::spawn(copy(driver.stream, server.stream));
+    Ok(())
+}
+
+/// Ends when either side closes, and then closes the other one.
+async fn copy(mut driver: TcpStream, server: impl AsyncRead + AsyncWrite) {
+    let ((from_driver, mut to_driver), (from_server, mut to_server)) = (driver.split(), split(server));
+    let mut from_driver = BufReader::with_capacity(BUFFER_BYTES, from_driver);
+    let mut from_server = BufReader::with_capacity(BUFFER_BYTES, from_server);
+    let ended = tokio::select! {
+        // The server's last words come first: they may say why it takes no more.
+        biased;
+        ended = copy_buf(&mut from_server, &mut to_driver) => ended,
+        ended = copy_buf(&mut from_driver, &mut to_server) => ended,
+    };
+    if let Err(error) = ended {
+        debug!(%error, "connection lost");
+    }
+}
+
+/// One side of a login. Each packet has a header with its length and its number.
+#[derive(Debug)]
+struct Packets<S> {
+    stream: S,
+    /// That of the next packet.
+    number: u8,
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Packets<S> {
+    async fn read(&mut self) -> io::Result<Vec<u8>> {
+        let [low, middle, high, number] = self.stream.read_u32_le().await.map_err(closed)?.to_le_bytes();
+        let length = u32::from_le_bytes([low, middle, high, 0]) as usize;
+        if length > LOGIN_PACKET_MAX {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "it does not answer as MariaDB or MySQL does"));
+        }
+        self.number = number.wrapping_add(1);
+        let mut packet = vec![0; length];
+        self.stream.read_exact(&mut packet).await.map_err(closed)?;
+        Ok(packet)
+    }
+
+    async fn write(&mut self, packet: &[u8]) -> io::Result<()> {
+        let [low, middle, high, ..] = packet.len().to_le_bytes();
+        self.stream.write_all(&[&[low, middle, high, self.number], packet].concat()).await?;
+        self.number = self.number.wrapping_add(1);
+        self.stream.flush().await
+    }
+}
+
+fn closed(error: io::Error) -> io::Error {
+    match error.kind() {
+        io::ErrorKind::UnexpectedEof => io::Error::new(error.kind(), "the connection was closed during the login"),
+        _ => error,
+    }
+}

@@ -1,0 +1,221 @@
+//! A parsed certificate of any version: its signature, dates, purpose and names.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm};
+use x509_cert::der::asn1::BitString;
+use x509_cert::der::oid::db::{rfc4519, rfc5280};
+use x509_cert::der::oid::{AssociatedOid, ObjectIdentifier};
+use x509_cert::der::{self, AnyRef, Decode, Encode, Reader, SliceReader};
+use x509_cert::ext::pkix::name::GeneralName;
+use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage, KeyUsage, NameConstraints, SubjectAltName};
+use x509_cert::spki::AlgorithmIdentifierOwned;
+use x509_cert::{TbsCertificate, Version};
+
+pub type Algorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
+
+/// The extensions that may be critical. Policies restrict nothing, because no setting asks for one.
+const UNDERSTOOD: [ObjectIdentifier; 6] = [
+    BasicConstraints::OID,
+    KeyUsage::OID,
+    ExtendedKeyUsage::OID,
+    SubjectAltName::OID,
+    NameConstraints::OID,
+    rfc5280::ID_CE_CERTIFICATE_POLICIES,
+];
+
+/// The envelope that certificates and revocation lists share.
+#[derive(Debug)]
+pub struct Signed {
+    pub content: Vec<u8>,
+    pub algorithm: AlgorithmIdentifierOwned,
+    signature: BitString,
+}
+
+impl Signed {
+    pub fn parse(bytes: &[u8]) -> der::Result<Signed> {
+        let mut reader = SliceReader::new(bytes)?;
+        let signed = reader.sequence(|fields| {
+            Ok(Signed {
+                content: fields.tlv_bytes()?.to_vec(),
+                algorithm: fields.decode()?,
+                signature: fields.decode()?,
+            })
+        })?;
+        reader.finish(signed)
+    }
+
+    pub fn is_by(&self, issuer: &Certificate, algorithms: Algorithms<'_>) -> bool {
+        let fitting = self.supported(algorithms);
+        issuer.has_signed(&self.content, self.signature.raw_bytes(), &fitting)
+    }
+
+    /// Those of `algorithms` that can verify this kind of signature.
+    pub fn supported(&self, algorithms: Algorithms<'_>) -> Vec<&'static dyn SignatureVerificationAlgorithm> {
+        let id = content_of(&self.algorithm);
+        algorithms.iter().copied().filter(|algorithm| id.as_deref() == Some(&*algorithm.signature_alg_id())).collect()
+    }
+}
+
+/// rustls names an algorithm by its DER without the outer header.
+fn content_of(algorithm: &AlgorithmIdentifierOwned) -> Option<Vec<u8>> {
+    Some(AnyRef::from_der(&algorithm.to_der().ok()?).ok()?.value().to_vec())
+}
+
+#[derive(Debug)]
+pub struct Certificate {
+    pub der: CertificateDer<'static>,
+    pub signed: Signed,
+    pub fields: TbsCertificate,
+    pub constraints: Option<BasicConstraints>,
+    pub key_usage: Option<KeyUsage>,
+    purposes: Option<ExtendedKeyUsage>,
+    alternative_names: Vec<GeneralName>,
+}
+
+impl Certificate {
+    pub fn parse(der: &CertificateDer<'_>) -> der::Result<Certificate> {
+        let signed = Signed::parse(der)?;
+        let fields = TbsCertificate::from_der(&signed.content)?;
+        Ok(Certificate {
+            der: der.clone().into_owned(),
+            constraints: fields.get()?.map(|(_, found)| found),
+            key_usage: fields.get()?.map(|(_, found)| found),
+            purposes: fields.get()?.map(|(_, found)| found),
+            alternative_names: fields.get::<SubjectAltName>()?.map(|(_, names)| names.0).unwrap_or_default(),
+            signed,
+            fields,
+        })
+    }
+
+    /// The subject, quoted and escaped for an error.
+    pub fn name(&self) -> String {
+        format!("{:?}", self.fields.subject.to_string())
+    }
+
+    /// Whether the key of this certificate made the signature, with one of the algorithms.
+    pub fn has_signed(&self, message: &[u8], signature: &[u8], algorithms: Algorithms<'_>) -> bool {
+        let key = &self.fields.subject_public_key_info;
+        let id = content_of(&key.algorithm);
+        algorithms.iter().any(|algorithm| {
+            id.as_deref() == Some(&*algorithm.public_key_alg_id())
+                && algorithm.verify_signature(key.subject_public_key.raw_bytes(), message, signature).is_ok()
+        })
+    }
+
+    pub fn is_self_issued(&self) -> bool {
+        self.fields.issuer == self.fields.subject
+    }
+
+    pub fn is_version_3(&self) -> bool {
+        self.fields.version == Version::V3
+    }
+
+    pub fn has_ca_flag(&self) -> bool {
+        self.constraints.as_ref().is_some_and(|constraints| constraints.ca)
+    }
+
+    pub fn has_name_constraints(&self) -> bool {
+        self.fields.extensions.iter().flatten().any(|extension| extension.extn_id == NameConstraints::OID)
+    }
+
+    /// The checks that need no other certificate. `now` counts from the Unix epoch.
+    pub fn check_alone(&self, now: Duration) -> Result<(), String> {
+        let (name, validity) = (self.name(), &self.fields.validity);
+        if now < validity.not_before.to_unix_duration() {
+            return Err(format!(
+                "the certificate {name} is not valid before {}; check the clocks",
+                validity.not_before
+            ));
+        }
+        if now > validity.not_after.to_unix_duration() {
+            return Err(format!("the certificate {name} expired at {}; renew it", validity.not_after));
+        }
+        if self.purposes.as_ref().is_some_and(|purposes| !purposes.0.contains(&rfc5280::ID_KP_SERVER_AUTH)) {
+            return Err(format!(
+                "the certificate {name} is not for servers; issue it with extendedKeyUsage=serverAuth"
+            ));
+        }
+        let mut extensions = self.fields.extensions.iter().flatten();
+        match extensions.find(|extension| extension.critical && !UNDERSTOOD.contains(&extension.extn_id)) {
+            Some(unknown) => Err(format!(
+                "the certificate {name} has the unknown critical extension {}; issue it without that",
+                unknown.extn_id
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// As in libpq, the CN counts if no alternative name is of the host's kind: a DNS name, or an IP address.
+    pub fn check_name(&self, host: &str) -> Result<(), String> {
+        let is_ip = host.parse::<IpAddr>().is_ok();
+        let (mut names, mut has_kind) = (Vec::new(), false);
+        for name in &self.alternative_names {
+            match name {
+                GeneralName::DnsName(name) => names.push(name.to_string()),
+                GeneralName::IpAddress(bytes) => names.extend(ip_address(bytes.as_bytes()).map(|ip| ip.to_string())),
+                _ => continue,
+            }
+            has_kind |= matches!(name, GeneralName::IpAddress(_)) == is_ip;
+        }
+        if !has_kind {
+            names.extend(self.common_name());
+        }
+        if names.iter().any(|name| name.eq_ignore_ascii_case(host) || !is_ip && wildcard_covers(name, host)) {
+            return Ok(());
+        }
+        Err(format!(
+            "the server's certificate is not valid for the name {host:?}, only for {names:?}; put one of these into the \
+             address, or issue a certificate for this name"
+        ))
+    }
+
+    fn common_name(&self) -> Option<String> {
+        let mut attributes = self.fields.subject.0.iter().flat_map(|set| set.0.iter());
+        let name = attributes.find(|attribute| attribute.oid == rfc4519::CN)?;
+        String::from_utf8(name.value.value().to_vec()).ok()
+    }
+}
+
+fn ip_address(bytes: &[u8]) -> Option<IpAddr> {
+    <[u8; 4]>::try_from(bytes).map(IpAddr::from).or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
+}
+
+/// `*` stands for the first label, and for no more.
+fn wildcard_covers(name: &str, host: &str) -> bool {
+    let domains = name.strip_prefix("*.").zip(host.split_once('.'));
+    domains.is_some_and(|(covered, (_, domain))| !covered.is_empty() && covered.eq_ignore_ascii_case(domain))
+}
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{CertificateParams, DnType, KeyPair};
+
+    use super::*;
+
+    #[test]
+    fn a_host_is_matched_as_libpq_matches_it() {
+        let table: [(&str, &[&str], &str, bool); 11] = [
+            ("db.example", &[], "DB.example", true),
+            ("db.example", &[], "db.example.org", false),
+            ("db.example", &["other.example"], "db.example", false),
+            ("db.example", &["10.0.0.7"], "db.example", true),
+            ("10.0.0.7", &["db.example"], "10.0.0.7", true),
+            ("10.0.0.7", &["10.0.0.8"], "10.0.0.7", false),
+            ("db", &["::1"], "::1", true),
+            ("*.shop.example", &[], "db.shop.example", true),
+            ("db", &["*.shop.example"], "a.db.shop.example", false),
+            ("db", &["*.shop.example"], "shop.example", false),
+            ("*.0.0.7", &[], "10.0.0.7", false),
+        ];
+        for (common, alternative, host, matches) in table {
+            let mut params =
+                CertificateParams::new(alternative.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>()).unwrap();
+            params.distinguished_name.push(DnType::CommonName, common);
+            let certificate =
+                Certificate::parse(params.self_signed(&KeyPair::generate().unwrap()).unwrap().der()).unwrap();
+            assert_eq!(certificate.check_name(host).is_ok(), matches, "{common} {alternative:?} {host}");
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! Finds a valid chain from a server's certificate to a trusted one. The server may send its chain in any order.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::RootCertStore;
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::pki_types::{ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+
+use super::certificate::{Algorithms, Certificate};
+use super::revocation::{RevocationList, check_not_revoked};
+
+/// Signatures that one search verifies. Certificates that sign each other would make it endless.
+const SIGNATURES_MAX: usize = 64;
+
+#[derive(Debug)]
+pub struct Checks {
+    pub roots: Arc<[Certificate]>,
+    /// The place of the roots, for errors.
+    pub roots_from: String,
+    pub revocation_lists: Vec<RevocationList>,
+    pub checks_name: bool,
+}
+
+impl Checks {
+    /// The error names cause and remedy.
+    pub fn verify(
+        &self,
+        server: &Certificate,
+        intermediates: &[Certificate],
+        host: &ServerName<'_>,
+        now: UnixTime,
+        algorithms: Algorithms<'_>,
+    ) -> Result<(), String> {
+        let mut search = Search { checks: self, intermediates, host, now, algorithms, signatures: 0 };
+        if server.is_self_issued() && self.roots.iter().any(|root| root.der == server.der) {
+            search.check(&[server])?;
+        } else {
+            search.extend(&[server])?;
+        }
+        if self.checks_name { server.check_name(&host.to_str()) } else { Ok(()) }
+    }
+}
+
+struct Search<'a> {
+    checks: &'a Checks,
+    intermediates: &'a [Certificate],
+    host: &'a ServerName<'a>,
+    now: UnixTime,
+    algorithms: Algorithms<'a>,
+    signatures: usize,
+}
+
+impl<'a> Search<'a> {
+    /// Tries each issuer of the last certificate of `chain`, which begins with the server's.
+    fn extend(&mut self, chain: &[&'a Certificate]) -> Result<(), String> {
+        let last = chain[chain.len() - 1];
+        let roots = self.checks.roots.iter().map(|root| (root, true));
+        let mut failure = None;
+        for (issuer, is_root) in roots.chain(self.intermediates.iter().map(|sent| (sent, false))) {
+            let is_new = chain.iter().all(|below| below.der != issuer.der);
+            if issuer.fields.subject != last.fields.issuer || !is_new || self.signatures == SIGNATURES_MAX {
+                continue;
+            }
+            self.signatures += 1;
+            if last.signed.is_by(issuer, self.algorithms) {
+                let longer = [chain, &[issuer]].concat();
+                match if is_root { self.check(&longer) } else { self.extend(&longer) } {
+                    Ok(()) => return Ok(()),
+                    Err(error) => failure = failure.or(Some(error)),
+                }
+            }
+        }
+        Err(failure.unwrap_or_else(|| self.no_issuer(last)))
+    }
+
+    fn no_issuer(&self, certificate: &Certificate) -> String {
+        let (name, issuer) = (certificate.name(), certificate.fields.issuer.to_string());
+        if certificate.signed.supported(self.algorithms).is_empty() {
+            let algorithm = certificate.signed.algorithm.oid;
+            return format!(
+                "the certificate {name} is signed with the unsupported algorithm {algorithm}; sign it with SHA-256"
+            );
+        }
+        format!(
+            "the certificate {name} is signed by {issuer:?}, an authority that is not in {} (keys of RSA below 2048 bits and \
+             of P-521 do not count); name a file with that authority in sslrootcert (PostgreSQL) or ssl-ca (MariaDB, MySQL)",
+            self.checks.roots_from
+        )
+    }
+
+    /// Checks a chain whose signatures are verified, and whose last certificate is trusted.
+    fn check(&self, chain: &[&Certificate]) -> Result<(), String> {
+        let (now, server) = (Duration::from_secs(self.now.as_secs()), chain[0]);
+        chain.iter().try_for_each(|certificate| certificate.check_alone(now))?;
+        if server
+            .key_usage
+            .is_some_and(|key| !(key.digital_signature() || key.key_encipherment() || key.key_agreement()))
+        {
+            return Err(format!(
+                "the certificate {} is not for servers; issue it with keyUsage=digitalSignature",
+                server.name()
+            ));
+        }
+        for at in 1..chain.len() {
+            check_may_issue(chain[at], &chain[1..at], at == chain.len() - 1)?;
+            if !self.checks.revocation_lists.is_empty() {
+                check_not_revoked(chain[at - 1], chain[at], &self.checks.revocation_lists, now, self.algorithms)?;
+            }
+        }
+        let [_, intermediates @ .., root] = chain else { return Ok(()) };
+        let is_constrained = chain[1..].iter().any(|issuer| issuer.has_name_constraints());
+        if !is_constrained && (!server.is_version_3() || server.has_ca_flag()) {
+            return Ok(());
+        }
+        self.check_by_web_pki(server, intermediates, root, is_constrained).map_err(|error| {
+            format!(
+                "the certificate {} is refused ({error}); issue one of version 3 without the CA flag, with a subjectAltName \
+                 that its authority may sign for",
+                server.name()
+            )
+        })
+    }
+
+    /// rustls checks each chain that it can read once more. It alone checks name constraints, which do not cover the CN.
+    fn check_by_web_pki(
+        &self,
+        server: &Certificate,
+        intermediates: &[&Certificate],
+        root: &Certificate,
+        is_constrained: bool,
+    ) -> Result<(), rustls::Error> {
+        let mut roots = RootCertStore::empty();
+        roots.add(root.der.clone())?;
+        let intermediates: Vec<_> = intermediates.iter().map(|certificate| certificate.der.clone()).collect();
+        let server = ParsedCertificate::try_from(&server.der)?;
+        verify_server_cert_signed_by_trust_anchor(&server, &roots, &intermediates, self.now, self.algorithms)?;
+        if is_constrained && self.checks.checks_name { verify_server_name(&server, self.host) } else { Ok(()) }
+    }
+}
+
+/// `below`: the intermediate certificates between the issuer and the server's.
+fn check_may_issue(issuer: &Certificate, below: &[&Certificate], is_root: bool) -> Result<(), String> {
+    // Version 1 has no flags. As in OpenSSL, a root may also show by its key usage alone that it is a CA.
+    let is_old_root = is_root
+        && issuer.is_self_issued()
+        && issuer.constraints.is_none()
+        && (!issuer.is_version_3() || issuer.key_usage.is_some());
+    if !(issuer.has_ca_flag() || is_old_root) || issuer.key_usage.is_some_and(|key| !key.key_cert_sign()) {
+        return Err(format!(
+            "the certificate {} has signed another one, and is no authority; issue it with basicConstraints=CA:TRUE and \
+             keyUsage=keyCertSign",
+            issuer.name()
+        ));
+    }
+    let below = below.iter().filter(|certificate| !certificate.is_self_issued()).count();
+    match issuer.constraints.as_ref().and_then(|constraints| constraints.path_len_constraint) {
+        Some(most) if below > usize::from(most) => Err(format!(
+            "the authority {} allows {most} authorities below it, and the chain has {below}; shorten the chain",
+            issuer.name()
+        )),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,130 @@
+//! Reads the files that TLS settings name.
+
+use std::fmt::Display;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock};
+
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
+use x509_cert::der::Encode;
+
+use super::certificate::Certificate;
+use super::chain::Checks;
+use super::revocation::RevocationList;
+use super::{ClientIdentity, Verification};
+
+/// More than the largest revocation lists of public CAs.
+const FILE_BYTES_MAX: u64 = 64 << 20;
+
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum TlsSettingError {
+    #[error("{} cannot be read: {cause}", path.display())]
+    Unreadable { path: PathBuf, cause: String },
+    #[error("{place} has no {wanted}")]
+    Missing { place: String, wanted: &'static str },
+    #[error("{} is not the key of the certificate {}", identity.key.display(), identity.certificate.display())]
+    OtherKey { identity: ClientIdentity },
+    #[error(transparent)]
+    Tls(#[from] rustls::Error),
+}
+
+/// The machine's own list is long, so it is read once.
+static OF_MACHINE: LazyLock<Arc<[Certificate]>> =
+    LazyLock::new(|| parsable(&rustls_native_certs::load_native_certs().certs));
+
+fn parsable(certificates: &[CertificateDer<'_>]) -> Arc<[Certificate]> {
+    certificates.iter().filter_map(|certificate| Certificate::parse(certificate).ok()).collect()
+}
+
+pub fn checks(verification: &Verification) -> Result<Checks, TlsSettingError> {
+    let (roots, roots_from) = match verification.roots.as_slice() {
+        [] => (Arc::clone(&OF_MACHINE), "this machine's list (SSL_CERT_FILE names another)".to_owned()),
+        paths => (parsable(&read_all(paths)?), shown(paths)),
+    };
+    if roots.is_empty() {
+        return Err(TlsSettingError::Missing { place: roots_from, wanted: "certificate in PEM form" });
+    }
+    let mut revocation_lists = Vec::new();
+    for path in &verification.revocation_lists {
+        for list in read::<CertificateRevocationListDer<'_>>(path)? {
+            revocation_lists.push(RevocationList::parse(&list).map_err(|cause| unreadable(path, cause))?);
+        }
+    }
+    if revocation_lists.is_empty() && !verification.revocation_lists.is_empty() {
+        let place = shown(&verification.revocation_lists);
+        return Err(TlsSettingError::Missing { place, wanted: "revocation list (CRL) in PEM form" });
+    }
+    Ok(Checks { roots, roots_from, revocation_lists, checks_name: verification.checks_name })
+}
+
+/// rustls' own constructor refuses certificates of version 1.
+pub fn identity(identity: &ClientIdentity, provider: &CryptoProvider) -> Result<CertifiedKey, TlsSettingError> {
+    let missing = |path: &Path, wanted| TlsSettingError::Missing { place: path.display().to_string(), wanted };
+    let chain: Vec<CertificateDer<'_>> = read(&identity.certificate)?;
+    let own = chain.first().ok_or_else(|| missing(&identity.certificate, "certificate in PEM form"))?;
+    let public = Certificate::parse(own).and_then(|own| own.fields.subject_public_key_info.to_der());
+    let public = public.map_err(|cause| unreadable(&identity.certificate, cause))?;
+    let no_key =
+        || missing(&identity.key, "private key in PEM form without a passphrase; openssl pkey removes a passphrase");
+    let key = PrivateKeyDer::from_pem_slice(&bytes(&identity.key)?).map_err(|_| no_key())?;
+    let key = provider.key_provider.load_private_key(key).map_err(|cause| unreadable(&identity.key, cause))?;
+    if key.public_key().is_some_and(|of_key| of_key.as_ref() != public) {
+        return Err(TlsSettingError::OtherKey { identity: identity.clone() });
+    }
+    Ok(CertifiedKey::new(chain, key))
+}
+
+fn read_all<T: PemObject>(paths: &[PathBuf]) -> Result<Vec<T>, TlsSettingError> {
+    let mut all = Vec::new();
+    for path in paths {
+        all.extend(read(path)?);
+    }
+    Ok(all)
+}
+
+/// The objects in a file. In a directory, as in OpenSSL, only the files count that `openssl rehash` has named.
+fn read<T: PemObject>(path: &Path) -> Result<Vec<T>, TlsSettingError> {
+    if !path.is_dir() {
+        return T::pem_slice_iter(&bytes(path)?).collect::<Result<_, _>>().map_err(|cause| unreadable(path, cause));
+    }
+    let entries = fs::read_dir(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let files = entries.map_err(|cause| unreadable(path, cause))?.into_iter().map(|entry| entry.path());
+    let files: Vec<_> = files.filter(|file| is_hashed(file) && file.is_file()).collect();
+    if files.is_empty() {
+        let wanted = "file that is named by its hash; run openssl rehash there";
+        return Err(TlsSettingError::Missing { place: path.display().to_string(), wanted });
+    }
+    read_all(&files)
+}
+
+/// `5ed36f99.0` for a certificate, `5ed36f99.r0` for a revocation list.
+fn is_hashed(file: &Path) -> bool {
+    let name = file.file_name().and_then(|name| name.to_str()?.split_once('.'));
+    name.is_some_and(|(hash, number)| {
+        hash.len() == 8
+            && u32::from_str_radix(hash, 16).is_ok()
+            && number.trim_start_matches('r').parse::<u32>().is_ok()
+    })
+}
+
+/// The content of a file, without a byte order mark.
+fn bytes(path: &Path) -> Result<Vec<u8>, TlsSettingError> {
+    let metadata = fs::metadata(path).map_err(|cause| unreadable(path, cause))?;
+    if !metadata.is_file() || metadata.len() > FILE_BYTES_MAX {
+        return Err(unreadable(path, "it is no plain file of at most 64 MiB"));
+    }
+    let bytes = fs::read(path).map_err(|cause| unreadable(path, cause))?;
+    Ok(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).to_vec())
+}
+
+fn unreadable(path: &Path, cause: impl Display) -> TlsSettingError {
+    TlsSettingError::Unreadable { path: path.to_owned(), cause: cause.to_string() }
+}
+
+fn shown(paths: &[PathBuf]) -> String {
+    paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(" or ")
+}

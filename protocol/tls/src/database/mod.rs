@@ -1,0 +1,94 @@
+//! TLS to databases, with the rules of `psql` and `mysql`. Both use OpenSSL, which accepts certificates that the Web PKI does not:
+//! version 1, a host name in the CN alone, a server certificate with the CA flag. The databases' own manuals make such certificates.
+
+mod certificate;
+mod chain;
+mod files;
+mod revocation;
+mod verifier;
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use rustls::sign::SingleCertAndKey;
+use rustls::version::{TLS12, TLS13};
+use rustls::{AlertDescription, ClientConfig, Error};
+
+pub use files::TlsSettingError;
+
+use crate::{Connector, provider};
+use verifier::DatabaseVerifier;
+
+/// The TLS settings of a connection to a database. The default encrypts, and verifies nothing.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DatabaseTls {
+    pub verification: Option<Verification>,
+    pub identity: Option<ClientIdentity>,
+    /// `None` allows both versions.
+    pub only_version: Option<TlsVersion>,
+}
+
+/// The checks of the server's certificate. Each path is a PEM file, or a directory of such files.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Verification {
+    /// Empty for the CAs that this machine trusts.
+    pub roots: Vec<PathBuf>,
+    /// If there is a path, each CA of the chain needs a current certificate revocation list.
+    pub revocation_lists: Vec<PathBuf>,
+    pub checks_name: bool,
+}
+
+/// The PEM files of a client certificate.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClientIdentity {
+    pub certificate: PathBuf,
+    pub key: PathBuf,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TlsVersion {
+    V1_2,
+    V1_3,
+}
+
+impl DatabaseTls {
+    /// Reads the files. Each connection calls this, so that renewed files count without a restart.
+    pub fn client_config(&self) -> Result<ClientConfig, TlsSettingError> {
+        let provider = provider();
+        let checks = self.verification.as_ref().map(files::checks).transpose()?;
+        let verifier = DatabaseVerifier { checks, algorithms: provider.signature_verification_algorithms };
+        let identity = self.identity.as_ref().map(|identity| files::identity(identity, &provider)).transpose()?;
+        let versions: &[_] = match self.only_version {
+            None => &[&TLS13, &TLS12],
+            Some(TlsVersion::V1_2) => &[&TLS12],
+            Some(TlsVersion::V1_3) => &[&TLS13],
+        };
+        let config = ClientConfig::builder_with_provider(provider).with_protocol_versions(versions)?;
+        let config = config.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+        Ok(match identity {
+            Some(identity) => config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))),
+            None => config.with_no_client_auth(),
+        })
+    }
+
+    pub fn connector(&self) -> Result<Connector, TlsSettingError> {
+        Ok(Connector(Arc::new(self.client_config()?).into()))
+    }
+}
+
+/// Rewords the error of a handshake with a database, so that it names a cause and a remedy.
+pub fn explain_handshake(error: io::Error) -> io::Error {
+    let remedy = match error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
+        Some(Error::AlertReceived(AlertDescription::ProtocolVersion) | Error::PeerIncompatible(_)) => {
+            "the server has no TLS version that the settings allow (ssl_min_protocol_version, ssl_max_protocol_version, \
+             tls-version); enable TLS 1.2 and 1.3 there"
+        }
+        Some(Error::AlertReceived(AlertDescription::HandshakeFailure | AlertDescription::InsufficientSecurity)) => {
+            "the server needs an ECDHE cipher with AES-GCM or ChaCha20, and a key of RSA with 2048 bits or more, P-256, \
+             P-384 or Ed25519; it may also want a client certificate"
+        }
+        _ => return crate::plain(error),
+    };
+    io::Error::new(io::ErrorKind::InvalidData, format!("{error}: {remedy}"))
+}
