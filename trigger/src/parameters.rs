@@ -45,9 +45,8 @@ fn name(parameter: &Parameter) -> String {
 
 impl<'a> Parameters<'a> {
     pub fn parse(body: &'a [u8]) -> Result<Parameters<'a>, ParameterError> {
-        let body: &RawValue =
-            serde_json::from_slice(body.strip_prefix(UTF8_MARK).unwrap_or(body))
-                .map_err(|cause| if is_utf16(body) { ParameterError::Utf16 } else { ParameterError::NotJson(cause) })?;
+        let body: &RawValue = serde_json::from_slice(body.strip_prefix(UTF8_MARK).unwrap_or(body))
+            .map_err(|cause| if is_utf16(body) { ParameterError::Utf16 } else { ParameterError::NotJson(cause) })?;
         let found = match ValueKind::of(body) {
             ValueKind::Object => {
                 return Ok(Parameters { members: serde_json::from_str(body.get())?, optional: &[] });

@@ -1,6 +1,9 @@
 //! Connections to MariaDB and MySQL: TLS, authentication plugins, and settings of the server.
 
+use std::time::Duration;
+
 use handfast_coordinator::drivers::Target;
+use handfast_databases::Named;
 use handfast_private_mariadb::MariadbServer;
 use handfast_protocol::ResourceKind;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -53,6 +56,11 @@ async fn each_option_that_asks_for_protection_is_honoured() {
     check(&server.url(), &files, &cases).await;
     let by_name = server.url().replace("127.0.0.1", "localhost");
     check(&by_name, &files, &[("ssl-mode=VERIFY_IDENTITY&ssl-ca=@ca.pem", "", "encrypted")]).await;
+
+    // More than the sockets of the relay can buffer, in both directions.
+    let mut session = Named::by_url(&server.url()).unwrap().look_on(Duration::from_secs(60)).await.unwrap();
+    let large = "x".repeat(12 << 20);
+    assert!(session.rows(&format!("SELECT '{large}' AS large")).await.unwrap() == [[Some(large)]]);
 
     let plugins: &[&str] =
         if is_mysql(&server) { &["WITH caching_sha2_password", "WITH sha256_password"] } else { &[""] };

@@ -42,6 +42,7 @@ async fn each_setting_of_libpq_that_asks_for_protection_is_honoured() {
     let full = "sslmode=verify-full&sslrootcert=@ca.pem";
     let cases = [
         ("", "", "encrypted"),
+        ("", "PGSSLROOTCERT=@missing.pem", "encrypted"),
         ("sslmode=allow", "", "plain"),
         ("sslmode=disable", "PGSSLMODE=require", "plain"),
         ("sslmode=prefer", "PGSSLROOTCERT=@other.pem", "plain"),

@@ -19,7 +19,7 @@ use handfast_tls::{Connector, provider};
 use mysql_async::consts::CapabilityFlags;
 use mysql_async::{Conn, Error, Opts, OptsBuilder};
 use socket2::{SockRef, TcpKeepalive};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, copy_buf, split};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, split};
 use tokio::net::{TcpListener, TcpStream};
 use tracing::debug;
 
@@ -28,9 +28,6 @@ pub const KEEPALIVE: Duration = Duration::from_secs(15);
 
 /// No packet of a login is longer.
 const LOGIN_PACKET_MAX: usize = 1 << 16;
-
-/// The buffer of each direction: one TLS record.
-const BUFFER_BYTES: usize = 1 << 14;
 
 /// The part of the login before the user's name. Sent alone, it is the SSLRequest.
 const LOGIN_HEAD: usize = 32;
@@ -161,20 +158,18 @@ async fn authenticate<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
             _ => server.write(&driver.read().await?).await?,
         }
     }
-    tokio::spawn(copy(driver.stream, server.stream));
+    tokio::spawn(forward(driver.stream, server.stream));
     Ok(())
 }
 
 /// Ends when either side closes, and then closes the other one.
-async fn copy(mut driver: TcpStream, server: impl AsyncRead + AsyncWrite) {
-    let ((from_driver, mut to_driver), (from_server, mut to_server)) = (driver.split(), split(server));
-    let mut from_driver = BufReader::with_capacity(BUFFER_BYTES, from_driver);
-    let mut from_server = BufReader::with_capacity(BUFFER_BYTES, from_server);
+async fn forward(mut driver: TcpStream, server: impl AsyncRead + AsyncWrite) {
+    let ((mut from_driver, mut to_driver), (mut from_server, mut to_server)) = (driver.split(), split(server));
     let ended = tokio::select! {
         // The server's last words come first: they may say why it takes no more.
         biased;
-        ended = copy_buf(&mut from_server, &mut to_driver) => ended,
-        ended = copy_buf(&mut from_driver, &mut to_server) => ended,
+        ended = copy(&mut from_server, &mut to_driver) => ended,
+        ended = copy(&mut from_driver, &mut to_server) => ended,
     };
     if let Err(error) = ended {
         debug!(%error, "connection lost");

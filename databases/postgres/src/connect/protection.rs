@@ -88,7 +88,7 @@ impl Protection {
         let tls = match mode {
             Mode::Disable => DatabaseTls::default(),
             _ => DatabaseTls {
-                verification: verification(settings)?,
+                verification: verification(settings, mode)?,
                 identity: identity(settings)?,
                 only_version: only_version(settings)?,
             },
@@ -118,10 +118,12 @@ fn mode(settings: &Settings) -> Mode {
     }
 }
 
-fn verification(settings: &Settings) -> Result<Option<Verification>, Unprotected> {
+fn verification(settings: &Settings, mode: Mode) -> Result<Option<Verification>, Unprotected> {
     let lists: Vec<&Setting> = ["sslcrl", "sslcrldir"].iter().filter_map(|name| settings.get(name)).collect();
     let checks_name = settings.is("sslmode", "verify-full") || settings.is("sslrootcert", "system");
     let roots = settings.file("sslrootcert", "root.crt").filter(|_| !settings.is("sslrootcert", "system"));
+    // A mode that would go on without TLS rather encrypts without the missing file, as libpq does.
+    let roots = roots.filter(|file| mode == Mode::Require || file.exists());
     if roots.is_none() && !checks_name {
         // Anybody gets a certificate from one of the machine's authorities, so without the name they prove nothing.
         let needs_roots = settings.get("sslmode").filter(|mode| mode.value == "verify-ca").or(lists.first().copied());
