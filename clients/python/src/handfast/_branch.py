@@ -103,7 +103,7 @@ class Branch(ABC):
         self.is_last = joining.resource.kind.endswith("-marker")
         """Its commit is the decision of the whole transaction (P11)."""
         self.is_ended = False
-        """Handfast has committed or rolled back there, and the connection is the program's again."""
+        """Handfast has committed, prepared or rolled back there, and the connection is the program's again."""
         self.is_lost = False
         """The database did not answer the rollback."""
         self.was_committed = self.was_rolled_back = False

@@ -167,6 +167,7 @@ class PostgresBranch(Branch):
             raise run.error.failure(is_of_work=not run.rows)
         if not _is_whole(run):
             raise Failure("it did not prepare")
+        self.is_ended = True
 
     async def _examine(self) -> None:
         """Looks for reasons why the last message would fail: constraints, or a transaction that is another one."""
