@@ -1,6 +1,7 @@
 //! TLS to a real PostgreSQL: libpq's settings, and the certificates that `psql` accepts or refuses.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 
 use handfast_private_postgres::PostgresServer;
 use handfast_protocol::ResourceKind;
@@ -139,4 +140,21 @@ async fn certificates_are_accepted_and_refused_as_by_psql() {
         let query = format!("sslmode=verify-full&sslrootcert=@{root}.pem&application_name={}", chain[0]);
         check(&server.url(), &files, &[(&query, "", expected)]).await;
     }
+}
+
+/// Linux leads 0.0.0.0 to the test's server on loopback, and Handfast counts that address as another machine.
+#[tokio::test]
+async fn s13_tls_that_is_only_preferred_carries_no_password_in_clear_to_another_machine() {
+    let files = Certificates::new();
+    files.serve(&["ca"]);
+    files.write("hba", "host all handfast all trust\nhost all app all password\n");
+    files.write("passwords", "*:*:*:app:s\n");
+    fs::set_permissions(files.path("passwords"), fs::Permissions::from_mode(0o600)).unwrap();
+    let server = server(&files, &[("hba_file", &files.path("hba"))]);
+    server.psql("CREATE USER app SUPERUSER PASSWORD 's'").unwrap();
+    let elsewhere = |server: &PostgresServer| server.url().replace("127.0.0.1", "0.0.0.0");
+    let cases = [("", "PGPASSFILE=@passwords", "in clear"), ("sslmode=require", "PGPASSFILE=@passwords", "encrypted")];
+    check(&elsewhere(&server).replace("handfast@", "app@"), &files, &cases).await;
+    check(&elsewhere(&server), &files, &[("", "", "encrypted")]).await;
+    check(&elsewhere(&postgres(&[])), &files, &[("", "", "plain")]).await;
 }
