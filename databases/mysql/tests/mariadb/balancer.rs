@@ -15,7 +15,8 @@ use crate::client::World;
 /// Leads each connection to the next of the servers. Gives its own address.
 async fn balance(urls: [String; 2]) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = format!("mysql://app@{}/shop", listener.local_addr().unwrap());
+    // Looking for TLS takes a login of its own, which would take the first turn.
+    let address = format!("mysql://app@{}/shop?ssl-mode=DISABLED", listener.local_addr().unwrap());
     tokio::spawn(async move {
         for url in urls.iter().cycle() {
             let (mut client, _) = listener.accept().await.unwrap();
