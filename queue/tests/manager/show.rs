@@ -233,6 +233,7 @@ fn show_blame(blame: &Blame) -> String {
         Blame::Message { error } => format!("failed: {error}"),
         Blame::Reject { error } => format!("rejected: {error}"),
         Blame::Vanished => "vanished".to_owned(),
+        Blame::Unknown { error } => format!("unknown: {error}"),
     }
 }
 

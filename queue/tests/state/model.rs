@@ -370,6 +370,14 @@ impl Model {
                 status.abandoned += 1;
                 (status.abandoned >= settings.max_abandoned).then_some(DeadLetterReason::MaxAbandoned)
             }
+            Blame::Unknown { error } => {
+                status.abandoned += 1;
+                status.error.clone_from(error);
+                if status.abandoned > 1 {
+                    status.not_before = now.after(settings.retry.after(status.abandoned - 1));
+                }
+                (status.abandoned >= settings.max_abandoned).then_some(DeadLetterReason::MaxAbandoned)
+            }
             Blame::Message { error } | Blame::Reject { error } => {
                 status.attempts += 1;
                 status.error.clone_from(error);

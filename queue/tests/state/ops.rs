@@ -159,6 +159,7 @@ fn blame() -> impl Strategy<Value = Blame> {
         3 => "[a-z]{0,5}".prop_map(|error| Blame::Message { error }),
         1 => "[a-z]{0,5}".prop_map(|error| Blame::Reject { error }),
         2 => Just(Blame::Vanished),
+        2 => "[a-z]{0,5}".prop_map(|error| Blame::Unknown { error }),
     ]
 }
 
