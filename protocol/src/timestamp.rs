@@ -40,10 +40,10 @@ impl fmt::Display for Timestamp {
 
 /// A text that is no point in time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a time such as 2026-12-23T08:00Z or 2026-12-23T09:00:30+01:00")]
+#[error("{0:?} is not a time such as 2026-12-23T08:00Z or 2026-12-23T09:00:30+01:00, with Z or an offset at its end")]
 pub struct TimestampError(pub String);
 
-/// Reads RFC 3339. The seconds may be left out.
+/// Reads RFC 3339, and the other spellings that `strftime`, `date` and databases have for the zone. The seconds may be left out.
 impl FromStr for Timestamp {
     type Err = TimestampError;
 
@@ -55,25 +55,33 @@ impl FromStr for Timestamp {
 fn read(text: &str) -> Option<Timestamp> {
     let (date, time) = text.split_once(['T', 't', ' '])?;
     let [year, month, day] = numbers(date, '-', [4, 2, 2])?;
-    let zone = time.find(['Z', 'z', '+', '-'])?;
+    let zone = time.find(['Z', 'z', 'U', '+', '-'])?;
     let (time, zone) = time.split_at(zone);
-    let (time, fraction) = time.split_once('.').unwrap_or((time, "0"));
+    let time = time.strip_suffix(' ').unwrap_or(time);
+    let (time, fraction) = time.split_once(['.', ',']).unwrap_or((time, "0"));
     let [hour, minute, second] =
         numbers(time, ':', [2, 2, 2]).or_else(|| numbers(time, ':', [2, 2]).map(|[hour, minute]| [hour, minute, 0]))?;
     let is_fraction = !fraction.is_empty() && fraction.bytes().all(|byte| byte.is_ascii_digit());
     let millis: u64 = format!("{fraction:0<3}").get(..3).filter(|_| is_fraction)?.parse().ok()?;
-    let offset = match zone {
-        "Z" | "z" => 0,
-        _ => {
-            let [hours, minutes] =
-                numbers(&zone[1..], ':', [2, 2]).filter(|[hours, minutes]| *hours < 24 && *minutes < 60)?;
-            let minutes = i64::try_from(hours * 60 + minutes).ok()?;
-            if zone.starts_with('-') { -minutes } else { minutes }
-        }
-    };
+    let offset = offset_minutes(zone)?;
     let days = days_from_civil(year, month, day).filter(|_| hour < 24 && minute < 60 && second < 60)?;
     let seconds = i64::try_from(days * 86_400 + hour * 3600 + minute * 60 + second).ok()? - offset * 60;
     Some(Timestamp(u64::try_from(seconds).ok()? * 1000 + millis))
+}
+
+/// `Z`, `UTC`, `+01:00`, `+0100` or `+01`.
+fn offset_minutes(zone: &str) -> Option<i64> {
+    let (sign, digits) = match zone.split_at_checked(1)? {
+        ("Z" | "z", "") | ("U", "TC") => return Some(0),
+        ("+", digits) => (1, digits),
+        ("-", digits) => (-1, digits),
+        _ => return None,
+    };
+    let [hours, minutes] = numbers(digits, ':', [2, 2])
+        .or_else(|| numbers(digits, ':', [4]).map(|[both]| [both / 100, both % 100]))
+        .or_else(|| numbers(digits, ':', [2]).map(|[hours]| [hours, 0]))
+        .filter(|[hours, minutes]| *hours < 24 && *minutes < 60)?;
+    Some(sign * i64::try_from(hours * 60 + minutes).ok()?)
 }
 
 /// Numbers of fixed widths between separators.
@@ -134,6 +142,11 @@ mod tests {
             ("1970-01-01T00:01Z", 60_000),
             ("1970-01-01 01:00:00.5+01:00", 500),
             ("1970-01-01T00:15-00:45", 3_600_000),
+            ("1970-01-01T05:30:01+0530", 1000),
+            ("1970-01-01 01:00:01+01", 1000),
+            ("1970-01-01 00:00:00 -0100", 3_600_000),
+            ("1970-01-01T00:00:00,25+00:00", 250),
+            ("1970-01-01 00:00:01 UTC", 1000),
             ("2000-02-29T00:00:00.1239z", 951_782_400_123),
         ];
         for (text, millis) in table {
@@ -151,6 +164,10 @@ mod tests {
             "2026-12-23T8:00Z",
             "2026-12-23T08:00+1:00",
             "2026-12-23T08:00ZZ",
+            "2026-12-23T08:00+100",
+            "2026-12-23T08:00+0160",
+            "2026-12-23T08:00 UTC+1",
+            "2026-12-23T08:00U0100",
             "1969-12-31T23:59Z",
             "9999999-12-23T08:00Z",
             "\u{661}970-01-01T00:00Z",
