@@ -12,7 +12,7 @@ fn queue(name: &str, messages: u64, bytes: u64, max_attempts: Option<u32>) -> se
         "max_abandoned": max_abandoned, "scheduled": 0, "journaled": 0, "waiting_receives": 0, "exclusive_reader": false, "created_at": "TIME",
         "modified_at": "TIME", "arrived": messages, "oldest_at": null, "full": false, "quota": null, "quota_messages": null,
         "max_body": null, "retry": "100ms*4..60s", "label": "", "type": "", "closed": null, "ttbr_ms": null, "dead_letter": "dead-letter",
-        "journal_ms": null, "journal_quota": 1 << 30, "base_priority": 0, "form": null,
+        "journal_ms": null, "journal_quota": 1 << 30, "base_priority": 0, "form": null, "form_values": null,
     })
 }
 
@@ -75,6 +75,7 @@ journal ms        -
 journal quota     1073741824
 base priority     0
 form              -
+form values       -
 ";
     assert!(rest.ends_with(settings), "{rest}");
 }

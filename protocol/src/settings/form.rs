@@ -14,6 +14,15 @@ pub struct WebForm {
     then: String,
 }
 
+/// The JSON types that the fields of a form get.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FormValues {
+    /// Every value is a string.
+    Text,
+    /// As in CSV, a JSON number is a number and an empty field is null. A field `name[]` is always an array, under `name`.
+    Typed,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WebFormError {
     #[error("{0:?} is not the origin of a page; write it like https://shop.example")]

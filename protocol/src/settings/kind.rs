@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{RetryDelays, SettingInvalid, WebForm};
+use super::{FormValues, RetryDelays, SettingInvalid, WebForm};
 use crate::limits::SETTING_CHARS_MAX;
 use crate::{QueueName, duration_text, exact_byte_count, parse_byte_count, parse_duration};
 
@@ -390,6 +390,42 @@ impl Kind for PageForm {
 
     fn given(value: &WebForm) -> String {
         value.to_string()
+    }
+}
+
+/// The JSON types of a form's fields. `None`: not chosen, as for forms that are older than this setting. Those give strings.
+#[derive(Debug)]
+pub enum FieldTypes {}
+
+impl Kind for FieldTypes {
+    type Value = Option<FormValues>;
+    type Given<'a> = FormValues;
+    const PLACE: &'static str = "typed|text";
+
+    fn read(text: &str) -> Result<Option<FormValues>, SettingInvalid> {
+        match text {
+            "typed" => Ok(Some(FormValues::Typed)),
+            "text" => Ok(Some(FormValues::Text)),
+            NONE => Ok(None),
+            _ => invalid("typed or text"),
+        }
+    }
+
+    fn text(value: &Option<FormValues>) -> String {
+        match value {
+            Some(FormValues::Typed) => "typed",
+            Some(FormValues::Text) => "text",
+            None => NONE,
+        }
+        .to_owned()
+    }
+
+    fn figure(value: &Option<FormValues>) -> Figure {
+        value.map_or(Figure::Null, |_| Figure::Text(FieldTypes::text(value)))
+    }
+
+    fn given(value: FormValues) -> String {
+        FieldTypes::text(&Some(value))
     }
 }
 

@@ -10,8 +10,8 @@ mod retry;
 
 use std::collections::BTreeMap;
 
-pub use form::{WebForm, WebFormError};
-use kind::{Amount, ByteSize, Closing, Count, Delays, Kind, Letters, PageForm, Rank, Span, Text};
+pub use form::{FormValues, WebForm, WebFormError};
+use kind::{Amount, ByteSize, Closing, Count, Delays, FieldTypes, Kind, Letters, PageForm, Rank, Span, Text};
 pub use kind::{Closed, Figure};
 pub use retry::{RetryDelays, RetryDelaysError};
 
@@ -121,6 +121,8 @@ settings! {
     14 base_priority "base-priority": Rank = 0, "Messages for queues of a remote with a higher value leave first: -32768 to 32767";
     /// The form of another web page that may send to the queue.
     20 form "form": PageForm = None, "The form of a web page that may send here; see: queue form";
+    /// The JSON types of the form's fields. See [`Settings::completed`] for the value that a new form gets.
+    21 form_values "form-values": FieldTypes = None, "typed: a form gives numbers, nulls and lists, as a new one does; text: only strings";
 }
 
 impl Settings {
@@ -143,6 +145,17 @@ impl Settings {
 
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty()
+    }
+
+    /// These changes together with what they imply for a queue that has the settings `before`: a new form gets typed values, unless
+    /// somebody has chosen. The server calls this before it logs the changes, so forms in older log entries and records keep their strings.
+    #[must_use]
+    pub fn completed(self, before: &SettingsInForce) -> Settings {
+        let is_undecided = |after: SettingsInForce| after.form.is_some() && after.form_values.is_none();
+        if before.form.is_none() && before.changed(&self).is_ok_and(is_undecided) {
+            return self.form_values(FormValues::Typed);
+        }
+        self
     }
 
     /// The rows that change, each with the text of its new value.
@@ -256,6 +269,7 @@ mod tests {
             "100MiB",
             "-10",
             "https://shop.example https://shop.example/thanks",
+            "text",
         ];
         assert_eq!(others.len(), SETTINGS.len(), "a value for each row");
         let mut all = Settings::new();
@@ -283,8 +297,23 @@ mod tests {
             "100 MiB",
             "-10",
             "https://shop.example https://shop.example/thanks",
+            "text",
         ];
         assert_eq!(shown, expected);
+    }
+
+    #[test]
+    fn only_a_new_form_gets_typed_values() {
+        let form = |origin| Settings::new().form(&WebForm::new(origin, "https://shop.example/thanks").unwrap());
+        let after = |before: &SettingsInForce, changes: Settings| before.changed(&changes.completed(before)).unwrap();
+        let (none, shop) = (SettingsInForce::default(), form("https://shop.example"));
+        assert_eq!(after(&none, shop.clone()).form_values, Some(FormValues::Typed));
+        assert_eq!(after(&none, shop.clone().form_values(FormValues::Text)).form_values, Some(FormValues::Text));
+        assert_eq!(after(&none, Settings::new().label("x")).form_values, None);
+        let stored_by_older_version = none.changed(&shop).unwrap();
+        for changes in [shop, form("https://other.example"), Settings::new().quota(1 << 20)] {
+            assert_eq!(after(&stored_by_older_version, changes).form_values, None);
+        }
     }
 
     /// Else a server could not read its own store any more.

@@ -70,6 +70,10 @@ impl Manager {
             return Err(RequestRefused::NoJournal { name: name.clone() }.into());
         }
         judge_letter_queue(turn, name, changes.dead_letter_queue())?;
+        let changes = match turn.state.queue(queue) {
+            Some(record) => changes.completed(&record.settings),
+            None => changes.completed(&SettingsInForce::default()),
+        };
         let continuation = Continuation::SetQueue { request: caller.request, queue };
         self.in_flight.propose(turn.out, Command::SetQueue { queue, changes }, continuation);
         Ok(None)

@@ -222,7 +222,8 @@ fn set_queue(set: v1::SetQueue) -> Result<manager::Request, Malformed> {
     if !set.create {
         return Ok(manager::Request::SetQueue { name, changes });
     }
-    let settings = Arc::new(SettingsInForce::default().changed(&changes)?);
+    let default = SettingsInForce::default();
+    let settings = Arc::new(default.changed(&changes.completed(&default))?);
     Ok(manager::Request::CreateQueue { name, settings })
 }
 
