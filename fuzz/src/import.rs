@@ -7,9 +7,10 @@ use std::io::{BufRead, BufReader};
 
 use handfast_import::{
     BATCH_MESSAGES_MAX, Batch, Batches, Content, CsvOptions, CsvRows, Digest, Edition, ImportError, Lines, Record,
-    Resume, Values,
+    Resume, SubmittedForm, Values, refuse_binary,
 };
 use handfast_protocol::QueueName;
+use handfast_protocol::settings::FormValues;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
@@ -20,7 +21,7 @@ const LINE: &str = "line";
 /// The records that were read, and the refusal after them, if any.
 type Read = (Vec<Record>, Option<String>);
 
-/// One byte says how many messages a batch has; the rest is read as lines, as JSON, and as CSV.
+/// One byte says how many messages a batch has; the rest is read as lines, as JSON, as a form, and as CSV.
 pub fn check(bytes: &[u8]) {
     let mut draws = Draws::new(bytes);
     let messages_max = 1 + draws.below(BATCH_MESSAGES_MAX.min(8));
@@ -30,8 +31,10 @@ pub fn check(bytes: &[u8]) {
         check_batches(|| lines(input, content), messages_max);
     }
     check_values(input, messages_max);
+    check_form(input);
+    check_text_passes(input);
     for line_key in [None, Some(LINE)] {
-        for edition in [Edition::First, Edition::Second] {
+        for edition in [Edition::First, Edition::Second, Edition::Third] {
             let options = CsvOptions { line_key: line_key.map(str::to_owned), edition, ..CsvOptions::default() };
             check_csv(input, &options);
             let Ok(_) = CsvRows::with(input, &options) else { continue };
@@ -52,6 +55,22 @@ fn check_values(input: &[u8], messages_max: usize) {
     assert_eq!(all(Values::new(trickle(input)).expect("as above")), read, "byte by byte it is something else");
     assert!(read.0.iter().all(|record| is_json(&record.body)), "a message is no JSON");
     check_batches(|| Values::new(input).expect("as above"), messages_max);
+}
+
+/// A form is a JSON object, and its encoding is refused whatever the types of its values.
+fn check_form(input: &[u8]) {
+    let [text, typed] = [FormValues::Text, FormValues::Typed].map(|values| SubmittedForm::read(input, values));
+    assert_eq!(text.is_ok(), typed.is_ok());
+    for form in text.iter().chain(&typed) {
+        assert!(form.body.starts_with(b"{") && is_json(&form.body), "a form is no JSON object");
+    }
+}
+
+fn check_text_passes(input: &[u8]) {
+    let Ok(mut text) = refuse_binary(trickle(input)) else { return };
+    let mut passed = Vec::new();
+    std::io::copy(&mut text, &mut passed).expect("memory can be read");
+    assert_eq!(passed, input, "the look at its signature has changed the input");
 }
 
 fn all(records: impl Iterator<Item = Result<Record, ImportError>>) -> Read {
@@ -108,7 +127,7 @@ fn check_csv(input: &[u8], options: &CsvOptions) {
     let found = CsvRows::with(input, options).map(all).map_err(|refused| refused.to_string());
     let trickled = CsvRows::with(trickle(input), options).map(all).map_err(|refused| refused.to_string());
     assert_eq!(trickled, found, "byte by byte it is something else");
-    if options.edition == Edition::Second {
+    if options.edition >= Edition::Second {
         return;
     }
     let line_key = options.line_key.as_deref();

@@ -1,7 +1,7 @@
 //! Groups records into batches. Each batch is sent in one transaction.
 
 use bytes::Bytes;
-use handfast_protocol::{MARK_OF_REFUSED, Properties};
+use handfast_protocol::{MARK_OF_REFUSED, Properties, Timestamp};
 
 use super::limits::{BATCH_BYTES, BATCH_MESSAGES_MAX};
 use super::{Digest, ImportError, Record};
@@ -14,12 +14,23 @@ pub struct Batch {
     pub bodies: Vec<Bytes>,
     /// The properties of each message; empty if the input has none.
     pub properties: Vec<Properties>,
+    /// The delivery time of each message.
+    pub deliver_at: Vec<Option<Timestamp>>,
     /// The lines on which its first and its last record begin.
     pub lines: (u64, u64),
     /// Bytes of the input up to its end.
     pub offset: u64,
     /// The digest of all records up to its end.
     pub digest: Digest,
+    /// The digest of all records before it.
+    pub digest_before: Digest,
+}
+
+impl Batch {
+    /// The producer's mark once the first `count` records of the batch are sent.
+    pub fn mark_after(&self, count: usize) -> u64 {
+        self.bodies.iter().take(count).fold(self.digest_before, |digest, body| digest.with(body)).mark()
+    }
 }
 
 /// The place where an import resumes.
@@ -71,7 +82,8 @@ impl<I: Iterator<Item = Result<Record, ImportError>>> Batches<I> {
         while let Some(record) = self.records.next().transpose()? {
             let number = self.read;
             self.read += 1;
-            let Record { line, body, offset, properties } = record;
+            let Record { line, body, offset, properties, deliver_at } = record;
+            let digest_before = self.digest;
             self.digest = self.digest.with(&body);
             if number < self.resume.first {
                 self.check_resumed()?;
@@ -83,11 +95,14 @@ impl<I: Iterator<Item = Result<Record, ImportError>>> Batches<I> {
                 first: number,
                 bodies: Vec::new(),
                 properties: Vec::new(),
+                deliver_at: Vec::new(),
                 lines: (line, line),
                 offset,
                 digest,
+                digest_before,
             });
             batch.bodies.push(body);
+            batch.deliver_at.push(deliver_at);
             batch.properties.extend(properties.map(|properties| *properties));
             (batch.lines.1, batch.offset, batch.digest) = (line, offset, digest);
             if batch.bodies.len() >= self.messages_max || bytes >= BATCH_BYTES {
@@ -140,9 +155,10 @@ mod tests {
     /// A batch of an input whose records are 10, 11 and so on.
     fn batch(first: u64, bodies: &[&'static str], lines: (u64, u64), offset: u64) -> Batch {
         let through = 10 + first + bodies.len() as u64;
-        let digest = (10..through).fold(empty(), |digest, record| digest.with(record.to_string().as_bytes()));
+        let before = |end: u64| (10..end).fold(empty(), |digest, record| digest.with(record.to_string().as_bytes()));
+        let (digest_before, digest, deliver_at) = (before(10 + first), before(through), vec![None; bodies.len()]);
         let bodies = bodies.iter().map(|body| Bytes::from(*body)).collect();
-        Batch { first, bodies, properties: Vec::new(), lines, offset, digest }
+        Batch { first, bodies, properties: Vec::new(), deliver_at, lines, offset, digest, digest_before }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! A field that is a JSON number by its grammar stays a number, in its own digits; an empty one is null; every other is a
 //! string. The keys have the header's order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Chain, Cursor, Read};
 
 use bytes::Bytes;
@@ -21,7 +21,7 @@ pub struct CsvOptions {
     /// Each object begins with the number of its line under this key.
     pub line_key: Option<String>,
     pub delimiter: Option<Delimiter>,
-    /// Whether `9,90` is a number. If this is not set, such a field is refused, unless commas separate the columns.
+    /// Whether `9,90` is a number, and `1.250` is 1250. If this is not set, such fields are refused, unless commas separate the columns.
     pub decimal_comma: Option<bool>,
     /// Lines above the header.
     pub skip: u64,
@@ -30,7 +30,7 @@ pub struct CsvOptions {
 
 impl Default for CsvOptions {
     fn default() -> CsvOptions {
-        CsvOptions { line_key: None, delimiter: None, decimal_comma: None, skip: 0, edition: Edition::Second }
+        CsvOptions { line_key: None, delimiter: None, decimal_comma: None, skip: 0, edition: Edition::LATEST }
     }
 }
 
@@ -49,6 +49,8 @@ pub struct CsvRows<R> {
     line_key: Vec<u8>,
     /// `"name":` for each column, with what comes before it.
     keys: Vec<Vec<u8>>,
+    /// Columns that have had a number such as `9.90`, whose point cannot group digits.
+    with_decimal_points: BTreeSet<usize>,
 }
 
 impl<R: BufRead> CsvRows<R> {
@@ -61,17 +63,17 @@ impl<R: BufRead> CsvRows<R> {
     pub fn with(input: R, options: &CsvOptions) -> Result<CsvRows<R>, ImportError> {
         let mut text = match options.edition {
             Edition::First => Text::of_utf_8(input)?,
-            Edition::Second => Text::of_characters(input)?,
+            Edition::Second | Edition::Third => Text::of_characters(input)?,
         };
         let encoding = text.encoding();
         let mut place = match options.edition {
             Edition::First => HeaderPlace::default(),
-            Edition::Second => HeaderPlace::find(&mut text, options.skip)?,
+            Edition::Second | Edition::Third => HeaderPlace::find(&mut text, options.skip)?,
         };
         let delimiter = match (options.edition, options.delimiter.or(place.delimiter)) {
             (Edition::First, _) => Delimiter::COMMA,
-            (Edition::Second, Some(delimiter)) => delimiter,
-            (Edition::Second, None) => delimiter::find(&mut text, &mut place.sample)?,
+            (_, Some(delimiter)) => delimiter,
+            (_, None) => delimiter::find(&mut text, &mut place.sample)?,
         };
         let dialect = Dialect { delimiter, edition: options.edition };
         let offset = text.mark + place.offset;
@@ -95,7 +97,19 @@ impl<R: BufRead> CsvRows<R> {
         let keys = names.into_iter().map(key).collect();
         let (header, header_fields) = (row.line, row.len());
         let decimal_comma = options.decimal_comma;
-        Ok(CsvRows { rows, row, encoding, dialect, decimal_comma, header, header_fields, line_key, keys })
+        let with_decimal_points = BTreeSet::new();
+        Ok(CsvRows {
+            rows,
+            row,
+            encoding,
+            dialect,
+            decimal_comma,
+            header,
+            header_fields,
+            line_key,
+            keys,
+            with_decimal_points,
+        })
     }
 
     /// Describes for people what was recognised.
@@ -116,6 +130,9 @@ impl<R: BufRead> CsvRows<R> {
         if self.row.len() != self.keys.len() {
             self.check_columns()?;
         }
+        if self.dialect.edition >= Edition::Third && self.may_have_decimal_commas() {
+            self.check_points()?;
+        }
         let mut body = Vec::new();
         if !self.line_key.is_empty() {
             body.extend_from_slice(&self.line_key);
@@ -131,20 +148,41 @@ impl<R: BufRead> CsvRows<R> {
             }
         }
         body.push(b'}');
-        Ok(Some(Record { line, body: Bytes::from(body), offset: self.rows.offset, properties: None }))
+        Ok(Some(Record { line, body: Bytes::from(body), offset: self.rows.offset, properties: None, deliver_at: None }))
     }
 
     /// A row may have more fields than the header has names, if they are empty.
     fn check_columns(&self) -> Result<(), ImportError> {
         let (line, found, expected) = (self.row.line, self.row.len(), self.keys.len());
         let last = self.row.filled();
-        if self.dialect.edition == Edition::Second && found >= expected && last <= expected {
+        if self.dialect.edition >= Edition::Second && found >= expected && last <= expected {
             return Ok(());
         }
         if found == self.header_fields {
             return Err(ImportError::ColumnBelowNoName { column: last, line, above: line - 1 });
         }
         Err(ImportError::FieldCount { line, found, expected, delimiter: self.dialect.delimiter })
+    }
+
+    /// Whether nobody has said how numbers are written, and the delimiter does not tell. If commas separate the columns, a field with a
+    /// comma stands in quotes, and is text.
+    fn may_have_decimal_commas(&self) -> bool {
+        self.decimal_comma.is_none() && self.dialect.delimiter != Delimiter::COMMA
+    }
+
+    /// Refuses a number such as `1.250`, unless an earlier row has shown that the points of its column are decimal.
+    fn check_points(&mut self) -> Result<(), ImportError> {
+        for (column, field) in (1..).zip(self.row.fields()) {
+            if !field.contains(&b'.') || self.with_decimal_points.contains(&column) || !is_json_number(field) {
+                continue;
+            }
+            if decimal(field) != Decimal::Text {
+                let text = String::from_utf8_lossy(field).into_owned();
+                return Err(ImportError::GroupedDigits { line: self.row.line, column, text });
+            }
+            self.with_decimal_points.insert(column);
+        }
+        Ok(())
     }
 
     /// Adds the field to `body` if it is a number, and says whether it is.
@@ -154,13 +192,10 @@ impl<R: BufRead> CsvRows<R> {
             body.extend_from_slice(field);
             return Ok(true);
         }
-        // If commas separate the columns, such a field stands in quotes. Then it is text.
-        let is_open = self.decimal_comma.is_none() && self.dialect.delimiter != Delimiter::COMMA;
-        let may_be_decimal = has_commas || is_open && field.contains(&b',');
+        let may_be_decimal = has_commas || self.may_have_decimal_commas() && field.contains(&b',');
         if !may_be_decimal {
             return Ok(false);
         }
-        let (line, text) = (self.row.line, || String::from_utf8_lossy(field).into_owned());
         match decimal(field) {
             Decimal::Text => Ok(false),
             Decimal::Number(number) if has_commas => {
@@ -168,10 +203,9 @@ impl<R: BufRead> CsvRows<R> {
                 Ok(true)
             }
             Decimal::Number(_) => {
-                let delimiter = self.dialect.delimiter;
-                Err(ImportError::DecimalComma { line, column, text: text(), delimiter })
+                let (line, text) = (self.row.line, String::from_utf8_lossy(field).into_owned());
+                Err(ImportError::DecimalComma { line, column, text, delimiter: self.dialect.delimiter })
             }
-            Decimal::Ambiguous => Err(ImportError::GroupedDigits { line, column, text: text() }),
         }
     }
 }
@@ -202,7 +236,7 @@ fn header(row: &Row, edition: Edition) -> Result<Vec<&str>, ImportError> {
     Ok(names)
 }
 
-fn push_string(json: &mut Vec<u8>, text: &str) {
+pub(super) fn push_string(json: &mut Vec<u8>, text: &str) {
     serde_json::to_writer(json, text).expect("writing a string to memory cannot fail");
 }
 

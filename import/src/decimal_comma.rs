@@ -5,8 +5,6 @@
 pub enum Decimal {
     /// The number as JSON writes it.
     Number(Vec<u8>),
-    /// `1.234` is 1234 where commas are decimal, and 1.234 where points are.
-    Ambiguous,
     Text,
 }
 
@@ -22,9 +20,7 @@ pub fn decimal(field: &[u8]) -> Decimal {
         && (!is_grouped || groups[0].len() <= 3 && groups[1..].iter().all(|group| group.len() == 3));
     match (is_number, fraction) {
         (true, Some(fraction)) => Decimal::Number([sign, &groups.concat(), b".", fraction].concat()),
-        // Two points are no decimal points.
-        (true, None) if groups.len() > 2 => Decimal::Number([sign, &groups.concat()].concat()),
-        (true, None) if is_grouped => Decimal::Ambiguous,
+        (true, None) if is_grouped => Decimal::Number([sign, &groups.concat()].concat()),
         _ => Decimal::Text,
     }
 }
@@ -39,13 +35,13 @@ mod tests {
             ("9,90", "9.90"),
             ("-0,5", "-0.5"),
             ("1.234,56", "1234.56"),
+            ("1.234", "1234"),
             ("12.345.678", "12345678"),
             ("12345678901234567890,12", "12345678901234567890.12"),
         ];
         for (field, number) in table {
             assert_eq!(decimal(field.as_bytes()), Decimal::Number(number.into()), "{field}");
         }
-        assert_eq!(decimal(b"1.234"), Decimal::Ambiguous);
         for text in [
             "",
             "-",

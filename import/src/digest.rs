@@ -20,7 +20,7 @@ impl Digest {
     /// The digest of the records that a producer has sent to this queue, by its mark; `None` if the mark does not tell.
     pub fn after(producer_next: u64, mark: u64, queue: &QueueName) -> Option<Digest> {
         match (producer_next, mark) {
-            (0, _) => Some(Digest::of(queue, Edition::Second)),
+            (0, _) => Some(Digest::of(queue, Edition::LATEST)),
             (_, 0 | MARK_OF_REFUSED) => None,
             (_, mark) => Some(Digest { checksum: mark as u32, edition: Edition::of(producer_next, mark) }),
         }

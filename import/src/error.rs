@@ -6,6 +6,7 @@ use handfast_protocol::MessageInvalid;
 
 use super::Delimiter;
 use super::limits::RECORD_BYTES_MAX;
+use super::messages::SENT_MEMBERS;
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -18,6 +19,8 @@ pub enum ImportError {
         "some of the {records} records that were sent before under this producer's name were refused then, because their queue had been deleted: they are not there; choose another --producer"
     )]
     RefusedBefore { records: u64 },
+    #[error("the input is {format}; {remedy}")]
+    BinaryFormat { format: &'static str, remedy: &'static str },
     #[error("the input cannot be read: {0}")]
     Read(io::Error),
     #[error("line {line} is longer than {RECORD_BYTES_MAX} bytes, the most that a message may have")]
@@ -34,6 +37,8 @@ pub enum ImportError {
     BehindArray { line: u64 },
     #[error("line {line} is no message as receive --output json writes it: {}", json_text(cause))]
     NotMessage { line: u64, cause: serde_json::Error },
+    #[error("line {line}: a message has no member {name:?}; those that are sent are {}", SENT_MEMBERS.join(", "))]
+    UnknownMember { line: u64, name: String },
     #[error("line {line}: {cause}")]
     Message { line: u64, cause: MessageInvalid },
     #[error("the input is empty: CSV begins with a line of column names")]
@@ -72,7 +77,7 @@ pub enum ImportError {
     )]
     DecimalComma { line: u64, column: usize, text: String, delimiter: Delimiter },
     #[error(
-        "line {line}, column {column}: {text} is one number if its point groups digits, and another if the point is decimal; write it without the point"
+        "line {line}, column {column}: the point in {text} may group thousands; say --decimal-comma if it does, or --decimal-comma=no if it is a decimal point"
     )]
     GroupedDigits { line: u64, column: usize, text: String },
     #[error("line {line} has a quotation mark inside a field without quotes; write \"...\" around it and double it")]

@@ -2,6 +2,8 @@
 //! them, piece by piece, whatever their size. Anything that cannot be understood is refused with its line, never
 //! guessed.
 //!
+//! A browser's form becomes a message here too, by the rules of CSV.
+//!
 //! Nothing is sent here. The command line sends the batches.
 
 mod batches;
@@ -12,6 +14,7 @@ mod delimiter;
 mod digest;
 mod edition;
 mod error;
+mod file_type;
 mod header_place;
 mod json_number;
 mod limits;
@@ -21,6 +24,7 @@ mod rows;
 mod source;
 mod text;
 mod values;
+mod web_form;
 
 pub use batches::{Batch, Batches, Resume};
 pub use csv::{CsvOptions, CsvRows};
@@ -28,14 +32,16 @@ pub use delimiter::{Delimiter, DelimiterError};
 pub use digest::Digest;
 pub use edition::Edition;
 pub use error::ImportError;
+pub use file_type::refuse_binary;
 pub use json_number::is_json_number;
 pub use limits::{BATCH_MESSAGES_DEFAULT, BATCH_MESSAGES_MAX};
 pub use lines::{Content, Lines, check_json};
 pub use messages::Messages;
 pub use values::Values;
+pub use web_form::{FormNotUtf8, SubmittedForm};
 
 use bytes::Bytes;
-use handfast_protocol::Properties;
+use handfast_protocol::{Properties, Timestamp};
 
 /// The part of the input that becomes one message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,4 +53,6 @@ pub struct Record {
     pub offset: u64,
     /// `None` if the input has only bodies.
     pub properties: Option<Box<Properties>>,
+    /// The delivery time of a scheduled message.
+    pub deliver_at: Option<Timestamp>,
 }

@@ -30,7 +30,7 @@ impl<R: BufRead> Lines<R> {
     pub fn new(input: R, content: Content, edition: Edition) -> Result<Lines<R>, ImportError> {
         let input = match edition {
             Edition::First => Text::as_it_is(input),
-            Edition::Second => Text::by_mark(input)?,
+            Edition::Second | Edition::Third => Text::by_mark(input)?,
         };
         let offset = input.mark;
         Ok(Lines { input, content, line: 0, offset })
@@ -59,7 +59,7 @@ impl<R: BufRead> Lines<R> {
         if self.content == Content::Json {
             check_json(&body).map_err(|cause| ImportError::NotJson { line, cause })?;
         }
-        Ok(Some(Record { line, body: Bytes::from(body), offset: self.offset, properties: None }))
+        Ok(Some(Record { line, body: Bytes::from(body), offset: self.offset, properties: None, deliver_at: None }))
     }
 }
 
@@ -86,7 +86,7 @@ mod tests {
     }
 
     fn record(line: u64, body: &'static str, offset: u64) -> Record {
-        Record { line, body: Bytes::from(body), offset, properties: None }
+        Record { line, body: Bytes::from(body), offset, properties: None, deliver_at: None }
     }
 
     #[test]

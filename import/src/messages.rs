@@ -1,20 +1,57 @@
 //! Whole messages, as `receive --output json` writes them (docs/json.md).
 
+use std::collections::BTreeMap;
 use std::io::BufRead;
 use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use handfast_protocol::{Priority, Properties, QueueName};
+use handfast_protocol::{Priority, Properties, QueueName, Timestamp};
 use serde::Deserialize;
-use serde::de::Error;
+use serde::de::{Error, IgnoredAny};
 
-use super::{ImportError, Record, Values};
+use super::{Edition, ImportError, Record, Values};
 
-/// Their ids, times and places belong to the old queue and are left out.
+/// The members of [`MessageRecord`].
+pub(super) const SENT_MEMBERS: [&str; 11] = [
+    "body",
+    "body_encoding",
+    "label",
+    "priority",
+    "correlation_id",
+    "correlation_id_encoding",
+    "response_queue",
+    "time_to_be_received_ms",
+    "drop_expired",
+    "headers",
+    "deliver_at",
+];
+
+/// The members that describe a message's stay in its old queue. They are accepted, and not sent.
+const HISTORY_MEMBERS: [&str; 14] = [
+    "id",
+    "attempts",
+    "abandoned",
+    "lookup_id",
+    "place",
+    "sent_at",
+    "arrived_at",
+    "held_by",
+    "queue",
+    "reason",
+    "error",
+    "dead_at",
+    "received_at",
+    "transaction",
+];
+
+/// Reads messages with their properties and delivery times.
 #[derive(Debug)]
-pub struct Messages<R>(Values<R>);
+pub struct Messages<R> {
+    values: Values<R>,
+    edition: Edition,
+}
 
 #[derive(Deserialize)]
 struct MessageRecord {
@@ -32,9 +69,11 @@ struct MessageRecord {
     drop_expired: bool,
     #[serde(default)]
     headers: Vec<HeaderRecord>,
+    deliver_at: Option<String>,
 }
 
 #[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 struct HeaderRecord {
     name: String,
     value: String,
@@ -42,8 +81,8 @@ struct HeaderRecord {
 }
 
 impl<R: BufRead> Messages<R> {
-    pub fn new(input: R) -> Result<Messages<R>, ImportError> {
-        Values::new(input).map(Messages)
+    pub fn new(input: R, edition: Edition) -> Result<Messages<R>, ImportError> {
+        Ok(Messages { values: Values::new(input)?, edition })
     }
 }
 
@@ -51,16 +90,29 @@ impl<R: BufRead> Iterator for Messages<R> {
     type Item = Result<Record, ImportError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        Some(self.0.next()?.and_then(|record| {
+        Some(self.values.next()?.and_then(|record| {
             let line = record.line;
-            let (body, properties) = message(&record.body).map_err(|cause| ImportError::NotMessage { line, cause })?;
+            let (body, properties, deliver_at) =
+                message(&record.body).map_err(|cause| ImportError::NotMessage { line, cause })?;
+            if self.edition >= Edition::Third {
+                check_members(&record.body, line)?;
+            }
             properties.check().map_err(|cause| ImportError::Message { line, cause })?;
-            Ok(Record { body, properties: Some(Box::new(properties)), ..record })
+            Ok(Record { body, properties: Some(Box::new(properties)), deliver_at, ..record })
         }))
     }
 }
 
-fn message(text: &[u8]) -> Result<(Bytes, Properties), serde_json::Error> {
+/// An unknown member may be a misspelt property.
+fn check_members(text: &[u8], line: u64) -> Result<(), ImportError> {
+    let members: BTreeMap<String, IgnoredAny> =
+        serde_json::from_slice(text).map_err(|cause| ImportError::NotMessage { line, cause })?;
+    let is_known = |name: &str| SENT_MEMBERS.contains(&name) || HISTORY_MEMBERS.contains(&name);
+    let unknown = members.into_keys().find(|name| !is_known(name));
+    unknown.map_or(Ok(()), |name| Err(ImportError::UnknownMember { line, name }))
+}
+
+fn message(text: &[u8]) -> Result<(Bytes, Properties, Option<Timestamp>), serde_json::Error> {
     let record: MessageRecord = serde_json::from_slice(text)?;
     let headers = record.headers.into_iter();
     let headers = headers.map(|header| Ok((header.name, bytes(header.value, header.value_encoding.as_deref())?)));
@@ -76,7 +128,8 @@ fn message(text: &[u8]) -> Result<(Bytes, Properties), serde_json::Error> {
         drop_expired: record.drop_expired,
         extension: headers.collect::<Result<_, serde_json::Error>>()?,
     };
-    Ok((bytes(record.body, record.body_encoding.as_deref())?, properties))
+    let deliver_at = record.deliver_at.map(|time| time.parse::<Timestamp>()).transpose().map_err(Error::custom)?;
+    Ok((bytes(record.body, record.body_encoding.as_deref())?, properties, deliver_at))
 }
 
 fn bytes(text: String, encoding: Option<&str>) -> Result<Bytes, serde_json::Error> {
@@ -92,7 +145,10 @@ mod tests {
     use super::*;
 
     fn read(input: &str) -> Result<Vec<Record>, String> {
-        Messages::new(input.as_bytes()).unwrap().collect::<Result<_, _>>().map_err(|refused| refused.to_string())
+        Messages::new(input.as_bytes(), Edition::LATEST)
+            .unwrap()
+            .collect::<Result<_, _>>()
+            .map_err(|refused| refused.to_string())
     }
 
     #[test]

@@ -57,7 +57,7 @@ impl Row {
 
     /// An empty line; in the second edition also a row that a spreadsheet has cleared.
     fn is_blank(&self, edition: Edition) -> bool {
-        let has_columns = edition == Edition::Second && self.ends.len() > 1;
+        let has_columns = edition >= Edition::Second && self.ends.len() > 1;
         self.bytes.is_empty() && (has_columns || self.ends.len() <= 1 && !self.was_quoted)
     }
 }
@@ -162,7 +162,7 @@ struct Reader {
 impl Reader {
     #[inline]
     fn take(&mut self, byte: u8, row: &mut Row) -> Result<Step, ImportError> {
-        let is_lenient = self.dialect.edition == Edition::Second;
+        let is_lenient = self.dialect.edition >= Edition::Second;
         self.state = match (self.state, byte) {
             (RowState::Quoted, b'"') => RowState::MarkInQuotes,
             (RowState::Quoted, _) => {
@@ -219,7 +219,7 @@ impl Reader {
 
     /// Something other than a line feed follows a carriage return.
     fn end_with_return(&mut self) -> Result<Step, ImportError> {
-        let is_possible = self.dialect.edition == Edition::Second && self.ends_with_return != Some(false);
+        let is_possible = self.dialect.edition >= Edition::Second && self.ends_with_return != Some(false);
         if !is_possible {
             return Err(ImportError::StrayReturn { line: self.line });
         }
@@ -229,7 +229,7 @@ impl Reader {
 
     /// The input has ended: its last row needs no line end.
     fn end(&mut self, row: &mut Row) -> Result<bool, ImportError> {
-        let is_lenient = self.dialect.edition == Edition::Second;
+        let is_lenient = self.dialect.edition >= Edition::Second;
         let state = std::mem::replace(&mut self.state, RowState::FieldStart);
         match state {
             RowState::Quoted => Err(ImportError::UnclosedQuote { line: self.opened }),

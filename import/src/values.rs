@@ -109,7 +109,7 @@ impl<R: BufRead> Values<R> {
     }
 
     fn record(&self, line: u64, body: Bytes) -> Record {
-        Record { line, body, offset: self.source.offset, properties: None }
+        Record { line, body, offset: self.source.offset, properties: None, deliver_at: None }
     }
 }
 

@@ -1,10 +1,12 @@
 //! Standard input as messages: the forms that it can have, and the flags that choose one.
 
 use std::fs::File;
-use std::io::{self, BufReader};
+use std::io::{self, BufRead, BufReader};
 use std::os::fd::AsFd;
 
-use handfast_import::{Content, CsvOptions, CsvRows, Delimiter, Edition, ImportError, Lines, Messages, Values};
+use handfast_import::{
+    Content, CsvOptions, CsvRows, Delimiter, Edition, ImportError, Lines, Messages, Values, refuse_binary,
+};
 
 use super::send_many::Records;
 use super::terminal::UntilEnd;
@@ -33,7 +35,7 @@ pub struct InputArgs {
     /// The character between the columns, such as ';' or tab [default: detected from the file]
     #[arg(long, value_name = "CHARACTER", requires = "csv")]
     delimiter: Option<Delimiter>,
-    /// Read 9,90 as the number 9.90; with =no, keep it as text
+    /// Read 9,90 as the number 9.90, and 1.250 as 1250; with =no, 9,90 is text and points are decimal
     #[arg(long, value_name = "yes|no", requires = "csv", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "yes", value_parser = ["yes", "no"])]
     decimal_comma: Option<String>,
@@ -50,14 +52,18 @@ impl InputArgs {
     /// Opens the input. Returns its records, and a text that describes the recognised form.
     pub fn open(&self, input: File, edition: Edition) -> Result<(Records, String), ImportError> {
         let input = BufReader::with_capacity(READ_BYTES, UntilEnd::new(input));
+        if edition >= Edition::Third { self.read(refuse_binary(input)?, edition) } else { self.read(input, edition) }
+    }
+
+    fn read(&self, input: impl BufRead + Send + 'static, edition: Edition) -> Result<(Records, String), ImportError> {
         if self.csv {
             let rows = CsvRows::with(input, &self.csv_options(edition))?;
             let recognised = rows.recognised();
             return Ok((Box::new(rows), recognised));
         }
         let (records, form): (Records, &str) = match (edition, self.json) {
-            _ if self.messages => (Box::new(Messages::new(input)?), "whole messages"),
-            (Edition::Second, true) => (Box::new(Values::new(input)?), "JSON values"),
+            _ if self.messages => (Box::new(Messages::new(input, edition)?), "whole messages"),
+            (Edition::Second | Edition::Third, true) => (Box::new(Values::new(input)?), "JSON values"),
             (Edition::First, true) => (Box::new(Lines::new(input, Content::Json, edition)?), "lines of JSON"),
             (_, false) => (Box::new(Lines::new(input, Content::Any, edition)?), "lines"),
         };

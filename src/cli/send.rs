@@ -67,7 +67,7 @@ pub struct Args {
     /// The same until a point in time, such as 2027-01-01T08:00:00Z
     #[arg(long, value_name = "WHEN", conflicts_with = "after")]
     at: Option<Timestamp>,
-    /// The longest wait for room, if the queue is full
+    /// The longest wait for room, if the queue is full; a batch that is larger than its quota is then sent in parts
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = parse_duration)]
     wait: Duration,
     #[command(flatten)]
@@ -140,7 +140,7 @@ impl Args {
     /// Reads all of the input, so that a mistake in its last line is found before anything is sent.
     fn preview(&self, options: &Options) -> Result<Ended, CommandError> {
         let input = stdin_file().map_err(CommandError::Input)?;
-        let (records, recognised) = self.input.open(input, Edition::Second).map_err(ImportFailed::refused)?;
+        let (records, recognised) = self.input.open(input, Edition::LATEST).map_err(ImportFailed::refused)?;
         let (mut messages, mut first) = (0, Vec::new());
         for record in records {
             let record = record.map_err(ImportFailed::refused)?;
@@ -229,7 +229,7 @@ impl Args {
             producer: self.producer.as_deref(),
             retry_for: self.retry_for,
             wait: self.wait,
-            when: self.when(),
+            when: (self.after.is_some() || self.at.is_some()).then(|| self.when()),
             input_bytes,
         };
         let open = |edition| Ok(self.input.open(input, edition)?.0);

@@ -5,6 +5,7 @@
 //! - Without a producer, a batch is sent only when the one before it has arrived. So an error can name the lines that
 //!   may have been sent.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -42,8 +43,8 @@ pub struct Import<'a> {
     pub retry_for: Duration,
     /// The longest wait of each batch for room in the queue.
     pub wait: Duration,
-    /// The time from which on the messages can be received, and nothing else.
-    pub when: SendOptions,
+    /// A delivery time for all messages, and no other option. `None`: each has the one that the input gives it.
+    pub when: Option<SendOptions>,
     /// The length of the input, if it is known.
     pub input_bytes: Option<u64>,
 }
@@ -70,7 +71,7 @@ pub struct ImportFailed {
 pub enum ImportCause {
     #[error(transparent)]
     Input(#[from] ImportError),
-    #[error("lines {} to {}: {cause}", lines.0, lines.1)]
+    #[error("lines {} to {}: {cause}{}", lines.0, lines.1, smaller_batches(lines, cause))]
     Send { lines: (u64, u64), cause: SendError },
     #[error("no answer from {server} for {within:?}; run the same command again to go on")]
     Away { server: String, within: Duration },
@@ -84,6 +85,15 @@ pub enum ImportCause {
     Thread(std::io::Error),
     #[error("the thread that reads the input ended early")]
     ReaderEnded,
+}
+
+/// The remedy for several lines that are too much for one send.
+fn smaller_batches(lines: &(u64, u64), cause: &SendError) -> &'static str {
+    if lines.0 < lines.1 && is_too_large(cause) { " (--batch N sends fewer messages at a time)" } else { "" }
+}
+
+fn is_too_large(error: &SendError) -> bool {
+    matches!(error, SendError::Request(error) if error.code() == Some(RefusalCode::TooLarge))
 }
 
 fn what_was_sent(totals: &Totals, maybe: &Option<(u64, u64)>) -> String {
@@ -129,8 +139,8 @@ impl Import<'_> {
         let progress = Progress::of_bytes(self.input_bytes);
         match self.producer {
             None => {
-                let records = open(Edition::Second).map_err(ImportFailed::refused)?;
-                let digest = Digest::of(self.queue, Edition::Second);
+                let records = open(Edition::LATEST).map_err(ImportFailed::refused)?;
+                let digest = Digest::of(self.queue, Edition::LATEST);
                 let input = read_in_thread(Batches::new(records, self.batch, Resume { first: 0, mark: 0 }, digest))?;
                 let stopped = stop_signal().map_err(CommandError::Process)?;
                 Ok(self.send_one_by_one(handfast, input, stopped, &progress).await?)
@@ -171,39 +181,71 @@ impl Import<'_> {
                 },
             };
             let lines = batch.lines;
-            let sent = tokio::select! {
-                sent = handfast.send_batch_with(self.queue.as_str(), self.messages(&batch), self.patient()) => sent,
-                () = &mut stopped => {
-                    return Err(ImportFailed { totals, maybe: Some(lines), cause: ImportCause::Interrupted });
-                }
+            let send = async |part: Range<usize>| {
+                let (messages, options) = (self.messages(&batch, part.clone()), self.patient(&batch, part));
+                let sent = handfast.send_all(self.queue.as_str(), messages, options).await;
+                sent.map_err(|cause| ImportCause::Send { lines, cause })
             };
+            let sent = tokio::select! {
+                sent = self.send_in_parts(&batch, &mut totals, send) => Some(sent),
+                () = &mut stopped => None,
+            };
+            let sent = sent.ok_or(ImportFailed { totals, maybe: Some(lines), cause: ImportCause::Interrupted })?;
             if let Err(cause) = sent {
-                let maybe = may_have_happened(&cause).then_some(lines);
-                return Err(ImportFailed { totals, maybe, cause: ImportCause::Send { lines, cause } });
+                let is_unknown = matches!(&cause, ImportCause::Send { cause, .. } if may_have_happened(cause));
+                return Err(ImportFailed { totals, maybe: is_unknown.then_some(lines), cause });
             }
-            totals.sent += batch.bodies.len() as u64;
             progress.update(batch.offset, totals.sent);
         }
     }
 
-    /// The batch waits for room.
-    fn patient(&self) -> SendOptions {
-        self.when.clone().when_full(WhenFull::Wait(self.wait))
+    /// Sends a batch in one transaction. If it is too large for its queue and the import may wait, it goes in smaller parts.
+    async fn send_in_parts(
+        &self,
+        batch: &Batch,
+        totals: &mut Totals,
+        send: impl AsyncFn(Range<usize>) -> Result<Sent, ImportCause>,
+    ) -> Result<(), ImportCause> {
+        let (mut start, mut size) = (0, batch.bodies.len());
+        while start < batch.bodies.len() {
+            let count = size.min(batch.bodies.len() - start);
+            match send(start..start + count).await {
+                Err(ImportCause::Send { cause, .. }) if is_too_large(&cause) && count > 1 && !self.wait.is_zero() => {
+                    size = count / 2;
+                }
+                sent => {
+                    sent?;
+                    start += count;
+                    totals.sent += count as u64;
+                }
+            }
+        }
+        Ok(())
     }
 
-    fn messages(&self, batch: &Batch) -> Vec<Message> {
-        let bodies = batch.bodies.iter().cloned();
-        if batch.properties.is_empty() {
-            return bodies.map(|body| Message { body, ..self.template.clone() }).collect();
-        }
-        bodies.zip(batch.properties.iter().cloned()).map(|(body, properties)| Message { body, properties }).collect()
+    fn away(&self, server: &str) -> ImportCause {
+        ImportCause::Away { server: server.to_owned(), within: self.retry_for }
+    }
+
+    fn scheduled(&self, batch: &Batch, part: Range<usize>) -> SendOptions {
+        self.when.clone().unwrap_or_else(|| SendOptions::new().each_at(&batch.deliver_at[part]))
+    }
+
+    /// The part waits for room.
+    fn patient(&self, batch: &Batch, part: Range<usize>) -> SendOptions {
+        self.scheduled(batch, part).when_full(WhenFull::Wait(self.wait))
+    }
+
+    fn messages(&self, batch: &Batch, part: Range<usize>) -> Vec<Message> {
+        let properties = |index: usize| batch.properties.get(index).unwrap_or(&self.template.properties).clone();
+        part.map(|index| Message { body: batch.bodies[index].clone(), properties: properties(index) }).collect()
     }
 }
 
 /// Sends a producer's batches, several at a time and in order.
 ///
 /// A batch that overtakes another one is refused with a gap, and has no effect. It is sent again when all batches
-/// before it are answered. So is a batch that finds its queue full.
+/// before it are answered. So is a batch that finds its queue full, or is too large for it.
 struct Pipeline<'a> {
     import: &'a Import<'a>,
     producer: &'a Producer,
@@ -230,7 +272,7 @@ impl<'a> Pipeline<'a> {
             tokio::select! {
                 biased;
                 Some(answered) = next_within(&mut under_way, self.import.retry_for), if !under_way.is_empty() => {
-                    let (batch, result) = answered.map_err(|()| self.away())?;
+                    let (batch, result) = answered.map_err(|()| failed(self.totals, self.import.away(self.server)))?;
                     self.finish(&batch, result).await?;
                     progress.update(batch.offset, self.totals.sent);
                 }
@@ -258,7 +300,8 @@ impl<'a> Pipeline<'a> {
 
     fn send(&self, batch: Batch) -> impl Future<Output = (Batch, Result<Sent, SendError>)> + use<'a> {
         let (producer, queue) = (self.producer, self.import.queue);
-        let (messages, when) = (self.import.messages(&batch), self.import.when.clone());
+        let all = 0..batch.bodies.len();
+        let (messages, when) = (self.import.messages(&batch, all.clone()), self.import.scheduled(&batch, all));
         async move {
             let mark = batch.digest.mark();
             let result = producer.send_as_with(batch.first, mark, queue.as_str(), messages, when).await;
@@ -268,29 +311,31 @@ impl<'a> Pipeline<'a> {
 
     /// Takes the answer to a batch. All batches before it have been answered.
     async fn finish(&mut self, batch: &Batch, result: Result<Sent, SendError>) -> Result<(), ImportFailed> {
-        let result = match result {
-            Err(SendError::Request(RequestError::Refused(refused)))
-                if matches!(refused.code, RefusalCode::ProducerGap | RefusalCode::QueueFull) =>
-            {
-                let Import { queue, retry_for, wait, .. } = self.import;
-                let (mark, messages) = (batch.digest.mark(), self.import.messages(batch));
-                let options = self.import.patient();
-                let again = self.producer.send_as_with(batch.first, mark, queue.as_str(), messages, options);
-                timeout(*retry_for + *wait, again).await.map_err(|_| self.away())?
+        let (import, producer, server, lines) = (self.import, self.producer, self.server, batch.lines);
+        match result {
+            Ok(_) => self.totals.sent += batch.bodies.len() as u64,
+            Err(SendError::Request(RequestError::Refused(refused))) if may_succeed_in_turn(refused.code) => {
+                let send = async |part: Range<usize>| {
+                    let (first, mark) = (batch.first + part.start as u64, batch.mark_after(part.end));
+                    let (messages, options) = (import.messages(batch, part.clone()), import.patient(batch, part));
+                    let again = producer.send_as_with(first, mark, import.queue.as_str(), messages, options);
+                    let sent = timeout(import.retry_for + import.wait, again).await.map_err(|_| import.away(server))?;
+                    sent.map_err(|cause| ImportCause::Send { lines, cause })
+                };
+                let sent = import.send_in_parts(batch, &mut self.totals, send).await;
+                sent.map_err(|cause| failed(self.totals, cause))?;
             }
-            result => result,
-        };
-        let lines = batch.lines;
-        result.map_err(|cause| failed(self.totals, ImportCause::Send { lines, cause }))?;
+            Err(cause) => return Err(failed(self.totals, ImportCause::Send { lines, cause })),
+        }
         self.messages_under_way -= batch.bodies.len();
-        self.totals.sent += batch.bodies.len() as u64;
         Ok(())
     }
+}
 
-    fn away(&self) -> ImportFailed {
-        let cause = ImportCause::Away { server: self.server.to_owned(), within: self.import.retry_for };
-        failed(self.totals, cause)
-    }
+/// Whether a refused batch is sent again once all before it are answered. A new producer is unknown until its first batch has arrived.
+fn may_succeed_in_turn(code: RefusalCode) -> bool {
+    use RefusalCode::{ProducerGap, ProducerUnknown, QueueFull, TooLarge};
+    matches!(code, ProducerGap | ProducerUnknown | QueueFull | TooLarge)
 }
 
 /// Checks that nobody else sent another input under the same name at the same time. Those messages may have been taken

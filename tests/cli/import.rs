@@ -102,6 +102,98 @@ fn an_import_goes_on_by_the_rules_that_it_began_with() {
 }
 
 #[test]
+fn a_point_that_may_group_thousands_needs_a_decision_unless_the_import_began_without_one() {
+    let server = with_queue();
+    let send =
+        |flags: &[&str], csv: &str| server.run_with(&[&["send", "orders", "--csv"], flags].concat(), csv.as_bytes());
+    let csv = "a;b\n1;980\n2;1.250\n";
+    assert!(send(&[], csv).refused(1).contains("line 3, column 2: the point in 1.250 may group thousands"));
+    let first = r#"{"a":1,"b":980}"#;
+    let digest = Digest::of(&QueueName::new("orders").unwrap(), Edition::Second).with(first.as_bytes());
+    let sending = async {
+        let producer = Handfast::connect(&server.url()).await.unwrap().producer("old").await.unwrap();
+        producer.send_as(0, digest.mark(), "orders", vec![Message::text(first)]).await.unwrap();
+    };
+    tokio::runtime::Runtime::new().unwrap().block_on(sending);
+    let table: [(&[&str], &str, &str); 5] = [
+        (&["--producer", "old"], csv, "1.250"),
+        (&["--decimal-comma"], csv, "1250"),
+        (&["--decimal-comma=no"], csv, "1.250"),
+        (&[], "a;b\n1;9.90\n2;1.250\n", "1.250"),
+        (&[], "a,b\n2,1.250\n", "1.250"),
+    ];
+    for (flags, csv, number) in table {
+        send(flags, csv).ok();
+        assert_eq!(server.bodies("orders").last(), Some(&format!(r#"{{"a":2,"b":{number}}}"#)), "{flags:?} {csv:?}");
+    }
+}
+
+#[test]
+fn a_file_that_is_no_text_is_refused_by_its_format() {
+    let server = with_queue();
+    let table: [(&[u8], &str); 4] = [
+        (b"PK\x03\x04\x14\0\n", "save the sheet as CSV"),
+        (b"\xD0\xCF\x11\xE0\xA1\xB1\x1A\xE1\n", "(xls)"),
+        (b"\x1F\x8B\x08\0\n", "gzip -dc"),
+        (b"\xFF\xFE\0\0a\0\0\0", "UTF-32"),
+    ];
+    for (file, remedy) in table {
+        for flag in ["--csv", "--lines", "--messages"] {
+            let refused = server.run_with(&["send", "orders", flag], file);
+            assert!(refused.refused(1).contains(remedy), "{flag}: {}", refused.stderr);
+        }
+    }
+    server.run_with(&["send", "orders", "--lines"], b"PK\n").ok();
+    assert_eq!(server.bodies("orders"), ["PK"]);
+}
+
+#[test]
+fn scheduled_messages_keep_their_times_in_another_queue() {
+    let server = with_queue();
+    for delay in ["7d", "8d"] {
+        server.run(&["send", "orders", delay, "--after", delay]).ok();
+    }
+    let peek = |queue: &str| server.run(&["peek", queue, "--count", "9", "--output", "json"]).json();
+    let scheduled = peek("orders+later");
+    let file = json!([scheduled[0], {"body": "now"}, scheduled[1]]).to_string();
+    let times = |messages: &Value| [0, 1].map(|index| messages[index]["deliver_at"].clone());
+    for (queue, flags) in [("plain", &[][..]), ("once", &["--producer", "p"]), ("released", &["--after", "0s"])] {
+        server.run(&["queue", "create", queue]).ok();
+        server.run_with(&[&["send", queue, "--messages"], flags].concat(), file.as_bytes()).ok();
+    }
+    for queue in ["plain", "once"] {
+        assert_eq!(
+            (times(&peek(&format!("{queue}+later"))), server.bodies(queue)),
+            (times(&scheduled), vec!["now".into()])
+        );
+    }
+    assert_eq!(server.bodies("released"), ["7d", "now", "8d"]);
+}
+
+#[test]
+fn an_import_that_may_wait_fits_into_a_quota_below_its_batch() {
+    let server = Server::start();
+    server.run(&["queue", "create", "orders", "--quota-messages", "7"]).ok();
+    let input: String = (0..45).map(|line| format!("{line}\n")).collect();
+    let send = |flags: &[&str]| {
+        server.run_with(&[&["send", "orders", "--lines", "--batch", "20"], flags].concat(), input.as_bytes())
+    };
+    assert!(send(&[]).refused(1).contains("--batch"));
+    for flags in [&["--wait", "60s"][..], &["--wait", "60s", "--producer", "p"]] {
+        std::thread::scope(|scope| {
+            let consumer = scope.spawn(|| {
+                (0..9)
+                    .map(|_| server.run(&["receive", "orders", "--count", "5", "--wait", "60s"]).ok().to_owned())
+                    .collect::<String>()
+            });
+            assert_eq!(send(flags).ok(), "45 messages sent\n");
+            assert_eq!(consumer.join().unwrap(), input);
+        });
+    }
+    assert_eq!(send(&["--producer", "p"]).ok(), "0 messages sent; 45 were there already\n");
+}
+
+#[test]
 fn a_bad_row_is_refused_with_its_line_and_nothing_of_its_batch_is_sent() {
     let server = with_queue();
     let table: [(&[&str], &str, &str, &[&str]); 4] = [

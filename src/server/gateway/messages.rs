@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use handfast_client::{Bytes, Handfast, Message, MessageId, PeekedMessage, QueuePosition, RefusalCode, SendOptions};
-use handfast_import::Messages;
+use handfast_import::{Edition, Messages};
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
 use handfast_protocol::{QueueName, UserId};
 use handfast_records::{MessageRecord, MessageSent};
@@ -44,7 +44,7 @@ pub async fn brought(intake: &Intake, user: UserId, headers: &HeaderMap, body: B
     }
     let taken = intake.take(user, Content::Messages, headers, body).await?;
     let read = |records: Messages<_>| records.take(RECORDS_MAX + 1).collect::<Result<Vec<_>, _>>();
-    let records = Messages::new(&taken.bytes[..]).and_then(read);
+    let records = Messages::new(&taken.bytes[..], Edition::LATEST).and_then(read);
     let records = records.map_err(|error| Problem::malformed(error.to_string()))?;
     if records.len() > RECORDS_MAX {
         return Err(Problem::too_large(format!("at most {RECORDS_MAX} messages in one request")));
