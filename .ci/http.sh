@@ -1,6 +1,7 @@
 #!/bin/sh
-# Holds the server to its own description of HTTP (/v1/openapi.json). schemathesis makes requests from it, right ones and wrong
-# ones, and sends them to a server of its own. No answer may have a status of 500 or above, or be outside the description.
+# Holds the server to its own description of HTTP (/v1/openapi.json), which must be valid OpenAPI. schemathesis makes requests from
+# it, right ones and wrong ones, and sends them to a server of its own. No answer may have a status of 500 or above, or be outside
+# the description.
 #
 #     .ci/http.sh [REQUESTS]
 #
@@ -30,7 +31,7 @@ trap 'exit 1' INT TERM
 
 export PIP_ROOT_USER_ACTION=ignore PIP_DISABLE_PIP_VERSION_CHECK=1
 python3 -m venv --without-pip "$scratch/venv"
-python3 -m pip --python "$scratch/venv/bin/python" install --quiet --no-compile schemathesis==4.32.5
+python3 -m pip --python "$scratch/venv/bin/python" install --quiet --no-compile schemathesis==4.32.5 openapi-spec-validator==0.9.0
 
 "$program" serve --data "$scratch/data" --listen 127.0.0.1:0 >"$scratch/ready" 2>"$scratch/log" &
 server=$!
@@ -43,6 +44,8 @@ until url=$(grep -o 'http://[0-9.:]*' "$scratch/ready"); do
 done
 
 cd "$scratch"
+curl --fail --silent --show-error --output openapi.json "$url/v1/openapi.json"
+"$scratch/venv/bin/openapi-spec-validator" openapi.json
 # The stream of events has no end.
 "$scratch/venv/bin/schemathesis" run "$url/v1/openapi.json" --exclude-path /events --max-examples "$requests" --seed 1 --request-timeout 70 \
     --checks not_a_server_error,status_code_conformance,content_type_conformance,response_headers_conformance,response_schema_conformance

@@ -26,7 +26,7 @@ pub async fn open(
     handfast.set_queue(name, Settings::new().form(form)).await?;
     let path = byte_serialize(name.as_bytes()).collect::<String>().replace('+', "%20");
     let sentence = format!(
-        "queue {name} takes forms of {}; write in the page: <form method=\"post\" action=\"SERVER/v1/queues/{path}/messages\">",
+        "queue {name} takes forms of {}; write in the page: <form method=\"post\" accept-charset=\"utf-8\" action=\"SERVER/v1/queues/{path}/messages\">",
         form.origin()
     );
     Ok(print_done(output, &QueueSet { queue: name, set: vec!["form".to_owned()] }, &sentence)?)

@@ -12,6 +12,7 @@ mod console;
 mod forms;
 mod messages;
 mod operation;
+mod options;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

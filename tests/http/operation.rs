@@ -46,6 +46,8 @@ fn dead_letters_are_listed_and_returned() {
 /// The events of a stream, each with its name and its data.
 fn events(server: &Server) -> impl Iterator<Item = (String, Value)> {
     let mut lines = BufReader::new(start(server, "GET /v1/events", "", b"")).lines().map(Result::unwrap);
+    let mut head = lines.by_ref().take_while(|line| !line.is_empty());
+    assert!(head.any(|line| line == "x-accel-buffering: no"), "nginx would hold the events back");
     std::iter::from_fn(move || {
         let name = lines.find_map(|line| Some(line.strip_prefix("event: ")?.to_owned()))?;
         let data = lines.find_map(|line| Some(line.strip_prefix("data: ")?.to_owned()))?;

@@ -16,7 +16,7 @@ pub struct MessageSent<'a> {
 }
 
 /// A message that was taken back before its time had come.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct MessageCancelled<'a> {
     pub queue: &'a str,
     pub cancelled: u64,

@@ -9,6 +9,7 @@ use tokio::time::timeout;
 use tokio_stream::StreamExt;
 
 use super::Problem;
+use super::content_encoding::Compression;
 use super::limits::{BATCH_BYTES_MAX, BODIES_KIB_MAX, BODY_PAUSE_MAX, SMALL_BODY_BYTES_MAX};
 use super::room::{Room, RoomTaken};
 
@@ -36,6 +37,12 @@ pub struct Taken {
     _place: RoomTaken,
 }
 
+/// Whether the body has this media type, whatever its parameters.
+pub fn has_content_type(headers: &HeaderMap, kind: &[u8]) -> bool {
+    let named = headers.get(header::CONTENT_TYPE).and_then(|named| named.as_bytes().split(|byte| *byte == b';').next());
+    named.is_some_and(|named| named.trim_ascii().eq_ignore_ascii_case(kind))
+}
+
 impl Intake {
     pub fn new(message_bytes_max: usize) -> Intake {
         Intake { room: Room::new(BODIES_KIB_MAX), message_bytes_max }
@@ -61,7 +68,7 @@ impl Intake {
         })
     }
 
-    /// Waits for room, and reads the body. A body that says that it is too large is refused before it is read.
+    /// Waits for room, reads the body, and decompresses it. A body that says that it is too large is refused before it is read.
     pub async fn take(
         &self,
         user: UserId,
@@ -75,14 +82,27 @@ impl Intake {
         if length > limit {
             return Err(self.too_large(content));
         }
-        let place = self.room.take(user, length.div_ceil(1 << 10)).await;
+        let compression = Compression::of(headers)?;
+        let expected = if compression.is_some() { limit } else { length };
+        let place = self.room.take(user, expected.div_ceil(1 << 10)).await;
+        let mut bytes = self.read(content, body).await?;
+        if let Some(compression) = compression.filter(|_| !bytes.is_empty()) {
+            bytes = compression.decompress(bytes, limit + 1).await?;
+        }
+        if bytes.len() > limit {
+            return Err(self.too_large(content));
+        }
+        Ok(Taken { bytes, _place: place })
+    }
+
+    async fn read(&self, content: Content, body: Body) -> Result<Bytes, Problem> {
         let (mut parts, mut bytes) = (body.into_data_stream(), BytesMut::new());
         loop {
             let part = timeout(BODY_PAUSE_MAX, parts.next()).await;
             let part = part.map_err(|_| Problem::malformed("the rest of the body did not come"))?;
-            let Some(part) = part else { return Ok(Taken { bytes: bytes.freeze(), _place: place }) };
+            let Some(part) = part else { return Ok(bytes.freeze()) };
             let part = part.map_err(|error| Problem::malformed(format!("the body did not come whole: {error}")))?;
-            if bytes.len() + part.len() > limit {
+            if bytes.len() + part.len() > self.bytes_max(content) {
                 return Err(self.too_large(content));
             }
             bytes.extend_from_slice(&part);
@@ -102,10 +122,11 @@ impl Intake {
         example: &str,
     ) -> Result<T, Problem> {
         let taken = self.take(user, Content::Order, headers, body).await?;
-        if taken.bytes.is_empty() {
+        if matches!(taken.bytes.trim_ascii(), b"" | b"null") {
             return Ok(T::default());
         }
-        serde_json::from_slice(&taken.bytes).map_err(|error| {
+        let json = taken.bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&taken.bytes);
+        serde_json::from_slice(json).map_err(|error| {
             Problem::malformed(format!("the body is not understood: {error}; it looks like {example}"))
         })
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
+use futures_util::FutureExt;
 use handfast_client::{Handfast, InProcess, RefusalCode, ServerFrames};
 use handfast_protocol::UserId;
 use handfast_wire::v1;
@@ -29,6 +30,17 @@ impl Caller {
 
     pub fn user(&self) -> UserId {
         self.entered.user
+    }
+
+    /// Explains a failure by its cause if the caller's key has been dropped or has expired meanwhile, which ends the caller's sessions.
+    pub fn or_unauthenticated(&self, problem: Problem) -> Problem {
+        let expelled = self.sessions.resources.accounts.entrance.clone().expelled(self.entered.clone());
+        if expelled.now_or_never().is_none() {
+            return problem;
+        }
+        let text =
+            "the credentials of this request are no longer valid, and its transaction is rolled back; use a valid key";
+        Problem::new(StatusCode::UNAUTHORIZED, RefusalCode::AccessDenied, text)
     }
 
     /// A client with a session of its own. The session ends with the client, and with it everything that still waits. So a caller

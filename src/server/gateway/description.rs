@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
+use serde_json::Value;
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
-use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
+use utoipa::openapi::schema::{ArrayBuilder, KnownFormat, ObjectBuilder, Schema, SchemaFormat, SchemaType, Type};
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityRequirement, SecurityScheme};
 use utoipa::openapi::{Components, ContentBuilder, OpenApi as Description, Ref, RefOr, Required, ResponseBuilder};
 use utoipa::{IntoParams, IntoResponses, Modify, OpenApi, PartialSchema, ToSchema};
@@ -32,10 +33,21 @@ impl Modify for Keys {
         let scheme = |scheme| SecurityScheme::Http(HttpBuilder::new().scheme(scheme).build());
         let components = description.components.get_or_insert_with(Components::default);
         components.add_security_scheme("key", scheme(HttpAuthScheme::Bearer));
-        components.add_security_scheme("user and key", scheme(HttpAuthScheme::Basic));
-        let each = ["key", "user and key"].map(|name| SecurityRequirement::new::<_, [&str; 0], &str>(name, []));
+        components.add_security_scheme("userAndKey", scheme(HttpAuthScheme::Basic));
+        let each = ["key", "userAndKey"].map(|name| SecurityRequirement::new::<_, [&str; 0], &str>(name, []));
         description.security = Some([SecurityRequirement::default()].into_iter().chain(each).collect());
     }
+}
+
+/// The finished description. It corrects what the types of the routes cannot tell utoipa.
+pub fn to_json(description: &Description) -> Value {
+    let mut json = serde_json::to_value(description).expect("its keys are texts");
+    json["paths"]["/transactions/{id}/commit"]["post"]["requestBody"]["required"] = false.into();
+    let parameters = json["paths"]["/transactions/{id}/messages"]["post"]["parameters"].as_array_mut();
+    for parameter in parameters.into_iter().flatten().filter(|parameter| parameter["name"] == "queue") {
+        parameter["required"] = true.into();
+    }
+    json
 }
 
 /// Describes all requests.
@@ -60,6 +72,7 @@ impl IntoResponses for Refusals {
             ("404", "There is no such thing"),
             ("409", "Its state does not allow the request, such as a transaction that was rolled back"),
             ("413", "The body is too large"),
+            ("415", "The body has an encoding that the server cannot read"),
             ("422", "The key of an earlier request came with another message"),
             ("429", "You have taken your share"),
             (
@@ -89,12 +102,45 @@ impl IntoParams for MessageHeaders {
             ("Handfast-Response-Queue", "The queue for answers"),
             ("Handfast-Header", "A header of your own, as NAME=VALUE; may come several times"),
         ];
-        let text = || Schema::from(ObjectBuilder::new().schema_type(Type::String));
-        let parameter = |(name, what)| {
-            let parameter = ParameterBuilder::new().name(name).description(Some(what)).schema(Some(text()));
-            parameter.parameter_in(ParameterIn::Header).required(Required::False).build()
-        };
-        headers.into_iter().map(parameter).collect()
+        headers.into_iter().map(optional_header).collect()
+    }
+}
+
+/// The headers of a transaction, which a client may hand back as it got them.
+#[derive(Debug)]
+pub enum TransactionHeaders {}
+
+impl IntoParams for TransactionHeaders {
+    fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
+        let headers = [
+            ("Handfast-Transaction", "Work in this transaction. If the path names one, it must be the same"),
+            (
+                "Handfast-Deadline",
+                "The deadline of that transaction, as the server has returned it. It cannot be changed",
+            ),
+        ];
+        headers.into_iter().map(optional_header).collect()
+    }
+}
+
+fn optional_header((name, what): (&str, &str)) -> Parameter {
+    let text = Schema::from(ObjectBuilder::new().schema_type(Type::String));
+    let parameter = ParameterBuilder::new().name(name).description(Some(what)).schema(Some(text));
+    parameter.parameter_in(ParameterIn::Header).required(Required::False).build()
+}
+
+/// A body that is one message, byte for byte.
+#[derive(Debug)]
+pub enum RawBody {}
+
+impl ToSchema for RawBody {}
+
+impl PartialSchema for RawBody {
+    fn schema() -> RefOr<Schema> {
+        ObjectBuilder::new()
+            .schema_type(Type::String)
+            .format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary)))
+            .into()
     }
 }
 
@@ -106,21 +152,31 @@ impl ToSchema for MessageToSend {}
 
 impl PartialSchema for MessageToSend {
     fn schema() -> RefOr<Schema> {
-        let fields = [
-            ("body", Type::String, "The text, or base64 of the bytes"),
-            ("body_encoding", Type::String, "`base64`, if the body is in base64"),
-            ("label", Type::String, "A text for people"),
-            ("priority", Type::Integer, "0 (lowest) to 7 (highest)"),
-            ("correlation_id", Type::String, "The message that it answers"),
-            ("response_queue", Type::String, "The queue for answers"),
-            ("time_to_be_received_ms", Type::Integer, "In milliseconds"),
-            ("drop_expired", Type::Boolean, "After that time it is dropped, without a dead letter"),
-            ("headers", Type::Array, "Each has `name` and `value`"),
-        ];
-        let field = |kind, what| ObjectBuilder::new().schema_type(kind).description(Some(what));
-        let all = fields
-            .into_iter()
-            .fold(ObjectBuilder::new(), |all, (name, kind, what)| all.property(name, field(kind, what)));
-        all.required("body").into()
+        let field = |kind: SchemaType, what: &str| ObjectBuilder::new().schema_type(kind).description(Some(what));
+        let text = |what| field(Type::String.into(), what);
+        let or_null = |kind, what| field(SchemaType::from_iter([kind, Type::Null]), what);
+        let header = ObjectBuilder::new()
+            .property("name", text("The name, which may be repeated"))
+            .property("value", text("The text, or base64 of the bytes"))
+            .property("value_encoding", text("`base64`, if the value is in base64"))
+            .required("name")
+            .required("value");
+        ObjectBuilder::new()
+            .property("body", text("The text, or base64 of the bytes"))
+            .property("body_encoding", text("`base64`, if the body is in base64"))
+            .property("label", text("A text for people"))
+            .property("priority", field(Type::Integer.into(), "0 (lowest) to 7 (highest)"))
+            .property("correlation_id", text("The message that it answers"))
+            .property("correlation_id_encoding", text("`base64`, if the correlation id is in base64"))
+            .property("response_queue", or_null(Type::String, "The queue for answers"))
+            .property("time_to_be_received_ms", or_null(Type::Integer, "In milliseconds"))
+            .property(
+                "drop_expired",
+                field(Type::Boolean.into(), "After that time it is dropped, without a dead letter"),
+            )
+            .property("headers", ArrayBuilder::new().items(header))
+            .property("deliver_at", text("Nobody receives it before this time, unless the request has `after` or `at`"))
+            .required("body")
+            .into()
     }
 }

@@ -61,7 +61,8 @@ pub async fn events(State(gateway): State<Gateway>, caller: Caller) -> Result<Re
     };
     watch.look().await?;
     let events = futures_util::stream::unfold(watch, EventStream::next);
-    Ok(Sse::new(events).keep_alive(KeepAlive::default()).into_response())
+    // Without this header nginx holds the events back until its buffer is full.
+    Ok(([("x-accel-buffering", "no")], Sse::new(events).keep_alive(KeepAlive::default())).into_response())
 }
 
 impl EventStream {

@@ -13,14 +13,14 @@ use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use handfast_client::{Message, RefusalCode};
+use handfast_import::SubmittedForm;
 use handfast_machine::{Answer, Request as Ask};
 use handfast_protocol::QueueName;
-use handfast_protocol::settings::WebForm;
+use handfast_protocol::settings::{FormValues, WebForm};
 use handfast_queue::manager::{Answer as Queued, Request as AskQueues};
-use serde_json::{Map, Value};
-use url::form_urlencoded;
 
-use super::body::Content;
+use super::accepted::Accepted;
+use super::body::{Content, has_content_type};
 use super::caller::Caller;
 use super::limits::{FORM_ADDRESSES_MAX, FORMS_A_SECOND_MAX};
 use super::parameters::QueueInPath;
@@ -31,11 +31,11 @@ use crate::server::entry::Arrival;
 /// The content type of a plain HTML form.
 const FORM: &[u8] = b"application/x-www-form-urlencoded";
 
+/// The content type of a form that can have files. It is recognised only to be refused with its cause.
+const MULTIPART: &[u8] = b"multipart/form-data";
+
 /// A proxy adds the address from which it was asked.
 const FORWARDED_FOR: &str = "x-forwarded-for";
-
-/// The hidden field that makes a double click one message.
-const ONCE: &str = "_once";
 
 /// The origin of another web page that seems to send a form. The door lets its request in without a user, and [`take`] alone
 /// answers it.
@@ -47,12 +47,10 @@ impl ForeignPage {
     pub fn of(request: &Request) -> Option<ForeignPage> {
         let path = request.uri().path().strip_prefix(ROOT)?;
         let is_send = path.starts_with("/queues/") && path.ends_with("/messages") && request.method() == Method::POST;
-        let kind = request.headers().get(header::CONTENT_TYPE)?.as_bytes().split(|byte| *byte == b';').next()?;
+        let is_form = [FORM, MULTIPART].iter().any(|kind| has_content_type(request.headers(), kind));
         let mut origins = request.headers().get_all(header::ORIGIN).iter();
         match (origins.next()?.to_str(), origins.next()) {
-            (Ok(origin), None) if is_send && kind.trim_ascii().eq_ignore_ascii_case(FORM) => {
-                Some(ForeignPage(origin.to_owned()))
-            }
+            (Ok(origin), None) if is_send && is_form => Some(ForeignPage(origin.to_owned())),
             _ => None,
         }
     }
@@ -73,17 +71,34 @@ async fn send(gateway: &Gateway, page: ForeignPage, mut parts: Parts, body: Body
     let arrival = parts.extensions.get::<Arrival>().cloned().ok_or_else(foreign)?;
     gateway.forms.count(sender(&arrival, &parts.headers), Instant::now())?;
     let QueueInPath(queue) = QueueInPath::from_request_parts(&mut parts, &()).await?;
+    if page.0 == "null" {
+        let cause = "the browser has hidden this one (Origin: null), as it does for a page with the Referrer-Policy no-referrer or \
+                     same-origin, in a sandbox, or from a file; give the page <meta name=\"referrer\" content=\"strict-origin\">";
+        return Err(forbidden(format!("{}, except for the form of a named page; {cause}", Refused::Origin)));
+    }
     // Another page, another queue, and a queue that does not exist get the same answer (S7).
-    let form = form_of(gateway, &queue).await?.filter(|form| form.origin() == page.0).ok_or_else(foreign)?;
+    let (form, values) =
+        form_of(gateway, &queue).await?.filter(|(form, _)| form.origin() == page.0).ok_or_else(foreign)?;
+    Accepted::default().check(&parts)?;
+    if !has_content_type(&parts.headers, FORM) {
+        return Err(Problem::unsupported(
+            "a queue takes no multipart forms and no files; leave enctype out of the form",
+        ));
+    }
     let entrance = &gateway.sessions.resources.accounts.entrance;
-    let entered = entrance.admit_form(&arrival, &queue).ok_or_else(foreign)?;
+    let entered = entrance.admit_form(&arrival, &queue).ok_or_else(|| {
+        forbidden(format!(
+            "the form has no permission to send to {queue} yet; an administrator grants it with: handfast queue form"
+        ))
+    })?;
     let caller = Caller::new(gateway.sessions.clone(), entered);
     let taken = gateway.intake.take(caller.user(), Content::Order, &parts.headers, body).await?;
     // A whole form has come, so this is no silent stranger.
     if let Some(stranger) = &arrival.stranger {
         stranger.has_entered();
     }
-    let (body, once) = fields(&taken.bytes);
+    let submitted = SubmittedForm::read(&taken.bytes, values);
+    let SubmittedForm { body, once } = submitted.map_err(|error| Problem::malformed(error.to_string()))?;
     let message = Message { body: body.into(), ..Message::default() };
     let client = caller.client().await?;
     match once {
@@ -104,36 +119,25 @@ fn sender(arrival: &Arrival, headers: &HeaderMap) -> Option<IpAddr> {
 }
 
 fn foreign() -> Problem {
-    Problem::new(StatusCode::FORBIDDEN, RefusalCode::AccessDenied, Refused::Origin.to_string())
+    forbidden(Refused::Origin.to_string())
 }
 
-async fn form_of(gateway: &Gateway, queue: &QueueName) -> Result<Option<WebForm>, Problem> {
+fn forbidden(detail: String) -> Problem {
+    Problem::new(StatusCode::FORBIDDEN, RefusalCode::AccessDenied, detail)
+}
+
+async fn form_of(gateway: &Gateway, queue: &QueueName) -> Result<Option<(WebForm, FormValues)>, Problem> {
     match gateway.sessions.core.ask(Ask::Queue(AskQueues::ShowQueue { name: queue.clone() })).await {
-        Ok(Ok(Answer::Queue(Queued::Queue(view)))) => Ok(view.settings.form.clone()),
+        Ok(Ok(Answer::Queue(Queued::Queue(view)))) => {
+            let values = view.settings.form_values.unwrap_or(FormValues::Text);
+            Ok(view.settings.form.clone().map(|form| (form, values)))
+        }
         Ok(_) => Ok(None),
         Err(_) => {
             let text = "the server is stopping; try again in a moment";
             Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, RefusalCode::Stopping, text))
         }
     }
-}
-
-/// The fields as a JSON object, and the key in the hidden field. A field that comes several times is an array.
-fn fields(body: &[u8]) -> (Vec<u8>, Option<String>) {
-    let (mut object, mut once) = (Map::new(), None);
-    for (name, value) in form_urlencoded::parse(body) {
-        let value = value.into_owned();
-        if name == ONCE {
-            once = Some(value).filter(|value| !value.is_empty());
-            continue;
-        }
-        match object.get_mut(name.as_ref()) {
-            Some(Value::Array(values)) => values.push(Value::String(value)),
-            Some(first) => *first = Value::Array(vec![first.take(), Value::String(value)]),
-            None => drop(object.insert(name.into_owned(), Value::String(value))),
-        }
-    }
-    (Value::Object(object).to_string().into_bytes(), once)
 }
 
 /// Counts the forms of each address in a second.
@@ -159,17 +163,6 @@ impl FormCounter {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_form_becomes_a_json_object() {
-        let read = |body: &str| {
-            let (body, once) = fields(body.as_bytes());
-            (String::from_utf8(body).unwrap(), once)
-        };
-        let all = read("name=Ann+M%C3%BCller&seat=1&seat=2&seat=3&_once=k&note=");
-        assert_eq!(all, (r#"{"name":"Ann Müller","seat":["1","2","3"],"note":""}"#.to_owned(), Some("k".to_owned())));
-        assert_eq!(read("_once="), ("{}".to_owned(), None));
-    }
 
     #[test]
     fn an_address_sends_ten_forms_a_second() {

@@ -3,21 +3,24 @@
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderName, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use handfast_client::{Bytes, Handfast, Message, MessageId, PeekedMessage, QueuePosition, RefusalCode, SendOptions};
 use handfast_import::{Edition, Messages};
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
-use handfast_protocol::{QueueName, UserId};
+use handfast_protocol::{QueueName, Timestamp, UserId, parse_duration};
 use handfast_records::{MessageRecord, MessageSent};
+use serde::Deserialize;
+use utoipa::IntoParams;
 
-use super::body::{Content, Intake, Taken};
+use super::body::{Content, Intake, Taken, has_content_type};
 use super::caller::Caller;
-use super::description::{MessageHeaders, MessageToSend, Refusals};
+use super::description::{MessageHeaders, MessageToSend, RawBody, Refusals, TransactionHeaders};
 use super::limits::{PAGE_BYTES_AIM, PASSED_MAX, RECORDS_MAX};
 use super::pages::{Section, page};
-use super::parameters::{Parameters, QueueInPath};
-use super::properties::{TRANSACTION, properties};
+use super::parameters::{Parameters, QueueInPath, QueueToRead};
+use super::properties::{header_text, properties, refuse_properties};
+use super::transactions::send_in;
 use super::{Gateway, Problem};
 
 /// The content type of several messages in one body, as `receive --output json` writes them.
@@ -29,19 +32,61 @@ pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key
 #[derive(Debug)]
 pub struct Brought {
     pub messages: Vec<Message>,
+    /// Their delivery times.
+    pub options: SendOptions,
     pub room: Taken,
 }
 
+/// The delivery time of the messages of a request.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct Scheduling {
+    /// Nobody receives the messages before this time has passed, such as 15m.
+    after: Option<String>,
+    /// The same until a point in time, such as 2027-01-01T08:00Z.
+    at: Option<String>,
+}
+
+impl Scheduling {
+    /// `None` if the request names no time.
+    pub fn options(&self) -> Result<Option<SendOptions>, Problem> {
+        match (&self.after, &self.at) {
+            (None, None) => Ok(None),
+            (Some(after), None) => {
+                let after = parse_duration(after).map_err(|error| Problem::malformed(format!("after: {error}")))?;
+                Ok(Some(SendOptions::new().after(after)))
+            }
+            (None, Some(at)) => {
+                // The plus of an offset arrives as a space, unless the client has percent-encoded it.
+                let with_plus =
+                    || at.rsplit_once(' ').and_then(|(time, offset)| format!("{time}+{offset}").parse().ok());
+                let time = at.parse::<Timestamp>().or_else(|error| with_plus().ok_or(error));
+                Ok(Some(SendOptions::new().at(time.map_err(|error| Problem::malformed(format!("at: {error}")))?)))
+            }
+            (Some(_), Some(_)) => Err(Problem::malformed("after and at both name the delivery time; give one of them")),
+        }
+    }
+}
+
 /// Reads the messages of a request: its body is one, or has several.
-pub async fn brought(intake: &Intake, user: UserId, headers: &HeaderMap, body: Body) -> Result<Brought, Problem> {
-    let kind = headers.get(header::CONTENT_TYPE).map_or(&b""[..], |kind| kind.as_bytes());
-    let kind = kind.split(|byte| *byte == b';').next().unwrap_or_default().trim_ascii();
-    let properties = properties(headers)?;
-    if !kind.eq_ignore_ascii_case(MANY) {
+pub async fn brought(
+    intake: &Intake,
+    user: UserId,
+    scheduling: &Scheduling,
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<Brought, Problem> {
+    let for_all = scheduling.options()?;
+    if !has_content_type(headers, MANY) {
+        let properties = properties(headers)?;
         let taken = intake.take(user, Content::Message, headers, body).await?;
         let message = Message { properties, body: taken.bytes.clone() };
-        return Ok(Brought { messages: vec![message], room: taken });
+        return Ok(Brought { messages: vec![message], options: for_all.unwrap_or_default(), room: taken });
     }
+    refuse_properties(
+        headers,
+        "messages in JSON have their properties there, such as \"label\"; leave the header out",
+    )?;
     let taken = intake.take(user, Content::Messages, headers, body).await?;
     let read = |records: Messages<_>| records.take(RECORDS_MAX + 1).collect::<Result<Vec<_>, _>>();
     let records = Messages::new(&taken.bytes[..], Edition::LATEST).and_then(read);
@@ -49,11 +94,13 @@ pub async fn brought(intake: &Intake, user: UserId, headers: &HeaderMap, body: B
     if records.len() > RECORDS_MAX {
         return Err(Problem::too_large(format!("at most {RECORDS_MAX} messages in one request")));
     }
+    let times: Vec<Option<Timestamp>> = records.iter().map(|record| record.deliver_at).collect();
+    let options = for_all.unwrap_or_else(|| SendOptions::new().each_at(&times));
     let message = |record: handfast_import::Record| {
         let properties = record.properties.map(|properties| *properties).unwrap_or_default();
         Message { properties, body: record.body }
     };
-    Ok(Brought { messages: records.into_iter().map(message).collect(), room: taken })
+    Ok(Brought { messages: records.into_iter().map(message).collect(), options, room: taken })
 }
 
 /// The answer to a send of so many messages.
@@ -64,28 +111,28 @@ pub fn sent(queue: &QueueName, count: usize, ids: &[MessageId]) -> Response {
 }
 
 /// The id under which a client may repeat the same send. It is that of `handfast send --once`.
-fn options(headers: &HeaderMap) -> Result<SendOptions, Problem> {
-    let mut keys = headers.get_all(IDEMPOTENCY_KEY).iter();
-    let Some(key) = keys.next() else { return Ok(SendOptions::new()) };
-    let text = std::str::from_utf8(key.as_bytes()).unwrap_or_default().trim();
+fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
+    let Some(key) = headers.get(IDEMPOTENCY_KEY) else { return Ok(None) };
+    let text = header_text(key).map_err(|reason| Problem::malformed(format!("Idempotency-Key: {reason}")))?;
+    let text = text.trim();
     // The IETF's draft puts the key into quotes.
     let key = text.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or(text);
-    if key.is_empty() || keys.next().is_some() {
+    if key.is_empty() {
         let text = "Idempotency-Key: one text that belongs to this message alone, as in Idempotency-Key: order-17";
         return Err(Problem::malformed(text));
     }
-    Ok(SendOptions::new().once(key))
+    Ok(Some(key.to_owned()))
 }
 
 /// Sends all messages of the request or none. The body is the message.
 #[utoipa::path(
     post, path = "/queues/{queue}/messages", tag = "messages", operation_id = "send",
     params(
-        QueueInPath, MessageHeaders,
-        ("Idempotency-Key" = Option<String>, Header, description = "The same key twice is one message"),
+        QueueInPath, Scheduling, MessageHeaders, TransactionHeaders,
+        ("Idempotency-Key" = Option<String>, Header, description = "The same key twice is one message. Not in a transaction"),
     ),
     request_body(content(
-        (Vec<u8> = "application/octet-stream"),
+        (RawBody = "application/octet-stream"),
         (Vec<MessageToSend> = "application/vnd.handfast+json"),
     )),
     responses(
@@ -97,24 +144,32 @@ pub async fn send(
     State(gateway): State<Gateway>,
     caller: Caller,
     QueueInPath(queue): QueueInPath,
+    Parameters(scheduling): Parameters<Scheduling>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    if headers.contains_key(TRANSACTION) {
-        let text = "this send is in no transaction; in one it is: POST /v1/transactions/ID/messages?queue=NAME";
-        return Err(Problem::malformed(text));
+    let (transaction, key) = (gateway.transactions.named(&headers, None, caller.user())?, idempotency_key(&headers)?);
+    if transaction.is_some() && key.is_some() {
+        return Err(Problem::idempotency_key_without_effect());
     }
-    let brought = brought(&gateway.intake, caller.user(), &headers, body).await?;
+    let brought = brought(&gateway.intake, caller.user(), &scheduling, &headers, body).await?;
+    if let Some(id) = transaction {
+        return send_in(&gateway.transactions, id, caller.user(), &queue, brought).await;
+    }
     let count = brought.messages.len();
     // A repetition gets the first answer.
-    let done = caller.client().await?.send_all(queue.as_str(), brought.messages, options(&headers)?).await?;
+    let options = match key {
+        Some(key) => brought.options.once(key),
+        None => brought.options,
+    };
+    let done = caller.client().await?.send_all(queue.as_str(), brought.messages, options).await?;
     Ok(sent(&queue, count, &done.ids))
 }
 
 /// Looks at messages, and takes none.
 #[utoipa::path(
     get, path = "/queues/{queue}/messages", tag = "messages", operation_id = "peek",
-    params(QueueInPath, Section),
+    params(QueueToRead, Section),
     responses(
         (status = OK, description = "Messages that nobody holds, in the order in which they will be received",
             body = Vec<MessageRecord>,
@@ -124,7 +179,7 @@ pub async fn send(
 )]
 pub async fn peek(
     caller: Caller,
-    QueueInPath(queue): QueueInPath,
+    QueueToRead(queue): QueueToRead,
     Parameters(section): Parameters<Section>,
 ) -> Result<Response, Problem> {
     let seen = look(&caller.client().await?, &queue, &section, |_| true).await?;

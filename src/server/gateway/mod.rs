@@ -1,8 +1,10 @@
 //! Queues over plain HTTP and JSON, for programs in any language. A request works through the client library, in a session of its
 //! caller. So rights are judged as for every other session. The JSON is that of `handfast-records`.
 
+mod accepted;
 mod body;
 mod caller;
+mod content_encoding;
 mod dead_letters;
 mod description;
 mod events;
@@ -25,9 +27,8 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::Request;
-use axum::http::{Method, StatusCode};
-use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::http::StatusCode;
+use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use handfast_client::RefusalCode;
 use utoipa::OpenApi;
@@ -38,9 +39,9 @@ pub use caller::Caller;
 pub use forms::ForeignPage;
 pub use problem::Problem;
 
+use self::accepted::AcceptedByRoute;
 use self::body::Intake;
 use self::forms::FormCounter;
-use self::messages::IDEMPOTENCY_KEY;
 use self::transactions::TransactionTable;
 use super::session::Sessions;
 
@@ -64,6 +65,7 @@ pub struct Gateway {
     intake: Arc<Intake>,
     transactions: Arc<TransactionTable>,
     forms: Arc<FormCounter>,
+    accepted: Arc<AcceptedByRoute>,
     /// In JSON.
     description: Arc<str>,
 }
@@ -71,14 +73,21 @@ pub struct Gateway {
 /// The routes below [`ROOT`], to be made inside a tokio runtime. `body_bytes_max`: the largest body of a message.
 pub fn routes(sessions: Sessions, body_bytes_max: usize) -> Router {
     let (routes, description) = described_routes().split_for_parts();
-    let description = description.to_json().expect("its keys are texts").into();
+    let description = description::to_json(&description);
+    let (accepted, description) = (Arc::new(AcceptedByRoute::of(&description)), description.to_string().into());
     let intake = Arc::new(Intake::new(body_bytes_max));
-    let gateway =
-        Gateway { sessions, intake, transactions: TransactionTable::watched(), forms: Arc::default(), description };
+    let gateway = Gateway {
+        sessions,
+        intake,
+        transactions: TransactionTable::watched(),
+        forms: Arc::default(),
+        accepted,
+        description,
+    };
     routes
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
-        .layer(from_fn(refuse_idempotency_keys))
+        .layer(from_fn_with_state(gateway.clone(), accepted::refuse_others))
         .layer(from_fn_with_state(gateway.clone(), forms::take))
         .with_state(gateway)
 }
@@ -89,6 +98,7 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(queues::list))
         .routes(routes!(queues::show, queues::create, queues::delete))
         .routes(routes!(messages::peek, messages::send))
+        .routes(routes!(transactions::cancel))
         .routes(routes!(transactions::receive))
         .routes(routes!(operation::transactions, transactions::begin))
         .routes(routes!(transactions::outcome, transactions::roll_back))
@@ -113,15 +123,4 @@ pub async fn no_such_path() -> Problem {
 async fn no_such_method() -> Problem {
     let text = "this path does not take this method; the header Allow names those that it takes";
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, RefusalCode::Invalid, text)
-}
-
-/// Only a send outside a transaction knows such a key. A client that sends one relies on it, and would repeat the request.
-async fn refuse_idempotency_keys(request: Request, next: Next) -> Result<Response, Problem> {
-    let path = request.uri().path();
-    let is_send = request.method() == Method::POST && path.starts_with("/queues/") && path.ends_with("/messages");
-    if request.headers().contains_key(IDEMPOTENCY_KEY) && !is_send {
-        let text = "Idempotency-Key is for a send outside a transaction, and this request would take effect again; leave the header out";
-        return Err(Problem::malformed(text));
-    }
-    Ok(next.run(request).await)
 }

@@ -43,8 +43,9 @@ impl<W> OpenTransactions<W> {
         self.entries.insert(id, Entry { user, ends, work: Some(work) });
     }
 
-    pub fn has(&self, id: GlobalId, user: UserId) -> bool {
-        self.entries.get(&id).is_some_and(|entry| entry.user == user)
+    /// `None` unless this user has the transaction open.
+    pub fn deadline(&self, id: GlobalId, user: UserId) -> Option<Timestamp> {
+        self.entries.get(&id).filter(|entry| entry.user == user).map(|entry| entry.ends)
     }
 
     /// Takes the work out for one request. The transaction stays open until [`Self::remove`].
@@ -108,7 +109,7 @@ mod tests {
         assert_eq!(open.put_back(id(1), "more"), None);
         assert_eq!(open.take(id(1), ANN), Ok("more"));
         open.remove(id(1));
-        assert_eq!((open.take(id(1), ANN), open.has(id(1), ANN)), (Err(NotOpen::Unknown), false));
+        assert_eq!((open.take(id(1), ANN), open.deadline(id(1), ANN)), (Err(NotOpen::Unknown), None));
     }
 
     #[test]

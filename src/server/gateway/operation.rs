@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::caller::Caller;
-use super::description::Refusals;
+use super::description::{Refusals, TransactionHeaders};
 use super::pages::{Section, page};
 use super::parameters::{Parameters, TransactionInPath, flag};
 use super::{Gateway, Problem};
@@ -148,7 +148,7 @@ pub enum DecisionWord {
 /// Ends a transaction that cannot end by itself (P16).
 #[utoipa::path(
     post, path = "/transactions/{id}/resolve", tag = "operation", operation_id = "resolve",
-    params(TransactionInPath),
+    params(TransactionInPath, TransactionHeaders),
     request_body = Resolution,
     responses(
         (status = OK, description = "The outcome", body = TransactionResolved),
@@ -163,11 +163,15 @@ pub async fn resolve(
     body: Body,
 ) -> Result<Json<TransactionResolved>, Problem> {
     const EXAMPLE: &str = r#"{"decision": "commit"}"#;
+    gateway.transactions.named(&headers, Some(id), caller.user())?;
     let Resolution { decision, force } = gateway.intake.order(caller.user(), &headers, body, EXAMPLE).await?;
     let client = caller.client().await?;
     let outcome = match decision {
         Some(DecisionWord::Commit) => Outcome::Committed,
         Some(DecisionWord::Rollback) => Outcome::RolledBack,
+        Some(DecisionWord::Forget) if force => {
+            return Err(Problem::malformed("force is for commit and rollback; leave it out"));
+        }
         Some(DecisionWord::Forget) => {
             client.forget_transaction(id).await?;
             return Ok(Json(TransactionResolved::forgotten(id)));

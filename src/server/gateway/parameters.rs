@@ -1,5 +1,6 @@
 //! The parts of a path and of a query.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use axum::extract::{FromRequestParts, Path, Query};
@@ -21,8 +22,21 @@ impl<S: Send + Sync> FromRequestParts<S> for QueueInPath {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<QueueInPath, Problem> {
-        let name = text_in_path(parts, state).await?;
+        let name = text_in_path(parts, state, "queue").await?;
         QueueName::new(name).map(QueueInPath).map_err(|error| Problem::malformed(error.to_string()))
+    }
+}
+
+/// The same for a request that only reads. It may name a part of a queue, such as `orders+later`.
+#[derive(Debug)]
+pub struct QueueToRead(pub QueueName);
+
+impl<S: Send + Sync> FromRequestParts<S> for QueueToRead {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<QueueToRead, Problem> {
+        let name = text_in_path(parts, state, "queue").await?;
+        QueueName::to_read(name).map(QueueToRead).map_err(|error| Problem::malformed(error.to_string()))
     }
 }
 
@@ -34,7 +48,7 @@ impl<S: Send + Sync> FromRequestParts<S> for TransactionInPath {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<TransactionInPath, Problem> {
-        let id = text_in_path(parts, state).await?;
+        let id = text_in_path(parts, state, "id").await?;
         id.parse().map(TransactionInPath).map_err(|error: GlobalIdError| Problem::malformed(error.to_string()))
     }
 }
@@ -47,7 +61,7 @@ impl<S: Send + Sync> FromRequestParts<S> for MessageInPath {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<MessageInPath, Problem> {
-        message_id(&text_in_path(parts, state).await?).map(MessageInPath)
+        message_id(&text_in_path(parts, state, "id").await?).map(MessageInPath)
     }
 }
 
@@ -69,17 +83,19 @@ macro_rules! described {
 
 described! {
     QueueInPath: "queue", "The name of the queue, percent-encoded";
+    QueueToRead: "queue", "The name of the queue, percent-encoded, or of its part QUEUE+later or QUEUE+journal";
     TransactionInPath: "id", "The id of the transaction";
     MessageInPath: "id", "The id of the message";
 }
 
-/// The one name in a path, decoded.
-async fn text_in_path<S: Send + Sync>(parts: &mut Parts, state: &S) -> Result<String, Problem> {
-    let text = Path::<String>::from_request_parts(parts, state).await;
-    text.map(|Path(text)| text).map_err(|rejection| Problem::malformed(rejection.body_text()))
+/// The part of the path that its pattern calls `name`, decoded.
+async fn text_in_path<S: Send + Sync>(parts: &mut Parts, state: &S, name: &str) -> Result<String, Problem> {
+    let texts = Path::<BTreeMap<String, String>>::from_request_parts(parts, state).await;
+    let Path(mut texts) = texts.map_err(|rejection| Problem::malformed(rejection.body_text()))?;
+    texts.remove(name).ok_or_else(|| Problem::malformed(format!("the path names no {name}")))
 }
 
-/// The parameters behind the `?`. One that the request does not know is refused, because it may be misspelt.
+/// The parameters behind the `?`. A route may read them in several parts: `accepted` has refused those that none of them has.
 #[derive(Debug)]
 pub struct Parameters<T>(pub T);
 

@@ -52,6 +52,18 @@ impl Problem {
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, RefusalCode::TooLarge, detail)
     }
 
+    /// The body has a format or an encoding that the server cannot read.
+    pub fn unsupported(detail: impl Into<String>) -> Problem {
+        Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, RefusalCode::Invalid, detail)
+    }
+
+    /// A client that sends such a key relies on it, and would repeat the request.
+    pub fn idempotency_key_without_effect() -> Problem {
+        Problem::malformed(
+            "Idempotency-Key is for a send outside a transaction, and this request would take effect again; leave the header out",
+        )
+    }
+
     /// The status that the page `docs/http.md` names for a refusal.
     fn refused(code: RefusalCode, detail: impl Into<String>) -> Problem {
         Problem::new(status(code), code, detail)

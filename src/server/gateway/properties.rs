@@ -9,23 +9,85 @@ use super::Problem;
 /// The header that names a transaction. It says nothing about the message.
 pub const TRANSACTION: HeaderName = HeaderName::from_static("handfast-transaction");
 
+/// The time at which the server rolls the transaction back, unless its commit was asked for.
+pub const DEADLINE: HeaderName = HeaderName::from_static("handfast-deadline");
+
+/// The only header of ours that may be repeated.
+pub const HEADER: HeaderName = HeaderName::from_static("handfast-header");
+
 /// The begin of all headers that this server reads.
-const OWN: &str = "handfast-";
+pub const OWN: &str = "handfast-";
+
+/// The remedy for a property that a header cannot express.
+const AS_JSON: &str = "send it as JSON with the content type application/vnd.handfast+json";
+
+/// The headers that give a message a property, each with the name of the property.
+fn property_headers(headers: &HeaderMap) -> impl Iterator<Item = (&HeaderName, &str, &HeaderValue)> {
+    let others = headers.iter().filter(|(name, _)| **name != TRANSACTION && **name != DEADLINE);
+    others.filter_map(|(name, value)| Some((name, name.as_str().strip_prefix(OWN)?, value)))
+}
 
 /// Reads the properties. A header of ours that is none is refused, because it may be misspelt.
 pub fn properties(headers: &HeaderMap) -> Result<Properties, Problem> {
     let mut properties = Properties::default();
-    for (name, value) in headers {
-        let Some(property) = name.as_str().strip_prefix(OWN).filter(|_| *name != TRANSACTION) else { continue };
+    for (name, property, value) in property_headers(headers) {
         take(&mut properties, property, value).map_err(|reason| Problem::malformed(format!("{name}: {reason}")))?;
     }
     Ok(properties)
 }
 
+/// Refuses properties in a request that has no single message for them.
+pub fn refuse_properties(headers: &HeaderMap, reason: &str) -> Result<(), Problem> {
+    property_headers(headers).next().map_or(Ok(()), |(name, ..)| Err(Problem::malformed(format!("{name}: {reason}"))))
+}
+
+/// A header's value in UTF-8, or else in Latin-1, which `fetch` and Python's libraries write.
+pub fn header_text(value: &HeaderValue) -> Result<String, String> {
+    let bytes = value.as_bytes();
+    match std::str::from_utf8(bytes) {
+        Ok(text) => Ok(text.to_owned()),
+        // Latin-1 has no printable characters there.
+        Err(_) if bytes.iter().any(|byte| (0x80..0xA0).contains(byte)) => {
+            Err("it is neither UTF-8 nor Latin-1; encode it in UTF-8".to_owned())
+        }
+        Err(_) => Ok(bytes.iter().copied().map(char::from).collect()),
+    }
+}
+
+/// The `NAME=VALUE` pairs of one line. Clients and proxies may join repeated lines with commas (RFC 9110, 5.3), so a comma outside
+/// quotes that `NAME=` follows starts the next pair. A value that has a `=` itself may be a list of pairs, such as `tracestate=a=1,b=2`:
+/// it stays whole, or is refused if a space behind the comma makes it look joined.
+fn pairs(line: &str) -> Result<Vec<(&str, &str)>, String> {
+    let starts_pair = |text: &str| {
+        let is_token = |character: char| character.is_alphanumeric() || "!#$%&'*+-.^_`|~:/".contains(character);
+        let behind_name = text.trim_start_matches(is_token);
+        behind_name.len() < text.len() && behind_name.starts_with('=')
+    };
+    let (mut pairs, mut start, mut equals, mut is_quoted) = (Vec::new(), 0, 0, false);
+    for (at, character) in line.char_indices() {
+        match character {
+            '"' => is_quoted = !is_quoted,
+            '=' if !is_quoted => equals += 1,
+            ',' if !is_quoted && equals > 0 && starts_pair(line[at + 1..].trim_ascii_start()) => {
+                if equals == 1 {
+                    pairs.push(line[start..at].trim_ascii());
+                    (start, equals) = (at + 1, 0);
+                } else if line[at + 1..].starts_with(' ') {
+                    return Err(format!("{line:?} may be one header or several that were joined; {AS_JSON}"));
+                }
+            }
+            _ => {}
+        }
+    }
+    pairs.push(line[start..].trim_ascii());
+    let split = pairs.into_iter().map(|pair| pair.split_once('=').filter(|(name, _)| !name.is_empty()));
+    split.collect::<Option<_>>().ok_or_else(|| "it is not of the form NAME=VALUE".to_owned())
+}
+
 fn take(properties: &mut Properties, property: &str, value: &HeaderValue) -> Result<(), String> {
-    let text = || std::str::from_utf8(value.as_bytes()).map_err(|_| "it is not UTF-8".to_owned());
+    let text = || header_text(value);
     match property {
-        "label" => properties.label = text()?.to_owned(),
+        "label" => properties.label = text()?,
         "priority" => {
             let priority = text()?.parse().ok().and_then(Priority::new);
             properties.priority = priority.ok_or("a number from 0 (lowest) to 7 (highest), such as 3")?;
@@ -35,19 +97,19 @@ fn take(properties: &mut Properties, property: &str, value: &HeaderValue) -> Res
             properties.response_queue = Some(QueueName::new(text()?).map_err(|error| error.to_string())?);
         }
         "ttbr" => {
-            properties.time_to_be_received = Some(parse_duration(text()?).map_err(|error| error.to_string())?);
+            properties.time_to_be_received = Some(parse_duration(&text()?).map_err(|error| error.to_string())?);
         }
         "drop-expired" => {
-            properties.drop_expired = match text()? {
+            properties.drop_expired = match text()?.as_str() {
                 "true" => true,
                 "false" => false,
                 other => return Err(format!("{other:?} is not true or false")),
             };
         }
         "header" => {
-            let pair = text()?.split_once('=').filter(|(name, _)| !name.is_empty());
-            let (name, value) = pair.ok_or("it is not of the form NAME=VALUE")?;
-            properties.extension.push((name.to_owned(), Bytes::copy_from_slice(value.as_bytes())));
+            for (name, value) in pairs(&text()?)? {
+                properties.extension.push((name.to_owned(), Bytes::copy_from_slice(value.as_bytes())));
+            }
         }
         _ => {
             return Err("no property of a message; there are Handfast-Label, -Priority, -Ttbr, -Drop-Expired, -Correlation-Id, \
@@ -95,6 +157,21 @@ mod tests {
             extension: vec![("Trace".to_owned(), Bytes::from("a=b")), ("Trace".to_owned(), Bytes::from("c"))],
         };
         assert_eq!(all, Ok(expected));
+    }
+
+    #[test]
+    fn joined_lines_are_split_and_commas_in_values_stay() {
+        let table: [(&str, &[(&str, &str)]); 5] = [
+            ("shop=north, till=7,empty=", &[("shop", "north"), ("till", "7"), ("empty", "")]),
+            ("name=Smith, John, till=7", &[("name", "Smith, John"), ("till", "7")]),
+            ("tracestate=a=1,b=2", &[("tracestate", "a=1,b=2")]),
+            ("note=\"a=1, b=2\", till=7", &[("note", "\"a=1, b=2\""), ("till", "7")]),
+            ("ids=1,2,3", &[("ids", "1,2,3")]),
+        ];
+        for (line, expected) in table {
+            assert_eq!(pairs(line).unwrap(), expected, "{line}");
+        }
+        assert!(pairs("subject=CN=shop, OU=north").unwrap_err().contains("application/vnd.handfast+json"));
     }
 
     #[test]

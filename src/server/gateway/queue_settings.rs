@@ -1,7 +1,10 @@
 //! The settings of a queue in JSON, by the fields that `queue show` has.
 
+use std::fmt;
+
 use handfast_protocol::settings::{Figure, SETTINGS};
 use handfast_protocol::{Settings, SettingsInForce};
+use serde::de::{Deserialize, Deserializer, Error, MapAccess, Visitor};
 use serde_json::{Map, Value};
 
 use super::Problem;
@@ -9,10 +12,37 @@ use super::Problem;
 /// An example for errors.
 pub const EXAMPLE: &str = r#"{"max_attempts": 3, "quota": "1GiB"}"#;
 
+/// A JSON object in which no member is repeated.
+#[derive(Debug, Default)]
+pub struct SettingMembers(Map<String, Value>);
+
+impl<'de> Deserialize<'de> for SettingMembers {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<SettingMembers, D::Error> {
+        deserializer.deserialize_map(SettingMembers::default())
+    }
+}
+
+impl<'de> Visitor<'de> for SettingMembers {
+    type Value = SettingMembers;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut members: A) -> Result<SettingMembers, A::Error> {
+        while let Some((name, value)) = members.next_entry::<String, Value>()? {
+            if self.0.insert(name.clone(), value).is_some() {
+                return Err(A::Error::custom(format!("{name:?} is repeated")));
+            }
+        }
+        Ok(self)
+    }
+}
+
 /// A value may be a number, or a text as the command line takes it. `null` stands for no limit.
-pub fn settings(fields: &Map<String, Value>) -> Result<Settings, Problem> {
+pub fn settings(fields: &SettingMembers) -> Result<Settings, Problem> {
     let mut settings = Settings::new();
-    for (field, value) in fields {
+    for (field, value) in &fields.0 {
         let row = SETTINGS.iter().find(|row| row.field() == *field);
         let row = row.ok_or_else(|| {
             let known: Vec<String> = SETTINGS.iter().map(|row| row.field()).collect();

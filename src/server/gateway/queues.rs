@@ -9,14 +9,13 @@ use handfast_client::Fate;
 use handfast_protocol::QueueName;
 use handfast_records::{QueueCreated, QueueDeleted, QueueRecord, SettingFields};
 use serde::Deserialize;
-use serde_json::{Map, Value};
 use utoipa::IntoParams;
 
 use super::caller::Caller;
 use super::description::Refusals;
 use super::pages::{Section, page};
-use super::parameters::{Parameters, QueueInPath, flag};
-use super::queue_settings::{self, settings};
+use super::parameters::{Parameters, QueueInPath, QueueToRead, flag};
+use super::queue_settings::{self, SettingMembers, settings};
 use super::{Gateway, Problem};
 
 /// Lists the queues that you may look at, by name.
@@ -47,13 +46,13 @@ pub async fn list(caller: Caller, Parameters(section): Parameters<Section>) -> R
 /// Shows a queue.
 #[utoipa::path(
     get, path = "/queues/{queue}", tag = "queues", operation_id = "showQueue",
-    params(QueueInPath),
+    params(QueueToRead),
     responses(
         (status = OK, description = "The queue", body = QueueRecord),
         Refusals,
     ),
 )]
-pub async fn show(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Json<QueueRecord>, Problem> {
+pub async fn show(caller: Caller, QueueToRead(queue): QueueToRead) -> Result<Json<QueueRecord>, Problem> {
     Ok(Json(caller.client().await?.queue(queue.as_str()).await?.into()))
 }
 
@@ -74,8 +73,7 @@ pub async fn create(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let fields: Map<String, Value> =
-        gateway.intake.order(caller.user(), &headers, body, queue_settings::EXAMPLE).await?;
+    let fields: SettingMembers = gateway.intake.order(caller.user(), &headers, body, queue_settings::EXAMPLE).await?;
     let settings = settings(&fields)?;
     caller.client().await?.create_queue_with(queue.as_str(), settings).await?;
     Ok((StatusCode::CREATED, Json(QueueCreated { queue: queue.as_str(), created: true })).into_response())

@@ -8,25 +8,22 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use handfast_client::{Blame, CommitOutcome, KnownOutcome, RefusalCode, Transaction};
-use handfast_protocol::{GlobalId, GlobalIdError, QueueName, UserId};
-use handfast_records::{MessageRecord, MessageSent, TransactionOutcome};
+use handfast_client::{Blame, CommitOutcome, KnownOutcome, RefusalCode, SendOptions, Transaction};
+use handfast_protocol::{GlobalId, QueueName, UserId};
+use handfast_records::{MessageCancelled, MessageRecord, MessageSent, TransactionOutcome};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::caller::Caller;
-use super::description::{MessageHeaders, MessageToSend, Refusals};
+use super::description::{MessageHeaders, MessageToSend, RawBody, Refusals, TransactionHeaders};
 use super::limits::{TIMED_OUT_LOOK, TIMED_OUT_REMEMBERED, TRANSACTION_TIMEOUT_MAX, WAIT_MAX};
-use super::messages::{Brought, brought, sent};
+use super::messages::{Brought, Scheduling, brought, sent};
 use super::open_transactions::{NotOpen, OpenTransactions};
-use super::parameters::{Parameters, QueueInPath, TransactionInPath, span};
-use super::properties::TRANSACTION;
+use super::parameters::{MessageInPath, Parameters, QueueInPath, QueueToRead, TransactionInPath, span};
+use super::properties::{DEADLINE, TRANSACTION, refuse_properties};
 use super::shares::{Share, Shares};
 use super::{Gateway, Problem};
 use crate::server::wall_clock::wall_clock;
-
-/// The time at which the server rolls the transaction back, unless its commit was asked for.
-const DEADLINE: HeaderName = HeaderName::from_static("handfast-deadline");
 
 /// A transaction that stays open between requests. Dropping it rolls it back.
 #[derive(Debug)]
@@ -91,6 +88,30 @@ impl TransactionTable {
         self.open().add(id, user, ends, Held { transaction, _share: share });
         let value = |text: String| HeaderValue::try_from(text).expect("an id and a time are ASCII");
         [(TRANSACTION, value(id.to_string())), (DEADLINE, value(ends.to_string()))]
+    }
+
+    /// The transaction that a request names in its path or its headers. A client may hand back the headers of [`Self::keep`], and they
+    /// must then agree with the transaction.
+    pub fn named(
+        &self,
+        headers: &HeaderMap,
+        in_path: Option<GlobalId>,
+        user: UserId,
+    ) -> Result<Option<GlobalId>, Problem> {
+        let text = |name| headers.get(name).map(|value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()));
+        let in_header = text(TRANSACTION).map(|id| id.parse::<GlobalId>()).transpose();
+        let in_header = in_header.map_err(|error| Problem::malformed(format!("{TRANSACTION}: {error}")))?;
+        let id = in_path.or(in_header);
+        if in_header.is_some_and(|other| Some(other) != id) {
+            return Err(Problem::malformed(format!("{TRANSACTION} and the path name different transactions")));
+        }
+        let Some(deadline) = text(DEADLINE) else { return Ok(id) };
+        // A transaction that has ended gets the answer of its route.
+        if id.is_some_and(|id| self.open().deadline(id, user).is_none_or(|ends| deadline.parse() == Ok(ends))) {
+            return Ok(id);
+        }
+        let remedy = "for more time, begin the transaction with: POST /v1/transactions?timeout=5m";
+        Err(Problem::malformed(format!("{DEADLINE} is set by the server, and belongs to its transaction; {remedy}")))
     }
 
     fn take(&self, id: GlobalId, user: UserId) -> Result<Working<'_>, NotOpen> {
@@ -199,7 +220,7 @@ pub struct Waiting {
 /// Begins a transaction with a message, or receives in the one that a header names.
 #[utoipa::path(
     post, path = "/queues/{queue}/receive", tag = "messages", operation_id = "receive",
-    params(QueueInPath, Waiting, ("Handfast-Transaction" = Option<String>, Header, description = "Receive in this transaction")),
+    params(QueueToRead, Waiting, TransactionHeaders),
     responses(
         (status = OK, description = "The message. It stays locked until the transaction ends", body = MessageRecord,
             headers(
@@ -213,34 +234,60 @@ pub struct Waiting {
 pub async fn receive(
     State(gateway): State<Gateway>,
     caller: Caller,
-    QueueInPath(queue): QueueInPath,
+    QueueToRead(queue): QueueToRead,
     Parameters(waiting): Parameters<Waiting>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let wait = span("wait", waiting.wait.as_deref(), WAIT_MAX)?.unwrap_or_default();
-    if let Some(id) = headers.get(TRANSACTION) {
-        let id = String::from_utf8_lossy(id.as_bytes());
-        let id = id.parse().map_err(|error: GlobalIdError| Problem::malformed(format!("{TRANSACTION}: {error}")))?;
+    if let Some(id) = gateway.transactions.named(&headers, None, caller.user())? {
         let mut working = gateway.transactions.take(id, caller.user()).map_err(|reason| not_open(id, reason))?;
         let received = working.transaction().receive_within(queue.as_str(), wait).await;
         working.put_back();
-        return Ok(match received? {
+        return Ok(match received.map_err(|error| caller.or_unauthenticated(error.into()))? {
             Some(received) => Json(MessageRecord::from(&received)).into_response(),
             None => StatusCode::NO_CONTENT.into_response(),
         });
     }
     let share = gateway.transactions.share(caller.user())?;
-    let Some((transaction, received)) = caller.client().await?.begin_receive(queue.as_str(), wait).await? else {
+    let begun = caller.client().await?.begin_receive(queue.as_str(), wait).await;
+    let Some((transaction, received)) = begun.map_err(|error| caller.or_unauthenticated(error.into()))? else {
         return Ok(StatusCode::NO_CONTENT.into_response());
     };
     let headers = gateway.transactions.keep(caller.user(), transaction, share);
     Ok((headers, Json(MessageRecord::from(&received))).into_response())
 }
 
+/// Takes back a scheduled message: at once, or with the commit of the transaction that a header names.
+#[utoipa::path(
+    delete, path = "/queues/{queue}/messages/{id}", tag = "messages", operation_id = "cancel",
+    params(QueueInPath, MessageInPath, TransactionHeaders),
+    responses(
+        (status = OK, description = "It is cancelled, or will be when the transaction commits", body = MessageCancelled),
+        Refusals,
+    ),
+)]
+pub async fn cancel(
+    State(gateway): State<Gateway>,
+    caller: Caller,
+    QueueInPath(queue): QueueInPath,
+    MessageInPath(message): MessageInPath,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    match gateway.transactions.named(&headers, None, caller.user())? {
+        Some(id) => {
+            let mut working = gateway.transactions.take(id, caller.user()).map_err(|reason| not_open(id, reason))?;
+            let cancelled = working.transaction().cancel(queue.as_str(), message).await;
+            working.put_back();
+            cancelled?;
+        }
+        None => caller.client().await?.cancel(queue.as_str(), message).await?,
+    }
+    Ok(Json(MessageCancelled { queue: queue.as_str(), cancelled: 1, id: message.to_string() }).into_response())
+}
+
 /// The queue for the messages that a request brings.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
 pub struct Target {
     /// The queue for the messages in the body.
     queue: Option<String>,
@@ -256,9 +303,9 @@ impl Target {
 /// Sends in a transaction.
 #[utoipa::path(
     post, path = "/transactions/{id}/messages", tag = "transactions", operation_id = "sendInTransaction",
-    params(TransactionInPath, Target, MessageHeaders),
+    params(TransactionInPath, Target, Scheduling, MessageHeaders, TransactionHeaders),
     request_body(content(
-        (Vec<u8> = "application/octet-stream"),
+        (RawBody = "application/octet-stream"),
         (Vec<MessageToSend> = "application/vnd.handfast+json"),
     )),
     responses(
@@ -271,24 +318,36 @@ pub async fn send(
     caller: Caller,
     TransactionInPath(id): TransactionInPath,
     Parameters(target): Parameters<Target>,
+    Parameters(scheduling): Parameters<Scheduling>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
+    gateway.transactions.named(&headers, Some(id), caller.user())?;
     let queue = target.queue()?.ok_or_else(|| Problem::malformed("name the queue, as in ?queue=orders"))?;
-    let brought = brought(&gateway.intake, caller.user(), &headers, body).await?;
-    let mut working = gateway.transactions.take(id, caller.user()).map_err(|reason| not_open(id, reason))?;
+    let brought = brought(&gateway.intake, caller.user(), &scheduling, &headers, body).await?;
+    send_in(&gateway.transactions, id, caller.user(), &queue, brought).await
+}
+
+pub async fn send_in(
+    table: &TransactionTable,
+    id: GlobalId,
+    user: UserId,
+    queue: &QueueName,
+    brought: Brought,
+) -> Result<Response, Problem> {
+    let mut working = table.take(id, user).map_err(|reason| not_open(id, reason))?;
     let count = brought.messages.len();
-    let ids = working.transaction().send_batch(queue.as_str(), brought.messages).await;
+    let ids = working.transaction().send_batch_with(queue.as_str(), brought.messages, brought.options).await;
     working.put_back();
-    Ok(sent(&queue, count, &ids?))
+    Ok(sent(queue, count, &ids?))
 }
 
 /// Commits, and may bring the last messages. A repeated commit answers the outcome, and sends nothing (P5).
 #[utoipa::path(
     post, path = "/transactions/{id}/commit", tag = "transactions", operation_id = "commit",
-    params(TransactionInPath, Target, MessageHeaders),
+    params(TransactionInPath, Target, Scheduling, MessageHeaders, TransactionHeaders),
     request_body(content(
-        (Vec<u8> = "application/octet-stream"),
+        (RawBody = "application/octet-stream"),
         (Vec<MessageToSend> = "application/vnd.handfast+json"),
     )),
     responses(
@@ -301,30 +360,22 @@ pub async fn commit(
     caller: Caller,
     TransactionInPath(id): TransactionInPath,
     Parameters(target): Parameters<Target>,
+    Parameters(scheduling): Parameters<Scheduling>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
+    const NO_QUEUE: &str = "name the queue of the last messages, as in ?queue=orders";
+    gateway.transactions.named(&headers, Some(id), caller.user())?;
     let last = match target.queue()? {
-        Some(queue) => Some((queue, brought(&gateway.intake, caller.user(), &headers, body).await?)),
-        None if gateway.intake.is_empty(caller.user(), &headers, body).await? => None,
-        None => return Err(Problem::malformed("name the queue of the last messages, as in ?queue=orders")),
+        Some(queue) => Some((queue, brought(&gateway.intake, caller.user(), &scheduling, &headers, body).await?)),
+        None if gateway.intake.is_empty(caller.user(), &headers, body).await? && scheduling.options()?.is_none() => {
+            refuse_properties(&headers, NO_QUEUE)?;
+            None
+        }
+        None => return Err(Problem::malformed(NO_QUEUE)),
     };
     let known = match gateway.transactions.take(id, caller.user()) {
-        Ok(working) => {
-            let mut transaction = working.end();
-            // The bodies keep their room until the commit is answered.
-            let mut _room = None;
-            if let Some((queue, Brought { messages, room })) = last {
-                messages.into_iter().for_each(|message| transaction.send_with_commit(queue.as_str(), message));
-                _room = Some(room);
-            }
-            match transaction.commit().await {
-                CommitOutcome::Committed => KnownOutcome::Committed,
-                CommitOutcome::RolledBack { why } => KnownOutcome::RolledBack { reason: why.to_string() },
-                CommitOutcome::Heuristic { heuristic, .. } => KnownOutcome::Heuristic(heuristic),
-                CommitOutcome::Unknown(_) => KnownOutcome::Undecided { state: "in doubt".to_owned() },
-            }
-        }
+        Ok(working) => commit_with(working.end(), last).await?,
         Err(NotOpen::Unknown) => caller.client().await?.outcome(id).await?,
         Err(reason) => return Err(not_open(id, reason)),
     };
@@ -334,6 +385,29 @@ pub async fn commit(
         }
         known => Err(not_committed(id, &known)),
     }
+}
+
+/// Commits with the last messages, whose bodies keep their room until the commit is answered. If they are refused, it rolls back.
+async fn commit_with(
+    mut transaction: Transaction,
+    last: Option<(QueueName, Brought)>,
+) -> Result<KnownOutcome, Problem> {
+    let mut _room = None;
+    if let Some((queue, Brought { messages, options, room })) = last {
+        _room = Some(room);
+        if options == SendOptions::new() {
+            messages.into_iter().for_each(|message| transaction.send_with_commit(queue.as_str(), message));
+        } else if let Err(error) = transaction.send_batch_with(queue.as_str(), messages, options).await {
+            transaction.rollback(Blame::None).await?;
+            return Ok(KnownOutcome::RolledBack { reason: error.to_string() });
+        }
+    }
+    Ok(match transaction.commit().await {
+        CommitOutcome::Committed => KnownOutcome::Committed,
+        CommitOutcome::RolledBack { why } => KnownOutcome::RolledBack { reason: why.to_string() },
+        CommitOutcome::Heuristic { heuristic, .. } => KnownOutcome::Heuristic(heuristic),
+        CommitOutcome::Unknown(_) => KnownOutcome::Undecided { state: "in doubt".to_owned() },
+    })
 }
 
 fn not_committed(id: GlobalId, known: &KnownOutcome) -> Problem {
@@ -377,7 +451,7 @@ pub enum BlameWord {
 /// Rolls back. The body may say that the messages caused the failure.
 #[utoipa::path(
     delete, path = "/transactions/{id}", tag = "transactions", operation_id = "rollBack",
-    params(TransactionInPath),
+    params(TransactionInPath, TransactionHeaders),
     request_body(content = Option<Failure>),
     responses(
         (status = OK, description = "It was rolled back", body = TransactionOutcome),
@@ -391,6 +465,7 @@ pub async fn roll_back(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
+    gateway.transactions.named(&headers, Some(id), caller.user())?;
     let example = r#"{"blame": "message", "error": "no such customer"}"#;
     let Failure { blame, error } = gateway.intake.order(caller.user(), &headers, body, example).await?;
     let blame = match blame {
@@ -416,7 +491,7 @@ pub async fn roll_back(
 /// Tells the outcome, if an answer was lost.
 #[utoipa::path(
     get, path = "/transactions/{id}", tag = "transactions", operation_id = "showOutcome",
-    params(TransactionInPath),
+    params(TransactionInPath, TransactionHeaders),
     responses(
         (status = OK, description = "The outcome", body = TransactionOutcome),
         Refusals,
@@ -426,8 +501,10 @@ pub async fn outcome(
     State(gateway): State<Gateway>,
     caller: Caller,
     TransactionInPath(id): TransactionInPath,
+    headers: HeaderMap,
 ) -> Result<Json<TransactionOutcome>, Problem> {
-    let is_open = gateway.transactions.open().has(id, caller.user());
+    gateway.transactions.named(&headers, Some(id), caller.user())?;
+    let is_open = gateway.transactions.open().deadline(id, caller.user()).is_some();
     let known = if is_open { active() } else { caller.client().await?.outcome(id).await? };
     Ok(Json(TransactionOutcome::new(id, &known)))
 }

@@ -1,0 +1,54 @@
+//! Request bodies that the client has compressed.
+
+use std::io::Read;
+
+use axum::http::{HeaderMap, header};
+use bytes::Bytes;
+use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
+
+use super::Problem;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Compression {
+    Gzip,
+    Deflate,
+}
+
+impl Compression {
+    /// Reads `Content-Encoding`. `None`: the body is not compressed.
+    pub fn of(headers: &HeaderMap) -> Result<Option<Compression>, Problem> {
+        let lines = headers.get_all(header::CONTENT_ENCODING).iter();
+        let lines: Vec<String> = lines.map(|line| String::from_utf8_lossy(line.as_bytes()).to_lowercase()).collect();
+        let codings = lines.iter().flat_map(|line| line.split(',')).map(str::trim);
+        // Some libraries name the character set here. Like identity, it says that the bytes are the message.
+        let codings: Vec<&str> = codings.filter(|coding| !["", "identity", "utf-8", "utf8"].contains(coding)).collect();
+        match codings[..] {
+            [] => Ok(None),
+            ["gzip" | "x-gzip"] => Ok(Some(Compression::Gzip)),
+            ["deflate"] => Ok(Some(Compression::Deflate)),
+            _ => Err(Problem::unsupported(format!(
+                "Content-Encoding {:?} cannot be decoded; use gzip or deflate, or leave the header out to store the bytes as they are",
+                codings.join(", ")
+            ))),
+        }
+    }
+
+    /// Returns at most `bytes_max` bytes. It works on a thread of its own, because requests may share theirs with the state machine.
+    pub async fn decompress(self, compressed: Bytes, bytes_max: usize) -> Result<Bytes, Problem> {
+        let decompress = move || {
+            let (mut rest, mut plain) = (&compressed[..], Vec::new());
+            match self {
+                Compression::Gzip => MultiGzDecoder::new(&mut rest).take(bytes_max as u64).read_to_end(&mut plain)?,
+                Compression::Deflate => ZlibDecoder::new(&mut rest).take(bytes_max as u64).read_to_end(&mut plain)?,
+            };
+            if plain.len() < bytes_max && !rest.is_empty() {
+                return Err(std::io::Error::other("more bytes follow its end"));
+            }
+            Ok(Bytes::from(plain))
+        };
+        let plain = tokio::task::spawn_blocking(decompress).await.unwrap_or_else(|error| Err(error.into()));
+        plain.map_err(|error| {
+            Problem::malformed(format!("the body is not compressed as Content-Encoding says: {error}"))
+        })
+    }
+}
