@@ -9,6 +9,7 @@ mod session;
 
 mod backup;
 mod browser;
+mod compatibility;
 mod connections;
 mod dead_letter;
 mod door;

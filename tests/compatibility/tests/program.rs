@@ -1,15 +1,24 @@
-//! A program of an earlier version runs, and does what it did.
+//! Programs of earlier versions run, and do what they did. `tests/cli` runs the script and the trigger file of `61d1deb/`, and the
+//! tests of the Python client run its Python program.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::process::Command;
 
-#[test]
-fn a_program_that_was_written_against_609fac4_works() {
+fn assert_prints(program: &str, expected: &str) {
     let directory = tempfile::tempdir().unwrap();
-    let program = env!("CARGO_BIN_EXE_handfast-test-compatibility");
     let run = Command::new(program).arg(directory.path()).output().unwrap();
     let (out, error) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());
-    let expected = "5 booked\nrejected\n0 in doubt\n1 dead letters\n0 discarded\n";
     assert_eq!((out.as_str(), run.status.code()), (expected, Some(0)), "{error}");
+}
+
+#[test]
+fn a_program_that_was_written_against_609fac4_works() {
+    let expected = "5 booked\nrejected\n0 in doubt\n1 dead letters\n0 discarded\n";
+    assert_prints(env!("CARGO_BIN_EXE_handfast-test-compatibility"), expected);
+}
+
+#[test]
+fn a_program_that_was_written_against_61d1deb_works() {
+    assert_prints(env!("CARGO_BIN_EXE_application-61d1deb"), include_str!("../61d1deb/application.out"));
 }
