@@ -52,7 +52,7 @@ async fn a_boolean_fits_its_column() {
         "delete from flag where chosen <> :json or word <> :json or one <> :csv",
     ];
     let query = "SELECT paid, chosen, word, one + 0 FROM flag";
-    let stored = world.commit(&statements, r#"{"json": true, "csv": "TRUE", "one": 1}"#, query).await;
+    let stored = world.commit(&statements, r#"{"json": true, "csv": "true", "one": 1}"#, query).await;
     assert_eq!(stored, ["1\ttrue\ttrue\t1"; 5].join("\n"));
 }
 
