@@ -41,7 +41,8 @@ fn forms() -> impl Strategy<Value = Form> {
 /// Names, then rows of values. The first column has a value in each row.
 fn tables() -> impl Strategy<Value = Vec<Vec<String>>> {
     let value = prop_oneof![
-        "[1-9][0-9]{0,20}(\\.[0-9]{1,4})?",
+        // A point before three digits may group thousands, which only the user can tell.
+        "[1-9][0-9]{0,20}(\\.([0-9]{1,2}|[0-9]{4}))?",
         "[A-Za-z\u{e9}\u{1F600}][A-Za-z\u{df} ,;|\"'\n]{0,8}[a-z]",
         Just(String::new()),
     ];
