@@ -186,6 +186,7 @@ async fn greet(
     if first != [HANDSHAKE] {
         return Some((Greeted::Plain(stream), admission));
     }
+    admission.stranger.report_progress();
     let shaken = admission.in_time(tls.shake(stream)).await;
     match shaken.unwrap_or_else(|| Err("the client has not finished it in time".to_owned())) {
         Ok((stream, certificate)) => {

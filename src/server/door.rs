@@ -21,6 +21,10 @@ use crate::console;
 /// Pages that need no key. Machines that watch a server have none, and clients fetch the authority before they have one.
 const OPEN_TO_ALL: [&str; 2] = ["/health", "/ca.pem"];
 
+/// The reason that a full server gives.
+pub const TOO_MANY_CONNECTIONS: &str =
+    "this server has too many connections; try again later, close idle ones, or raise its limit of open files";
+
 /// Why a request is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
@@ -87,9 +91,7 @@ pub async fn speaks_tls() -> Response {
 
 /// Answers a connection for which the server has no file descriptor to spare (S17).
 pub async fn too_many_connections(version: Version) -> Response {
-    let reason =
-        "this server has too many connections; try again later, close idle ones, or raise its limit of open files";
-    let mut response = answer(StatusCode::SERVICE_UNAVAILABLE, &reason);
+    let mut response = answer(StatusCode::SERVICE_UNAVAILABLE, &TOO_MANY_CONNECTIONS);
     response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
     if version < Version::HTTP_2 {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));

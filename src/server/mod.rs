@@ -58,6 +58,7 @@ mod wall_clock;
 
 pub use builder::ServerBuilder;
 pub use data_directory::{DataDirectory, DirectoryError};
+pub(crate) use door::TOO_MANY_CONNECTIONS;
 pub(crate) use entry::{Arrival, Door, Entered};
 pub(crate) use gateway::{Caller, Problem};
 pub use host_names::{HostName, NotAHostName, PublicAddress};

@@ -25,7 +25,7 @@ struct Address {
     /// Those that are served, and those that wait.
     connections: u64,
     turns: Arc<Semaphore>,
-    /// The number of handshakes and authentications that its connections have finished.
+    /// The number of steps that its connections have taken: first byte of TLS, handshake, authentication.
     progress: Arc<AtomicU64>,
 }
 
