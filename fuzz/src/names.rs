@@ -25,6 +25,10 @@ pub fn check(bytes: &[u8]) {
     if let Ok(fingerprint) = text.parse::<Fingerprint>() {
         same(fingerprint.to_string().parse(), &fingerprint);
     }
+    // An administrator gives this text, as another tool has printed it.
+    if let Ok(subject) = handfast_tls::canonical_subject(text) {
+        assert!(subject.contains('='), "{text:?} gives a subject without an attribute");
+    }
     written_as_read(text, UserName::new(text));
     written_as_read(text, text.parse::<GlobalId>());
     written_as_read(text, text.parse::<PreparedName>());

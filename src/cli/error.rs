@@ -6,18 +6,18 @@ use std::time::Duration;
 use handfast_bench::BenchError;
 use handfast_client::{ConnectError, NotCommitted, ProducerError, ReceiveError, RequestError, SendError};
 use handfast_protocol::{GlobalId, QueueName, RemoteName, RemoteNameError, ResourceName, Xid};
+use handfast_tls::SubjectError;
 use handfast_trigger_runner::TriggerError;
 
 use super::crash_test::CrashTestError;
 use super::demo::DemoError;
 use super::send_many::ImportFailed;
-use super::subject::SubjectError;
-use crate::server::ServeError;
+use crate::server::{ServeError, TOO_MANY_CONNECTIONS};
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CommandError {
-    #[error("cannot reach {server}: {cause}; start one with: handfast serve")]
+    #[error("cannot reach {server}: {cause}{}", remedy(cause))]
     Unreachable { server: String, cause: handfast_client::Cause },
     #[error(transparent)]
     Connect(ConnectError),
@@ -99,6 +99,11 @@ pub enum CommandError {
     Output(#[from] io::Error),
     #[error("the process cannot be set up: {0}")]
     Process(io::Error),
+}
+
+/// A server that is full is running, and has named its own remedy.
+fn remedy(cause: &handfast_client::Cause) -> &'static str {
+    if cause.to_string().contains(TOO_MANY_CONNECTIONS) { "" } else { "; start one with: handfast serve" }
 }
 
 impl CommandError {

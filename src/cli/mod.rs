@@ -40,7 +40,6 @@ mod server_place;
 mod settings;
 mod status;
 mod stop_signal;
-mod subject;
 mod terminal;
 mod transaction;
 mod trigger;

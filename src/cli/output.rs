@@ -48,13 +48,14 @@ pub fn print_done<T: Serialize>(format: OutputFormat, record: &T, sentence: &str
     print_report(format, record, &one_line(sentence))
 }
 
-/// As [`print_done`], with a text of several lines.
+/// As [`print_done`], with a text of several lines. A pipe gets it unchanged.
 pub fn print_report<T: Serialize>(format: OutputFormat, record: &T, text: &str) -> io::Result<()> {
     match format {
         OutputFormat::Json => print_one(format, record),
         OutputFormat::Text => {
             let mut out = io::stdout().lock();
-            writeln!(out, "{}", escape::lines(text))?;
+            let text = if out.is_terminal() { &escape::lines(text) } else { text };
+            writeln!(out, "{text}")?;
             out.flush()
         }
     }

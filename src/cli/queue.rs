@@ -9,7 +9,7 @@ use handfast_protocol::{QueueName, Settings, Timestamp};
 use handfast_records::{QueueCreated, QueueDeleted, QueueMovedRecord, QueuePurged, QueueRecord, QueueSet};
 
 use super::form;
-use super::output::{print_done, print_list, print_one};
+use super::output::{print_done, print_list, print_note, print_one};
 use super::progress::Progress;
 use super::rights::RightsAction;
 use super::settings::SettingFlags;
@@ -274,7 +274,7 @@ async fn create(
         Ok(()) => true,
         Err(error) if if_not_exists && error.code() == Some(RefusalCode::QueueExists) => {
             let kept = handfast.queue(queue).await?;
-            not_taken(&settings, &kept).iter().for_each(|note| eprintln!("{note}"));
+            not_taken(&settings, &kept).iter().for_each(|note| print_note(note));
             false
         }
         Err(error) => return Err(error.into()),

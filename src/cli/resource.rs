@@ -7,7 +7,7 @@ use handfast_protocol::{ResourceKind, ResourceName, ResourceNameError};
 use handfast_records::{FindingRecord, ResourceChanged, ResourceRecord};
 
 use super::database::{self, DatabaseArgs};
-use super::output::{print_done, print_list};
+use super::output::{print_done, print_list, print_note};
 use super::{CommandError, Ended, Options, terminal};
 
 #[derive(Debug, clap::Args)]
@@ -81,9 +81,9 @@ impl Args {
                 let replaced = confirm(&handfast, &name, &address, is_file).await?;
                 let new = NewResource::new(name.as_str(), kind, address).foreign_keys(foreign_keys);
                 let notes = handfast.add_resource_with(new).await?;
-                replaced.iter().for_each(|replaced| eprintln!("{replaced}"));
+                replaced.iter().for_each(|replaced| print_note(replaced));
                 done(&name, "added")?;
-                notes.iter().for_each(|note| eprintln!("note: {note}"));
+                notes.iter().for_each(|note| print_note(&format!("note: {note}")));
             }
             Action::List => {
                 let views = handfast.resources().await?;

@@ -11,7 +11,7 @@ use handfast_protocol::{MessageId, MessageInvalid, Priority, QueueName, Timestam
 use handfast_records::{ImportPreview, MessageSent, MessagesImported, PreviewRecord};
 
 use super::input::{InputArgs, stdin_file};
-use super::output::print_done;
+use super::output::{print_done, print_report};
 use super::queue::queue_name;
 use super::send_many::{self, ImportFailed, Totals};
 use super::terminal;
@@ -152,7 +152,7 @@ impl Args {
         let bodies: String = first.iter().map(|record| format!("{}\n", record.body())).collect();
         let sentence = format!("{bodies}{messages} messages, and nothing is sent. Recognised: {recognised}");
         let record = ImportPreview { queue: self.queue.as_str(), messages, recognised, first };
-        print_done(options.output, &record, &sentence)?;
+        print_report(options.output, &record, &sentence)?;
         Ok(Ended::Done)
     }
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use handfast_client::{Handfast, MadeKey, NewKey, Rights, UserView};
 use handfast_records::{KeyRecord, UserChanged, UserRecord};
+use handfast_tls::canonical_subject;
 
 use super::escape::one_line;
 use super::output::{print_done, print_list, print_note, print_one, print_pairs};
-use super::subject::canonical_subject;
 use super::{CommandError, Ended, Options, OutputFormat, parse_duration, rights};
 
 #[derive(Debug, clap::Args)]

@@ -57,6 +57,11 @@ fn text_of_users_reaches_a_terminal_as_text_and_a_pipe_unchanged() {
     server.run(&["queue", "create", "orders", "--label", HOSTILE]).ok();
     server.run(&["send", "orders", HOSTILE, "--label", HOSTILE]).ok();
     server.run(&["user", "add", "shop", "--label", HOSTILE]).done();
+    assert_is_text(&server.run(&["queue", "create", "orders", "--if-not-exists", "--label", "new"]).stderr);
+    std::fs::write(server.path("lines"), format!("{HOSTILE}\n")).unwrap();
+    let preview =
+        at_terminal(&server, &format!("send orders --lines --dry-run < {}", server.path("lines").display()), "");
+    assert_is_text(preview.text());
     let listings = [
         "peek orders --places",
         "peek orders --output json",
