@@ -73,9 +73,12 @@ impl State {
             Some(bytes) => Some(decode_identity(&bytes).map_err(|cause| unreadable("identity", IDENTITY_KEY, &cause))?),
             None => None,
         };
-        check_level(identity.map_or(0, |identity| identity.level))?;
+        let level = identity.map_or(0, |identity| identity.level);
+        check_level(level)?;
+        let mut queue = queue::state::State::open(store)?;
+        queue.set_level(level);
         Ok(State {
-            queue: queue::state::State::open(store)?,
+            queue,
             coordinator: coordinator::state::State::open(store)?,
             access: access::State::open(store)?,
             identity,
@@ -238,6 +241,7 @@ impl State {
     fn begin_epoch(&mut self, overlay: &mut Overlay<'_>, given: Identity) -> Result<(), StoreError> {
         let identity = Identity { manager_id: self.manager_id().unwrap_or(given.manager_id), ..given };
         self.identity = Some(identity);
+        self.queue.set_level(identity.level);
         self.queue.begin_epoch(overlay, identity.now)?;
         self.coordinator.begin_epoch(overlay, identity.coordinator())
     }

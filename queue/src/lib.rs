@@ -24,5 +24,5 @@ pub use command::{Blame, Body, Command, Done, Moved, Once, OutgoingMessage, Refu
 pub use handfast_protocol::SettingsInForce;
 pub use ids::{BodyId, GroupId, MessageKey, QueueId, StageId};
 pub use load::{Load, Loads};
-pub use record::{More, QueueRecord, Status, StoredMessage};
+pub use record::{Grouping, More, QueueRecord, Status, StoredMessage};
 pub use tally::Tally;

@@ -66,6 +66,22 @@ pub struct More {
     /// In a journal: the time at which it was received, and the transaction that received it.
     pub received_at: Option<Timestamp>,
     pub transaction: Option<String>,
+    /// Of a dead letter. It is fixed when the message is dead-lettered, so an upgrade moves no letter to another group.
+    pub grouping: Grouping,
+}
+
+/// The parts of a dead letter's error that make no difference to its group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Grouping {
+    #[default]
+    Numbers,
+    /// Also ids, e-mail addresses, quoted values, and the rows in PostgreSQL's errors.
+    Values,
+}
+
+impl Grouping {
+    /// The feature level from which on new dead letters have [`Grouping::Values`].
+    pub const VALUES_LEVEL: u16 = 8;
 }
 
 impl More {
@@ -100,6 +116,7 @@ impl StoredMessage {
     pub(crate) fn start_anew(&mut self, now: Timestamp) {
         self.change_more(|more| {
             (more.deliver_at, more.retry_at, more.received_at, more.transaction) = (None, None, None, None);
+            more.grouping = Grouping::Numbers;
         });
         self.properties.time_to_be_received = None;
         self.arrived_at = now;

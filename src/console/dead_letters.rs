@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::response::Response;
 use handfast_client::{CommitOutcome, DeadLetterGroup, DeadLetterReason, PeekedMessage, QueueMoved, QueuePosition};
 use handfast_protocol::{Blame, DeadLetter, MessageId, QueueName};
-use handfast_queue::{GroupId, QueueId};
+use handfast_queue::{GroupId, Grouping, QueueId};
 
 use super::fields::{Fields, address};
 use super::frame::{At, Frame};
@@ -44,6 +44,8 @@ struct GroupPage {
     /// The queue that has these letters.
     rests_in: String,
     after: String,
+    /// The visitor may not see all dead letters.
+    is_partial: bool,
 }
 
 #[derive(Debug)]
@@ -109,20 +111,20 @@ pub async fn groups(State(console): State<Console>, visitor: Visitor, fields: Fi
 
 pub async fn group(State(console): State<Console>, visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
     let id = fields.text("id");
-    let groups = match id {
-        "" => Vec::new(),
-        _ => visitor.client.dead_letter_groups().await?.groups,
+    let (groups, is_partial) = match id {
+        "" => (Vec::new(), if_allowed(visitor.client.queue(QueueName::dead_letter().as_str()).await)?.is_none()),
+        _ => (visitor.client.dead_letter_groups().await?.groups, false),
     };
     let known: BTreeSet<GroupId> = groups.iter().map(cause_of_group).collect();
     let wanted = groups.iter().find(|group| group.group == id);
     let is_others = GroupId::of_text(id) == Some(GroupId::OTHERS);
     let is_wanted = |letter: &PeekedMessage| {
-        let own = letter.message.dead_letter.as_ref().map(cause);
+        let own = letter.message.dead_letter.as_ref();
         match wanted {
             _ if id.is_empty() => true,
             // These are counted together, because there were too many groups.
-            _ if is_others => own.is_none_or(|own| !known.contains(&own)),
-            wanted => wanted.is_some_and(|group| own == Some(cause_of_group(group))),
+            _ if is_others => own.is_none_or(|own| causes(own).iter().all(|cause| !known.contains(cause))),
+            wanted => wanted.zip(own).is_some_and(|(group, own)| belongs_to(group, own)),
         }
     };
     let queue = wanted.map_or_else(QueueName::dead_letter, |group| group.rests_in.clone());
@@ -135,21 +137,30 @@ pub async fn group(State(console): State<Console>, visitor: Visitor, fields: Fie
         cause,
         lines: letters.iter().filter_map(line).collect(),
         rests_in: queue.to_string(),
+        is_partial,
         after: last.map_or_else(String::new, |last| address("/dead-letters/group", &[("id", id), ("after", &last)])),
     }))
 }
 
-/// The next letters that are wanted. If there may be more, also the place to go on from.
-/// The same for all letters that died for the same reason, wherever they rest.
-fn cause(letter: &DeadLetter) -> GroupId {
-    GroupId::of(letter, QueueId::DEAD_LETTER)
+/// The causes under which a letter may be grouped, wherever it is stored. That depends on the version that dead-lettered it.
+fn causes(letter: &DeadLetter) -> [GroupId; 2] {
+    [Grouping::Numbers, Grouping::Values].map(|grouping| GroupId::of(letter, grouping, QueueId::DEAD_LETTER))
+}
+
+/// A client is not told a letter's grouping. If it makes a difference, the letter's time tells it.
+fn belongs_to(group: &DeadLetterGroup, letter: &DeadLetter) -> bool {
+    let ([by_numbers, by_values], cause) = (causes(letter), cause_of_group(group));
+    (by_numbers == cause && (by_values == cause || letter.dead_at <= group.last_at))
+        || (by_values == cause && letter.dead_at >= group.first_at)
 }
 
 fn cause_of_group(group: &DeadLetterGroup) -> GroupId {
     let DeadLetterGroup { queue, reason, error, last_at, .. } = group;
-    cause(&DeadLetter { queue: queue.clone(), reason: *reason, error: error.clone(), dead_at: *last_at })
+    let letter = DeadLetter { queue: queue.clone(), reason: *reason, error: error.clone(), dead_at: *last_at };
+    GroupId::of(&letter, Grouping::Numbers, QueueId::DEAD_LETTER)
 }
 
+/// The next letters that are wanted. If there may be more, also the place to go on from.
 async fn letters(
     visitor: &Visitor,
     queue: &QueueName,

@@ -6,8 +6,8 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use super::{Unreadable, read_form};
-use crate::More;
 use crate::remote::Departure;
+use crate::{Grouping, More};
 
 pub(super) type MorePairs = Vec<(u32, Vec<u8>)>;
 
@@ -16,17 +16,19 @@ const DELIVER_AT: u32 = 1;
 const RETRY_AT: u32 = 2;
 const RECEIVED_AT: u32 = 3;
 const TRANSACTION: u32 = 4;
+const GROUPED_BY_VALUES: u32 = 5;
 const DEPARTURE: u32 = 16;
 
 /// Few messages have such properties.
 #[cold]
 pub(super) fn more_pairs(more: &More) -> MorePairs {
-    let More { deliver_at, retry_at, received_at, transaction, departure } = more;
+    let More { deliver_at, retry_at, received_at, transaction, departure, grouping } = more;
     let mut pairs = Vec::new();
     add(&mut pairs, DELIVER_AT, deliver_at.map(|at| at.0).as_ref());
     add(&mut pairs, RETRY_AT, retry_at.map(|at| at.0).as_ref());
     add(&mut pairs, RECEIVED_AT, received_at.map(|at| at.0).as_ref());
     add(&mut pairs, TRANSACTION, transaction.as_ref());
+    add(&mut pairs, GROUPED_BY_VALUES, (*grouping == Grouping::Values).then_some(&()));
     let departure = departure.map(|Departure { leadership, bundle }| (leadership.into_bytes(), bundle));
     add(&mut pairs, DEPARTURE, departure.as_ref());
     pairs
@@ -40,6 +42,7 @@ pub(super) fn more_of(pairs: MorePairs) -> Result<Option<Box<More>>, Unreadable>
             RETRY_AT => more.retry_at = Some(Timestamp(read_form(&value)?)),
             RECEIVED_AT => more.received_at = Some(Timestamp(read_form(&value)?)),
             TRANSACTION => more.transaction = Some(read_form::<&str>(&value)?.to_owned()),
+            GROUPED_BY_VALUES => more.grouping = read_form(&value).map(|()| Grouping::Values)?,
             DEPARTURE => {
                 let (leadership, bundle): ([u8; 16], u64) = read_form(&value)?;
                 more.departure = Some(Departure { leadership: Uuid::from_bytes(leadership), bundle });

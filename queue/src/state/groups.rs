@@ -1,4 +1,4 @@
-//! Dead letters in groups: those of one queue that died for the same reason, with the same error but for its numbers.
+//! Dead letters in groups: those of one queue that died for the same reason, with the same error but for its values.
 //!
 //! Each group has one small record, which changes with each letter that comes or leaves. So nobody has to read a million
 //! letters to see that they have one cause. A letter that died before this version is in no group. It is known by its place,
@@ -10,17 +10,18 @@ use handfast_protocol::{DeadLetter, DeadLetterReason, QueueName, Timestamp};
 use handfast_store::{Overlay, StoreError};
 
 use super::keys::{Key, KeyKind};
+use super::masking::mask_values;
 use super::{State, records};
 use crate::codec;
 use crate::digest::Digest;
 use crate::limits::{GROUP_ERROR_BYTES_MAX, GROUPS_MAX};
-use crate::{GroupId, MessageKey, QueueId};
+use crate::{GroupId, Grouping, MessageKey, QueueId, StoredMessage};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeadLetterGroup {
     pub queue: QueueName,
     pub reason: DeadLetterReason,
-    /// The begin of the error, with `#` in place of each number.
+    /// The begin of the error, with `#` in place of each value.
     pub error: String,
     pub letters: u64,
     /// When the first and the last of them died.
@@ -38,8 +39,8 @@ pub(super) struct Groups(BTreeMap<GroupId, DeadLetterGroup>);
 
 impl GroupId {
     /// The group of a letter that rests in this queue.
-    pub fn of(letter: &DeadLetter, rests_in: QueueId) -> GroupId {
-        let (error, number) = (pattern(&letter.error), rests_in.0.to_be_bytes());
+    pub fn of(letter: &DeadLetter, grouping: Grouping, rests_in: QueueId) -> GroupId {
+        let (error, number) = (pattern(&letter.error, grouping), rests_in.0.to_be_bytes());
         let parts = [letter.queue.folded().as_bytes(), letter.reason.as_str().as_bytes(), error.as_bytes()];
         let place = (rests_in != QueueId::DEAD_LETTER).then_some(number.as_slice());
         let mut digest = Digest::default();
@@ -52,8 +53,30 @@ impl GroupId {
     }
 }
 
-/// The begin of an error text, with `#` in place of each number. All members have to compute the same (P31).
-fn pattern(error: &str) -> String {
+impl StoredMessage {
+    /// Its group, if it is a dead letter that is stored in this queue.
+    pub(super) fn group_in(&self, queue: QueueId) -> Option<GroupId> {
+        self.dead_letter.as_ref().map(|letter| GroupId::of(letter, self.grouping(), queue))
+    }
+
+    pub(super) fn grouping(&self) -> Grouping {
+        self.more.as_ref().map_or(Grouping::Numbers, |more| more.grouping)
+    }
+
+    /// Sets the grouping of a new dead letter. It is stored only if it makes a difference (Q7).
+    pub(super) fn group_by(&mut self, grouping: Grouping, error: &str) {
+        if grouping != Grouping::Numbers && pattern(error, grouping) != pattern(error, Grouping::Numbers) {
+            self.more.get_or_insert_default().grouping = grouping;
+        }
+    }
+}
+
+/// The start of an error text, with `#` in place of each value. All members have to compute the same (P31).
+fn pattern(error: &str, grouping: Grouping) -> String {
+    let error = match grouping {
+        Grouping::Numbers => error,
+        Grouping::Values => &mask_values(error),
+    };
     let mut pattern = String::new();
     for letter in error[..error.floor_char_boundary(GROUP_ERROR_BYTES_MAX)].chars() {
         match letter {
@@ -85,8 +108,8 @@ impl Groups {
     }
 
     /// A letter has come to a queue of dead letters.
-    pub(super) fn add(&mut self, overlay: &mut Overlay<'_>, key: &MessageKey, letter: &DeadLetter) {
-        let own = GroupId::of(letter, key.queue);
+    pub(super) fn add(&mut self, overlay: &mut Overlay<'_>, key: &MessageKey, letter: &DeadLetter, grouping: Grouping) {
+        let own = GroupId::of(letter, grouping, key.queue);
         let id = match self.0.contains_key(&own) || self.0.len() < GROUPS_MAX {
             true => own,
             false if key.queue == QueueId::DEAD_LETTER => GroupId::OTHERS,
@@ -95,7 +118,7 @@ impl Groups {
         let group = self.0.entry(id).or_insert_with(|| DeadLetterGroup {
             queue: letter.queue.clone(),
             reason: letter.reason,
-            error: pattern(&letter.error),
+            error: pattern(&letter.error, grouping),
             letters: 0,
             first_at: letter.dead_at,
             last_at: letter.dead_at,
@@ -121,6 +144,11 @@ impl Groups {
 }
 
 impl State {
+    /// Sets the feature level that is in force. Entries of an earlier level give the state that they gave then (P31).
+    pub fn set_level(&mut self, level: u16) {
+        self.grouping = if level >= Grouping::VALUES_LEVEL { Grouping::Values } else { Grouping::Numbers };
+    }
+
     /// The groups of the dead letters, and the number of letters that are in none because they died before this version.
     pub fn groups(&self) -> (impl Iterator<Item = (GroupId, &DeadLetterGroup)>, u64) {
         let grouped = self.groups.0.values().filter(|group| group.rests_in == QueueId::DEAD_LETTER);
@@ -134,8 +162,8 @@ impl State {
     }
 
     /// Whether the letter belongs to the group. Older letters of the same kind do, although the group does not count them.
-    pub(super) fn is_of_group(&self, key: &MessageKey, letter: Option<&DeadLetter>, group: GroupId) -> bool {
-        let own = letter.map(|letter| GroupId::of(letter, key.queue));
+    pub(super) fn is_of_group(&self, key: &MessageKey, message: &StoredMessage, group: GroupId) -> bool {
+        let own = message.group_in(key.queue);
         match group {
             GroupId::OTHERS => own.and_then(|own| self.groups.counting(key, own)) == Some(group),
             group => own == Some(group),
@@ -145,11 +173,11 @@ impl State {
     /// The number of letters that each group should count, found from the letters themselves.
     pub(super) fn recount<'a>(
         &self,
-        letters: impl Iterator<Item = (&'a MessageKey, &'a DeadLetter)>,
+        messages: impl Iterator<Item = (&'a MessageKey, &'a StoredMessage)>,
     ) -> BTreeMap<GroupId, u64> {
         let mut counts = BTreeMap::new();
-        for (key, letter) in letters {
-            if let Some(id) = self.groups.counting(key, GroupId::of(letter, key.queue)) {
+        for (key, message) in messages {
+            if let Some(id) = message.group_in(key.queue).and_then(|own| self.groups.counting(key, own)) {
                 *counts.entry(id).or_default() += 1;
             }
         }
@@ -164,8 +192,9 @@ mod tests {
     fn id(queue: &str, error: &str) -> GroupId {
         let (queue, reason) = (QueueName::new(queue).unwrap(), DeadLetterReason::MaxAttempts);
         let letter = DeadLetter { queue, reason, error: error.to_owned(), dead_at: Timestamp(0) };
-        assert_ne!(GroupId::of(&letter, QueueId(1)), GroupId::of(&letter, QueueId(2)));
-        GroupId::of(&letter, QueueId::DEAD_LETTER)
+        let of = |queue| GroupId::of(&letter, Grouping::Numbers, queue);
+        assert_ne!(of(QueueId(1)), of(QueueId(2)));
+        of(QueueId::DEAD_LETTER)
     }
 
     /// The ids are in stores, so they never change.
@@ -175,7 +204,7 @@ mod tests {
         assert_eq!(duplicate, id("Orders", "duplicate key (id)=(4) already exists"));
         assert_ne!(duplicate, id("invoices", "duplicate key (id)=(17) already exists"));
         assert_ne!(duplicate, id("orders", "no such customer"));
-        assert_eq!(pattern("12 of 3.5 ö"), "# of #.# ö");
-        assert_eq!(pattern(&"ö".repeat(GROUP_ERROR_BYTES_MAX)).len(), GROUP_ERROR_BYTES_MAX);
+        assert_eq!(pattern("12 of 3.5 ö", Grouping::Numbers), "# of #.# ö");
+        assert_eq!(pattern(&"ö".repeat(GROUP_ERROR_BYTES_MAX), Grouping::Numbers).len(), GROUP_ERROR_BYTES_MAX);
     }
 }

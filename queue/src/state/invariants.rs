@@ -91,9 +91,8 @@ impl State {
         check_statuses(&contents)?;
         check_bodies(&contents)?;
         check_places(&contents)?;
-        let letters = contents.messages.iter().filter_map(|(key, message)| Some((key, message.dead_letter.as_ref()?)));
         let (counted, found) =
-            (self.groups().0.map(|(id, group)| (id, group.letters)).collect(), self.recount(letters));
+            (self.groups().0.map(|(id, group)| (id, group.letters)).collect(), self.recount(contents.messages.iter()));
         hold(found == counted, Invariant::Groups, || format!("the groups count {counted:?}, and have {found:?}"))?;
         self.check_holders(&contents)?;
         self.check_stages(&contents)?;

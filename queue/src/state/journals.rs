@@ -7,7 +7,7 @@ use handfast_store::{Overlay, StoreError};
 use super::keys::Key;
 use super::messages::RemovableMessage;
 use super::{State, records};
-use crate::{MessageKey, More, QueueId, codec};
+use crate::{Grouping, MessageKey, More, QueueId, codec};
 
 impl State {
     /// The message leaves with the commit of its receive, for good or for the journal of its queue. Returns its place there.
@@ -37,7 +37,12 @@ impl State {
         self.shift(overlay, key, message, journal, |message| {
             message.dead_letter = None;
             let before = message.more.take().map(|more| *more).unwrap_or_default();
-            let more = More { received_at: Some(now), transaction: Some(xid.to_string()), ..before };
+            let more = More {
+                received_at: Some(now),
+                transaction: Some(xid.to_string()),
+                grouping: Grouping::Numbers,
+                ..before
+            };
             message.more = more.boxed();
         })
     }

@@ -35,7 +35,7 @@ impl RemovableMessage {
             apart @ Body::Apart { .. } => Some(apart.clone()),
         };
         let (id, size, timed_at) = (message.id, message.size(), time_of(key, message));
-        let group = message.dead_letter.as_ref().map(|letter| GroupId::of(letter, key.queue));
+        let group = message.group_in(key.queue);
         RemovableMessage { key: *key, id, size, timed_at, apart, group }
     }
 }
@@ -126,7 +126,7 @@ impl State {
             records::put(overlay, &Key::Place(message.id), codec::encode_message_key(&key));
         }
         if let Some(letter) = &message.dead_letter {
-            self.groups.add(overlay, &key, letter);
+            self.groups.add(overlay, &key, letter, message.grouping());
         }
         key
     }
@@ -179,7 +179,11 @@ impl State {
         let entry = self.queues.get(key.queue).expect("the message was counted in it just above");
         let queue = entry.record.name.whole().into_owned();
         let to = self.queue_of_letters(key.queue, &message);
+        let grouping = self.grouping;
         let grave = self.shift(overlay, key, message, to.unwrap_or(QueueId::DEAD_LETTER), |message| {
+            if message.dead_letter.is_none() {
+                message.group_by(grouping, &status.error);
+            }
             let death = DeadLetter { queue, reason, error: status.error, dead_at: now };
             message.dead_letter.get_or_insert(death).dead_at = now;
             message.dead_attempts = message.dead_attempts.saturating_add(status.attempts);

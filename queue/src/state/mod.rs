@@ -19,6 +19,7 @@ mod invariants;
 mod journals;
 mod keys;
 mod later;
+mod masking;
 mod messages;
 mod once;
 mod outgoing;
@@ -50,7 +51,7 @@ pub use producers::ProducerPlace;
 use crate::command::RemovalFate;
 use crate::limits::QUEUES_MAX;
 use crate::remote::RemoteCommand;
-use crate::{Command, Done, MessageKey, QueueId, Refused};
+use crate::{Command, Done, Grouping, MessageKey, QueueId, Refused};
 use arrivals::Arrivals;
 use branches::PreparedBranches;
 use groups::Groups;
@@ -70,6 +71,8 @@ pub struct State {
     staging: Staging,
     producers: Producers,
     groups: Groups,
+    /// For messages that are dead-lettered from now on. The host sets it after [`State::open`], by [`State::set_level`].
+    grouping: Grouping,
     once: OnceIds,
     outgoing: OutgoingQueues,
     arrivals: Arrivals,
@@ -97,6 +100,7 @@ impl State {
             staging,
             producers,
             groups,
+            grouping: Grouping::Numbers,
             once,
             outgoing,
             arrivals,

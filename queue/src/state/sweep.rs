@@ -148,10 +148,10 @@ impl State {
     fn fate_of(&self, key: &MessageKey, message: &StoredMessage, fate: RemovalFate) -> Option<RemovalFate> {
         let letter = message.dead_letter.as_ref();
         match fate {
-            RemovalFate::ReturnGroup { group, to } if self.is_of_group(key, letter, group) => {
+            RemovalFate::ReturnGroup { group, to } if self.is_of_group(key, message, group) => {
                 to.or_else(|| self.queues.named(&letter?.queue)).map(RemovalFate::MoveTo)
             }
-            RemovalFate::DiscardGroup(group) if self.is_of_group(key, letter, group) => Some(RemovalFate::Discard),
+            RemovalFate::DiscardGroup(group) if self.is_of_group(key, message, group) => Some(RemovalFate::Discard),
             RemovalFate::ReturnGroup { .. } | RemovalFate::DiscardGroup(_) => None,
             fate => Some(fate),
         }

@@ -1,0 +1,187 @@
+//! Replaces the values in an error text with `#`, so that errors of one cause read the same. Names of tables, columns and
+//! constraints stay, because they tell causes apart.
+//!
+//! Stored group ids derive from the result. So these rules never change: other rules need a new [`crate::Grouping`] (P31). They use
+//! no Unicode tables, which differ between compilers.
+
+/// A quoted text behind one of these words is a name or a message.
+const BEFORE_NAMES: [&str; 27] = [
+    "attribute",
+    "code",
+    "column",
+    "constraint",
+    "database",
+    "domain",
+    "enum",
+    "err",
+    "error",
+    "field",
+    "function",
+    "index",
+    "member",
+    "message",
+    "named",
+    "parameter",
+    "procedure",
+    "property",
+    "queue",
+    "reason",
+    "relation",
+    "schema",
+    "sequence",
+    "table",
+    "trigger",
+    "type",
+    "view",
+];
+
+/// PostgreSQL lists the values of a key or a row behind these.
+const BEFORE_ROWS: [&str; 2] = [")=(", "row contains ("];
+
+/// A quoted text of more words is taken for a message, unless it follows one of [`BEFORE_VALUES`] or PostgreSQL's `invalid input`.
+const VALUE_WORDS_MAX: usize = 3;
+const BEFORE_VALUES: [&str; 2] = ["entry", "value"];
+
+pub(super) fn mask_values(error: &str) -> String {
+    let (mut masked, mut at) = (String::new(), 0);
+    while let Some(first) = error[at..].chars().next() {
+        let (before, rest) = error.split_at(at);
+        let length = if BEFORE_ROWS.iter().any(|start| before.ends_with(start)) && first != ')' {
+            masked.push('#');
+            row_length(rest)
+        } else if let Some(length) = quoted_value_length(before, rest) {
+            masked.extend([first, '#', first]);
+            length
+        } else if let Some(length) = uuid_length(rest).or_else(|| address_length(before, rest)) {
+            masked.push('#');
+            length
+        } else if first.is_ascii_alphanumeric() {
+            let word = prefix(rest, |letter| letter.is_ascii_alphanumeric());
+            masked.push_str(if is_id(word) { "#" } else { word });
+            word.len()
+        } else {
+            masked.push(first);
+            first.len_utf8()
+        };
+        at += length;
+    }
+    masked
+}
+
+fn prefix(text: &str, fits: impl Fn(char) -> bool) -> &str {
+    text.split(|letter| !fits(letter)).next().unwrap_or_default()
+}
+
+fn is_in_word(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || !letter.is_ascii()
+}
+
+/// The length up to the parenthesis that closes a row. A text that was cut has none.
+fn row_length(rest: &str) -> usize {
+    let mut depth = 1_usize;
+    let closes = |letter| {
+        match letter {
+            '(' => depth += 1,
+            ')' => depth -= 1,
+            _ => {}
+        }
+        depth == 0
+    };
+    rest.find(closes).unwrap_or(rest.len())
+}
+
+/// The length of a value in quotation marks, with both marks. An apostrophe inside a word is no such mark.
+fn quoted_value_length(before: &str, rest: &str) -> Option<usize> {
+    let mark = rest.chars().next().filter(|mark| matches!(mark, '"' | '\''))?;
+    // A mark behind anything else ends a name that was kept.
+    if !before.is_empty() && !before.ends_with([' ', '\n', '\t', '(', '[', '{', '=', ':', ',']) {
+        return None;
+    }
+    let inner = &rest[1..];
+    let closes = |(at, _): &(usize, &str)| !inner[..*at].ends_with('\\') && !inner[at + 1..].starts_with(is_in_word);
+    let (end, _) = inner.match_indices(mark).find(closes)?;
+    let (value, after) = (&inner[..end], &inner[end + 1..]);
+    let mut words =
+        before.rsplit(|letter: char| !letter.is_ascii_alphabetic() && letter != '_').filter(|word| !word.is_empty());
+    // An error that begins with a quoted text has no other text to tell its cause.
+    let word = words.next()?.to_ascii_lowercase();
+    // MySQL writes `for key 'name'`, and JSON `"name": 1`.
+    let is_name = BEFORE_NAMES.contains(&word.as_str()) || before.ends_with("for key ") || after.starts_with(':');
+    let is_announced = BEFORE_VALUES.contains(&word.as_str()) || before.contains("invalid input");
+    let is_message = value.split(' ').count() > VALUE_WORDS_MAX && !is_announced;
+    (!is_name && !is_message).then_some(end + 2)
+}
+
+fn uuid_length(rest: &str) -> Option<usize> {
+    const LENGTH: usize = 36;
+    let fits = |(at, byte): (usize, &u8)| match at {
+        8 | 13 | 18 | 23 => *byte == b'-',
+        _ => byte.is_ascii_hexdigit(),
+    };
+    rest.as_bytes().get(..LENGTH)?.iter().enumerate().all(fits).then_some(LENGTH)
+}
+
+/// The length of an e-mail address. `QUEUE@REMOTE` is none, because the name of a remote has no dot.
+fn address_length(before: &str, rest: &str) -> Option<usize> {
+    let is_in_user = |letter| is_in_word(letter) || "._+-%".contains(letter);
+    if before.ends_with(is_in_user) {
+        return None;
+    }
+    let user = prefix(rest, is_in_user);
+    let domain = prefix(rest[user.len()..].strip_prefix('@')?, |letter| is_in_word(letter) || ".-".contains(letter));
+    let domain = domain.trim_end_matches('.');
+    (!user.is_empty() && domain.contains('.')).then_some(user.len() + 1 + domain.len())
+}
+
+/// Whether a word is hexadecimal, or mixes letters and digits as generated ids do. `address2` and `utf8mb4` are names.
+fn is_id(word: &str) -> bool {
+    let is_hex = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let numbers = word.split(|letter: char| !letter.is_ascii_digit()).filter(|number| !number.is_empty()).count();
+    match (word.len(), numbers) {
+        _ if word.strip_prefix("0x").is_some_and(is_hex) => true,
+        (8.., _) | (6.., 1..) if is_hex(word) => true,
+        (8.., 2..) | (14.., 1..) => true,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn values_are_masked_and_names_stay() {
+        let table = [
+            (
+                r#"violates constraint "to_client": Key (client)=(Ann (old), 7) is not present in table "client"."#,
+                r#"violates constraint "to_client": Key (client)=(#) is not present in table "client"."#,
+            ),
+            (
+                r#"null value in column "city" of relation "a": Failing row contains (Ann, null, cut"#,
+                r#"null value in column "city" of relation "a": Failing row contains (#"#,
+            ),
+            (r#"invalid input syntax for type uuid: "x y""#, r##"invalid input syntax for type uuid: "#""##),
+            ("Duplicate entry 'O'Brien and her two sons' for key 'name'", "Duplicate entry '#' for key 'name'"),
+            ("Column 'city' can't be null, it's needed", "Column 'city' can't be null, it's needed"),
+            ("no order cfbff0d1-abcd-5685-968c-48ce8b15ae17.", "no order #."),
+            ("commit a3f9c1e, deadbeef, 0xff, cus_9s6XKzkNRiz8i3", "commit #, #, #, cus_#"),
+            ("address2 is not utf8mb4, decade", "address2 is not utf8mb4, decade"),
+            ("<jörg.m+x@mail.example.org> bounced from mails@berlin.", "<#> bounced from mails@berlin."),
+            (r#"said {"error": "locked", "user": "ann"}"#, r##"said {"error": "locked", "user": "#"}"##),
+            (r#"it said "the card of 'Ann' has expired""#, r#"it said "the card of '#' has expired""#),
+            ("'locked'", "'locked'"),
+        ];
+        for (error, masked) in table {
+            assert_eq!(mask_values(error), masked);
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_text_is_masked_and_hardly_grows(error in r#"(\)=\(|[a-f0-9ö@.'"\\() :-]){0,80}"#) {
+            prop_assert!(mask_values(&error).len() <= 2 * error.len());
+        }
+    }
+}
