@@ -1,5 +1,7 @@
 //! Remotes: other queue managers to which the server delivers messages.
 
+use std::time::Duration;
+
 use handfast_protocol::Timestamp;
 use handfast_wire::v1;
 
@@ -49,6 +51,10 @@ pub struct RemoteQueueView {
     pub waiting: u64,
     /// Those of them that may have left.
     pub on_the_way: u64,
+    /// The age of the oldest one. `None` without messages, and from a server before wire version 7.
+    pub oldest: Option<Duration>,
+    /// The reason why they wait. Empty while they are being delivered.
+    pub reason: String,
 }
 
 /// The result of a purge.
@@ -115,8 +121,9 @@ impl Handfast {
 }
 
 fn view(wire: v1::RemoteState) -> RemoteView {
-    let queue =
-        |v1::RemoteQueue { name, waiting, on_the_way }: v1::RemoteQueue| RemoteQueueView { name, waiting, on_the_way };
+    let queue = |v1::RemoteQueue { name, waiting, on_the_way, oldest_age_ms, reason }: v1::RemoteQueue| {
+        RemoteQueueView { name, waiting, on_the_way, oldest: oldest_age_ms.map(Duration::from_millis), reason }
+    };
     RemoteView {
         name: wire.name,
         address: wire.address,

@@ -37,6 +37,11 @@ pub enum Event {
         call: coordinator::CallId,
         result: Result<coordinator::Told, coordinator::CallFailed>,
     },
+    /// The result of a resource's health check.
+    Probed {
+        resource: Box<coordinator::Resource>,
+        failure: Option<coordinator::CallFailed>,
+    },
     BarrierPassed {
         barrier: u64,
     },

@@ -34,6 +34,7 @@ mod entries;
 mod further;
 mod judging;
 mod local_branches;
+mod remote_views;
 mod remotes;
 mod users;
 

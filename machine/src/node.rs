@@ -120,7 +120,11 @@ impl<S: Store> Node<S> {
     pub fn gauges(&self) -> Vec<Gauge> {
         let prepared = "Branches that are prepared here, whoever decides them";
         let prepared = Gauge::new("branches_prepared", prepared, self.state.queue.branches().count());
-        self.leader.iter().flat_map(Leader::gauges).chain([prepared]).collect()
+        let low = "1 while all new messages are refused for lack of disk space";
+        let low = Gauge::new("disk_refuses_messages", low, u64::from(self.space == Space::Low));
+        let scarce = "1 while new messages for remotes are refused for lack of disk space";
+        let scarce = Gauge::new("disk_refuses_remote_messages", scarce, u64::from(self.space != Space::Ample));
+        self.leader.iter().flat_map(Leader::gauges).chain([prepared, low, scarce]).collect()
     }
 
     /// The time at which it wants the next [`Event::Tick`].
@@ -173,6 +177,9 @@ impl<S: Store> Node<S> {
             Event::Disconnected { connection } => leader.disconnected(scene, connection, out)?,
             Event::Called { call, result } => {
                 leader.step_coordinator(scene, coordinator::Event::Called { call, result }, out)?;
+            }
+            Event::Probed { resource, failure } => {
+                leader.step_coordinator(scene, coordinator::Event::Probed { resource, failure }, out)?;
             }
             Event::BarrierPassed { barrier } => {
                 leader.step_coordinator(scene, coordinator::Event::BarrierPassed { barrier }, out)?;

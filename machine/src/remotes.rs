@@ -1,6 +1,6 @@
 //! Requests about remotes, and the words that pass between two queue managers.
 
-use handfast_delivery::LineView;
+use handfast_delivery::{LineView, Phase};
 use handfast_protocol::{DeliveryPlace, MessageId, Properties, QueueName, RemoteName};
 use handfast_queue::Body;
 use handfast_queue::manager::Incoming;
@@ -61,6 +61,24 @@ pub struct RemoteView {
     pub address: String,
     pub line: LineView,
     pub queues: Vec<RemoteQueueView>,
+    /// Messages that it has accepted since this leadership began, and those that it has refused for good.
+    pub delivered: u64,
+    pub refused: u64,
+}
+
+impl RemoteView {
+    /// Whether it is connected, and answers.
+    pub fn is_connected(&self) -> bool {
+        self.line.phase == Phase::Connected && self.line.problem.is_none()
+    }
+
+    pub fn is_stopped(&self) -> bool {
+        self.line.phase == Phase::Stopped
+    }
+
+    pub fn is_paused(&self) -> bool {
+        self.line.phase == Phase::Paused
+    }
 }
 
 /// An outgoing queue of a remote.
@@ -69,6 +87,10 @@ pub struct RemoteQueueView {
     pub name: QueueName,
     pub waiting: u64,
     pub on_the_way: u64,
+    /// The age of its oldest message.
+    pub oldest: Option<Duration>,
+    /// The reason why its messages wait. `None` if there are none, or if they are being delivered.
+    pub reason: Option<String>,
 }
 
 /// Something that the shell has to do for a remote.

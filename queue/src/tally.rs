@@ -13,6 +13,8 @@ pub struct Tally {
     pub received: u64,
     /// Receives that failed because of the message itself (P22).
     pub failed_attempts: u64,
+    /// Messages of an outgoing queue that its remote has accepted.
+    pub delivered: u64,
     dead_lettered: [u64; DeadLetterReason::ALL.len()],
 }
 
@@ -31,6 +33,7 @@ impl AddAssign for Tally {
         self.sent += other.sent;
         self.received += other.received;
         self.failed_attempts += other.failed_attempts;
+        self.delivered += other.delivered;
         for (sum, count) in self.dead_lettered.iter_mut().zip(other.dead_lettered) {
             *sum += count;
         }

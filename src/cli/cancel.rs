@@ -9,7 +9,7 @@ use super::{CommandError, Ended, Options};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-`handfast peek QUEUE+later` shows the messages that wait.
+`handfast peek QUEUE+later` shows the messages that wait. A message for QUEUE@REMOTE waits at the remote, and is cancelled there.
 
 Example:
   handfast send reminders '{\"order\": 17}' --after 15m

@@ -6,7 +6,7 @@ use handfast_records::{RemoteChanged, RemoteRecord};
 
 use super::output::{print_done, print_list, print_one};
 use super::{CommandError, Ended, Options};
-use crate::server::wall_clock;
+use crate::server::{check_remote_address, wall_clock};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -18,7 +18,7 @@ Examples:
   handfast remote show berlin
 
 If the remote has users, this server enters it with a key. The server looks for the key in HANDFAST_PASSWORD_<NAME>, if the \
-remote is on this machine, and in ~/.pgpass.")]
+remote is on this machine, and in ~/.pgpass, which must have mode 0600.")]
 pub struct Args {
     #[command(subcommand)]
     action: Action,
@@ -92,11 +92,7 @@ fn remote_name(text: &str) -> Result<RemoteName, RemoteNameError> {
 }
 
 fn url(text: &str) -> Result<String, String> {
-    let place = text.strip_prefix("http://").or_else(|| text.strip_prefix("https://"));
-    match place {
-        Some(place) if !place.is_empty() => Ok(text.to_owned()),
-        _ => Err("the address of a remote looks like http://HOST:PORT or https://HOST:PORT".to_owned()),
-    }
+    check_remote_address(text).map(|()| text.to_owned())
 }
 
 impl Args {

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use handfast_client::{DeadLetterGroup, GaugeView, ResourceView, TransactionView};
+use handfast_client::{DeadLetterGroup, GaugeView, RemoteQueueView, RemoteView, ResourceView, TransactionView};
 use handfast_protocol::{QueueName, Timestamp, show_byte_count};
+use handfast_queue::manager::limits::space_margin;
 
 use super::words::{counted, grouped, rough, visible};
 
@@ -15,6 +16,9 @@ const DIED_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
 /// A queue without a reader is news when its oldest message has waited so long.
 const UNREAD_FOR: Duration = Duration::from_secs(600);
+
+/// Messages that a pause or a remote's backpressure holds back are news after this time.
+const HELD_FOR: Duration = Duration::from_secs(45);
 
 /// A certificate or a key is news so long before its end. The server renews a certificate of its own earlier.
 const ENDS_WITHIN: Duration = Duration::from_secs(20 * 24 * 3600);
@@ -29,6 +33,7 @@ pub struct Observed {
     /// In doubt, also those that another coordinator decides.
     pub in_doubt: Vec<TransactionView>,
     pub resources: Vec<ResourceView>,
+    pub remotes: Vec<RemoteView>,
     pub groups: Vec<DeadLetterGroup>,
     /// Queues from which nobody receives, with the age of the oldest message.
     pub unread: Vec<(QueueName, u64, Duration)>,
@@ -36,6 +41,8 @@ pub struct Observed {
     pub gauges: Vec<GaugeView>,
     pub certificate_ends: Option<Timestamp>,
     pub key_ends: Option<Timestamp>,
+    /// The things that the visitor lacks the permission to see. The page claims nothing about them.
+    pub hidden: Vec<&'static str>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,6 +85,7 @@ fn page(to: &'static str, named: impl Into<String>, says: &'static str) -> Cure 
 pub fn needs(seen: &Observed) -> Vec<Need> {
     let mut needs: Vec<Need> = in_doubt(seen).into_iter().collect();
     needs.extend(resources(seen));
+    needs.extend(seen.remotes.iter().filter_map(remote));
     needs.extend(disk(&seen.gauges));
     needs.extend(seen.full.iter().map(|queue| Need {
         urgency: Urgency::Now,
@@ -116,35 +124,65 @@ fn in_doubt(seen: &Observed) -> Option<Need> {
 }
 
 fn resources(seen: &Observed) -> impl Iterator<Item = Need> {
-    seen.resources.iter().filter(|view| !view.is_attached).map(|view| {
+    seen.resources.iter().filter(|view| !view.is_attached || !view.problem.is_empty()).map(|view| {
         let name = &view.resource.name;
-        let problem = if view.problem.is_empty() {
-            "It has not answered yet.".to_owned()
-        } else {
-            format!("{}.", visible(&view.problem))
-        };
-        Need {
-            urgency: Urgency::Now,
-            title: format!("{name} cannot be used"),
-            text: format!("{problem} Until it is back, no transaction can use it."),
-            cure: Cure::Command(format!("handfast resource test {name}")),
+        let problem =
+            if view.problem.is_empty() { "It has not answered yet.".to_owned() } else { sentence(&view.problem) };
+        let cure = Cure::Command(format!("handfast resource test {name}"));
+        if view.is_attached {
+            return Need { urgency: Urgency::Soon, title: format!("{name} has a problem"), text: problem, cure };
         }
+        let text = format!("{problem} Until it is back, no transaction can use it.");
+        Need { urgency: Urgency::Now, title: format!("{name} cannot be used"), text, cure }
     })
+}
+
+/// A remote that is stopped or unreachable, or for which messages are held back.
+fn remote(view: &RemoteView) -> Option<Need> {
+    let (name, waiting) = (&view.name, view.waiting());
+    let backlog = match view.queues.iter().filter_map(|queue| queue.oldest).max() {
+        Some(age) => {
+            format!("Waiting here: {}, the oldest for {}.", counted(waiting, "message", "messages"), rough(age))
+        }
+        None => "No message waits for it now.".to_owned(),
+    };
+    let is_held =
+        |queue: &&RemoteQueueView| !queue.reason.is_empty() && queue.oldest.is_some_and(|age| age >= HELD_FOR);
+    let (urgency, title, cause) = if view.state == "stopped" {
+        (Urgency::Now, format!("Delivery to {name} is stopped"), view.problem.clone())
+    } else if !view.problem.is_empty() {
+        let urgency = if waiting > 0 { Urgency::Now } else { Urgency::Soon };
+        (urgency, format!("The remote {name} is unreachable"), view.problem.clone())
+    } else {
+        let queue = view.queues.iter().find(is_held)?;
+        (
+            Urgency::Soon,
+            format!("Messages for {name} are held back"),
+            format!("{}@{name}: {}", queue.name, queue.reason),
+        )
+    };
+    let text = format!("{} {backlog}", sentence(&cause));
+    Some(Need { urgency, title, text, cure: Cure::Command(format!("handfast remote show {name}")) })
 }
 
 fn disk(gauges: &[GaugeView]) -> Option<Need> {
     let value = |name: &str| gauges.iter().find(|gauge| gauge.name == name).map(|gauge| gauge.value);
     let (free, reserve) = (value("disk_free_bytes")?, value("disk_reserve_bytes")?);
-    let (urgency, title) = match free {
-        full if full <= reserve => (Urgency::Now, "The disk is full"),
-        little if little <= reserve.saturating_mul(3) => (Urgency::Soon, "The disk is nearly full"),
-        _ => return None,
+    let refuses = |messages: &str, mark: u64| {
+        let needed = show_byte_count(mark.saturating_add(space_margin(reserve)));
+        format!("The server refuses {messages} until more than {needed} are free")
     };
-    let text = format!(
-        "{} are free. Below {} the server takes no new messages; those that it has can still be received.",
-        show_byte_count(free),
-        show_byte_count(reserve)
-    );
+    let (urgency, title, follows) = if value("disk_refuses_messages") == Some(1) {
+        (Urgency::Now, "The disk is full", refuses("new messages", reserve))
+    } else if value("disk_refuses_remote_messages") == Some(1) {
+        (Urgency::Soon, "The disk is nearly full", refuses("new messages for remotes", reserve.saturating_mul(2)))
+    } else if free <= reserve.saturating_mul(3) {
+        let follows = format!("Below {} the server takes no new messages", show_byte_count(reserve));
+        (Urgency::Soon, "The disk is nearly full", follows)
+    } else {
+        return None;
+    };
+    let text = format!("{} are free. {follows}; those that it has can still be received.", show_byte_count(free));
     Some(Need { urgency, title: title.to_owned(), text, cure: Cure::Command("handfast status".to_owned()) })
 }
 
@@ -232,5 +270,12 @@ mod tests {
             ["orders is full", "The disk is nearly full", "Nobody reads old", "The key of a user ends in 2 days"];
         assert_eq!(titles, expected);
         assert_eq!(needs(&Observed { now, ..Observed::default() }), []);
+    }
+
+    #[test]
+    fn the_disk_is_full_for_as_long_as_sends_are_refused() {
+        let (free, reserve) = (gauge("disk_free_bytes", 350 << 20), gauge("disk_reserve_bytes", 256 << 20));
+        let need = disk(&[free, reserve, gauge("disk_refuses_messages", 1)]).unwrap();
+        assert!(need.is_urgent() && need.text.contains("until more than 384"), "{need:?}");
     }
 }

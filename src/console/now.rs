@@ -27,6 +27,10 @@ struct NowPage {
     shows_day: bool,
     /// There is no queue yet.
     is_new: bool,
+    /// The things that the visitor may not see, as a list in words; empty if there are none.
+    hidden: String,
+    /// Some transactions are in doubt, though not for long enough to need anybody.
+    has_doubt: bool,
 }
 
 pub async fn show(State(console): State<Console>, visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
@@ -38,7 +42,8 @@ pub async fn show(State(console): State<Console>, visitor: Visitor, fields: Fiel
         console.role == Role::QueueManager && queues.iter().all(|queue| queue.name == QueueName::dead_letter());
     let seen = observe(&console, &visitor, queues, gauges).await?;
     let frame = Frame::new(&console, &visitor, &fields, At::Now, "Now").await?;
-    Ok(page(&NowPage { frame, needs: needs(&seen), curves, shows_day: past == Past::Day, is_new }))
+    let (hidden, has_doubt) = (seen.hidden.join(", "), !seen.in_doubt.is_empty());
+    Ok(page(&NowPage { frame, needs: needs(&seen), curves, shows_day: past == Past::Day, is_new, hidden, has_doubt }))
 }
 
 /// The number of all queues, that of those which fit a search, and one page of these.
@@ -77,14 +82,33 @@ impl Console {
 async fn observe(
     console: &Console,
     visitor: &Visitor,
-    queues: Vec<QueueView>,
+    mut queues: Vec<QueueView>,
     gauges: Option<Vec<handfast_client::GaugeView>>,
 ) -> Result<Observed, Trouble> {
     let (client, accounts) = (&visitor.client, &console.sessions.resources.accounts);
-    let groups = match console.role {
-        Role::QueueManager => if_allowed(client.dead_letter_groups().await)?.map(|found| found.groups),
-        Role::Coordinator => None,
+    let (groups, remotes, sees_all_queues) = match console.role {
+        Role::QueueManager => (
+            if_allowed(client.dead_letter_groups().await)?.map(|found| found.groups),
+            if_allowed(client.remotes().await)?,
+            visitor.is_administrator(console),
+        ),
+        Role::Coordinator => (Some(Vec::new()), Some(Vec::new()), true),
     };
+    let (in_doubt, resources) = (if_allowed(in_doubt::all(client).await)?, if_allowed(client.resources().await)?);
+    let parts = [
+        (in_doubt.is_some(), "transactions"),
+        (resources.is_some(), "databases"),
+        (remotes.is_some(), "remotes"),
+        (gauges.is_some(), "disk space"),
+        (groups.is_some(), "dead letters"),
+        (sees_all_queues, "queues that you have no permission for"),
+    ];
+    let remotes = remotes.unwrap_or_default();
+    let full = queues.iter().filter(|queue| queue.full).map(|queue| queue.name.clone()).collect();
+    // Nobody receives from an outgoing queue. Its remote has the reason why it waits.
+    queues.retain(|queue| {
+        queue.name.at_remote().is_none_or(|(_, name)| remotes.iter().all(|remote| remote.name != name.as_str()))
+    });
     // Only those who may see the server's figures learn of its certificate and of the keys.
     let ends = |ends: Option<Timestamp>| ends.filter(|_| gauges.is_some());
     let certificate = accounts.certificates.as_ref().map(|shown| {
@@ -93,10 +117,12 @@ async fn observe(
     });
     Ok(Observed {
         now: wall_clock(),
-        in_doubt: if_allowed(in_doubt::all(client).await)?.unwrap_or_default(),
-        resources: if_allowed(client.resources().await)?.unwrap_or_default(),
+        in_doubt: in_doubt.unwrap_or_default(),
+        resources: resources.unwrap_or_default(),
+        remotes,
+        hidden: parts.into_iter().filter(|(is_seen, _)| !is_seen).map(|(_, part)| part).collect(),
         groups: groups.unwrap_or_default(),
-        full: queues.iter().filter(|queue| queue.full).map(|queue| queue.name.clone()).collect(),
+        full,
         unread: unread(console, queues).await?,
         certificate_ends: ends(certificate),
         key_ends: ends(accounts.entrance.first_end()),

@@ -17,6 +17,12 @@ pub struct Visitor {
     pub client: Handfast,
 }
 
+impl Visitor {
+    pub fn is_administrator(&self, console: &Console) -> bool {
+        self.user == UserId::ADMINISTRATOR || console.sessions.core.users().borrow().is_administrator(self.user)
+    }
+}
+
 impl FromRequestParts<Console> for Visitor {
     type Rejection = Trouble;
 

@@ -46,8 +46,14 @@ pub const ANSWERS_BYTES_AIM: usize = 1 << 20;
 /// control.
 pub const REQUESTED_KIB_MAX: usize = 32 << 10;
 
-/// The time for one attempt to reach a remote.
+/// The time for one attempt to reach a remote, and again for its answer to the attach.
 pub const REMOTE_CONNECT_WITHIN: Duration = Duration::from_secs(10);
+
+/// The interval of health checks. With two attempts of 10 s each, a resource that hangs is reported within half a minute.
+pub const HEALTH_CHECK_EVERY: Duration = Duration::from_secs(5);
+
+/// The time after which the log repeats that a resource or a remote is still unavailable.
+pub const OUTAGE_LOGGED_EVERY: Duration = Duration::from_secs(600);
 
 const _: () = assert!(MESSAGE_BYTES_MAX < REQUESTED_KIB_MAX << 10, "one request of large bodies always fits");
 const _: () = assert!(RECEIVES_OPEN_MAX <= SESSION_UNITS_MAX, "a request takes one unit at least");
@@ -168,10 +174,6 @@ pub const HOUSEKEEPING: Duration = Duration::from_millis(200);
 /// The smallest reserve of free disk space; sends stop when less is free (P18). It has room for two segments of the
 /// log, because the server ends if the log cannot grow, and as much for the store's flushes.
 pub const RESERVE_BYTES_MIN: u64 = 256 << 20;
-
-/// Sends go on when this much more than the reserve is free, or for a small reserve one and a half times the reserve.
-/// With less, the state would change with each flush of the store.
-pub const AMPLE_ABOVE_BYTES: u64 = 256 << 20;
 
 /// While space is low, a flush is asked for after this many checks: every 5 s.
 pub const LOOKS_PER_FLUSH: u32 = 25;

@@ -5,12 +5,13 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use handfast_access::Request as Access;
 use handfast_coordinator_core::{Answer as Coordinated, Ended, Request as Ask, ResourceView, TransactionView};
-use handfast_machine::{Answer, ForeignBranch, Request};
+use handfast_machine::{Answer, ForeignBranch, RemoteView, Request};
 use handfast_protocol::{DeadLetterReason, Gauge, Rights, UserId};
 use handfast_queue::Tally;
 use handfast_queue::manager::{Answer as Queued, QueueView, Request as QueueAsk};
 
 use super::accounts::Accounts;
+use super::availability::{list_remotes, list_resources};
 use super::core_thread::Core;
 use super::exposition::{MetricKind, Page};
 use super::role::Role;
@@ -45,14 +46,13 @@ pub async fn render(accounts: &Accounts, role: Role, user: UserId) -> Option<Str
         Role::Coordinator => {}
     }
     let in_doubt = ask_in_doubt(core).await?;
-    let Ok(Ok(Answer::Coordinator(Coordinated::Resources(resources)))) =
-        core.ask(Request::Coordinator(Ask::ListResources)).await
-    else {
-        return None;
-    };
+    let resources = list_resources(core).await.ok()??;
     write_transactions(&mut page, &in_doubt, &resources);
     match role {
-        Role::QueueManager => write_foreign(&mut page, &ask_foreign(core).await?),
+        Role::QueueManager => {
+            write_foreign(&mut page, &ask_foreign(core).await?);
+            write_remotes(&mut page, &list_remotes(core).await.ok()??);
+        }
         Role::Coordinator => {}
     }
     for Gauge { name, what, value, limit } in accounts.gauges().await? {
@@ -167,16 +167,30 @@ fn write_queues(page: &mut Page, queues: &[QueueView]) {
     let messages = "Messages in all queues, locked ones included";
     page.single(MetricKind::Gauge, "handfast_queues", "Queues", queues.len() as u64);
     page.single(MetricKind::Gauge, "handfast_messages", messages, total(|queue| queue.messages));
+    let scheduled = "Scheduled messages of all queues; handfast_messages leaves them out";
+    page.single(MetricKind::Gauge, "handfast_messages_scheduled", scheduled, total(|queue| queue.scheduled));
+    let journaled = "Messages in all journals; handfast_messages leaves them out";
+    page.single(MetricKind::Gauge, "handfast_messages_journaled", journaled, total(|queue| queue.journaled));
     let bytes = "Bodies and properties of all messages";
     page.single(MetricKind::Gauge, "handfast_message_bytes", bytes, total(|queue| queue.bytes));
 }
 
-const OF_QUEUES: [(MetricKind, Series<QueueView>); 8] = [
+const OF_QUEUES: [(MetricKind, Series<QueueView>); 10] = [
     (
         MetricKind::Gauge,
         ("handfast_queue_messages", "Messages in the queue, locked ones included", |queue| queue.messages),
     ),
     (MetricKind::Gauge, ("handfast_queue_bytes", "Bodies and properties of the queue's messages", |queue| queue.bytes)),
+    (
+        MetricKind::Gauge,
+        ("handfast_queue_scheduled", "Messages that wait for their delivery time, or for a late retry", |queue| {
+            queue.scheduled
+        }),
+    ),
+    (
+        MetricKind::Gauge,
+        ("handfast_queue_journaled", "Received messages in the queue's journal", |queue| queue.journaled),
+    ),
     (
         MetricKind::Gauge,
         ("handfast_queue_locked", "Messages that active transactions have received", |queue| queue.locked),
@@ -246,7 +260,7 @@ fn write_transactions(page: &mut Page, in_doubt: &[TransactionView], resources: 
     page.single(MetricKind::Gauge, "handfast_transactions_in_doubt", "Transactions in doubt", in_doubt.len() as u64);
     let help = "Age of the oldest transaction in doubt";
     page.single(MetricKind::Gauge, "handfast_transactions_in_doubt_oldest_seconds", help, oldest);
-    page.head(MetricKind::Gauge, "handfast_resource_attached", "1 while the resource can be used");
+    page.head(MetricKind::Gauge, "handfast_resource_attached", "1 while the resource answers and can be used");
     for view in resources {
         let labels = [("resource", view.resource.name.as_str())];
         page.line("handfast_resource_attached", &labels, u64::from(view.attached));
@@ -258,4 +272,56 @@ fn write_foreign(page: &mut Page, branches: &[ForeignBranch]) {
     let what = "Prepared branches of other coordinators' transactions, which decide them";
     page.single(MetricKind::Gauge, "handfast_branches_in_doubt", what, branches.len() as u64);
     page.single(MetricKind::Gauge, "handfast_branches_in_doubt_oldest_seconds", "Age of the oldest of them", oldest);
+}
+
+const OF_REMOTES: [(MetricKind, Series<RemoteView>); 7] = [
+    (
+        MetricKind::Gauge,
+        ("handfast_remote_connected", "1 while the remote is connected and answers", |remote| {
+            remote.is_connected().into()
+        }),
+    ),
+    (
+        MetricKind::Gauge,
+        ("handfast_remote_stopped", "1 while delivery is stopped until an operator acts", |remote| {
+            remote.is_stopped().into()
+        }),
+    ),
+    (
+        MetricKind::Gauge,
+        ("handfast_remote_paused", "1 while an operator has paused delivery", |remote| remote.is_paused().into()),
+    ),
+    (
+        MetricKind::Gauge,
+        ("handfast_remote_waiting", "Messages that the remote has not confirmed", |remote| {
+            remote.queues.iter().map(|queue| queue.waiting).sum()
+        }),
+    ),
+    (
+        MetricKind::Gauge,
+        ("handfast_remote_oldest_seconds", "Age of the oldest of them; 0 without messages", |remote| {
+            remote.queues.iter().filter_map(|queue| queue.oldest).max().unwrap_or_default().as_secs()
+        }),
+    ),
+    (
+        MetricKind::Counter,
+        ("handfast_remote_delivered_total", "Messages that the remote has accepted", |remote| remote.delivered),
+    ),
+    (
+        MetricKind::Counter,
+        (
+            "handfast_remote_refused_total",
+            "Messages that the remote has refused, and that were dead-lettered here",
+            |remote| remote.refused,
+        ),
+    ),
+];
+
+fn write_remotes(page: &mut Page, remotes: &[RemoteView]) {
+    for (kind, (name, help, value)) in OF_REMOTES {
+        page.head(kind, name, help);
+        for remote in remotes {
+            page.line(name, &[("remote", remote.name.as_str())], value(remote));
+        }
+    }
 }

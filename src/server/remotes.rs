@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
-use handfast_client::{DeliverySession, RefusalCode, RequestError};
+use handfast_client::{ConnectError, DeliverySession, RefusalCode, RequestError};
 use handfast_coordinator::drivers::{Secrets, service_key};
 use handfast_machine::{
     Answer, Approach, Attached, Event, Outbound, OutboundMessage, RemoteOrder, RemoteWord, Request, Visit,
@@ -83,8 +83,7 @@ impl Link {
         secrets: &Secrets,
         mut orders: mpsc::UnboundedReceiver<RemoteOrder>,
     ) -> Result<(), String> {
-        let connecting = tokio::time::timeout(REMOTE_CONNECT_WITHIN, self.connect(address, secrets)).await;
-        let session = connecting.map_err(|_| "no answer in time".to_owned())??;
+        let session = in_time(self.connect(address, secrets)).await??;
         self.say(RemoteWord::Met { manager: session.manager_id() }).await;
         let mut under_way = FuturesOrdered::new();
         loop {
@@ -107,7 +106,7 @@ impl Link {
                             epoch: visitor.epoch,
                             approach: approach.into(),
                         };
-                        let attached = attached(session.attach(attach).await.map_err(text)?)?;
+                        let attached = attached(in_time(session.attach(attach)).await?.map_err(text)?)?;
                         self.say(RemoteWord::Attached(attached)).await;
                     }
                     Some(RemoteOrder::Deliver(outbound)) => {
@@ -126,7 +125,19 @@ impl Link {
         let name = ResourceName::new(self.remote.as_str()).map_err(text)?;
         let key = service_key(secrets, &name, address).await.map_err(text)?;
         let key = key.as_ref().and_then(|key| std::str::from_utf8(key.as_bytes()).ok());
-        DeliverySession::connect(address, key).await.map_err(text)
+        match DeliverySession::connect(address, key).await {
+            Err(ConnectError::Request(error)) if key.is_none() && error.code() == Some(RefusalCode::AccessDenied) => {
+                let remedy = secrets.missing_key_text(address).await;
+                Err(format!("{error}. This server has no key for {name}: {remedy}"))
+            }
+            Err(ConnectError::Key) => {
+                let variable = Secrets::variable_of(&name);
+                Err(format!(
+                    "the key for {name} in {variable} or the password file is not hfk_ and 64 hexadecimal digits"
+                ))
+            }
+            result => result.map_err(text),
+        }
     }
 
     async fn deliver(&self, session: &DeliverySession, outbound: Outbound) -> Result<v1::Deliver, String> {
@@ -199,6 +210,10 @@ impl Link {
         }
         Ok(whole.freeze())
     }
+}
+
+async fn in_time<T>(request: impl Future<Output = T>) -> Result<T, String> {
+    tokio::time::timeout(REMOTE_CONNECT_WITHIN, request).await.map_err(|_| "no answer in time".to_owned())
 }
 
 fn text(error: impl std::fmt::Display) -> String {

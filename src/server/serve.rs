@@ -27,6 +27,7 @@ use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
 use super::accounts::Accounts;
+use super::availability::watch_availability;
 use super::builder::{FirstUser, ServerBuilder};
 use super::calls::{Call, carry_calls};
 use super::connections::{Listeners, Routers};
@@ -414,7 +415,7 @@ fn effects() -> (Effects, Wanted) {
     (effects, Wanted { proposals: proposed, calls: called, barriers: asked, errands: wanted })
 }
 
-/// Starts the tasks that carry out the core thread's actions, and the one that flushes the store.
+/// Starts the tasks that carry out the core thread's actions, flush the store, and check resources and remotes.
 fn spawn_effects(
     tasks: &mut JoinSet<ServeError>,
     core: &Core,
@@ -433,6 +434,11 @@ fn spawn_effects(
     });
     let (flushing, marking, flusher) = (core.clone(), replica.clone(), flusher.clone());
     tasks.spawn(async move { flush_when_due(flushing, marking, flusher, applied, &due, &flushed).await.into() });
+    let (watching, probed) = (core.clone(), Arc::clone(drivers));
+    tasks.spawn(async move {
+        watch_availability(watching, probed).await;
+        ServeError::Ended("the health check of resources and remotes")
+    });
     let (calling, drivers) = (core.clone(), Arc::clone(drivers));
     tasks.spawn(async move {
         carry_calls(calling, drivers, calls).await;

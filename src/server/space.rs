@@ -4,11 +4,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use handfast_machine::Event;
+use handfast_protocol::show_byte_count;
 use handfast_queue::manager::Space;
+use handfast_queue::manager::limits::space_margin;
 use tokio::sync::Notify;
 
 use super::core_thread::Core;
-use super::limits::{AMPLE_ABOVE_BYTES, FLUSH_ROOM_BYTES, HOUSEKEEPING, LOOKS_PER_FLUSH};
+use super::limits::{FLUSH_ROOM_BYTES, HOUSEKEEPING, LOOKS_PER_FLUSH};
 
 /// Tells the core when less than `reserve` bytes are free, and when space is ample again. While space is low, it asks
 /// for flushes: deleted messages free their space only when the deletions are in the store's files, and without sends
@@ -20,7 +22,7 @@ pub async fn watch_space(core: Core, path: PathBuf, reserve: u64, flush: &Notify
             Ok(free) => {
                 let Seen { changed, flush_now } = watch.look(free);
                 if let Some(space) = changed {
-                    tracing::warn!(free_bytes = free, ?space, "disk space");
+                    log_change(space, free, reserve);
                     if core.event(Event::Space(space)).await.is_err() {
                         return;
                     }
@@ -33,6 +35,16 @@ pub async fn watch_space(core: Core, path: PathBuf, reserve: u64, flush: &Notify
         }
         tokio::time::sleep(HOUSEKEEPING).await;
     }
+}
+
+fn log_change(space: Space, free_bytes: u64, reserve: u64) {
+    let (refused, mark) = match space {
+        Space::Ample => return tracing::info!(free_bytes, ?space, "disk space: all messages are accepted again"),
+        Space::Scarce => ("new messages for remotes", reserve.saturating_mul(2)),
+        Space::Low => ("all new messages", reserve),
+    };
+    let needed = show_byte_count(mark.saturating_add(space_margin(reserve)));
+    tracing::warn!(free_bytes, ?space, "disk space: {refused} are refused until more than {needed} are free");
 }
 
 /// Of the file system that the path is on.
@@ -67,7 +79,7 @@ impl Watch {
 
     /// Each state ends a little above the mark at which it began. With a single mark it would change back and forth around it.
     fn judge(&self, free: u64) -> Space {
-        let slack = (self.reserve / 2).min(AMPLE_ABOVE_BYTES);
+        let slack = space_margin(self.reserve);
         let below = |mark: u64, is_there: bool| free < mark || is_there && free <= mark.saturating_add(slack);
         if below(self.reserve, self.known == Space::Low) {
             Space::Low
@@ -94,8 +106,8 @@ mod tests {
             (100, Space::Ample, 99, Space::Low),
             (100, Space::Low, 150, Space::Low),
             (100, Space::Low, 151, Space::Scarce),
-            (1 << 40, Space::Low, (1 << 40) + AMPLE_ABOVE_BYTES, Space::Low),
-            (1 << 40, Space::Low, (1 << 40) + AMPLE_ABOVE_BYTES + 1, Space::Scarce),
+            (1 << 40, Space::Low, (1 << 40) + (256 << 20), Space::Low),
+            (1 << 40, Space::Low, (1 << 40) + (256 << 20) + 1, Space::Scarce),
         ];
         for (reserve, known, free, expected) in table {
             assert_eq!(Watch { reserve, known, looks: 0 }.judge(free), expected, "{reserve} {known:?} {free}");

@@ -211,7 +211,8 @@ fn p18_without_disk_space_nothing_new_is_taken_and_the_rest_goes_on() {
         "{}",
         refused.stderr
     );
-    let remedy = "It keeps 8192000000 MiB free: make room on its disk, or start it with a smaller reserve: handfast serve --reserve SIZE";
+    let remedy = "It keeps 8192000000 MiB free: make room on its disk, or start it with a smaller reserve: handfast serve --reserve SIZE. \
+                  Sends go on with more than 8192000256 MiB free";
     assert!(refused.stderr.contains(remedy), "{}", refused.stderr);
     assert!(server.run(&["receive", "orders"]).ok().starts_with("first\n"));
 }

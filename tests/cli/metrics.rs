@@ -3,8 +3,11 @@
 use std::time::Duration;
 
 use handfast_client::{Blame, Handfast};
+use handfast_private_mariadb::MariadbServer;
+use handfast_private_postgres::{Options, PostgresServer};
+use rustix::process::Signal;
 
-use crate::harness::{Server, http_get};
+use crate::harness::{Server, http_get, until};
 
 /// The names of the first release: dashboards ask for them.
 const FIRST: [&str; 56] = [
@@ -66,7 +69,7 @@ const FIRST: [&str; 56] = [
     "handfast_waiting_receives_limit",
 ];
 
-fn assert_has(page: &str, lines: &[&str]) {
+pub fn assert_has(page: &str, lines: &[&str]) {
     for line in lines {
         assert!(page.contains(&format!("\n{line}\n")), "{line} is missing in {page}");
     }
@@ -127,4 +130,85 @@ fn what_happens_is_counted_since_the_start() {
     server.start_again();
     let page = http_get(server.address(), "/metrics");
     assert_has(&page, &["handfast_messages_sent_total 0", "handfast_queue_messages{queue=\"dead-letter\"} 1"]);
+}
+
+#[test]
+fn scheduled_and_journaled_messages_are_counted_apart() {
+    let server = Server::start();
+    server.run(&["queue", "create", "orders", "--journal", "30d"]).ok();
+    server.run(&["send", "orders", "now"]).ok();
+    server.run(&["receive", "orders"]).ok();
+    server.run_with(&["send", "orders", "--lines", "--after", "1h"], b"1\n2\n").ok();
+    assert_has(
+        &http_get(server.address(), "/metrics"),
+        &[
+            "handfast_queue_messages{queue=\"orders\"} 0",
+            "handfast_queue_scheduled{queue=\"orders\"} 2",
+            "handfast_queue_journaled{queue=\"orders\"} 1",
+            "handfast_messages_scheduled 2",
+            "handfast_messages_journaled 1",
+        ],
+    );
+    let page = http_get(server.address(), "/queue?name=orders");
+    assert!(page.contains("<dt>Scheduled</dt><dd>2<") && page.contains("<dt>Journaled</dt><dd>1<"), "{page}");
+    assert!(page.contains("No message can be received yet"), "{page}");
+}
+
+/// Waits until metrics, console and log agree on whether these resources are available.
+fn await_resources(server: &Server, names: &[&str], is_up: bool) {
+    for name in names {
+        let series = format!("\nhandfast_resource_attached{{resource=\"{name}\"}} {}\n", u8::from(is_up));
+        until(&series, || http_get(server.address(), "/metrics").contains(&series));
+        let line = format!("resource {name} is {}", if is_up { "available again" } else { "unavailable: " });
+        until(&line, || server.log().contains(&line));
+        assert_eq!(http_get(server.address(), "/").contains(&format!("{name} cannot be used")), !is_up);
+    }
+}
+
+#[test]
+fn an_idle_database_that_is_gone_is_reported() {
+    let server = Server::start();
+    server.run(&["resource", "add", "ledger", "--sqlite", "ledger.db"]).done();
+    until("it is attached", || server.run(&["resource", "list", "--output", "json"]).json()[0]["attached"] == true);
+    std::fs::rename(server.path("ledger.db"), server.path("moved.db")).unwrap();
+    await_resources(&server, &["ledger"], false);
+}
+
+#[test]
+#[ignore = "nightly: it waits for heartbeats and timeouts"]
+fn nightly_each_outage_and_each_return_shows_while_the_server_is_idle() {
+    let (server, other) = (Server::start(), Server::start());
+    let (mut postgres, mut mariadb) =
+        (PostgresServer::start(Options::default()).unwrap(), MariadbServer::start(&[]).unwrap());
+    let mut two_phase = PostgresServer::start(Options::default()).unwrap();
+    server.run(&["resource", "add", "marker", "--postgres", &postgres.url()]).done();
+    server.run(&["resource", "add", "prepared", "--postgres", &two_phase.url(), "--two-phase"]).done();
+    server.run(&["resource", "add", "maria", "--database", &mariadb.url()]).done();
+    server.run(&["resource", "add", "service", "--service", &other.url()]).done();
+    server.run(&["remote", "add", "berlin", &other.url()]).done();
+    let connected = |value: u8| {
+        let series = format!("handfast_remote_connected{{remote=\"berlin\"}} {value}\n");
+        until(&series, || http_get(server.address(), "/metrics").contains(&series));
+    };
+    connected(1);
+    let names = ["marker", "prepared", "maria", "service"];
+
+    postgres.kill();
+    two_phase.kill();
+    mariadb.kill();
+    // Its connections stay open, and nothing answers.
+    other.signal(Signal::STOP);
+    await_resources(&server, &names, false);
+    connected(0);
+    until("the remote is in the log", || server.log().contains("remote berlin is unreachable: "));
+    assert!(http_get(server.address(), "/").contains("The remote berlin is unreachable"));
+
+    postgres.restart().unwrap();
+    two_phase.restart().unwrap();
+    mariadb.restart().unwrap();
+    other.signal(Signal::CONT);
+    await_resources(&server, &names, true);
+    connected(1);
+    until("its return is in the log", || server.log().contains("remote berlin is available again"));
+    assert!(!http_get(server.address(), "/").contains("needs\">"), "nothing is left to report");
 }

@@ -1,11 +1,15 @@
 //! `handfast remote`, with two servers: `plant` sends to `berlin`.
 
+use std::os::unix::fs::PermissionsExt;
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
+use handfast_coordinator::drivers::Secrets;
 use handfast_test_disks::{FileSystem, LoopDisk, say, skipped};
 use serde_json::{Value, json};
 
-use crate::harness::{Running, Server, handfast};
+use crate::harness::{Run, Running, Server, handfast, http_get, until};
+use crate::metrics::assert_has;
 
 fn remote(plant: &Server) -> Value {
     plant.run(&["remote", "show", "berlin", "--output", "json"]).json()
@@ -99,6 +103,112 @@ fn what_cannot_be_is_said_in_plain_words() {
     assert_eq!(remotes[1]["problem"], "me is this server itself; send to its queues by their names");
     assert!(plant.run(&["remote", "add", "Berlin", "http://x"]).refused(2).contains("a-z 0-9 - _"));
     assert!(plant.run(&["remote", "add", "berlin", "ftp://x"]).refused(2).contains("http://HOST:PORT"));
+}
+
+#[test]
+fn an_address_that_cannot_work_is_refused_when_it_is_added() {
+    let plant = Server::start();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let client = runtime.block_on(handfast_client::Handfast::connect(&plant.url())).unwrap();
+    for (url, cause) in [
+        ("http://127.0.0.1:1/two words", "no URL"),
+        ("127.0.0.1:1", "neither http:// nor https://"),
+        ("http://:1", "no host"),
+        ("http://127.0.0.1:99999", "1 to 65535"),
+        ("http://plant:secret@127.0.0.1:1", "~/.pgpass"),
+        ("https://127.0.0.1:1?sslmode=require", "options"),
+        ("http://127.0.0.1:1#sha256:00", "only https://"),
+        ("https://127.0.0.1:1#sha256:00", "sha256"),
+    ] {
+        assert!(plant.run(&["remote", "add", "berlin", url]).refused(2).contains(cause), "{url}");
+        let refused = runtime.block_on(client.add_remote("berlin", url)).unwrap_err().to_string();
+        assert!(refused.contains(cause) && !refused.contains("secret"), "{refused}");
+    }
+    assert_eq!(plant.run(&["remote", "list", "--output", "json"]).json(), json!([]));
+}
+
+#[test]
+fn operators_see_what_was_delivered_and_why_the_rest_waits() {
+    let (plant, mut berlin) = (Server::start(), Server::start());
+    berlin.run(&["queue", "create", "shipments", "--quota-messages", "2"]).done();
+    plant.run(&["remote", "add", "berlin", &berlin.url()]).done();
+    for queue in ["shipments@berlin", "shipments@berlin", "shipments@berlin", "none@berlin"] {
+        plant.run(&["send", queue, "x"]).done();
+    }
+    let is_full = |remote: &Value| remote["queues"][0]["reason"].as_str().unwrap().contains("is full");
+    let shown = wait_until(&plant, |remote| remote["waiting"] == 1 && is_full(remote));
+    assert!(shown["queues"][0]["oldest_seconds"].is_number(), "{shown}");
+    assert_eq!((&shown["queues"][1]["oldest_seconds"], &shown["queues"][1]["reason"]), (&json!(null), &json!("")));
+    assert!(http_get(plant.address(), "/v1/remotes").contains(r#"[{"name":"berlin","state":"connected","waiting":1,"#));
+    let assert_series = |all: &[(&str, u64)]| {
+        let page = http_get(plant.address(), "/metrics");
+        for (name, value) in all {
+            assert_has(&page, &[&format!("handfast_remote_{name}{{remote=\"berlin\"}} {value}")]);
+        }
+    };
+    assert_series(&[("connected", 1), ("stopped", 0), ("waiting", 1), ("delivered_total", 2), ("refused_total", 1)]);
+
+    berlin.kill();
+    wait_until(&plant, |remote| remote["queues"][0]["reason"] == "the remote is not connected");
+    assert_series(&[("connected", 0), ("stopped", 0)]);
+    assert!(http_get(plant.address(), "/").contains("The remote berlin is unreachable"));
+
+    // Another queue manager answers at the address.
+    let _other = Server::start_at(berlin.address());
+    wait_until(&plant, |remote| remote["state"] == "stopped");
+    assert_series(&[("connected", 0), ("stopped", 1)]);
+    assert!(http_get(plant.address(), "/").contains("Delivery to berlin is stopped"));
+    until("the log says so", || plant.log().contains("remote berlin is stopped: another queue manager"));
+}
+
+#[test]
+fn a_refused_cancel_names_the_command_that_works() {
+    let (plant, berlin) = (Server::start(), Server::start());
+    berlin.run(&["queue", "create", "mails"]).done();
+    plant.run(&["remote", "add", "berlin", &berlin.url()]).done();
+    let sent = plant.run(&["send", "mails@berlin", "x", "--after", "1h"]);
+    wait_until(&plant, |remote| remote["waiting"] == 0);
+    let refused = plant.run(&["cancel", "mails@berlin", sent.done().trim()]);
+    let remedy: Vec<&str> = refused.refused(1).split_once("there: handfast ").unwrap().1.split_whitespace().collect();
+    Run::of(&mut handfast(&remedy)).done();
+    assert!(berlin.bodies("mails+later").is_empty());
+}
+
+#[test]
+fn s7_a_missing_permission_is_named_and_reads_like_a_missing_queue() {
+    static KEY: OnceLock<String> = OnceLock::new();
+    let berlin = Server::start();
+    let user = berlin.run(&["user", "add", "plant", "--output", "json"]).json();
+    KEY.set(user["key"].as_str().unwrap().to_owned()).unwrap();
+    let with_key = |args: &[&str]| {
+        let mut command = handfast(args);
+        command.env("HANDFAST_PASSWORD_BERLIN", KEY.get().unwrap());
+        command
+    };
+    let plant = Server::start_on(with_key, tempfile::tempdir().unwrap());
+    // That it is full would tell that it exists.
+    berlin.run(&["queue", "create", "hidden", "--quota-messages", "1"]).done();
+    berlin.run(&["send", "hidden", "it is full"]).done();
+    plant.run(&["remote", "add", "berlin", &berlin.url()]).done();
+    let errors = ["hidden", "absent"].map(|queue| {
+        let queue_here = format!("{queue}@berlin");
+        plant.run(&["send", &queue_here, "x"]).done();
+        wait_until(&plant, |remote| remote["waiting"] == 0);
+        let letters = plant.run(&["dead-letter", "list", "--queue", &queue_here, "--output", "json"]).json();
+        format!("{} {}", letters[0]["reason"], letters[0]["error"]).replace(queue, "Q")
+    });
+    assert!(errors[0] == errors[1] && errors[0].contains("handfast queue grant Q plant WriteMessage"), "{errors:?}");
+}
+
+#[tokio::test]
+async fn a_missing_key_is_explained() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let secrets = Secrets::given([("PGPASSFILE".to_owned(), file.path().into())]);
+    let text = secrets.missing_key_text("https://berlin.example:1801").await;
+    assert!(text.starts_with("add the line berlin.example:1801:handfast:handfast:KEY to "), "{text}");
+    std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o644)).unwrap();
+    let text = secrets.missing_key_text("https://berlin.example:1801").await;
+    assert!(text.contains("chmod 600"), "{text}");
 }
 
 /// The steps of a delivery, and whether berlin dies there, or plant.

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::harness::Server;
+use crate::harness::{Server, until};
 use crate::{Answer, ask, ask_with, receive};
 
 /// Sends a form as a browser does that shows a page of this origin.
@@ -92,6 +92,7 @@ fn forms_make_send_copy_and_return() {
         let blame = r#"{"blame": "reject", "error": "no such customer"}"#;
         assert_eq!(ask(&server, &format!("DELETE /v1/transactions/{transaction}"), blame).status, 200);
     }
+    until("both are dead-lettered", || server.queue("dead-letter")["messages"] == 2);
     let page = shown(&server, "/dead-letters");
     assert!(page.contains("no such customer") && page.contains("Return 2"), "{page}");
     let group = values(&page, "name=\"group\" value=\"").next().unwrap();
@@ -183,4 +184,55 @@ fn nightly_a_hundred_thousand_queues_are_listed_quickly() {
         times.sort_unstable();
         assert!(times[18] < Duration::from_millis(200), "{path}: {times:?}");
     }
+}
+
+#[test]
+fn a_user_who_may_not_see_a_problem_is_not_told_that_all_is_well() {
+    let server = Server::start();
+    server.run(&["queue", "create", "orders"]).ok();
+    assert!(shown(&server, "/").contains("Nothing needs you now"));
+    server.run(&["send", "orders", "x"]).ok();
+    server.run(&["queue", "purge", "orders", "--to-dead-letter"]).ok();
+    let made = server.run(&["user", "add", "ann", "--output", "json"]).json();
+    let header = format!("authorization: Bearer {}\r\n", made["key"].as_str().unwrap());
+    let claims = ["Nothing needs", "is ready", "no queue yet.", "No transaction", "every database", "There are none"];
+    for (path, says) in [
+        ("/", "you lack the permission: transactions, databases, remotes, disk space, dead letters"),
+        ("/queues", "none that you may see"),
+        ("/dead-letters", "There may be others"),
+        ("/in-doubt", "may not"),
+    ] {
+        let page = ask_with(&server, &format!("GET {path}"), &header, b"").body;
+        assert!(page.contains(says) && !claims.iter().any(|claim| page.contains(claim)), "{path}: {page}");
+    }
+}
+
+#[test]
+fn dead_letters_that_differ_in_values_are_one_group() {
+    let mut server = Server::start();
+    server.run(&["queue", "create", "orders"]).ok();
+    let errors = [
+        "no client cfbff0d1-9375-5685-968c-48ce8b15ae17",
+        "no client ann@example.org",
+        "no client 17",
+        "no article 'blue shirt'",
+    ];
+    for error in errors {
+        server.run(&["send", "orders", "x"]).ok();
+        let (_, transaction) = receive(&server, "orders");
+        let blame = format!(r#"{{"blame": "reject", "error": "{error}"}}"#);
+        assert_eq!(ask(&server, &format!("DELETE /v1/transactions/{transaction}"), &blame).status, 200);
+    }
+    until("all are dead-lettered", || server.queue("dead-letter")["messages"] == 4);
+    server.kill();
+    server.start_again();
+    let groups = server.run(&["dead-letter", "groups", "--output", "json"]).json();
+    let found: Vec<String> =
+        groups.as_array().unwrap().iter().map(|group| format!("{} {}", group["messages"], group["error"])).collect();
+    assert_eq!(found, [r#"3 "no client #""#, r##"1 "no article '#'""##]);
+    let group = groups[0]["group"].as_str().unwrap();
+    let page = shown(&server, &format!("/dead-letters/group?id={group}"));
+    assert_eq!(values(&page, "name=\"letter\" value=\"").count(), 3);
+    assert_eq!(server.run(&["dead-letter", "return", "--group", group]).ok(), "3 dead letters returned\n");
+    assert_eq!(server.queue("dead-letter")["messages"], 1);
 }

@@ -2,8 +2,9 @@
 
 use handfast_client::{RemoteView, Timestamp};
 use serde::Serialize;
+use utoipa::ToSchema;
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct RemoteRecord {
     pub name: String,
     /// `connected`, `connecting`, `away`, `paused` or `stopped`.
@@ -20,14 +21,18 @@ pub struct RemoteRecord {
     pub events: Vec<RemoteEventRecord>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct RemoteQueueRecord {
     queue: String,
     waiting: u64,
     on_the_way: u64,
+    /// The age of the oldest message; `null` without messages.
+    oldest_seconds: Option<f64>,
+    /// The reason why they wait; empty while they are being delivered.
+    reason: String,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct RemoteEventRecord {
     seconds_ago: f64,
     event: String,
@@ -41,6 +46,8 @@ impl RemoteRecord {
             queue: queue.name,
             waiting: queue.waiting,
             on_the_way: queue.on_the_way,
+            oldest_seconds: queue.oldest.map(|age| age.as_secs_f64()),
+            reason: queue.reason,
         });
         let events = view.events.into_iter().map(|(at, event)| RemoteEventRecord { seconds_ago: ago(at), event });
         RemoteRecord {

@@ -184,7 +184,7 @@ pub struct BranchView {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResourceView {
     pub resource: Resource,
-    /// Attached in this epoch: recovery and commits may use it.
+    /// Attached in this epoch, and its last health check has not failed: recovery and commits can use it.
     pub attached: bool,
     /// The reason why it is not attached, with the remedy.
     pub problem: Option<String>,

@@ -75,6 +75,14 @@ impl Drivers {
         examine(target, &self.secrets).await
     }
 
+    /// A health check: a scan, which changes nothing. `None` if this registration has no driver. This opens no driver, because
+    /// that could replace the one of a newer registration.
+    pub async fn probe(&self, resource: &Resource, identity: Identity) -> Option<Result<(), CallFailed>> {
+        let driver = Arc::clone(&self.lock().get(&resource.name).filter(|ready| ready.resource == *resource)?.driver);
+        let called = catch_panic(driver.call(Ask::Scan { coordinator: identity.coordinator })).await;
+        Some(called.unwrap_or_else(|panic| Err(panic.at(resource))).map(drop))
+    }
+
     /// The resource was removed: its connections are closed when its last call ends.
     pub fn forget(&self, name: &ResourceName) {
         self.lock().remove(name);

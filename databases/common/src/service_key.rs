@@ -1,6 +1,8 @@
 //! The key with which a coordinator, or a client under one, enters another queue manager. It comes from the same places as the
 //! passwords of databases, so there is one kind of secret.
 
+use std::path::PathBuf;
+
 use handfast_protocol::{ResourceName, pgpass};
 
 use crate::addresses::is_host_here;
@@ -26,8 +28,7 @@ pub async fn service_key(
     if set.is_some() && is_host_here(host) {
         return Ok(set);
     }
-    let file = secrets.path_in("PGPASSFILE").or_else(|| Some(secrets.home()?.join(PASSWORD_FILE)));
-    let text = match file {
+    let text = match password_file(secrets) {
         Some(path) => read_password_file(path).await,
         None => Ok(None),
     };
@@ -37,6 +38,25 @@ pub async fn service_key(
         None if set.is_some() => Err(PasswordElsewhere { variable, host: host.to_owned(), ignored }),
         None => Ok(None),
     }
+}
+
+impl Secrets {
+    /// Explains why [`crate::service_key`] found no key, for a server that has asked for one.
+    pub async fn missing_key_text(&self, address: &str) -> String {
+        let (host, port) = host_and_port(address);
+        let file = password_file(self).unwrap_or_else(|| PathBuf::from("~").join(PASSWORD_FILE));
+        match read_password_file(file.clone()).await {
+            Err(ignored) => ignored.to_string(),
+            Ok(_) => {
+                let host = host.replace(':', "\\:");
+                format!("add the line {host}:{port}:{DATABASE}:{USER}:KEY to {}, with mode 0600", file.display())
+            }
+        }
+    }
+}
+
+fn password_file(secrets: &Secrets) -> Option<PathBuf> {
+    secrets.path_in("PGPASSFILE").or_else(|| Some(secrets.home()?.join(PASSWORD_FILE)))
 }
 
 /// The parts of `SCHEME://HOST:PORT`, which a path or a fingerprint may follow.

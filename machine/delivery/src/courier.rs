@@ -171,6 +171,18 @@ impl Courier {
         self.lines.get_mut(name).map(|line| line.answered(now, answer)).unwrap_or_default()
     }
 
+    /// To be called before [`Courier::answered`], for an answer with a reason to wait.
+    pub fn note_backpressure(&mut self, name: &RemoteName, reason: String) {
+        if let Some(line) = self.lines.get_mut(name) {
+            line.note_backpressure(reason);
+        }
+    }
+
+    /// The reason for which the remote accepts nothing from this queue now.
+    pub fn backpressure(&self, name: &RemoteName, queue: u32) -> Option<&str> {
+        self.lines.get(name)?.lanes.get(&queue)?.backpressure.as_deref()
+    }
+
     /// The queues that may be tried again.
     pub fn waited(&mut self, now: Timestamp) -> Vec<u32> {
         self.lines.values_mut().flat_map(|line| line.waited(now)).collect()

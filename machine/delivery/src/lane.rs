@@ -39,6 +39,8 @@ pub struct Lane {
     pub streams: [Stream; 8],
     /// The number of deliveries in a row of which the remote has taken nothing.
     pub refusals: u32,
+    /// The reason that the remote gave for accepting nothing, until it accepts a whole delivery again.
+    pub backpressure: Option<String>,
 }
 
 /// One band.
@@ -58,7 +60,7 @@ pub struct Stream {
 
 impl Lane {
     pub fn new(rank: i32) -> Lane {
-        Lane { phase: LanePhase::Opening, rank, streams: [Stream::default(); 8], refusals: 0 }
+        Lane { phase: LanePhase::Opening, rank, streams: [Stream::default(); 8], refusals: 0, backpressure: None }
     }
 
     /// The streams begin behind what is confirmed.

@@ -21,4 +21,5 @@ mod courier_test;
 
 pub use courier::{Courier, Hand};
 pub use lane::{Handed, StreamId};
+pub use limits::UNANSWERED_MAX;
 pub use line::{Answered, Heard, LineView, Phase};

@@ -17,5 +17,9 @@ pub const RETRY_MAX: Duration = Duration::from_secs(30);
 /// The same for a queue that takes nothing for now.
 pub const WAIT_MAX: Duration = Duration::from_secs(1);
 
+/// A connected remote is reported as unreachable when it has answered no delivery for this long. The connection stays, because
+/// it may only be slow.
+pub const UNANSWERED_MAX: Duration = Duration::from_secs(30);
+
 /// Events of a remote that are shown.
 pub const EVENTS_MAX: usize = 20;

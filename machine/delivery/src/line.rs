@@ -180,6 +180,15 @@ impl Line {
         self.get_ready(id);
     }
 
+    /// Keeps the reason for which the remote has not accepted the oldest unanswered delivery.
+    pub fn note_backpressure(&mut self, reason: String) {
+        let lane = self.under_way.front().and_then(|(id, _, _)| self.lanes.get_mut(&id.queue));
+        // Deliveries behind the first refused one are refused because of it.
+        if let Some(lane) = lane.filter(|lane| lane.phase != LanePhase::Halted) {
+            lane.backpressure = Some(reason);
+        }
+    }
+
     pub fn answered(&mut self, now: Timestamp, answer: Answered) -> Heard {
         let mut heard = Heard::default();
         let Some((id, handed, is_first)) = self.under_way.pop_front() else { return heard };
@@ -201,6 +210,8 @@ impl Line {
         }
         if answer.gap || answer.waits {
             lane.phase = LanePhase::Halted;
+        } else if lane.phase != LanePhase::Halted {
+            lane.backpressure = None;
         }
         if lane.phase == LanePhase::Halted && lane.is_answered() {
             lane.rewind();

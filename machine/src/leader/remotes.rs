@@ -3,7 +3,10 @@
 use handfast_coordinator_core as coordinator;
 use handfast_delivery::{Answered, Hand, Handed};
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Caller, DeadLetterReason, DeliveryPlace, RemoteName, Rights, SENDER_HEADER, UserId};
+use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
+use handfast_protocol::{
+    Caller, DeadLetterReason, DeliveryPlace, QueueName, RemoteName, Rights, SENDER_HEADER, UserId,
+};
 use handfast_queue as queue;
 use handfast_queue::QueueId;
 use handfast_queue::limits::CLEARED_AHEAD;
@@ -17,10 +20,7 @@ use super::continuation::{Continuation, Followed};
 use super::judging::judge_queue;
 use crate::command::Command;
 use crate::event::Action;
-use crate::remotes::{
-    Outbound, OutboundBundle, OutboundMessage, RemoteAnswer, RemoteOrder, RemoteQueueView, RemoteRequest, RemoteView,
-    RemoteWord,
-};
+use crate::remotes::{Outbound, OutboundBundle, OutboundMessage, RemoteAnswer, RemoteOrder, RemoteRequest, RemoteWord};
 use crate::request::{Answer, Refusal};
 use crate::scene::Scene;
 use crate::visit::{Approach, Attached};
@@ -41,8 +41,8 @@ impl Leader {
             }
             RemoteRequest::TakeIn(incoming) => return self.take_in(scene, caller, *incoming, out),
             RemoteRequest::List => {
-                let views = scene.state.queue.remotes().map(|(name, _)| self.view_remote(scene, name)).collect();
-                let answer = Ok(Answer::Remote(RemoteAnswer::Remotes(views)));
+                let views = scene.state.queue.remotes().map(|(name, _)| self.view_remote(scene, name));
+                let answer = Ok(Answer::Remote(RemoteAnswer::Remotes(views.collect::<Result<_, _>>()?)));
                 out.push(Action::Answer { request, answer });
                 return Ok(());
             }
@@ -246,6 +246,9 @@ impl Leader {
             RemoteWord::Attached(attached) => self.attached_at(scene, &remote, link, attached, out),
             RemoteWord::Answered { through, refused, gap, waits } => {
                 let answer = Answered { through, gap: gap.is_some(), waits: waits.is_some() };
+                if let Some(reason) = waits {
+                    self.courier.note_backpressure(&remote, shortened(reason));
+                }
                 let heard = self.courier.answered(scene.now, &remote, answer);
                 if let Some((stream, through)) = heard.settled {
                     let queue = QueueId(stream.queue);
@@ -348,21 +351,6 @@ impl Leader {
         self.close_queues(scene, closed, out);
     }
 
-    fn view_remote(&self, scene: Scene<'_>, name: &RemoteName) -> RemoteView {
-        let queues = &scene.state.queue;
-        let view = |id| {
-            let record = queues.queue(id)?;
-            let (name, waiting) = (queues.outgoing(id)?.name.clone(), record.messages);
-            Some(RemoteQueueView { name, waiting, on_the_way: queues.on_the_way(id) })
-        };
-        RemoteView {
-            name: name.clone(),
-            address: queues.remote(name).map(|remote| remote.address.clone()).unwrap_or_default(),
-            line: self.courier.view(name).expect("the courier has every remote"),
-            queues: outgoing_of(scene, name).into_iter().filter_map(view).collect(),
-        }
-    }
-
     /// Another queue manager delivers over this connection from now on, and its older ones are not heard any more. The answer
     /// follows everything that came over them, because it passes the log behind them (P40).
     fn attach_source(
@@ -400,17 +388,7 @@ impl Leader {
             return Ok(());
         }
         let is_administrator = caller.user == UserId::ADMINISTRATOR || scene.state.access.is_administrator(caller.user);
-        let judged = match is_administrator {
-            true => Ok(()),
-            false => judge_queue(scene, caller.user, &incoming.queue, Rights::WRITE_MESSAGE, "send to"),
-        };
-        let denied = judged.err().map(|refusal| {
-            let reason = match refusal {
-                Refusal::Queue(RequestRefused::QueueNotFound { .. }) => DeadLetterReason::BadDestinationQueue,
-                _ => DeadLetterReason::AccessDenied,
-            };
-            DeliveryRefusal { reason, text: refusal.to_string() }
-        });
+        let denied = if is_administrator { None } else { authorize_delivery(scene, caller.user, &incoming.queue) };
         let name = (caller.user != UserId::ADMINISTRATOR).then(|| scene.state.access.name_of(caller.user));
         for message in incoming.bundles.iter_mut().flat_map(|bundle| &mut bundle.messages) {
             let headers = &mut message.properties.extension;
@@ -423,11 +401,35 @@ impl Leader {
     }
 }
 
+/// The refusal of a delivery to this queue, if the user may not send to it. A queue that does not exist and one on which the user has
+/// no permission get the same text (S7), so it names both causes.
+fn authorize_delivery(scene: Scene<'_>, user: UserId, queue: &QueueName) -> Option<DeliveryRefusal> {
+    let exists = scene.state.queue.queue_named(&queue.whole()).is_some();
+    let (reason, text) = match exists.then(|| judge_queue(scene, user, queue, Rights::WRITE_MESSAGE, "send to")) {
+        Some(Ok(())) => return None,
+        None | Some(Err(Refusal::Queue(RequestRefused::QueueNotFound { .. }))) => {
+            let user = scene.state.access.name_of(user);
+            let text = format!(
+                "queue {queue} does not exist at the remote, or user {user} lacks the permission WriteMessage on it; create it \
+                 there if need be, and run there: handfast queue grant {queue} {user} WriteMessage"
+            );
+            (DeadLetterReason::BadDestinationQueue, text)
+        }
+        Some(Err(refusal)) => (DeadLetterReason::AccessDenied, refusal.to_string()),
+    };
+    Some(DeliveryRefusal { reason, text: shortened(text) })
+}
+
+fn shortened(mut text: String) -> String {
+    text.truncate(text.floor_char_boundary(ERROR_TEXT_BYTES_MAX));
+    text
+}
+
 fn leave(remote: &RemoteName, link: u64) -> Action {
     Action::Remote { remote: remote.clone(), link, order: RemoteOrder::Leave }
 }
 
-fn outgoing_of(scene: Scene<'_>, remote: &RemoteName) -> Vec<QueueId> {
+pub(super) fn outgoing_of(scene: Scene<'_>, remote: &RemoteName) -> Vec<QueueId> {
     let queues = scene.state.queue.outgoing_queues();
     queues.filter(|(_, queue)| queue.remote == *remote).map(|(id, _)| id).collect()
 }

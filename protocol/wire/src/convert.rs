@@ -40,6 +40,8 @@ pub enum Malformed {
     ResourceId(usize),
     #[error("{0:?} is no group of dead letters; see: handfast dead-letter groups")]
     Group(String),
+    #[error("{0}")]
+    RemoteAddress(String),
     #[error(transparent)]
     QueueName(#[from] QueueNameError),
     #[error(transparent)]

@@ -4,7 +4,7 @@ use handfast_protocol::{Caller, MessageId, QueueName, QueuePart, Timestamp, Xid}
 
 use super::in_flight::Continuation;
 use super::limits::WAIT_IN_LINE_MAX;
-use super::queues::named;
+use super::queues::{named, receivable};
 use super::turn::{Reply, Stop, Turn};
 use super::window::WindowEntry;
 use super::{Answer, Manager, RequestRefused};
@@ -20,6 +20,9 @@ impl Manager {
         name: &QueueName,
         id: MessageId,
     ) -> Reply {
+        if let Err(RequestRefused::SentOn { queue, remote, address, .. }) = receivable(turn, name) {
+            return Err(RequestRefused::CancelAtRemote { queue, remote, address, id }.into());
+        }
         let later = named(turn, name)?.id.with(QueuePart::Later);
         let place = turn.state.place_of(turn.store, id)?.filter(|key| key.queue == later);
         let (name, not_there) =

@@ -13,6 +13,12 @@ pub const BODY_BYTES_DEFAULT: usize = 4 << 20;
 /// Free disk space below which nothing new is taken (P18), unless the operator says otherwise.
 pub const RESERVE_BYTES_DEFAULT: u64 = 512 << 20;
 
+/// Refused sends are accepted again when this much more is free than the mark at which their refusal began. With a smaller
+/// margin, the state would change with each flush of the store.
+pub fn space_margin(reserve: u64) -> u64 {
+    (reserve / 2).min(256 << 20)
+}
+
 /// The most memory for all active branches together: sends not yet staged, locks, waits (P26, G7).
 pub const ACTIVE_BYTES_MAX: usize = 64 << 20;
 

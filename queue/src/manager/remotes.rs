@@ -184,6 +184,8 @@ impl Manager {
                 None if is_known => Ok(()),
                 None if self.space == Space::Low => Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }),
                 None if is_crowded => Err(RequestRefused::BehindRefused),
+                // The state and the limits of a queue are not for a source that may not send to it (S7).
+                None if denied.is_some() => Ok(()),
                 None => self.judge_bundle(turn, connection, &delivery.queue, &messages, &judged.room, &mut room),
             };
             match result {

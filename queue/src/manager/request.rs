@@ -459,12 +459,13 @@ pub enum RequestRefused {
     BodyTooLarge { bytes: usize, limit: usize },
     #[error(
         "the server has no disk space left for new messages; receives and commits go on. It keeps {} MiB free: make room on its \
-         disk, or start it with a smaller reserve: handfast serve --reserve SIZE", reserve >> 20
+         disk, or start it with a smaller reserve: handfast serve --reserve SIZE. Sends go on with more than {} MiB free",
+        reserve >> 20, reserve.saturating_add(super::limits::space_margin(*reserve)).div_ceil(1 << 20)
     )]
     NoSpace { reserve: u64 },
     #[error(
         "the server has little disk space left, and keeps it for its own queues; messages for remotes are taken again with more \
-         than {} MiB free", reserve >> 19
+         than {} MiB free", reserve.saturating_mul(2).saturating_add(super::limits::space_margin(*reserve)).div_ceil(1 << 20)
     )]
     NoSpaceForRemotes { reserve: u64 },
     #[error("queue {name} is full ({limit}); wait with --wait 30s, or: handfast queue set {name} {}", limit.raised(Load::default()))]
@@ -481,6 +482,11 @@ pub enum RequestRefused {
     HeldBy { name: QueueName, key: MessageKey, xid: Xid },
     #[error("{id} does not wait in {name}: it has arrived, or never was there")]
     NotWaiting { name: QueueName, id: MessageId },
+    #[error(
+        "a scheduled message for a remote is forwarded at once, and waits at {remote}; once it has arrived, cancel it there: \
+         handfast --server {address} cancel {queue} {id}"
+    )]
+    CancelAtRemote { queue: QueueName, remote: RemoteName, address: String, id: MessageId },
     #[error("a message can wait at most {} days", DELAY_MAX.as_secs() / 86_400)]
     TooLate,
     #[error("queue {name} has no message at {}; see: handfast peek {name} --places", place(key))]

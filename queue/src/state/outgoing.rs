@@ -325,6 +325,8 @@ impl State {
         }
         self.outgoing.write(overlay, id);
         let mut dead = Vec::new();
+        let waiting = |state: &State| state.queue(id).map_or(0, |record| record.messages);
+        let before = waiting(self);
         let stretches = self.queues.get(id).map(|entry| entry.resting(band, 0, through.sequence)).unwrap_or_default();
         for (from, end) in stretches {
             if refused.is_empty() {
@@ -332,6 +334,10 @@ impl State {
             } else {
                 self.take_answered(overlay, now, (id, band), (from, end), refused, &mut dead)?;
             }
+        }
+        let delivered = (before - waiting(self)).saturating_sub(dead.len() as u64);
+        if delivered > 0 {
+            self.queues.tally(id).delivered += delivered;
         }
         Ok(Ok(Done::Removed(dead)))
     }

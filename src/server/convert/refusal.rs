@@ -82,7 +82,9 @@ fn of_request(refused: &manager::RequestRefused) -> Code {
         | RequestRefused::NoJournal { .. }
         | RequestRefused::InJournal { .. } => Code::Invalid,
         RequestRefused::HeldBy { .. } => Code::SharingViolation,
-        RequestRefused::NotAt { .. } | RequestRefused::NotWaiting { .. } => Code::NotFound,
+        RequestRefused::NotAt { .. } | RequestRefused::NotWaiting { .. } | RequestRefused::CancelAtRemote { .. } => {
+            Code::NotFound
+        }
         RequestRefused::TooLate => Code::Invalid,
         RequestRefused::ClosedToReceives { .. } => Code::Closed,
         RequestRefused::NotReceived { .. }

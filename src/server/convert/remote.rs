@@ -14,6 +14,7 @@ use handfast_wire::{Malformed, v1};
 use uuid::Uuid;
 
 use super::request::content_of;
+use crate::server::check_remote_address;
 
 /// A request of this kind, or the frame back.
 pub fn request(ask: Ask) -> Result<Result<Request, Ask>, Malformed> {
@@ -29,7 +30,10 @@ pub fn request(ask: Ask) -> Result<Result<Request, Ask>, Malformed> {
             RemoteRequest::Attach { visitor, approach }
         }
         Ask::Deliver(deliver) => RemoteRequest::TakeIn(Box::new(incoming(deliver)?)),
-        Ask::AddRemote(add) => RemoteRequest::Add { name: name(add.name)?, address: add.address },
+        Ask::AddRemote(add) => {
+            check_remote_address(&add.address).map_err(Malformed::RemoteAddress)?;
+            RemoteRequest::Add { name: name(add.name)?, address: add.address }
+        }
         Ask::RemoveRemote(remove) => RemoteRequest::Remove { name: name(remove.name)? },
         Ask::ListRemotes(_) => RemoteRequest::List,
         Ask::ChangeRemote(change) => {
@@ -126,11 +130,13 @@ pub fn answer(answer: RemoteAnswer) -> Wire {
 }
 
 fn state(view: RemoteView) -> v1::RemoteState {
-    let RemoteView { name, address, line, queues } = view;
+    let RemoteView { name, address, line, queues, delivered: _, refused: _ } = view;
     let queue = |queue: handfast_machine::RemoteQueueView| v1::RemoteQueue {
         name: queue.name.as_str().to_owned(),
         waiting: queue.waiting,
         on_the_way: queue.on_the_way,
+        oldest_age_ms: queue.oldest.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
+        reason: queue.reason.unwrap_or_default(),
     };
     v1::RemoteState {
         name: name.as_str().to_owned(),

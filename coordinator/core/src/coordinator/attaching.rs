@@ -3,11 +3,11 @@
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{RequestId, ResourceName};
 
-use super::attachment::Link;
+use super::attachment::{Link, is_gone};
 use super::calls::ResourceCall;
 use super::timer::{Timer, backoff};
 use super::{Context, Coordinator};
-use crate::{Answer, CallFailed, RequestRefused, Told};
+use crate::{Answer, CallFailed, RequestRefused, Resource, Told};
 
 impl Coordinator {
     /// The operator says that nobody else uses this database, whatever its row says (P3).
@@ -40,6 +40,18 @@ impl Coordinator {
         }
     }
 
+    /// Records a health check, unless the resource was removed or registered anew meanwhile.
+    pub(super) fn probed(&mut self, resource: &Resource, failure: Option<CallFailed>) {
+        let Some(attachment) = self.attachments.get_mut(&resource.name) else { return };
+        if attachment.resource != *resource || attachment.link != Link::Attached {
+            return;
+        }
+        if failure.is_none() {
+            attachment.problem.take_if(|problem| is_gone(problem));
+        }
+        attachment.outage = failure;
+    }
+
     pub(super) fn attach_again(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
         if self.attachments.get(name).is_some_and(|attachment| attachment.link == Link::Attaching) {
             self.call(cx.out, name, ResourceCall::Attach { adopt: None });
@@ -62,6 +74,7 @@ impl Coordinator {
                 attachment.link = Link::Attached;
                 attachment.adopted |= adopt.is_some();
                 attachment.attach_attempts = 0;
+                attachment.outage = None;
                 // Rows may be left of transactions that ended before this epoch.
                 attachment.markers.due = true;
                 Ok(Answer::Done)

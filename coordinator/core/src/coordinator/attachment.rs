@@ -17,6 +17,8 @@ pub(super) struct Attachment {
     pub slots: Option<u32>,
     /// The failure of the last call, if it failed.
     pub problem: Option<CallFailed>,
+    /// The failure of the last health check, if it failed.
+    pub outage: Option<CallFailed>,
     pub attach_attempts: u32,
     /// The operator said in this epoch that no other directory uses this database (P3).
     pub adopted: bool,
@@ -92,6 +94,7 @@ impl Attachment {
             link: Link::Attaching,
             slots: None,
             problem: None,
+            outage: None,
             attach_attempts: 0,
             adopted: false,
             users: BTreeSet::new(),
@@ -144,7 +147,10 @@ impl Attachment {
                  server uses it, say: handfast resource adopt {name}"
             )),
             Link::Attaching => Some(self.delay()),
-            Link::Attached => self.problem.as_ref().map(CallFailed::to_string).or_else(|| self.strays_text()),
+            Link::Attached => {
+                let failure = self.outage.as_ref().or(self.problem.as_ref());
+                failure.map(CallFailed::to_string).or_else(|| self.strays_text())
+            }
         }
     }
 

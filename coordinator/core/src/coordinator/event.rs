@@ -24,6 +24,11 @@ pub enum Event {
         call: CallId,
         result: Result<Told, CallFailed>,
     },
+    /// The result of the host's periodic health check. It changes the resource's view, and no decision.
+    Probed {
+        resource: Box<Resource>,
+        failure: Option<CallFailed>,
+    },
     Disconnected {
         connection: ConnectionId,
     },

@@ -161,6 +161,10 @@ impl Coordinator {
             Event::Request { caller, ask } => self.request(&mut cx, &caller, ask),
             Event::Applied { proposal, result } => self.applied(&mut cx, proposal, result),
             Event::Called { call, result } => self.called(&mut cx, call, result),
+            Event::Probed { resource, failure } => {
+                self.probed(&resource, failure);
+                Ok(())
+            }
             Event::Disconnected { connection } => {
                 self.disconnected(&mut cx, connection);
                 Ok(())

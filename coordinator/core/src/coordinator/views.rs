@@ -17,7 +17,7 @@ impl Coordinator {
             let attachment = self.attachments.get(&resource.name);
             ResourceView {
                 resource: resource.clone(),
-                attached: attachment.is_some_and(|found| found.link == Link::Attached),
+                attached: attachment.is_some_and(|found| found.link == Link::Attached && found.outage.is_none()),
                 problem: attachment.and_then(super::Attachment::problem_text),
                 in_doubt: cx.state.in_doubt_of(&resource.name),
             }

@@ -49,8 +49,13 @@ impl MysqlMarker {
                 lease.give_back();
                 Ok(Told::Done)
             }
-            // It prepares nothing.
-            Ask::Scan { .. } => Ok(Told::Scanned(Vec::new())),
+            // It prepares nothing. The query makes a scan serve as a health check.
+            Ask::Scan { .. } => {
+                let mut lease = self.sessions.take().await?;
+                lease.session.check_resource(&self.resource).await?;
+                lease.give_back();
+                Ok(Told::Scanned(Vec::new()))
+            }
             Ask::Prepare { .. } => not_its_part("prepare"),
             Ask::Commit { .. } => not_its_part("commit of a prepared branch"),
             Ask::Rollback { .. } => not_its_part("rollback of a prepared branch"),

@@ -37,8 +37,10 @@ impl SqliteMarker {
             }
             Ask::Fence { id } => self.work(move |file, _| fence(file, id)).await,
             Ask::ClearMarkers { from, through } => self.work(move |file, _| clear_markers(file, from, through)).await,
-            // It prepares nothing.
-            Ask::Scan { .. } => Ok(Told::Scanned(Vec::new())),
+            // It prepares nothing. The query makes a scan serve as a health check.
+            Ask::Scan { .. } => {
+                self.work(|file, resource| file.check_resource(resource).map(|()| Told::Scanned(Vec::new()))).await
+            }
             Ask::Prepare { .. } => not_its_part("prepare"),
             Ask::Commit { .. } => not_its_part("commit of a prepared branch"),
             Ask::Rollback { .. } => not_its_part("rollback of a prepared branch"),

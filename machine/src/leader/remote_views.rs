@@ -1,0 +1,63 @@
+//! A remote as operators see it: its connection, its waiting messages, and the reason why they wait.
+
+use std::time::Duration;
+
+use handfast_delivery::{LineView, Phase, UNANSWERED_MAX};
+use handfast_protocol::{DeadLetterReason, RemoteName, Timestamp};
+use handfast_store::StoreError;
+
+use super::Leader;
+use super::remotes::outgoing_of;
+use crate::remotes::{RemoteQueueView, RemoteView};
+use crate::scene::Scene;
+
+/// The reasons with which a remote refuses a message for good.
+const REFUSALS: [DeadLetterReason; 3] =
+    [DeadLetterReason::BadDestinationQueue, DeadLetterReason::AccessDenied, DeadLetterReason::BodyTooLarge];
+
+impl Leader {
+    pub(super) fn view_remote(&self, scene: Scene<'_>, name: &RemoteName) -> Result<RemoteView, StoreError> {
+        let state = &scene.state.queue;
+        let mut line = self.courier.view(name).expect("the courier has every remote");
+        let (mut queues, mut delivered, mut refused) = (Vec::new(), 0, 0);
+        for id in outgoing_of(scene, name) {
+            let (Some(record), Some(outgoing)) = (state.queue(id), state.outgoing(id)) else { continue };
+            let tally = state.tally_of(id);
+            delivered += tally.delivered;
+            refused += REFUSALS.into_iter().map(|reason| tally.dead_lettered(reason)).sum::<u64>();
+            let oldest = if record.messages > 0 { state.oldest(scene.store, &record.name)? } else { None };
+            let reason = match record.settings.closed.to_receives() {
+                true => Some("the outgoing queue is closed to receives"),
+                false => self.courier.backpressure(name, id.0),
+            };
+            queues.push(RemoteQueueView {
+                name: outgoing.name.clone(),
+                waiting: record.messages,
+                on_the_way: state.on_the_way(id),
+                oldest: oldest.map(|arrived| scene.now.since(arrived)),
+                reason: reason.map(str::to_owned),
+            });
+        }
+        if let Some(silence) = silence(scene.now, &line, &queues) {
+            line.problem = Some(format!("it is connected, but has answered no delivery for {} s", silence.as_secs()));
+        }
+        let of_all = match line.phase {
+            Phase::Connected => line.problem.clone(),
+            Phase::Paused => Some("delivery is paused".to_owned()),
+            Phase::Stopped => Some("delivery is stopped".to_owned()),
+            Phase::Away(_) | Phase::Connecting => Some("the remote is not connected".to_owned()),
+        };
+        for queue in &mut queues {
+            queue.reason = of_all.clone().or(queue.reason.take()).filter(|_| queue.waiting > 0);
+        }
+        let address = state.remote(name).map(|remote| remote.address.clone()).unwrap_or_default();
+        Ok(RemoteView { name: name.clone(), address, line, queues, delivered, refused })
+    }
+}
+
+/// The time for which a delivery has been unanswered, if that is too long. Heartbeats do not show a remote whose disk hangs.
+fn silence(now: Timestamp, line: &LineView, queues: &[RemoteQueueView]) -> Option<Duration> {
+    let in_flight = queues.iter().filter(|queue| queue.on_the_way > 0).filter_map(|queue| queue.oldest).max()?;
+    let silence = now.since(line.last_answer?).min(in_flight);
+    (line.under_way > 0 && silence >= UNANSWERED_MAX).then_some(silence)
+}

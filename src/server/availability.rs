@@ -1,0 +1,158 @@
+//! Health checks of resources, and the log lines for each resource or remote that becomes unavailable or returns.
+//!
+//! The coordinator calls an idle last resource hardly ever, so its own calls do not show an outage. Remotes need no check here:
+//! their sessions have heartbeats.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use handfast_coordinator::drivers::Drivers;
+use handfast_coordinator_core::{Answer as Coordinated, Request as Ask, Resource, ResourceView};
+use handfast_machine::{Answer, Event, RemoteAnswer, RemoteRequest, RemoteView, Request};
+use handfast_protocol::{Identity, ResourceName};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{Instant, sleep};
+
+use super::core_thread::{Core, Stopped};
+use super::limits::{HEALTH_CHECK_EVERY, OUTAGE_LOGGED_EVERY};
+
+/// Runs until the core is gone.
+pub async fn watch_availability(core: Core, drivers: Arc<Drivers>) {
+    let (mut probes, mut running) = (JoinSet::new(), BTreeMap::<ResourceName, AbortHandle>::new());
+    let mut outages = Outages::default();
+    loop {
+        sleep(HEALTH_CHECK_EVERY).await;
+        let Ok(identity) = core.identity().await else { return };
+        let (Some(identity), Ok(Some(resources)), Ok(Some(remotes))) =
+            (identity, list_resources(&core).await, list_remotes(&core).await)
+        else {
+            continue;
+        };
+        let seen = resources.iter().map(of_resource).chain(remotes.iter().map(of_remote));
+        for line in outages.update(Instant::now(), seen) {
+            match line {
+                LogLine::Outage(text) => tracing::warn!("{text}"),
+                LogLine::Return(text) => tracing::info!("{text}"),
+            }
+        }
+        // A resource that hangs has one check at a time, and delays no other.
+        while probes.try_join_next().is_some() {}
+        running.retain(|_, probe| !probe.is_finished());
+        for ResourceView { resource, .. } in resources {
+            running
+                .entry(resource.name.clone())
+                .or_insert_with(|| probes.spawn(probe(core.clone(), Arc::clone(&drivers), resource, identity)));
+        }
+    }
+}
+
+/// `None` while the server does not lead.
+pub async fn list_resources(core: &Core) -> Result<Option<Vec<ResourceView>>, Stopped> {
+    Ok(match core.ask(Request::Coordinator(Ask::ListResources)).await? {
+        Ok(Answer::Coordinator(Coordinated::Resources(resources))) => Some(resources),
+        Ok(_) | Err(_) => None,
+    })
+}
+
+/// `None` while the server does not lead.
+pub async fn list_remotes(core: &Core) -> Result<Option<Vec<RemoteView>>, Stopped> {
+    Ok(match core.ask(Request::Remote(RemoteRequest::List)).await? {
+        Ok(Answer::Remote(RemoteAnswer::Remotes(remotes))) => Some(remotes),
+        Ok(_) | Err(_) => None,
+    })
+}
+
+async fn probe(core: Core, drivers: Arc<Drivers>, resource: Resource, identity: Identity) {
+    let failure = match drivers.probe(&resource, identity).await {
+        Some(Ok(())) => None,
+        // The failure may be that of one stale connection, which is closed now.
+        Some(Err(_)) => drivers.probe(&resource, identity).await.and_then(Result::err),
+        None => return,
+    };
+    core.event(Event::Probed { resource: Box::new(resource), failure }).await.ok();
+}
+
+#[derive(Debug)]
+enum Health {
+    Available,
+    /// Such as a remote that is paused, or at its first attempt to connect.
+    Unknown,
+    Unavailable {
+        state: &'static str,
+        problem: String,
+    },
+}
+
+fn of_resource(view: &ResourceView) -> (String, Health) {
+    let health = match view.attached {
+        true => Health::Available,
+        false => Health::Unavailable { state: "unavailable", problem: view.problem.clone().unwrap_or_default() },
+    };
+    (format!("resource {}", view.resource.name), health)
+}
+
+fn of_remote(view: &RemoteView) -> (String, Health) {
+    let health = match view.line.problem.clone() {
+        Some(problem) if view.is_stopped() => Health::Unavailable { state: "stopped", problem },
+        Some(problem) => Health::Unavailable { state: "unreachable", problem },
+        None if view.is_connected() => Health::Available,
+        None => Health::Unknown,
+    };
+    (format!("remote {}", view.name), health)
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum LogLine {
+    Outage(String),
+    Return(String),
+}
+
+/// The outages that the log has reported, each with its state and the time of its last line.
+#[derive(Debug, Default)]
+struct Outages(BTreeMap<String, (&'static str, Instant)>);
+
+impl Outages {
+    /// Returns the lines that are due. Whatever is missing from `seen` was removed, and is forgotten.
+    fn update(&mut self, now: Instant, seen: impl Iterator<Item = (String, Health)>) -> Vec<LogLine> {
+        let (mut before, mut lines) = (std::mem::take(&mut self.0), Vec::new());
+        for (name, health) in seen {
+            let logged = match (health, before.remove(&name)) {
+                (Health::Available, Some(_)) => {
+                    lines.push(LogLine::Return(format!("{name} is available again")));
+                    None
+                }
+                (Health::Unavailable { state, problem }, logged)
+                    if logged.is_none_or(|(was, at)| was != state || now - at >= OUTAGE_LOGGED_EVERY) =>
+                {
+                    lines.push(LogLine::Outage(format!("{name} is {state}: {problem}")));
+                    Some((state, now))
+                }
+                (_, logged) => logged,
+            };
+            self.0.extend(logged.map(|logged| (name, logged)));
+        }
+        lines
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_is_logged_when_it_begins_changes_lasts_and_ends() {
+        let (mut outages, start) = (Outages::default(), Instant::now());
+        let mut look = |at, health| outages.update(at, [("remote r".to_owned(), health)].into_iter());
+        let down = |state| Health::Unavailable { state, problem: "cause".to_owned() };
+        let outage = |state| [LogLine::Outage(format!("remote r is {state}: cause"))];
+        assert_eq!(look(start, Health::Available), []);
+        assert_eq!(look(start, down("unreachable")), outage("unreachable"));
+        assert_eq!(look(start, Health::Unknown), []);
+        assert_eq!(look(start, down("unreachable")), []);
+        assert_eq!(look(start, down("stopped")), outage("stopped"));
+        let later = start + OUTAGE_LOGGED_EVERY;
+        assert_eq!(look(later, down("stopped")), outage("stopped"));
+        assert_eq!(look(later, Health::Available), [LogLine::Return("remote r is available again".to_owned())]);
+        assert_eq!(look(later, Health::Available), []);
+    }
+}
