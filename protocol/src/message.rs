@@ -138,7 +138,7 @@ pub struct Message {
     pub body: Bytes,
     /// The number of failures that the message caused (P22).
     pub attempts: u32,
-    /// The number of consumers that vanished while they held the message (P22).
+    /// How often its consumer disconnected, timed out or failed for an unknown cause (P22, P103).
     pub abandoned: u32,
     /// When the queue manager accepted the send.
     pub sent_at: Timestamp,

@@ -72,7 +72,7 @@ pub fn in_words(reason: DeadLetterReason) -> &'static str {
     match reason {
         DeadLetterReason::ReceiveTimeout => "not received in time",
         DeadLetterReason::MaxAttempts => "failed too often",
-        DeadLetterReason::MaxAbandoned => "its consumers vanished too often",
+        DeadLetterReason::MaxAbandoned => "its consumers failed, timed out or disconnected too often",
         DeadLetterReason::QueueDeleted => "its queue was deleted",
         DeadLetterReason::Rejected => "rejected by a consumer",
         other => other.as_str(),

@@ -58,7 +58,7 @@ impl Facts {
         let mut others = vec![
             ("Priority".to_owned(), properties.priority.get().to_string()),
             ("Failed attempts".to_owned(), message.attempts.to_string()),
-            ("Consumers that vanished".to_owned(), message.abandoned.to_string()),
+            ("Abandoned deliveries".to_owned(), message.abandoned.to_string()),
         ];
         let sender = received.sender().map(|sender| ("Sender".to_owned(), visible(sender)));
         let reply = properties.response_queue.as_ref().map(|queue| ("Answer to".to_owned(), queue.to_string()));

@@ -93,7 +93,7 @@ macro_rules! settings {
 settings! {
     /// A message that has caused so many failures becomes a dead letter (P22).
     1 max_attempts "max-attempts": Count = 5, "Failed attempts that a message itself caused, after which it is a dead letter";
-    /// A message becomes a dead letter when so many consumers have vanished while they had it (P22).
+    /// A message becomes a dead letter when it has been abandoned so many times (P22, P103).
     2 max_abandoned "max-abandoned": Count = 20, "Deliveries that may end with a lost consumer, a timeout or an error of unknown cause, before a message is dead-lettered";
     /// The largest size of all messages of the queue together, with those that open transactions will send.
     3 quota "quota": ByteSize = None, "Refuse messages when the queue has this size, such as 1GiB";

@@ -446,6 +446,7 @@ pub enum BlameWord {
     None,
     Message,
     Reject,
+    Unknown,
 }
 
 /// Rolls back. The body may say that the messages caused the failure.
@@ -468,14 +469,15 @@ pub async fn roll_back(
     gateway.transactions.named(&headers, Some(id), caller.user())?;
     let example = r#"{"blame": "message", "error": "no such customer"}"#;
     let Failure { blame, error } = gateway.intake.order(caller.user(), &headers, body, example).await?;
-    let blame = match blame {
-        BlameWord::None => Blame::None,
-        BlameWord::Message => Blame::Message { error },
-        BlameWord::Reject => Blame::Reject { error },
-    };
     let known = match gateway.transactions.take(id, caller.user()) {
         Ok(working) => {
-            working.end().rollback(blame).await?;
+            let transaction = working.end();
+            match blame {
+                BlameWord::None => drop(transaction.rollback(Blame::None).await?),
+                BlameWord::Message => drop(transaction.rollback(Blame::Message { error }).await?),
+                BlameWord::Reject => drop(transaction.rollback(Blame::Reject { error }).await?),
+                BlameWord::Unknown => transaction.abandon(&error).await?,
+            }
             KnownOutcome::RolledBack { reason: "as asked".to_owned() }
         }
         Err(NotOpen::Unknown) => caller.client().await?.outcome(id).await?,

@@ -24,6 +24,10 @@ pub const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 /// The time of a transaction beyond its receive and its statements: to commit, or to find out whose fault a failure was.
 pub const END_WITHIN: Duration = Duration::from_secs(30);
 
+/// Work at a database that does not answer is given up so long before the transaction times out. The timeout would count against the
+/// message (P103).
+pub const ROLLBACK_WITHIN: Duration = Duration::from_secs(10);
+
 /// The most messages that are remembered because their work was cut off. If there are more, other triggers have
 /// probably taken the oldest ones.
 pub const CUTS_KEPT_MAX: usize = 1_000;

@@ -22,7 +22,9 @@ use crate::aftermath::Aftermath;
 use crate::condition::{Condition, TroubleAt};
 use crate::cuts::{Cuts, Last};
 use crate::error::TriggerError;
-use crate::limits::{END_WITHIN, EXCLUSIVE_WAIT, PAUSE_MAX, PAUSE_MIN, RECEIVE_WAIT, RECEIVE_WAIT_UNTIL_EMPTY};
+use crate::limits::{
+    END_WITHIN, EXCLUSIVE_WAIT, PAUSE_MAX, PAUSE_MIN, RECEIVE_WAIT, RECEIVE_WAIT_UNTIL_EMPTY, ROLLBACK_WITHIN,
+};
 use crate::observer::{Observer, Reporter, WorkerStep};
 use crate::statements::{Limit, Statements};
 use crate::tally::{Summary, Tally, count};
@@ -69,7 +71,11 @@ impl Runner {
     ) -> Result<Runner, TriggerError> {
         let max_attempts = handfast.queue(file.queue.as_str()).await?.max_attempts;
         for queue in file.send.iter().chain(&file.move_to) {
-            handfast.queue(queue.as_str()).await?;
+            match handfast.queue(queue.as_str()).await {
+                // The queue exists, and the user may only send there, as the first sender to a remote's queue does.
+                Err(error) if error.code() == Some(RefusalCode::AccessDenied) => {}
+                found => drop(found?),
+            }
         }
         let database = match file.database {
             Some(database) => Some(statements(&handfast, database).await?),
@@ -218,7 +224,8 @@ impl Runner {
         if last == Some(Last::Cut) {
             transaction.count_cuts();
         }
-        let (left, limit) = (transaction.time_left(), Limit::new(self.timeout, last.is_some()));
+        let left = transaction.time_left().saturating_sub(ROLLBACK_WITHIN);
+        let limit = Limit::new(self.timeout, last.is_some());
         match timeout(left, self.work.carry_out(&mut transaction, &message, limit, reporter)).await {
             Ok(Ok(())) => {
                 let done = self.commit(transaction, &message, reporter).await;

@@ -24,7 +24,7 @@ pub enum Event {
         call: CallId,
         result: Result<Told, CallFailed>,
     },
-    /// The result of the host's periodic health check. It changes the resource's view, and no decision.
+    /// The result of the host's periodic health check. It changes the resource's view and whether timeouts count (P103), and no decision.
     Probed {
         resource: Box<Resource>,
         failure: Option<CallFailed>,

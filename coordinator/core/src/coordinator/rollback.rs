@@ -53,7 +53,8 @@ impl Coordinator {
     /// Whether a resource that the transaction may need is down. If none has joined it yet, it may need any of them: a client
     /// connects to its database first, and a last resource may join with the commit.
     pub fn has_outage(&self, id: GlobalId) -> bool {
-        let is_down = |attachment: &Attachment| attachment.link == Link::Attaching || attachment.problem.is_some();
+        let is_down =
+            |found: &Attachment| found.link == Link::Attaching || found.problem.is_some() || found.outage.is_some();
         let joined: Vec<_> = self.transactions.get(&id).into_iter().flat_map(|live| live.resources()).collect();
         match joined.as_slice() {
             [] => self.attachments.values().any(is_down),
