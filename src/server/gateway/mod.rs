@@ -19,6 +19,7 @@ mod problem;
 mod properties;
 mod queue_settings;
 mod queues;
+mod remotes;
 mod room;
 mod shares;
 mod transactions;
@@ -112,6 +113,7 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(dead_letters::show))
         .routes(routes!(operation::status))
         .routes(routes!(operation::resources))
+        .routes(routes!(remotes::list))
         .routes(routes!(events::events))
         .routes(routes!(description::show))
 }

@@ -1,0 +1,23 @@
+//! The queue managers to which this server delivers.
+
+use axum::Json;
+use handfast_records::RemoteRecord;
+
+use super::Problem;
+use super::caller::Caller;
+use super::description::Refusals;
+use crate::server::wall_clock;
+
+/// Lists the remotes, each with its state and its waiting messages.
+#[utoipa::path(
+    get, path = "/remotes", tag = "operation", operation_id = "listRemotes",
+    responses(
+        (status = OK, description = "The queue managers to which this server delivers", body = Vec<RemoteRecord>),
+        Refusals,
+    ),
+)]
+pub async fn list(caller: Caller) -> Result<Json<Vec<RemoteRecord>>, Problem> {
+    let views = caller.client().await?.remotes().await?;
+    let now = wall_clock();
+    Ok(Json(views.into_iter().map(|view| RemoteRecord::new(view, now)).collect()))
+}
