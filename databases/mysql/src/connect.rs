@@ -18,7 +18,7 @@ use tracing::warn;
 
 use crate::address::{AddressRefused, MysqlAddress};
 use crate::option_file;
-use crate::password::{Login, Lookup, find};
+use crate::password::{Login, PasswordLookup, find};
 use crate::protection::{Mode, Protection};
 use crate::relay::{Greeted, KEEPALIVE, RelayError};
 
@@ -95,7 +95,7 @@ async fn open(
         }
     };
     let login = Login { resource, user, host, port, is_here, has_tls: protection.mode == Mode::Required };
-    let Lookup { password, ignored } = find(secrets, login).await;
+    let PasswordLookup { password, ignored } = find(secrets, login).await;
     let password = password.map(|password| String::from_utf8_lossy(password.as_bytes()).into_owned());
     // The crate would otherwise leave this address for a socket that the server names.
     let opts =

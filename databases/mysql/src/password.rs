@@ -21,26 +21,26 @@ pub struct Login<'a> {
 }
 
 #[derive(Debug, Default)]
-pub struct Lookup {
+pub struct PasswordLookup {
     pub password: Option<Password>,
     pub ignored: Option<PasswordFileIgnored>,
 }
 
 /// The password to connect with. If there is none, the database may not ask for one.
-pub async fn find(secrets: &Secrets, login: Login<'_>) -> Lookup {
+pub async fn find(secrets: &Secrets, login: Login<'_>) -> PasswordLookup {
     if !login.is_here && !login.has_tls {
-        return Lookup::default();
+        return PasswordLookup::default();
     }
     if let Some((password, _)) = secrets.password_for(login.resource, "MYSQL_PWD").filter(|_| login.is_here) {
-        return Lookup { password: Some(password), ignored: None };
+        return PasswordLookup { password: Some(password), ignored: None };
     }
     let text = match secrets.home() {
         Some(home) => read_password_file(home.join(OWN_FILE)).await,
         None => Ok(None),
     };
     match text {
-        Ok(text) => Lookup { password: text.and_then(|text| login.look_up(&text)), ignored: None },
-        Err(ignored) => Lookup { password: None, ignored: Some(ignored) },
+        Ok(text) => PasswordLookup { password: text.and_then(|text| login.look_up(&text)), ignored: None },
+        Err(ignored) => PasswordLookup { password: None, ignored: Some(ignored) },
     }
 }
 
