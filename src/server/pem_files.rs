@@ -19,7 +19,7 @@ const PKCS5: [u8; 8] = [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x05];
 /// The object identifier of PKCS #7, in which PKCS #12 wraps its content too.
 const PKCS7: [u8; 8] = [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x07];
 
-enum Content {
+enum PemOrDer {
     Pem(String),
     Der(Vec<u8>),
 }
@@ -27,12 +27,12 @@ enum Content {
 /// The certificates of a file in their order; at least one.
 pub fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let certificates = match read(file)? {
-        Content::Pem(text) => {
+        PemOrDer::Pem(text) => {
             let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
             all.map_err(|cause| TlsError::Unreadable { file: file.to_owned(), cause })?
         }
-        Content::Der(der) if Certificate::from_der(&der).is_ok() => vec![der.into()],
-        Content::Der(_) => Vec::new(),
+        PemOrDer::Der(der) if Certificate::from_der(&der).is_ok() => vec![der.into()],
+        PemOrDer::Der(_) => Vec::new(),
     };
     if certificates.is_empty() { Err(TlsError::NoCertificate { file: file.to_owned() }) } else { Ok(certificates) }
 }
@@ -41,21 +41,21 @@ pub fn private_key(file: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let content = read(file)?;
     let file = file.to_owned();
     match content {
-        Content::Pem(text)
+        PemOrDer::Pem(text)
             if text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED") =>
         {
             Err(TlsError::EncryptedKey { file })
         }
-        Content::Der(der) if contains(&der, &PKCS5) => Err(TlsError::EncryptedKey { file }),
-        Content::Pem(text) => match PrivateKeyDer::pem_slice_iter(text.as_bytes()).next() {
+        PemOrDer::Der(der) if contains(&der, &PKCS5) => Err(TlsError::EncryptedKey { file }),
+        PemOrDer::Pem(text) => match PrivateKeyDer::pem_slice_iter(text.as_bytes()).next() {
             Some(key) => key.map_err(|cause| TlsError::Unreadable { file, cause }),
             None => Err(TlsError::NoKey { file }),
         },
-        Content::Der(der) => PrivateKeyDer::try_from(der).map_err(|_| TlsError::NoKey { file }),
+        PemOrDer::Der(der) => PrivateKeyDer::try_from(der).map_err(|_| TlsError::NoKey { file }),
     }
 }
 
-fn read(file: &Path) -> Result<Content, TlsError> {
+fn read(file: &Path) -> Result<PemOrDer, TlsError> {
     let bytes = fs::read(file).map_err(|cause| TlsError::Read { file: file.to_owned(), cause })?;
     // PEM is ASCII. All else is a byte order mark, the upper half of UTF-16, or a comment.
     let ascii: String = bytes.iter().filter(|byte| (1..0x80).contains(*byte)).map(|byte| char::from(*byte)).collect();
@@ -63,11 +63,11 @@ fn read(file: &Path) -> Result<Content, TlsError> {
         return Err(TlsError::Archive { file: file.to_owned() });
     }
     if !ascii.contains(BEGIN) {
-        return Ok(Content::Der(bytes));
+        return Ok(PemOrDer::Der(bytes));
     }
     // A block behind other text is commented out, and stays so.
     let separated = ascii.replace(&format!("-----{BEGIN}"), &format!("-----\n{BEGIN}"));
-    Ok(Content::Pem(separated.split(['\r', '\n']).flat_map(|line| [line.trim(), "\n"]).collect()))
+    Ok(PemOrDer::Pem(separated.split(['\r', '\n']).flat_map(|line| [line.trim(), "\n"]).collect()))
 }
 
 fn contains(bytes: &[u8], part: &[u8]) -> bool {

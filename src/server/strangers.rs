@@ -50,7 +50,7 @@ impl Strangers {
         let address = addresses.entry(from).or_insert_with(first);
         address.connections += 1;
         let queues = [Arc::clone(&address.turns), Arc::clone(&self.turns)];
-        let counted = Counted { strangers: self.clone(), from };
+        let counted = AddressCount { strangers: self.clone(), from };
         Some(Stranger::new(Kind::Remote { queues, progress: Arc::clone(&address.progress) }, Some(counted)))
     }
 
@@ -67,12 +67,12 @@ impl Strangers {
 
 /// Counts a connection for its address while it lives.
 #[derive(Debug)]
-struct Counted {
+struct AddressCount {
     strangers: Strangers,
     from: IpAddr,
 }
 
-impl Drop for Counted {
+impl Drop for AddressCount {
     fn drop(&mut self) {
         let mut addresses = lock(&self.strangers.addresses);
         match addresses.get_mut(&self.from) {
@@ -87,7 +87,7 @@ impl Drop for Counted {
 pub struct Stranger {
     kind: Kind,
     /// `None` once it has authenticated.
-    held: Mutex<Option<Held>>,
+    held: Mutex<Option<Slots>>,
 }
 
 #[derive(Debug)]
@@ -103,14 +103,14 @@ enum Kind {
 }
 
 #[derive(Debug)]
-struct Held {
-    _counted: Option<Counted>,
+struct Slots {
+    _counted: Option<AddressCount>,
     turns: Vec<OwnedSemaphorePermit>,
 }
 
 impl Stranger {
-    fn new(kind: Kind, counted: Option<Counted>) -> Stranger {
-        Stranger { kind, held: Mutex::new(Some(Held { _counted: counted, turns: Vec::new() })) }
+    fn new(kind: Kind, counted: Option<AddressCount>) -> Stranger {
+        Stranger { kind, held: Mutex::new(Some(Slots { _counted: counted, turns: Vec::new() })) }
     }
 
     /// Waits until the connection may be served; `None` if that takes too long.
