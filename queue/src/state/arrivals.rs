@@ -155,7 +155,11 @@ impl State {
                 }
                 continue;
             }
-            match target.clone().and_then(|queue| refused.map_or(Ok(queue), Err)) {
+            let judged = match refused {
+                Some(refusal) if target.is_ok() || self.hides_target(&refusal) => Err(refusal),
+                _ => target.clone(),
+            };
+            match judged {
                 Ok(queue) => {
                     let place = |message| self.place_send(overlay, now, OutgoingMessage { queue, ..message });
                     arrived.places.extend(messages.into_iter().map(place));
@@ -173,6 +177,12 @@ impl State {
             records::put(overlay, &Key::Stream(key.clone()), codec::encode_stream(&stream.reached));
         }
         Ok(arrived)
+    }
+
+    /// Whether the leader's refusal stands although the queue is missing. Its text does not tell whether the queue exists (S7).
+    fn hides_target(&self, refusal: &Refusal) -> bool {
+        const SINCE_LEVEL: u16 = 8;
+        self.level >= SINCE_LEVEL && refusal.reason == DeadLetterReason::BadDestinationQueue
     }
 
     /// The queue of that name, or why no message can come there.

@@ -144,9 +144,9 @@ impl Groups {
 }
 
 impl State {
-    /// Sets the feature level that is in force. Entries of an earlier level give the state that they gave then (P31).
-    pub fn set_level(&mut self, level: u16) {
-        self.grouping = if level >= Grouping::VALUES_LEVEL { Grouping::Values } else { Grouping::Numbers };
+    /// The grouping of messages that are dead-lettered now.
+    pub(super) fn grouping(&self) -> Grouping {
+        if self.level >= Grouping::VALUES_LEVEL { Grouping::Values } else { Grouping::Numbers }
     }
 
     /// The groups of the dead letters, and the number of letters that are in none because they died before this version.

@@ -179,7 +179,7 @@ impl State {
         let entry = self.queues.get(key.queue).expect("the message was counted in it just above");
         let queue = entry.record.name.whole().into_owned();
         let to = self.queue_of_letters(key.queue, &message);
-        let grouping = self.grouping;
+        let grouping = self.grouping();
         let grave = self.shift(overlay, key, message, to.unwrap_or(QueueId::DEAD_LETTER), |message| {
             if message.dead_letter.is_none() {
                 message.group_by(grouping, &status.error);

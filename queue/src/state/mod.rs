@@ -51,7 +51,7 @@ pub use producers::ProducerPlace;
 use crate::command::RemovalFate;
 use crate::limits::QUEUES_MAX;
 use crate::remote::RemoteCommand;
-use crate::{Command, Done, Grouping, MessageKey, QueueId, Refused};
+use crate::{Command, Done, MessageKey, QueueId, Refused};
 use arrivals::Arrivals;
 use branches::PreparedBranches;
 use groups::Groups;
@@ -71,8 +71,8 @@ pub struct State {
     staging: Staging,
     producers: Producers,
     groups: Groups,
-    /// For messages that are dead-lettered from now on. The host sets it after [`State::open`], by [`State::set_level`].
-    grouping: Grouping,
+    /// The feature level in force. The host sets it after [`State::open`].
+    level: u16,
     once: OnceIds,
     outgoing: OutgoingQueues,
     arrivals: Arrivals,
@@ -100,7 +100,7 @@ impl State {
             staging,
             producers,
             groups,
-            grouping: Grouping::Numbers,
+            level: 0,
             once,
             outgoing,
             arrivals,
@@ -108,6 +108,11 @@ impl State {
             letter_queues,
             first_time,
         })
+    }
+
+    /// Sets the feature level in force. Entries of an earlier level give the state that they gave then (P31).
+    pub fn set_level(&mut self, level: u16) {
+        self.level = level;
     }
 
     /// A new leadership begins (P2). Drops the staged data that no prepared branch owns (P26). The first one creates the
