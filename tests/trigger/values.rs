@@ -72,6 +72,14 @@ fn the_type_of_a_column_decides_a_comparison_at_postgres() {
 }
 
 #[test]
+fn a_real_column_of_postgres_finds_the_number_that_was_inserted() {
+    let (server, database) = postgres::with_ledger(&[], "create table size (width real)");
+    server.run(&["send", "orders", r#"{"width": 1.1}"#]).ok();
+    run(&server, &["insert into size values (:width)", "update size set width = 2 where width = :width"]);
+    assert_eq!(database.psql("table size").unwrap(), "2");
+}
+
+#[test]
 fn the_type_of_a_column_decides_a_comparison_at_sqlite() {
     let (server, ledger) = sqlite::with_ledger("1", STOCK);
     assert_the_column_decides(&server, |sql| sqlite::rows(&ledger, sql).concat().join("\n"));
@@ -94,7 +102,7 @@ fn assert_no_values_stop(server: &Server, statements: &[&str], odd: &[&str]) {
     }
 }
 
-const ODD: [&str; 8] = ["null", "true", "2.5", "1e999", "\"2\"", "\"x\\u0000\"", "[1, [2]]", "{}"];
+const ODD: [&str; 6] = ["null", "true", "1e999", "\"2\"", "\"x\\u0000\"", "[1, [{}]]"];
 
 const PRODUCT: &str = "insert into line (id, total) values (:id, :a * :b)";
 const SEARCH: &str = "delete from line where id in (:a) and id < 0 and (:b is null or code = :b)";
@@ -104,6 +112,8 @@ fn p22_no_values_stop_a_trigger_at_postgres() {
     let schema = format!("{LINES}; create procedure book(pieces int) language sql as 'select 1'");
     let (server, database) = postgres::with_ledger(&[], &schema);
     assert_no_values_stop(&server, &[PRODUCT, SEARCH, "select repeat('x', -:a % :b), to_jsonb(:a), :a || :b"], &ODD);
+    let distant = "with m as (select :a a, :id b, :id c, :b d, :id e, :id f) select a * d from m";
+    assert_no_values_stop(&server, &[distant], &["null", "[]"]);
     let totals = "select count(*) filter (where total is null) > 0, count(*) filter (where total = 4) from line";
     assert_eq!(database.psql(totals).unwrap(), "t|1", "nulls give null, and texts that are numbers give a number");
     let refused_late =

@@ -23,7 +23,7 @@ pub const QUERIES_KEPT_MAX: usize = 1_000;
 
 /// The search for the types of a statement's parameters ends after this many refusals. Each is a round trip, and a line in the
 /// database's log.
-pub const TYPINGS_TRIED_MAX: usize = 500;
+pub const TYPINGS_TRIED_MAX: usize = 1_000;
 
 /// One step of that search gives another type to this many parameters, such as the arguments of a function.
 pub const RETYPED_AT_ONCE_MAX: usize = 32;

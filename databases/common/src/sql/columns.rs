@@ -86,7 +86,11 @@ impl Outline<'_> {
                 (column, _) => {
                     let column =
                         column.map(|(used, column)| (if is_indirect { ColumnUse::Indirect } else { used }, column));
-                    return TypeContext { column, is_pattern, is_alternative: is_indirect || self.is_united(&value) };
+                    return TypeContext {
+                        column,
+                        is_pattern,
+                        is_alternative: is_indirect || self.has_alternatives(&value),
+                    };
                 }
             }
         }
@@ -144,9 +148,11 @@ impl Outline<'_> {
         (is_whole && items[..position].iter().all(|item| self.word_before(item.end) != "*")).then_some(position)
     }
 
-    fn is_united(&self, value: &Span) -> bool {
+    /// Whether the value is an argument of `NULLIF`, or a result of one side of a `UNION`.
+    fn has_alternatives(&self, value: &Span) -> bool {
         let level = self.content(self.parent(value.start));
-        self.position_in_select(value).is_some() && self.find(level, &["UNION"]).is_some()
+        self.position_in_list(value).is_some_and(|(open, _)| self.word_before(open) == "NULLIF")
+            || self.position_in_select(value).is_some() && self.find(level, &["UNION"]).is_some()
     }
 
     fn stored_in(&self, value: &Span) -> Option<ColumnSource> {

@@ -1,6 +1,7 @@
 //! Looks up the types of the columns that a trigger's values are stored in or compared with.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use handfast_database::Fault;
 use handfast_database::sql::{ColumnSource, Statement};
@@ -19,12 +20,12 @@ const ARGUMENTS: &str = "\
 /// The recent answers of one session. A column that was not found has no type, and its value acts as a literal.
 #[derive(Debug, Default)]
 pub struct ColumnTypes {
-    found: BTreeMap<Lookup, Vec<Column>>,
+    found: BTreeMap<TypeQuery, Vec<Column>>,
     since: Option<Instant>,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Lookup {
+enum TypeQuery {
     Query(String),
     Table(String),
     Procedure(Option<String>, String),
@@ -53,20 +54,19 @@ impl ColumnTypes {
     /// Asks for the columns of the statement that are not known. It fails only if a later try may succeed.
     pub async fn look_up(&mut self, conn: &mut Conn, statement: &Statement) -> Result<(), Error> {
         for (_, source) in statement.places.iter().filter_map(|place| place.context.column.as_ref()) {
-            let lookup = Lookup::of(source);
-            if !self.found.contains_key(&lookup) {
-                let columns = match lookup.run(conn).await {
+            if let Entry::Vacant(unknown) = self.found.entry(TypeQuery::of(source)) {
+                let columns = match unknown.key().run(conn).await {
                     Err(error) if of_mysql(&error, StatementStage::Read) == Fault::Statement => Vec::new(),
                     columns => columns?,
                 };
-                self.found.insert(lookup, columns);
+                unknown.insert(columns);
             }
         }
         Ok(())
     }
 
     pub fn get(&self, source: &ColumnSource) -> Option<ColumnType> {
-        let mut columns = self.found.get(&Lookup::of(source))?.iter();
+        let mut columns = self.found.get(&TypeQuery::of(source))?.iter();
         let column = match source {
             ColumnSource::Query(_) => columns.next(),
             ColumnSource::Named { column, .. } => {
@@ -81,26 +81,26 @@ impl ColumnTypes {
     }
 }
 
-impl Lookup {
-    fn of(source: &ColumnSource) -> Lookup {
+impl TypeQuery {
+    fn of(source: &ColumnSource) -> TypeQuery {
         match source {
-            ColumnSource::Query(query) => Lookup::Query(query.clone()),
-            ColumnSource::Named { table, .. } | ColumnSource::Numbered { table, .. } => Lookup::Table(table.clone()),
-            ColumnSource::Argument { schema, procedure, .. } => Lookup::Procedure(schema.clone(), procedure.clone()),
+            ColumnSource::Query(query) => TypeQuery::Query(query.clone()),
+            ColumnSource::Named { table, .. } | ColumnSource::Numbered { table, .. } => TypeQuery::Table(table.clone()),
+            ColumnSource::Argument { schema, procedure, .. } => TypeQuery::Procedure(schema.clone(), procedure.clone()),
         }
     }
 
     async fn run(&self, conn: &mut Conn) -> Result<Vec<Column>, Error> {
         let rows: Vec<Row> = match self {
-            Lookup::Query(query) => {
+            TypeQuery::Query(query) => {
                 let prepared = conn.prep(query).await?;
                 let kind = prepared.columns().first().and_then(|column| ColumnType::of_result(column.column_type()));
                 // The driver would answer from its cache the next time.
                 conn.close(prepared).await?;
                 return Ok(vec![Column { name: String::new(), kind, is_visible: true }]);
             }
-            Lookup::Table(table) => conn.query(format!("SHOW COLUMNS FROM {table}")).await?,
-            Lookup::Procedure(schema, name) => conn.exec(ARGUMENTS, (schema.clone(), name.clone())).await?,
+            TypeQuery::Table(table) => conn.query(format!("SHOW COLUMNS FROM {table}")).await?,
+            TypeQuery::Procedure(schema, name) => conn.exec(ARGUMENTS, (schema.clone(), name.clone())).await?,
         };
         Ok(rows.iter().map(Column::of).collect())
     }

@@ -85,7 +85,9 @@ impl ColumnType {
     fn convert_number(self, given: &str, used: ColumnUse) -> Result<Option<Written>, Unfit> {
         let truth = ["false", "true"].iter().position(|word| given.eq_ignore_ascii_case(word));
         if let (ColumnType::Boolean | ColumnType::Bit, Some(truth)) = (self, truth) {
-            return Ok(Some(Written::parameter(truth.into())));
+            // In NULLIF(:paid, '') the number 0 would equal the empty text.
+            let is_text = self == ColumnType::Boolean && used == ColumnUse::Indirect;
+            return Ok(Some(Written::parameter(if is_text { text(&truth.to_string()) } else { truth.into() })));
         }
         match (self, used, decimal(given)) {
             (ColumnType::Float, ColumnUse::Compared, Some(exact)) => {

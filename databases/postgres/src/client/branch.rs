@@ -160,8 +160,8 @@ impl PostgresBranch {
         Some(self.try_prepare(sql).await?.is_ok())
     }
 
-    /// The same, with the database's refusal.
-    pub(crate) async fn try_prepare(&mut self, sql: &str) -> Option<Result<(), Box<DbError>>> {
+    /// The same, with the prepared statement or the database's refusal.
+    pub(crate) async fn try_prepare(&mut self, sql: &str) -> Option<Result<Statement, Box<DbError>>> {
         if !self.is_due || self.first_failure().is_some() || check(Dialect::Postgres, sql) != Ok(Nature::Rows) {
             return None;
         }
@@ -169,7 +169,7 @@ impl PostgresBranch {
         let prepared = self.connection_mut().statement(sql).await;
         self.is_running = false;
         match prepared {
-            Ok(_) => Some(Ok(())),
+            Ok(statement) => Some(Ok(statement)),
             Err(error) => error.as_db_error().map(|said| Err(Box::new(said.clone()))),
         }
     }

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use handfast_database::Bound;
-use handfast_database::sql::Statement;
 
 use super::literal::Literal;
 use super::query::{Form, Query};
-use super::search::search;
+use super::search::TypeSearch;
 use crate::client::PostgresBranch;
 use crate::limits::QUERIES_KEPT_MAX;
 
@@ -36,7 +35,8 @@ impl Queries {
         if literals.is_empty() {
             return (self.keep(bound, query(Form::Inferred), literals.clone()), false);
         }
-        match choose(branch, bound.statement, &literals).await {
+        let chosen = TypeSearch::new(branch, bound.statement, &literals).choose().await;
+        match chosen {
             Some(query) => (self.keep(bound, query, literals), false),
             None => (Arc::new(query(Form::Inferred)), false),
         }
@@ -65,24 +65,4 @@ impl Queries {
     fn kept(&self) -> MutexGuard<'_, Kept> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// Prefers the types of the literals, then as few changes to them as possible. If all types are inferred, two numbers are compared as texts.
-async fn choose(branch: &mut PostgresBranch, statement: &Statement, literals: &[Literal]) -> Option<Query> {
-    for query in Form::TYPED.map(|form| Query::new(statement, form, literals)) {
-        if branch.can_prepare(&query.sql).await? {
-            return Some(query);
-        }
-    }
-    for start in [Form::Typed, Form::TypedTexts] {
-        if let Some(query) = search(branch, statement, literals, start).await {
-            return Some(query);
-        }
-    }
-    for query in Form::INFERRED.map(|form| Query::new(statement, form, literals)) {
-        if branch.can_prepare(&query.sql).await? {
-            return Some(query);
-        }
-    }
-    None
 }

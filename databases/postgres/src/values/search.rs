@@ -1,14 +1,16 @@
 //! Searches for types with which PostgreSQL can prepare a statement, when it refuses those of a message's values: a number is compared
 //! with a text column, or two nulls are multiplied.
 //!
-//! Only the parameters near the error get other types, so the rest of the statement keeps its meaning. The types are those that another
-//! message's values could have. So if the search succeeds, the statement is right, and a value that does not fit is the message's fault.
+//! Only the parameters that cause the error get other types, so the rest of the statement keeps its meaning. The types are those that
+//! another message's values could have. So if the search succeeds, the statement is right, and a value that does not fit is the
+//! message's fault.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use handfast_database::sql::Statement;
+use handfast_database::sql::{ColumnUse, Statement};
 use tokio_postgres::error::{DbError, ErrorPosition, SqlState};
+use tokio_postgres::types::Type;
 
 use super::literal::Literal;
 use super::query::{Form, Query, Typing};
@@ -30,32 +32,130 @@ const OF_TYPES: [SqlState; 8] = [
     SqlState::INVALID_TEXT_REPRESENTATION,
 ];
 
-/// Searches depth first from the types of `start`. An error at a new position counts as progress.
-pub async fn search(
-    branch: &mut PostgresBranch,
-    statement: &Statement,
-    literals: &[Literal],
-    start: Form,
-) -> Option<Query> {
-    let mut pending = vec![Typing::new(statement, start, literals)];
-    let (mut tried, mut positions) = (BTreeSet::new(), BTreeSet::new());
-    while let Some(typing) = pending.pop().filter(|_| tried.len() < TYPINGS_TRIED_MAX) {
-        let query = Query::with_typing(statement, &typing, literals);
-        if !tried.insert(query.sql.clone()) {
-            continue;
+/// The search for one statement and the literals of one message.
+pub struct TypeSearch<'a> {
+    branch: &'a mut PostgresBranch,
+    statement: &'a Statement,
+    literals: &'a [Literal],
+    refusals: usize,
+}
+
+/// A refusal to prepare a statement.
+#[derive(Debug, PartialEq, Eq)]
+struct Refused {
+    code: SqlState,
+    position: Option<(usize, usize)>,
+    message: String,
+}
+
+impl<'a> TypeSearch<'a> {
+    pub fn new(branch: &'a mut PostgresBranch, statement: &'a Statement, literals: &'a [Literal]) -> TypeSearch<'a> {
+        TypeSearch { branch, statement, literals, refusals: 0 }
+    }
+
+    /// Prefers the types of the literals, then as few changes to them as possible. Inference comes last: it compares two numbers as texts.
+    pub async fn choose(&mut self) -> Option<Query> {
+        let mut found = self.first_of(&Form::TYPED).await;
+        for start in [Form::Typed, Form::TypedTexts] {
+            if found.is_none() {
+                found = self.repair(start).await;
+            }
         }
-        let Err(error) = branch.try_prepare(&query.sql).await? else { return Some(query) };
-        if [SqlState::GROUPING_ERROR, SqlState::INVALID_COLUMN_REFERENCE].contains(error.code()) {
-            pending.push(Typing { is_shared: true, ..typing });
-        } else if OF_TYPES.contains(error.code()) {
-            let position = position(&query, &error);
-            if positions.insert(position) {
-                let changes = changes(position.map(|(next, _)| next), statement.places.len());
+        if found.is_none() {
+            found = self.first_of(&Form::INFERRED).await;
+        }
+        let typing = self.with_reals(found?).await;
+        Some(Query::with_typing(self.statement, &typing, self.literals))
+    }
+
+    async fn first_of(&mut self, forms: &[Form]) -> Option<Typing> {
+        self.refusals = 0;
+        for form in forms {
+            let typing = Typing::new(self.statement, *form, self.literals);
+            if self.prepare(&typing).await?.is_ok() {
+                return Some(typing);
+            }
+        }
+        None
+    }
+
+    /// Searches depth first from the types of `start`. An error at a new position counts as progress.
+    async fn repair(&mut self, start: Form) -> Option<Typing> {
+        self.refusals = 0;
+        let mut pending = vec![Typing::new(self.statement, start, self.literals)];
+        let (mut tried, mut positions, mut unsolved) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+        loop {
+            let Some(typing) = pending.pop() else {
+                let (typing, refused) = unsolved.pop()?;
+                pending = self.distant_changes(&typing, &refused).await?;
+                continue;
+            };
+            if !tried.insert(Query::with_typing(self.statement, &typing, self.literals).sql) {
+                continue;
+            }
+            let Err(refused) = self.prepare(&typing).await? else { return Some(typing) };
+            if [SqlState::GROUPING_ERROR, SqlState::INVALID_COLUMN_REFERENCE].contains(&refused.code) {
+                pending.push(Typing { is_shared: true, ..typing });
+            } else if OF_TYPES.contains(&refused.code) && positions.insert(refused.position) {
+                let changes = changes(refused.position.map(|(next, _)| next), self.statement.places.len());
                 pending.extend(changes.into_iter().rev().map(|(places, declared)| typing.with(places, declared)));
+                unsolved.insert(0, (typing, refused));
             }
         }
     }
-    None
+
+    /// A value can reach the error from afar, as a column of a subquery. Its parameter is one whose type changes the error's text.
+    /// The most promising change is the last.
+    async fn distant_changes(&mut self, typing: &Typing, refused: &Refused) -> Option<Vec<Typing>> {
+        let (mut singles, mut joint) = (Vec::new(), Vec::new());
+        for declared in TYPES.into_iter().rev() {
+            let mut all = typing.clone();
+            for place in (0..typing.declared.len()).filter(|place| typing.declared[*place] != declared) {
+                let single = typing.with(place..place + 1, declared);
+                match self.prepare(&single).await? {
+                    Err(other) if other == *refused => {}
+                    Err(other) if other.position == refused.position => all.declared[place] = declared,
+                    _ => singles.push(single),
+                }
+            }
+            joint.push(all);
+        }
+        Some([singles, joint].concat())
+    }
+
+    /// PostgreSQL compares a `real` column with a `numeric` in double precision, where the column's 1.1 is not 1.1.
+    async fn with_reals(&mut self, mut typing: Typing) -> Typing {
+        self.refusals = 0;
+        let statement = self.statement;
+        for (index, place) in statement.places.iter().enumerate() {
+            if typing.declared[index] == Some("numeric")
+                && matches!(place.context.column, Some((ColumnUse::Compared, _)))
+            {
+                let inferred = typing.with(index..index + 1, None);
+                let number = Query::with_typing(statement, &inferred, self.literals).places[index].number;
+                if matches!(self.prepare(&inferred).await, Some(Ok(types)) if types.get(number - 1) == Some(&Type::FLOAT4))
+                {
+                    typing = inferred;
+                }
+            }
+        }
+        typing
+    }
+
+    /// The types of the parameters as PostgreSQL prepares them. `None` if it cannot be asked, or has refused too often.
+    async fn prepare(&mut self, typing: &Typing) -> Option<Result<Vec<Type>, Refused>> {
+        if self.refusals >= TYPINGS_TRIED_MAX {
+            return None;
+        }
+        let query = Query::with_typing(self.statement, typing, self.literals);
+        let prepared = self.branch.try_prepare(&query.sql).await?;
+        self.refusals += usize::from(prepared.is_err());
+        Some(prepared.map(|prepared| prepared.params().to_vec()).map_err(|error| Refused {
+            code: error.code().clone(),
+            position: position(&query, &error),
+            message: error.message().to_owned(),
+        }))
+    }
 }
 
 /// The position of an error, in terms that do not depend on the types: the next parameter, and the bytes up to it.
