@@ -18,6 +18,9 @@ use super::{CommandError, Ended, Options, OutputFormat, terminal};
 /// Interval at which the bar's progress is read from a queue that is being emptied.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
+const LIST_COLUMNS: &[&str] =
+    &["name", "messages", "bytes", "locked", "in_doubt", "max_attempts", "full", "scheduled", "journaled"];
+
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -155,21 +158,7 @@ impl Args {
                 let listed = views.into_iter().filter(|queue| is_behind(&queue.name) && is_of_type(queue));
                 let records: Vec<QueueRecord> =
                     listed.take(count.unwrap_or(usize::MAX)).map(QueueRecord::from).collect();
-                print_list(
-                    output,
-                    &records,
-                    &[
-                        "name",
-                        "messages",
-                        "bytes",
-                        "locked",
-                        "in_doubt",
-                        "max_attempts",
-                        "full",
-                        "scheduled",
-                        "journaled",
-                    ],
-                )?;
+                print_list(output, &records, LIST_COLUMNS)?;
             }
             Action::Show { queue } => {
                 print_one(output, &QueueRecord::from(existing(&handfast, &queue).await?))?;

@@ -38,10 +38,10 @@ fn queues_are_created_listed_and_shown() {
     assert_eq!(shown["oldest_at"].take().as_str().unwrap().len(), "2026-01-01T00:00:00.000Z".len());
     assert_eq!(plain(shown), queue("Orders", 1, 5, Some(3)));
     let table = "\
-NAME         MESSAGES  BYTES  LOCKED  IN DOUBT  MAX ATTEMPTS  FULL
-dead-letter  0         0      0       0         -             no
-Orders       1         5      0       0         3             no
-shipments    0         0      0       0         5             no
+NAME         MESSAGES  BYTES  LOCKED  IN DOUBT  MAX ATTEMPTS  FULL  SCHEDULED  JOURNALED
+dead-letter  0         0      0       0         -             no    0          0
+Orders       1         5      0       0         3             no    0          0
+shipments    0         0      0       0         5             no    0          0
 ";
     assert_eq!(server.run(&["queue", "list"]).ok(), table);
     let shown = server.run(&["queue", "show", "shipments"]);
@@ -52,6 +52,8 @@ messages          0
 bytes             0
 locked            0
 in doubt          0
+scheduled         0
+journaled         0
 max attempts      5
 max abandoned     20
 waiting receives  0

@@ -77,6 +77,12 @@ fn a_message_moves_on_in_one_transaction() {
     let back = ask(&server, "GET /v1/queues/orders/messages", "").json();
     assert_eq!(back[0]["attempts"], 1, "P22");
     assert_eq!(ask(&server, &format!("POST /v1/transactions/{id}/commit"), "").refused(409).0, "ROLLED_BACK");
+
+    let id = ask(&server, "POST /v1/queues/orders/receive?wait=20s", "").header("handfast-transaction").unwrap().to_owned();
+    ask(&server, &format!("DELETE /v1/transactions/{id}"), r#"{"blame": "unknown", "error": "KeyError"}"#);
+    until("the message is back", || server.bodies("orders") == ["2"]);
+    let back = ask(&server, "GET /v1/queues/orders/messages", "").json();
+    assert_eq!([&back[0]["attempts"], &back[0]["abandoned"]], [1, 1], "P103");
 }
 
 #[test]
@@ -89,6 +95,7 @@ fn a_transaction_that_nobody_ends_goes_back() {
     let own = format!("handfast-transaction: {id}\r\n");
     assert_eq!(ask_with(&server, "POST /v1/queues/orders/receive", &own, b"").json()["body"], "1");
     until("the message is back", || server.bodies("orders") == ["1"]);
+    assert_eq!(ask(&server, "GET /v1/queues/orders/messages", "").json()[0]["abandoned"], 1, "P103");
     let sessions = || server.run(&["status", "--output", "json"]).json()["gauges"][0]["value"].clone();
     until("its session has ended", || sessions() == 1);
     let (code, detail) = ask(&server, &format!("POST /v1/transactions/{id}/commit"), "").refused(409);
