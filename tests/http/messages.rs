@@ -78,7 +78,8 @@ fn a_message_moves_on_in_one_transaction() {
     assert_eq!(back[0]["attempts"], 1, "P22");
     assert_eq!(ask(&server, &format!("POST /v1/transactions/{id}/commit"), "").refused(409).0, "ROLLED_BACK");
 
-    let id = ask(&server, "POST /v1/queues/orders/receive?wait=20s", "").header("handfast-transaction").unwrap().to_owned();
+    let id =
+        ask(&server, "POST /v1/queues/orders/receive?wait=20s", "").header("handfast-transaction").unwrap().to_owned();
     ask(&server, &format!("DELETE /v1/transactions/{id}"), r#"{"blame": "unknown", "error": "KeyError"}"#);
     until("the message is back", || server.bodies("orders") == ["2"]);
     let back = ask(&server, "GET /v1/queues/orders/messages", "").json();
