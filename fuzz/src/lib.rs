@@ -6,6 +6,7 @@
 //! The targets do not test the meaning of valid input. The tests beside the code that reads it do.
 
 mod again;
+pub mod certificate;
 mod draws;
 pub mod import;
 pub mod log_entry;
@@ -30,6 +31,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "log_entry", check: log_entry::check, mutations: 100_000 },
     Target { name: "wire", check: wire::check, mutations: 100_000 },
     Target { name: "names", check: names::check, mutations: 100_000 },
+    Target { name: "certificate", check: certificate::check, mutations: 5_000 },
     Target { name: "import", check: import::check, mutations: 20_000 },
     Target { name: "trigger", check: trigger::check, mutations: 20_000 },
     Target { name: "schedule", check: schedule::check, mutations: 500 },

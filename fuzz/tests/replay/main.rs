@@ -57,6 +57,11 @@ fn names() {
 }
 
 #[test]
+fn certificate() {
+    replay("certificate");
+}
+
+#[test]
 fn import() {
     replay("import");
 }

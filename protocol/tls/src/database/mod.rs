@@ -11,6 +11,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use rustls::pki_types::{ServerName, UnixTime};
 use rustls::sign::SingleCertAndKey;
 use rustls::version::{TLS12, TLS13};
 use rustls::{AlertDescription, ClientConfig, Error};
@@ -91,4 +92,16 @@ pub fn explain_handshake(error: io::Error) -> io::Error {
         _ => return crate::plain(error),
     };
     io::Error::new(io::ErrorKind::InvalidData, format!("{error}: {remedy}"))
+}
+
+/// For the fuzz target: verifies `server` against `root` and `list` as a handshake with `localhost` does. `None`: `server` or `root`
+/// is no certificate.
+#[doc(hidden)]
+pub fn verify_der(server: &[u8], root: &[u8], list: &[u8], now: UnixTime) -> Option<Result<(), String>> {
+    let parse = |der: &[u8]| certificate::Certificate::parse(&der.into()).ok();
+    let revocation_lists = revocation::RevocationList::parse(list).into_iter().collect();
+    let checks =
+        chain::Checks { roots: [parse(root)?].into(), roots_from: String::new(), revocation_lists, checks_name: true };
+    let host = ServerName::try_from("localhost").ok()?;
+    Some(checks.verify(&parse(server)?, &[], &host, now, provider().signature_verification_algorithms.all))
 }
