@@ -34,7 +34,7 @@ fn signed_content(certificate: &[u8]) -> Option<&[u8]> {
 
 fn header_and_length(der: &[u8]) -> Option<(usize, usize)> {
     match *der {
-        [_, length @ ..0x80, ..] => Some((2, length.into())),
+        [_, length @ 0..=0x7F, ..] => Some((2, length.into())),
         [_, 0x81, length, ..] => Some((3, length.into())),
         [_, 0x82, high, low, ..] => Some((4, u16::from_be_bytes([high, low]).into())),
         _ => None,

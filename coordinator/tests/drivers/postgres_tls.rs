@@ -115,7 +115,12 @@ async fn certificates_are_accepted_and_refused_as_by_psql() {
     for issuer in ["lower", "too-deep", "ended", "leaf", "limited", "other"] {
         files.issue(&format!("of-{issuer}"), "127.0.0.1", issuer, 2, "");
     }
-    let table: [(&[&str], &str, &str); 15] = [
+    let bundle = ["too-deep", "lower", "upper", "ca"]
+        .map(|name| fs::read_to_string(files.path(&format!("{name}.pem"))).unwrap());
+    files.write("bundle.pem", &bundle.concat());
+    let table: [(&[&str], &str, &str); 17] = [
+        (&["of-lower"], "bundle", "encrypted"),
+        (&["of-too-deep"], "bundle", "shorten the chain"),
         (&["named"], "ca", "encrypted"),
         (&["flagged"], "ca", "encrypted"),
         (&["own"], "own", "encrypted"),

@@ -72,7 +72,7 @@ impl TlsOptions {
         is_ours
     }
 
-    /// Adds the options of the files where the address has none. A section that names another host or port does not count.
+    /// Adds the options of the files where the address has none. A section that names another host or port in its file does not count.
     pub fn with_files(
         &self,
         entries: &[(PathBuf, Entry)],
@@ -80,16 +80,18 @@ impl TlsOptions {
         host: &str,
         port: u16,
     ) -> TlsOptions {
-        let is_for_server = |section: &str| {
-            let value = |name| value_of(entries.iter().map(|(_, entry)| entry), section, name);
+        let is_for_server = |file: &PathBuf, section: &str| {
+            let of_file = || entries.iter().filter(|(other, _)| other == file).map(|(_, entry)| entry);
+            let value = |name| value_of(of_file(), section, name);
             let is_host = |named: &str| named.eq_ignore_ascii_case(host) || is_host_here(named) && is_host_here(host);
             value("host").is_none_or(is_host) && value("port").is_none_or(|named| named == port.to_string())
         };
         let mut options = TlsOptions::default();
         for sections in [&SECTIONS[..], &[&format!("client_{resource}")]] {
-            let sections: Vec<_> = sections.iter().filter(|section| is_for_server(section)).collect();
             for (file, entry) in entries {
-                if sections.iter().any(|section| section.eq_ignore_ascii_case(&entry.section)) {
+                if sections.iter().any(|section| section.eq_ignore_ascii_case(&entry.section))
+                    && is_for_server(file, &entry.section)
+                {
                     options.set(&entry.name, entry.value.as_deref(), Some(file.clone()));
                 }
             }
@@ -222,6 +224,15 @@ mod tests {
         let options = address.tls.with_files(&entries, &ResourceName::new("ledger").unwrap(), "db", 3306);
         let Protection { mode, tls } = options.protection().map_err(|refused| refused.option)?;
         Ok((mode, tls.verification.map(|verification| verification.checks_name)))
+    }
+
+    #[test]
+    fn the_port_in_one_file_does_not_cancel_the_options_of_another() {
+        let files = [("system.cnf", "[client]\nport=3306"), ("own.cnf", "[client]\nssl")];
+        let of_file = |(file, text)| parse(text).into_iter().map(move |entry| (PathBuf::from(file), entry));
+        let entries: Vec<_> = files.into_iter().flat_map(of_file).collect();
+        let options = TlsOptions::default().with_files(&entries, &ResourceName::new("ledger").unwrap(), "db", 3307);
+        assert_eq!(options.protection().unwrap().mode, Mode::Required);
     }
 
     #[test]

@@ -10,7 +10,8 @@ pub struct TypeContext {
     pub column: Option<(ColumnUse, ColumnSource)>,
     /// It is the pattern of `LIKE`.
     pub is_pattern: bool,
-    /// It is one of several possible results, as in `COALESCE`, `CASE` or `UNION`.
+    /// It is one of several possible results, as in `COALESCE`, `CASE` or `UNION`, and is not compared with the others, as in
+    /// `GREATEST`.
     pub is_alternative: bool,
 }
 
@@ -70,7 +71,7 @@ const BEFORE_OPERAND: [&str; 17] = [
 impl Outline<'_> {
     /// The context of the parameter at this token.
     pub fn type_context(&self, at: usize) -> TypeContext {
-        let (mut value, mut is_indirect) = (at..at + 1, false);
+        let (mut value, mut is_indirect, mut is_ranked) = (at..at + 1, false, false);
         let is_pattern = self.word_before(at) == "LIKE" && self.ends_operand(at + 1);
         loop {
             let stored = self.stored_in(&value).map(|column| (ColumnUse::Stored, column));
@@ -81,6 +82,7 @@ impl Outline<'_> {
             match (column, self.passed_on(&value)) {
                 (None, Some(wider)) => {
                     is_indirect |= wider.len() > value.len() + 2;
+                    is_ranked |= matches!(self.word(wider.start), "GREATEST" | "LEAST");
                     value = wider;
                 }
                 (column, _) => {
@@ -89,7 +91,7 @@ impl Outline<'_> {
                     return TypeContext {
                         column,
                         is_pattern,
-                        is_alternative: is_indirect || self.has_alternatives(&value),
+                        is_alternative: !is_ranked && (is_indirect || self.has_alternatives(&value)),
                     };
                 }
             }

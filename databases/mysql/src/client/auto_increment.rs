@@ -25,7 +25,7 @@ pub async fn exhausted(conn: &mut Conn, bound: &Bound<'_>, error: &Error) -> Opt
     let columns: Vec<(String, String, usize, String)> = conn.exec(COLUMNS, (table,)).await.ok()?;
     for (schema, column, position, declared) in columns {
         let is_left_out = !bound.statement.words.inserts_without(&column, position).is_empty();
-        let is_given = !is_left_out && bound.values.iter().any(|value| value.text() == entry);
+        let is_given = !is_left_out && bound.values.iter().any(|value| value.text().trim().parse() == Ok(number));
         if is_given || last_number(&declared) != Some(number) {
             continue;
         }

@@ -94,7 +94,7 @@ impl TypeQuery {
         let rows: Vec<Row> = match self {
             TypeQuery::Query(query) => {
                 let prepared = conn.prep(query).await?;
-                let kind = prepared.columns().first().and_then(|column| ColumnType::of_result(column.column_type()));
+                let kind = prepared.columns().first().and_then(ColumnType::of_result);
                 // The driver would answer from its cache the next time.
                 conn.close(prepared).await?;
                 return Ok(vec![Column { name: String::new(), kind, is_visible: true }]);

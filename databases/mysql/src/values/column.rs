@@ -5,7 +5,8 @@
 
 use handfast_database::sql::ColumnUse;
 use handfast_database::{Value, ValueKind};
-use mysql_async::consts::ColumnType as WireType;
+use mysql_async::Column;
+use mysql_async::consts::{ColumnFlags, ColumnType as WireType};
 
 use super::time::{self, Timestamp};
 use super::{Unfit, Written, number, text};
@@ -14,8 +15,10 @@ use crate::limits::{DECIMAL_DIGITS_MAX, DECIMALS_OF_MYSQL_MAX};
 /// The types of columns, as far as they differ in the values that they take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ColumnType {
-    /// Also ENUM, SET, binary strings and MariaDB's JSON.
+    /// Also binary strings and MariaDB's JSON.
     Text,
+    /// Also SET.
+    Enum,
     Json,
     /// TINYINT, which BOOLEAN stands for.
     Boolean,
@@ -32,9 +35,8 @@ impl ColumnType {
     /// Reads a type as the server lists it, such as `varchar(12)`.
     pub fn of_declaration(declared: &str) -> Option<ColumnType> {
         Some(match declared.split(['(', ' ']).next()? {
-            "char" | "varchar" | "binary" | "varbinary" | "enum" | "set" | "uuid" | "inet4" | "inet6" => {
-                ColumnType::Text
-            }
+            "char" | "varchar" | "binary" | "varbinary" | "uuid" | "inet4" | "inet6" => ColumnType::Text,
+            "enum" | "set" => ColumnType::Enum,
             name if name.ends_with("text") || name.ends_with("blob") => ColumnType::Text,
             "json" => ColumnType::Json,
             "tinyint" => ColumnType::Boolean,
@@ -49,8 +51,10 @@ impl ColumnType {
     }
 
     /// Reads the type of a query's result.
-    pub fn of_result(found: WireType) -> Option<ColumnType> {
+    pub fn of_result(column: &Column) -> Option<ColumnType> {
+        let found = column.column_type();
         Some(match found {
+            _ if column.flags().intersects(ColumnFlags::ENUM_FLAG | ColumnFlags::SET_FLAG) => ColumnType::Enum,
             WireType::MYSQL_TYPE_JSON => ColumnType::Json,
             WireType::MYSQL_TYPE_TINY => ColumnType::Boolean,
             WireType::MYSQL_TYPE_BIT => ColumnType::Bit,
@@ -62,7 +66,7 @@ impl ColumnType {
             WireType::MYSQL_TYPE_TINY_BLOB | WireType::MYSQL_TYPE_MEDIUM_BLOB | WireType::MYSQL_TYPE_LONG_BLOB => {
                 ColumnType::Text
             }
-            _ if found.is_character_type() || found.is_enum_or_set_type() => ColumnType::Text,
+            _ if found.is_character_type() => ColumnType::Text,
             _ => return None,
         })
     }
@@ -72,10 +76,14 @@ impl ColumnType {
         let plain = || Ok(Some(Written::parameter(text(value.text()))));
         match (self, value.kind(), used) {
             (_, ValueKind::Null, _) => Ok(None),
-            (ColumnType::Text, ValueKind::Bool, _)
-            | (ColumnType::Text, _, ColumnUse::Stored | ColumnUse::Compared)
+            // As the server stores TRUE there.
+            (ColumnType::Text, ValueKind::Bool, _) => {
+                Ok(Some(Written::parameter(text(if value.source() == "true" { "1" } else { "0" }))))
+            }
+            (ColumnType::Enum, ValueKind::Bool, _)
+            | (ColumnType::Text | ColumnType::Enum, _, ColumnUse::Stored | ColumnUse::Compared)
             | (ColumnType::Json, _, ColumnUse::Stored) => plain(),
-            (ColumnType::Text | ColumnType::Json, ..) => Ok(None),
+            (ColumnType::Text | ColumnType::Enum | ColumnType::Json, ..) => Ok(None),
             (ColumnType::Datetime | ColumnType::Date | ColumnType::Time, ..) => self.convert_time(value.text(), used),
             (_, ValueKind::Bool, _) => Ok(None),
             _ => self.convert_number(value.text(), used),

@@ -9,7 +9,7 @@ mod time;
 
 use std::collections::BTreeMap;
 
-use handfast_database::sql::{ColumnSource, ParameterRole, Statement, StatementParameter};
+use handfast_database::sql::{ColumnSource, ColumnUse, ParameterRole, Statement, StatementParameter};
 use handfast_database::{Bound, Value, ValueKind};
 use mysql_async::{Params, Value as MysqlValue};
 
@@ -60,7 +60,7 @@ pub fn query(
         let column = place.context.column.as_ref().and_then(|(used, source)| Some((type_of(source)?, *used)));
         let mut write = |value: &Value<'_>| {
             let converted = column.map(|(column, used)| column.convert(value, used)).transpose()?.flatten();
-            let Written { sql, parameters } = converted.map_or_else(|| unconverted(value, place), Ok)?;
+            let Written { sql, parameters } = converted.map_or_else(|| unconverted(value, place, column), Ok)?;
             given.extend(parameters);
             Ok(sql)
         };
@@ -119,7 +119,16 @@ pub fn size(sql: &str, given: &[MysqlValue]) -> usize {
 }
 
 /// Leaves the conversion to the server: as text if the value goes straight into a column, else as somebody would type it.
-fn unconverted(value: &Value<'_>, place: &StatementParameter) -> Result<Written, Unfit> {
+fn unconverted(
+    value: &Value<'_>,
+    place: &StatementParameter,
+    column: Option<(ColumnType, ColumnUse)>,
+) -> Result<Written, Unfit> {
+    // As a text it would be compared and added as a DOUBLE.
+    let may_be_number = || {
+        matches!(column, Some((ColumnType::Number | ColumnType::Boolean, _)))
+            || value.text().parse::<i64>().is_ok_and(|number| number.to_string() == value.text())
+    };
     let is_stored = place.role == ParameterRole::Column;
     Ok(match value.kind() {
         ValueKind::Null => Written::parameter(MysqlValue::NULL),
@@ -128,7 +137,7 @@ fn unconverted(value: &Value<'_>, place: &StatementParameter) -> Result<Written,
         ValueKind::Bool => Written { sql: value.source().to_owned(), parameters: Vec::new() },
         ValueKind::Number => number(value.source())?,
         // MySQL would give a bare parameter the type of the other results, and turn "007" into 7. A cast would force a collation.
-        _ if place.context.is_alternative => {
+        _ if place.context.is_alternative && !may_be_number() => {
             Written { sql: "concat(?)".to_owned(), parameters: vec![text(value.text())] }
         }
         ValueKind::String | ValueKind::Array | ValueKind::Object => Written::parameter(text(value.text())),

@@ -41,10 +41,10 @@ async fn a_boolean_fits_its_column() {
     world.client.run(table).await;
     world
         .client
-        .run("CREATE PROCEDURE book(paid boolean, word text) INSERT INTO flag VALUES (5, paid, word, word, paid)")
+        .run("CREATE PROCEDURE book(paid boolean, word text) INSERT INTO flag VALUES (5, paid, 2, word, paid)")
         .await;
     let statements = [
-        "insert into flag values (1, :json, :json, :json, :json), (2, :csv, :csv, :csv, :csv)",
+        "insert into flag values (1, :json, :json, :json, :json), (2, :csv, :csv, :one, :csv)",
         "insert into flag (word, chosen, paid, one, id) select :json, :json, :csv, :one, 3",
         "insert into flag set id = 4, paid = :csv, one = :one",
         "update flag f set f.word = :json, chosen = coalesce(:json, chosen) where id = 4 and paid = :csv",
@@ -53,7 +53,7 @@ async fn a_boolean_fits_its_column() {
     ];
     let query = "SELECT paid, chosen, word, one + 0 FROM flag";
     let stored = world.commit(&statements, r#"{"json": true, "csv": "true", "one": 1}"#, query).await;
-    assert_eq!(stored, ["1\ttrue\ttrue\t1"; 5].join("\n"));
+    assert_eq!(stored, ["1\ttrue\t1\t1"; 5].join("\n"));
 }
 
 #[tokio::test]
@@ -104,6 +104,15 @@ async fn a_text_beside_a_number_stays_a_text() {
     ];
     let statement = format!("insert into booking values (1, 1, concat_ws(' ', {}))", results.join(", "));
     assert_eq!(world.commit(&[&statement], r#"{"v": "007"}"#, "SELECT note FROM booking").await, "007 007 007 007");
+}
+
+#[tokio::test]
+async fn a_number_in_a_text_is_ranked_and_added_as_a_number() {
+    let world = World::new(&[]).await;
+    world.client.run("CREATE TABLE stock (q decimal(9,2), most int); INSERT INTO stock VALUES (100, 9)").await;
+    let statement = "update stock set q = q - least(q, :taken), most = greatest(most, :most)";
+    let stored = world.commit(&[statement], r#"{"taken": "20.50", "most": "10"}"#, "SELECT * FROM stock").await;
+    assert_eq!(stored, "79.50\t10");
 }
 
 #[tokio::test]

@@ -66,13 +66,24 @@ impl<'a> Search<'a> {
             self.signatures += 1;
             if last.signed.is_by(issuer, self.algorithms) {
                 let longer = [chain, &[issuer]].concat();
-                match if is_root { self.check(&longer) } else { self.extend(&longer) } {
+                match if is_root && !self.has_trusted_issuer(issuer) {
+                    self.check(&longer)
+                } else {
+                    self.extend(&longer)
+                } {
                     Ok(()) => return Ok(()),
                     Err(error) => failure = failure.or(Some(error)),
                 }
             }
         }
         Err(failure.unwrap_or_else(|| self.no_issuer(last)))
+    }
+
+    /// A file of roots may be a bundle with intermediate authorities. The chain goes on to their own root, whose limits and
+    /// revocation list count.
+    fn has_trusted_issuer(&self, certificate: &Certificate) -> bool {
+        !certificate.is_self_issued()
+            && self.checks.roots.iter().any(|root| root.fields.subject == certificate.fields.issuer)
     }
 
     fn no_issuer(&self, certificate: &Certificate) -> String {
