@@ -66,6 +66,7 @@ fn a_form_that_would_be_misread_is_refused_with_its_cause() {
     assert!(send("", "multipart/form-data; boundary=x").refused(415).1.contains("enctype"));
     assert!(send("?after=1h", "application/x-www-form-urlencoded").refused(400).1.contains("after"));
     assert_eq!(server.bodies("tickets"), [""; 0]);
+    assert_eq!(send("?utm_source=mail", "application/x-www-form-urlencoded").status, 303);
 }
 
 #[test]

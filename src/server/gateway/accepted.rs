@@ -18,6 +18,9 @@ use super::messages::IDEMPOTENCY_KEY;
 use super::properties::{HEADER, OWN};
 use super::{Gateway, Problem, ROOT};
 
+/// The parameters of the routes that send.
+const SEND_PARAMETERS: [&str; 3] = ["after", "at", "queue"];
+
 /// The options of one route. The default accepts none.
 #[derive(Debug, Default)]
 pub struct Accepted {
@@ -73,6 +76,22 @@ impl Accepted {
                 return Err(Problem::malformed(format!("the parameter {name} is repeated; give it once")));
             }
         }
+        self.check_headers(request)
+    }
+
+    /// A form takes no option. Its address may have parameters of others, such as those of a campaign.
+    pub fn check_form(request: &Parts) -> Result<(), Problem> {
+        let mut names =
+            form_urlencoded::parse(request.uri.query().unwrap_or_default().as_bytes()).map(|(name, _)| name);
+        match names.find(|name| SEND_PARAMETERS.contains(&name.as_ref())) {
+            Some(name) => {
+                Err(Problem::malformed(format!("a form has no parameter {name:?}; leave it out of its action")))
+            }
+            None => Accepted::default().check_headers(request),
+        }
+    }
+
+    fn check_headers(&self, request: &Parts) -> Result<(), Problem> {
         let is_option = |name: &&HeaderName| name.as_str().starts_with(OWN) || **name == IDEMPOTENCY_KEY;
         for name in request.headers.keys().filter(is_option) {
             if !self.headers.iter().any(|known| known.eq_ignore_ascii_case(name.as_str())) {

@@ -8,6 +8,9 @@ use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
 
 use super::Problem;
 
+/// These say that the bytes are the message. Some libraries name the character set here.
+const PLAIN: [&str; 8] = ["", "identity", "none", "binary", "utf-8", "utf8", "us-ascii", "iso-8859-1"];
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Compression {
     Gzip,
@@ -20,8 +23,7 @@ impl Compression {
         let lines = headers.get_all(header::CONTENT_ENCODING).iter();
         let lines: Vec<String> = lines.map(|line| String::from_utf8_lossy(line.as_bytes()).to_lowercase()).collect();
         let codings = lines.iter().flat_map(|line| line.split(',')).map(str::trim);
-        // Some libraries name the character set here. Like identity, it says that the bytes are the message.
-        let codings: Vec<&str> = codings.filter(|coding| !["", "identity", "utf-8", "utf8"].contains(coding)).collect();
+        let codings: Vec<&str> = codings.filter(|coding| !PLAIN.contains(coding)).collect();
         match codings[..] {
             [] => Ok(None),
             ["gzip" | "x-gzip"] => Ok(Some(Compression::Gzip)),

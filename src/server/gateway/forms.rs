@@ -79,7 +79,7 @@ async fn send(gateway: &Gateway, page: ForeignPage, mut parts: Parts, body: Body
     // Another page, another queue, and a queue that does not exist get the same answer (S7).
     let (form, values) =
         form_of(gateway, &queue).await?.filter(|(form, _)| form.origin() == page.0).ok_or_else(foreign)?;
-    Accepted::default().check(&parts)?;
+    Accepted::check_form(&parts)?;
     if !has_content_type(&parts.headers, FORM) {
         return Err(Problem::unsupported(
             "a queue takes no multipart forms and no files; leave enctype out of the form",

@@ -54,9 +54,9 @@ pub fn header_text(value: &HeaderValue) -> Result<String, String> {
     }
 }
 
-/// The `NAME=VALUE` pairs of one line. Clients and proxies may join repeated lines with commas (RFC 9110, 5.3), so a comma outside
-/// quotes that `NAME=` follows starts the next pair. A value that has a `=` itself may be a list of pairs, such as `tracestate=a=1,b=2`:
-/// it stays whole, or is refused if a space behind the comma makes it look joined.
+/// The `NAME=VALUE` pairs of one line. Clients and proxies may join repeated lines with commas (RFC 9110, 5.3), and write
+/// a space behind each. So `, NAME=` outside quotes starts the next pair, and is refused in a value that has a `=` itself. A comma
+/// without a space belongs to the value, as in `tracestate=a=1,b=2` or a signature such as `v1,g0hM=`.
 fn pairs(line: &str) -> Result<Vec<(&str, &str)>, String> {
     let starts_pair = |text: &str| {
         let is_token = |character: char| character.is_alphanumeric() || "!#$%&'*+-.^_`|~:/".contains(character);
@@ -68,13 +68,12 @@ fn pairs(line: &str) -> Result<Vec<(&str, &str)>, String> {
         match character {
             '"' => is_quoted = !is_quoted,
             '=' if !is_quoted => equals += 1,
-            ',' if !is_quoted && equals > 0 && starts_pair(line[at + 1..].trim_ascii_start()) => {
-                if equals == 1 {
-                    pairs.push(line[start..at].trim_ascii());
-                    (start, equals) = (at + 1, 0);
-                } else if line[at + 1..].starts_with(' ') {
+            ',' if !is_quoted && equals > 0 && line[at + 1..].strip_prefix(' ').is_some_and(starts_pair) => {
+                if equals > 1 {
                     return Err(format!("{line:?} may be one header or several that were joined; {AS_JSON}"));
                 }
+                pairs.push(line[start..at].trim_ascii());
+                (start, equals) = (at + 1, 0);
             }
             _ => {}
         }
@@ -162,11 +161,11 @@ mod tests {
     #[test]
     fn joined_lines_are_split_and_commas_in_values_stay() {
         let table: [(&str, &[(&str, &str)]); 5] = [
-            ("shop=north, till=7,empty=", &[("shop", "north"), ("till", "7"), ("empty", "")]),
+            ("shop=north, till=7, empty=", &[("shop", "north"), ("till", "7"), ("empty", "")]),
             ("name=Smith, John, till=7", &[("name", "Smith, John"), ("till", "7")]),
             ("tracestate=a=1,b=2", &[("tracestate", "a=1,b=2")]),
             ("note=\"a=1, b=2\", till=7", &[("note", "\"a=1, b=2\""), ("till", "7")]),
-            ("ids=1,2,3", &[("ids", "1,2,3")]),
+            ("sig=v1,g0hM=", &[("sig", "v1,g0hM=")]),
         ];
         for (line, expected) in table {
             assert_eq!(pairs(line).unwrap(), expected, "{line}");
