@@ -58,6 +58,17 @@ def test_an_exception_dead_letters_its_message_in_the_end(
     assert "JSONDecodeError: Expecting value" in dead.error
 
 
+def test_a_second_message_that_never_comes_counts_against_the_first(hf: handfast.Handfast, queue: str) -> None:
+    assert isinstance(fail(hf, queue, lambda tx: tx.receive(queue, wait=0)), handfast.NoMessage)
+    assert counts(hf, queue) == (0, 1)
+
+
+def test_a_statement_with_too_many_parameters_is_no_outage(hf: handfast.Handfast, queue: str) -> None:
+    text = "sending query and params failed: number of parameters must be between 0 and 65535"
+    fail(hf, queue, raising(psycopg.OperationalError(text)))
+    assert counts(hf, queue) == (0, 1)
+
+
 def test_a_slow_handler_counts(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
     hf.send(queue, "order")
     with pytest.raises(handfast.RolledBack, match="timeout"), hf.transaction(timeout=0.2) as tx:

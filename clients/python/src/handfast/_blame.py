@@ -66,7 +66,7 @@ def blame_for(
 
     `outer`: the exception that was being handled when the transaction began. Python links it to every later one.
     """
-    if not isinstance(error, Exception) or isinstance(error, (concurrent.futures.CancelledError, NoMessage)):
+    if not isinstance(error, Exception) or isinstance(error, concurrent.futures.CancelledError):
         return wire.Blame()
     found = causes(error, outer)
     for cause in found:
@@ -115,6 +115,8 @@ def is_outage(error: BaseException) -> bool:
 def _is_postgres_outage(error: BaseException) -> bool:
     code, postgres = _sqlstate(error), recipe("postgres")
     if not code:
+        if "number of parameters must be" in str(error):  # libpq refuses the statement, and the connection is sound.
+            return False
         # The errors of psycopg_pool are of the first class too. psycopg2 has the last one for a closed connection.
         is_closed = is_of(error, POSTGRES_DRIVERS, "InterfaceError") and "connection" in str(error)
         return is_closed or is_of(error, POSTGRES_DRIVERS, "OperationalError", "PoolError")
