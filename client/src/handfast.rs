@@ -1,7 +1,7 @@
 //! The application's handle to a server. It begins transactions, and it can send and receive without one.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use handfast_protocol::{GlobalId, MessageId, ProducerName};
 
@@ -100,13 +100,15 @@ impl Handfast {
     /// and their next `receive` from `queue` returns it if it was committed. It is lost if the process ends first. If you must not
     /// lose it, begin a transaction and commit it when the work is done.
     pub async fn receive(&self, queue: &str, wait: Duration) -> Result<Option<Received>, RequestError> {
+        let begun = Instant::now();
         while let Some(claim) = self.pool.unclaimed.next(queue) {
-            match self.outcome(claim.transaction).await? {
-                KnownOutcome::RolledBack { .. } => drop(claim.settle()),
-                KnownOutcome::Undecided { .. } => tokio::time::sleep(RECONNECT_PAUSE_MIN).await,
-                KnownOutcome::Committed | KnownOutcome::Heuristic(_) | KnownOutcome::Forgotten => {
-                    return Ok(claim.settle());
-                }
+            match self.outcome(claim.transaction).await {
+                Ok(KnownOutcome::RolledBack { .. }) => drop(claim.settle()),
+                Ok(KnownOutcome::Undecided { .. }) if begun.elapsed() >= wait => return Ok(None),
+                Ok(KnownOutcome::Undecided { .. }) => tokio::time::sleep(RECONNECT_PAUSE_MIN).await,
+                Err(error) if error.is_retryable() => return Err(error),
+                // If nobody can tell any more, the message is rather handed out twice than lost.
+                Ok(_) | Err(_) => return Ok(claim.settle()),
             }
         }
         let Some((transaction, received)) = self.begin_receive(queue, wait).await? else { return Ok(None) };

@@ -83,8 +83,8 @@ pub const PING_ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 /// The transaction timeout that the server uses when none is given (D6).
 pub const TRANSACTION_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
-/// A join gives up so long before its transaction times out, which leaves time for the rollback.
-pub const JOIN_ENDS_AHEAD: Duration = Duration::from_secs(1);
+/// A wait for a database or for capacity ends so long before its transaction times out, which leaves time for the rollback.
+pub const WAITS_END_AHEAD: Duration = Duration::from_secs(1);
 
 /// Messages whose transactions were dropped, which a client remembers: as many as its workers hold at a time, and more.
 pub const DROPPED_MESSAGES_MAX: usize = 10_000;

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use crate::admin::{OLDER_THAN_MOVES, or_older};
 use crate::error::RequestError;
+use crate::limits::WAITS_END_AHEAD;
 use crate::message::Received;
 use crate::position::QueuePosition;
 use crate::receive::{self, ReceiveError};
@@ -50,6 +51,13 @@ impl QueueWork {
 
     pub fn time_left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
+    }
+
+    /// The longest wait for a database or for capacity. It leaves time for a rollback, because a timeout would count against the
+    /// received messages (P103).
+    pub fn patience(&self) -> Duration {
+        let left = self.time_left();
+        left - WAITS_END_AHEAD.min(left / 10)
     }
 
     pub async fn receive(&mut self, queue: &str) -> Result<Received, ReceiveError> {

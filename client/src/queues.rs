@@ -91,7 +91,7 @@ impl QueuesBranch {
         message: Message,
         options: SendOptions,
     ) -> Result<MessageId, SendError> {
-        let messages = options.in_transaction(&self.work.session, queue, vec![message]).await;
+        let messages = options.in_transaction(&self.work, queue, vec![message]).await;
         let sent = self.work.send_all(messages).await?;
         send::single(&self.work.session, &sent.ids)
     }

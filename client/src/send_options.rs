@@ -12,6 +12,7 @@ use crate::handfast::Handfast;
 use crate::limits::PRODUCER_PAUSE_MIN;
 use crate::message::Message;
 use crate::outcome::NotCommitted;
+use crate::queue_work::QueueWork;
 use crate::receive::millis;
 use crate::send::{self, Envelope, Outgoing, Schedule, SendError, Sent};
 use crate::session::{Ask, Session, expect_answer};
@@ -162,13 +163,13 @@ impl SendOptions {
     /// Messages for a transaction, which has no id of its own for them.
     pub(crate) async fn in_transaction(
         &self,
-        session: &Session,
+        work: &QueueWork,
         queue: &str,
         messages: Vec<Message>,
     ) -> Result<Outgoing, SendError> {
-        let deliver = self.without_id("a transaction", session).await?;
+        let deliver = self.without_id("a transaction", &work.session).await?;
         if let WhenFull::Wait(wait) = self.when_full {
-            wait_for_room(session, queue, &messages, wait).await?;
+            wait_for_room(&work.session, queue, &messages, wait.min(work.patience())).await?;
         }
         Ok(Outgoing::of(messages.into_iter().map(|message| (queue, message)))?.deliver(deliver))
     }

@@ -139,7 +139,7 @@ impl Transaction {
         message: Message,
         options: SendOptions,
     ) -> Result<MessageId, SendError> {
-        let messages = options.in_transaction(&self.own.session, queue, vec![message]).await;
+        let messages = options.in_transaction(&self.own, queue, vec![message]).await;
         let sent = self.own.send_all(messages).await?;
         send::single(&self.own.session, &sent.ids)
     }
@@ -163,7 +163,7 @@ impl Transaction {
         messages: Vec<Message>,
         options: SendOptions,
     ) -> Result<Vec<MessageId>, SendError> {
-        let messages = options.in_transaction(&self.own.session, queue, messages).await;
+        let messages = options.in_transaction(&self.own, queue, messages).await;
         Ok(self.own.send_all(messages).await?.ids)
     }
 

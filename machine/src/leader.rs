@@ -160,7 +160,7 @@ impl Leader {
                 result
             }
             Request::Rollback { id, blame } => {
-                self.blame = self.unless_outage(id, blame);
+                self.blame = self.unless_outage(scene.now, id, blame);
                 let ask = coordinator::Request::Rollback { id };
                 let result = self.ask_coordinator(scene, caller, ask, out);
                 self.blame = None;

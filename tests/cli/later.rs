@@ -88,6 +88,7 @@ fn an_id_is_refused_for_another_delivery_time_or_queue() {
     }
     let id = send("r", "b", &["--after", "15m"]).done().to_owned();
     assert_eq!(send("r", "b", &["--after", "15m"]).done(), id);
+    send("r", "b", &["--at", &first]).refused(1);
     assert_eq!(server.queue("r")["scheduled"], 2);
 }
 

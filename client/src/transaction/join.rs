@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use handfast_database::{DatabaseBranch, Joining};
 use handfast_protocol::{Resource, ResourceKind, ResourceName};
+use tokio::time::Instant;
 
 use super::{Transaction, resource_name};
 use crate::branch::Branch;
 use crate::enlist::{EnlistError, Enlisted, not_enlisted};
-use crate::limits::{BRANCHES_MAX, JOIN_ENDS_AHEAD};
+use crate::limits::BRANCHES_MAX;
 use crate::queues::QueuesBranch;
 
 const JOINING: &str = "joining a resource";
@@ -73,9 +74,7 @@ impl Transaction {
         if let Some(asked) = asked.filter(|asked| *asked != database.name()) {
             return Err(other(asked));
         }
-        // A database that keeps the join waiting must not cause a timeout, which would count against the messages (P103).
-        let until = self.own.deadline() - JOIN_ENDS_AHEAD.min(self.own.time_left() / 10);
-        let runtime = self.own.session.runtime();
+        let (until, runtime) = (Instant::now() + self.own.patience(), self.own.session.runtime());
         let site = self.pool.site(database, &resource.name);
         let joined = site.join(Joining { resource, lent, until, runtime }).await;
         joined.map_err(|error| EnlistError::at(resource, error))

@@ -105,3 +105,7 @@ const _: () = assert!(2 * TEXT_BYTES_MAX + 1024 < RECORD_BYTES_MAX);
 const _: () = assert!(SLOTS_RESERVED < IN_FLIGHT_MAX);
 const _: () = assert!(SCAN_PERIOD.as_millis() < SWEEP_AGE.as_millis(), "an old branch is seen more than once");
 const _: () = assert!(TIMEOUT_DEFAULT.as_millis() <= TIMEOUT_MAX.as_millis());
+
+/// For so long an outage of any resource explains the timeout of a transaction that has joined none (P103). Meanwhile a message that is
+/// too slow can hold up its queue.
+pub const OUTAGE_EXCUSES_FOR: Duration = Duration::from_hours(1);

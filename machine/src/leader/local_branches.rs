@@ -76,11 +76,16 @@ impl Leader {
     }
 
     /// A client that rolls back without having seen an error cannot rule out an outage, so the coordinator does (P103).
-    pub(super) fn unless_outage(&self, id: GlobalId, blame: Option<queue::Blame>) -> Option<queue::Blame> {
+    pub(super) fn unless_outage(
+        &self,
+        now: Timestamp,
+        id: GlobalId,
+        blame: Option<queue::Blame>,
+    ) -> Option<queue::Blame> {
         match blame {
             Some(queue::Blame::Unknown { error }) if error.is_empty() => {
                 let error = "the consumer gave up its transaction without naming a cause".to_owned();
-                (!self.coordinator.has_outage(id)).then_some(queue::Blame::Unknown { error })
+                (!self.coordinator.has_outage(now, id)).then_some(queue::Blame::Unknown { error })
             }
             blame => blame,
         }

@@ -1,6 +1,6 @@
 //! Rollbacks of unknown cause, and transactions that time out (P103).
 
-use handfast_coordinator_core::{Ask, CallFailed};
+use handfast_coordinator_core::CallFailed;
 use handfast_machine::{Event, Request};
 use handfast_protocol::{DeadLetterReason, GlobalId, Message, ResourceKind, ResourceName, Settings, Timestamp};
 use handfast_queue::{Blame, manager};
@@ -68,9 +68,11 @@ fn p103_a_database_that_is_down_explains_a_timeout() {
     world.add(resource("ledger", ResourceKind::PostgresTwoPhase));
     let stock = resource("stock", ResourceKind::PostgresTwoPhase);
     let stock = handfast_coordinator_core::Resource { id: uuid::Uuid::from_u128(98), ..stock };
-    world.coordinator(handfast_coordinator_core::Request::AddResource { resource: stock }).unwrap();
+    world.add(stock);
+    pass(&mut world, 2);
     let down = CallFailed::Unreachable { resource: ResourceName::new("stock").unwrap(), cause: "refused".to_owned() };
-    world.told(|ask| matches!(ask, Ask::Attach { .. }), Err(down));
+    let (call, ..) = world.calls.iter().find(|(_, name, _)| name.as_str() == "stock").unwrap().clone();
+    world.step(Event::Called { call, result: Err(down) });
 
     let id = take(&mut world);
     give_up(&mut world, id, "");
@@ -82,4 +84,9 @@ fn p103_a_database_that_is_down_explains_a_timeout() {
     world.enlist(id, "ledger");
     give_up(&mut world, id, "");
     assert_eq!(first(&mut world, "orders").abandoned, 1, "the database that it has joined is up");
+
+    pass(&mut world, 3600);
+    take(&mut world);
+    pass(&mut world, 60);
+    assert_eq!(first(&mut world, "orders").abandoned, 2, "an old outage explains nothing");
 }

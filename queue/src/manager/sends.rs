@@ -202,7 +202,7 @@ impl Manager {
         if messages.is_empty() {
             return Ok(Some(Answer::Sent { ids: Vec::new(), repeated: false }));
         }
-        let digests = if matches!(name, Some(SendName::Once(_))) { digests(&messages) } else { (0, 0) };
+        let digests = if matches!(name, Some(SendName::Once(_))) { digests(&messages) } else { Digests::default() };
         let outgoing = self.outgoing(turn, messages, targets, REQUEST_INLINE_BYTES_MAX)?;
         self.take_room(caller.connection, &room);
         let Outgoing { messages: sends, bodies, staged_charge, expires } = outgoing;
@@ -220,11 +220,15 @@ impl Manager {
             None => Command::Send { producer: None, sends },
             Some(SendName::Producer(at)) => Command::Send { producer: Some(at), sends },
             Some(SendName::Once(id)) => {
-                let (digest, earlier) = digests;
-                // An id that an earlier version stored has no delivery time in its digest.
-                let earlier = Once { id, digest: earlier };
-                let is_earlier = is_repeated && turn.state.repeats(turn.store, &earlier, &sends)?;
-                Command::SendOnce { once: if is_earlier { earlier } else { Once { digest, ..earlier } }, sends }
+                // Up to feature level 7 no digest had a time.
+                let untimed = Once { id, digest: digests.untimed };
+                let digest = match digests.timed {
+                    Some(_) if is_repeated && turn.state.repeats_with_time(turn.store, &untimed, &sends)? => {
+                        untimed.digest
+                    }
+                    timed => timed.unwrap_or(untimed.digest),
+                };
+                Command::SendOnce { once: Once { digest, ..untimed }, sends }
             }
         };
         self.in_flight.propose(turn.out, command, continuation);
@@ -439,9 +443,15 @@ fn is_known(turn: &Turn<'_>, name: &SendName) -> Result<bool, StoreError> {
     }
 }
 
-/// The digests of the messages without their bodies, which apply adds: with their delivery times, and without them as up to feature
-/// level 7. Stores have both, so they never change.
-fn digests(messages: &[NewMessage]) -> (u64, u64) {
+/// The digests of messages without their bodies, which apply adds. Stores have them, so they never change.
+#[derive(Default)]
+struct Digests {
+    untimed: u64,
+    /// With the points in time of their delivery, if they name any.
+    timed: Option<u64>,
+}
+
+fn digests(messages: &[NewMessage]) -> Digests {
     let mut digest = Digest::default();
     for NewMessage { queue, properties, .. } in messages {
         let Properties { label, correlation_id, response_queue, priority, .. } = properties;
@@ -457,13 +467,14 @@ fn digests(messages: &[NewMessage]) -> (u64, u64) {
             digest.add_part(value);
         }
     }
-    let earlier = digest.0;
-    for message in messages {
-        // A repeated delay ends at another time, and is the same request.
-        let at = if let Some(Deliver::At(at)) = message.deliver { at.0 } else { u64::MAX };
-        digest.add(&at.to_be_bytes());
-    }
-    (digest.0, earlier)
+    let untimed = digest.0;
+    // A repeated delay ends at another time, and is the same request.
+    let time = |message: &NewMessage| if let Some(Deliver::At(at)) = message.deliver { Some(at.0) } else { None };
+    let timed = messages.iter().any(|message| time(message).is_some()).then(|| {
+        messages.iter().for_each(|message| digest.add(&time(message).unwrap_or(u64::MAX).to_be_bytes()));
+        digest.0
+    });
+    Digests { untimed, timed }
 }
 
 /// The staged bodies that the messages name.

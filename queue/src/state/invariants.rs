@@ -104,7 +104,7 @@ impl State {
             let fact = || format!("known as {resting:?}, and in the store as {found:?}");
             hold(found.as_ref() == Some(&resting), Invariant::Mirror, fact)?;
         }
-        let opened = State::open(store)?;
+        let opened = State { level: self.level, ..State::open(store)? };
         hold(opened == *self, Invariant::Mirror, || format!("the store opens as {opened:?}, and in memory is {self:?}"))
     }
 

@@ -81,9 +81,19 @@ impl State {
         Ok(first_send(&Overlay::new(store), id, now)?.is_some())
     }
 
-    /// Whether these very messages were sent under the id.
-    pub fn repeats(&self, store: &dyn Store, once: &Once, sends: &[OutgoingMessage]) -> Result<bool, StoreError> {
-        Ok(matches!(self.judge_send_once(&Overlay::new(store), once, sends)?, Ok(OnceSend::Repeated(_))))
+    /// Whether these messages were sent under the id, and the first one is scheduled for the same time or is due in both sends.
+    pub fn repeats_with_time(
+        &self,
+        store: &dyn Store,
+        once: &Once,
+        sends: &[OutgoingMessage],
+    ) -> Result<bool, StoreError> {
+        let Ok(OnceSend::Repeated(ids)) = self.judge_send_once(&Overlay::new(store), once, sends)? else {
+            return Ok(false);
+        };
+        let (Some(id), Some(send)) = (ids.first(), sends.first()) else { return Ok(false) };
+        let first = self.place_of(store, *id)?.map(|key| self.message(store, &key)).transpose()?.flatten();
+        Ok(first.and_then(|first| first.deliver_at()) == send.more.as_ref().and_then(|more| more.deliver_at))
     }
 
     pub(super) fn check_send_once(

@@ -1,7 +1,7 @@
 //! Attaches resources. Before one is used in this epoch, it must know this coordinator, and be the one that was registered (P3).
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{RequestId, ResourceName};
+use handfast_protocol::{RequestId, ResourceName, Timestamp};
 
 use super::attachment::{Link, is_gone};
 use super::calls::ResourceCall;
@@ -41,13 +41,14 @@ impl Coordinator {
     }
 
     /// Records a health check, unless the resource was removed or registered anew meanwhile.
-    pub(super) fn probed(&mut self, resource: &Resource, failure: Option<CallFailed>) {
+    pub(super) fn probed(&mut self, now: Timestamp, resource: &Resource, failure: Option<CallFailed>) {
         let Some(attachment) = self.attachments.get_mut(&resource.name) else { return };
         if attachment.resource != *resource || attachment.link != Link::Attached {
             return;
         }
         if failure.is_none() {
             attachment.problem.take_if(|problem| is_gone(problem));
+            attachment.last_up = Some(now);
         }
         attachment.outage = failure;
     }
@@ -75,6 +76,7 @@ impl Coordinator {
                 attachment.adopted |= adopt.is_some();
                 attachment.attach_attempts = 0;
                 attachment.outage = None;
+                attachment.last_up = Some(cx.now);
                 // Rows may be left of transactions that ended before this epoch.
                 attachment.markers.due = true;
                 Ok(Answer::Done)

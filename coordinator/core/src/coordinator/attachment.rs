@@ -19,6 +19,8 @@ pub(super) struct Attachment {
     pub problem: Option<CallFailed>,
     /// The failure of the last health check, if it failed.
     pub outage: Option<CallFailed>,
+    /// The time of the last successful attach or health check in this epoch.
+    pub last_up: Option<Timestamp>,
     pub attach_attempts: u32,
     /// The operator said in this epoch that no other directory uses this database (P3).
     pub adopted: bool,
@@ -95,6 +97,7 @@ impl Attachment {
             slots: None,
             problem: None,
             outage: None,
+            last_up: None,
             attach_attempts: 0,
             adopted: false,
             users: BTreeSet::new(),

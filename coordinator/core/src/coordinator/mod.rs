@@ -162,7 +162,7 @@ impl Coordinator {
             Event::Applied { proposal, result } => self.applied(&mut cx, proposal, result),
             Event::Called { call, result } => self.called(&mut cx, call, result),
             Event::Probed { resource, failure } => {
-                self.probed(&resource, failure);
+                self.probed(now, &resource, failure);
                 Ok(())
             }
             Event::Disconnected { connection } => {

@@ -1,7 +1,7 @@
 //! Rolling back without a record: presumed abort (D4). Each branch that may be prepared is undone by a call, or by the sweep if
 //! the call fails.
 
-use handfast_protocol::{Caller, ConnectionId, GlobalId, Heuristic, Outcome, ResourceName, RollbackReason};
+use handfast_protocol::{Caller, ConnectionId, GlobalId, Heuristic, Outcome, ResourceName, RollbackReason, Timestamp};
 use handfast_store::StoreError;
 
 use super::attachment::{Attachment, Link};
@@ -9,6 +9,7 @@ use super::calls::ResourceCall;
 use super::timer::Timer;
 use super::transaction::{Phase, Stage};
 use super::{Action, Context, Coordinator};
+use crate::limits::OUTAGE_EXCUSES_FOR;
 use crate::{Answer, CallFailed, KnownOutcome, RequestRefused, Told};
 
 impl Coordinator {
@@ -51,13 +52,18 @@ impl Coordinator {
     }
 
     /// Whether a resource that the transaction may need is down. If none has joined it yet, it may need any of them: a client
-    /// connects to its database first, and a last resource may join with the commit.
-    pub fn has_outage(&self, id: GlobalId) -> bool {
+    /// connects to its database first, and a last resource may join with the commit. Then only a recent outage counts, so that a
+    /// retired database does not excuse every other consumer.
+    pub fn has_outage(&self, now: Timestamp, id: GlobalId) -> bool {
         let is_down =
             |found: &Attachment| found.link == Link::Attaching || found.problem.is_some() || found.outage.is_some();
         let joined: Vec<_> = self.transactions.get(&id).into_iter().flat_map(|live| live.resources()).collect();
         match joined.as_slice() {
-            [] => self.attachments.values().any(is_down),
+            [] => {
+                let is_recent =
+                    |found: &&Attachment| found.last_up.is_some_and(|up| now.since(up) < OUTAGE_EXCUSES_FOR);
+                self.attachments.values().filter(is_recent).any(is_down)
+            }
             joined => joined.iter().filter_map(|name| self.attachments.get(*name)).any(is_down),
         }
     }
@@ -86,7 +92,7 @@ impl Coordinator {
     pub(super) fn rollback(&mut self, cx: &mut Context<'_>, id: GlobalId, reason: RollbackReason) {
         assert!(self.unrecorded.contains(&id), "what the log knows is not rolled back without it (P11)");
         self.ended.0.rolled_back += 1;
-        let is_client_late = reason == RollbackReason::TimedOut && self.is_active(id) && !self.has_outage(id);
+        let is_client_late = reason == RollbackReason::TimedOut && self.is_active(id) && !self.has_outage(cx.now, id);
         cx.out.push(Action::RollbackLocal { id, reason: reason.clone(), is_client_late });
         for waiting in self.leave_queues(id) {
             self.answer(cx, waiting, Err(RequestRefused::RolledBack { id, reason: reason.clone() }));
