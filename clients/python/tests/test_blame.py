@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import socket
 import sqlite3
 import subprocess
 import sys
@@ -67,6 +68,19 @@ def test_a_statement_with_too_many_parameters_is_no_outage(hf: handfast.Handfast
     text = "sending query and params failed: number of parameters must be between 0 and 65535"
     fail(hf, queue, raising(psycopg.OperationalError(text)))
     assert counts(hf, queue) == (0, 1)
+
+
+def test_a_timeout_while_connecting_is_left_to_the_server(
+    server: Handfast, hf: handfast.Handfast, queue: str, dead_letters: str
+) -> None:
+    server.run("queue", "set", queue, "--max-abandoned", "1")
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        address = f"host=127.0.0.1 port={silent.getsockname()[1]}"
+        fail(hf, queue, lambda _: asyncio.run(asyncio.wait_for(psycopg.AsyncConnection.connect(address), 0.5)))
+    # Every registered database is up, so the server counts it.
+    dead = hf.receive(dead_letters, wait=30).dead_letter
+    assert dead
+    assert "without naming a cause" in dead.error
 
 
 def test_a_slow_handler_counts(server: Handfast, hf: handfast.Handfast, queue: str) -> None:

@@ -77,6 +77,9 @@ def blame_for(
     is_too_large = any(branch.is_lost and 2 * received_bytes > branch.statement_bytes_max for branch in branches)
     if is_down and not is_too_large and not any(map(_is_session_limit, found)):
         return wire.Blame()
+    if not branches and any(map(_is_driver_cut_short, found)):
+        # Without a text the server counts nothing while a database is down.
+        return blame("", wire.Blame.UNKNOWN)
     return blame("".join(traceback.format_exception_only(type(error), error)).strip(), wire.Blame.UNKNOWN)
 
 
@@ -124,6 +127,14 @@ def _is_postgres_outage(error: BaseException) -> bool:
         return True
     others = (*POSTGRES_MISUSE, *postgres.codes("blame", "unlisted"))
     return code.startswith(postgres.codes("blame", "world")) and not code.startswith(others)
+
+
+def _is_driver_cut_short(error: BaseException) -> bool:
+    """Whether a timeout of the program's own, such as `wait_for`, has ended a wait inside a driver or its pool."""
+    modules = (str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_tb(error.__traceback__))
+    drivers = (*POSTGRES_DRIVERS, *MYSQL_DRIVERS, "psycopg_pool")
+    is_cancellation = not isinstance(error, Exception) or isinstance(error, TimeoutError)
+    return is_cancellation and any(module.partition(".")[0] in drivers for module in modules)
 
 
 def _is_session_limit(error: BaseException) -> bool:
