@@ -211,4 +211,10 @@ fn nightly_each_outage_and_each_return_shows_while_the_server_is_idle() {
     connected(1);
     until("its return is in the log", || server.log().contains("remote berlin is available again"));
     assert!(!http_get(server.address(), "/").contains("needs\">"), "nothing is left to report");
+
+    // The open sessions go on answering.
+    postgres.psql("ALTER SYSTEM SET default_transaction_read_only = on").unwrap();
+    postgres.psql("SELECT pg_reload_conf()").unwrap();
+    mariadb.sql("SET GLOBAL read_only = 1").unwrap();
+    await_resources(&server, &["maria", "marker"], false);
 }

@@ -65,3 +65,6 @@ pub const PASSWORD_FILE_BYTES: u64 = 1 << 20;
 const _: () = assert!(CONNECT_TIMEOUT.as_millis() < CALL_TIMEOUT.as_millis());
 const _: () = assert!(LOCK_TIMEOUT.as_millis() < STATEMENT_TIMEOUT.as_millis());
 const _: () = assert!(STATEMENT_TIMEOUT.as_millis() < CALL_TIMEOUT.as_millis());
+
+/// A health check opens a new connection at this interval, so that a database which refuses logins shows within a minute.
+pub const LOGIN_CHECKED_EVERY: Duration = Duration::from_secs(30);

@@ -8,7 +8,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
 use crate::driver::Unanswered;
-use crate::limits::{CALL_TIMEOUT, SESSION_IDLE, SESSIONS_PER_RESOURCE};
+use crate::limits::{CALL_TIMEOUT, LOGIN_CHECKED_EVERY, SESSION_IDLE, SESSIONS_PER_RESOURCE};
 use crate::secrets::Secrets;
 
 /// A connection that is set and checked for the coordinator's work.
@@ -29,6 +29,8 @@ pub struct Sessions<S> {
     /// The session that was used last is on top, so that in a quiet hour the others grow old and are closed. Locked for a push or
     /// a pop, never over an await.
     idle: Mutex<Vec<Waiting<S>>>,
+    /// The time of the last successful [`Sessions::check_login`]. Never locked over an await.
+    login_checked: Mutex<Instant>,
 }
 
 #[derive(Debug)]
@@ -52,6 +54,7 @@ impl<S: Session> Sessions<S> {
             secrets: secrets.clone(),
             room: Semaphore::new(SESSIONS_PER_RESOURCE),
             idle: Mutex::new(Vec::new()),
+            login_checked: Mutex::new(Instant::now()),
         }
     }
 
@@ -65,6 +68,20 @@ impl<S: Session> Sessions<S> {
             None => S::open(&self.resource, &self.secrets).await?,
         };
         Ok(Lease { session, home: self, _room: room })
+    }
+
+    /// Opens one more session and closes it, unless that has succeeded lately. An open session goes on working when the database
+    /// refuses new logins, or starts them read-only.
+    ///
+    /// # Errors
+    /// Those of a new session.
+    pub async fn check_login(&self) -> Result<(), S::Failure> {
+        let checked = || self.login_checked.lock().unwrap_or_else(PoisonError::into_inner);
+        if checked().elapsed() >= LOGIN_CHECKED_EVERY {
+            S::open(&self.resource, &self.secrets).await?;
+            *checked() = Instant::now();
+        }
+        Ok(())
     }
 
     /// Runs one call within its time. A session that failed or ran out of time was dropped by then, hence closed.

@@ -53,7 +53,9 @@ impl MysqlMarker {
             Ask::Scan { .. } => {
                 let mut lease = self.sessions.take().await?;
                 lease.session.check_resource(&self.resource).await?;
+                lease.session.check_writable().await?;
                 lease.give_back();
+                self.sessions.check_login().await?;
                 Ok(Told::Scanned(Vec::new()))
             }
             Ask::Prepare { .. } => not_its_part("prepare"),

@@ -11,6 +11,7 @@ use uuid::Uuid;
 use super::failure::{Failure, NO_TABLE};
 use crate::address::MysqlAddress;
 use crate::connect::connect;
+use crate::recipe::RECIPE;
 use crate::run::{Run, run};
 use crate::tables::Tables;
 
@@ -39,6 +40,11 @@ impl Session {
     pub async fn check_resource(&mut self, resource: &Resource) -> Result<(), Failure> {
         let found = self.resource_id(&Tables::of(resource)).await?;
         if found == Some(resource.id) { Ok(()) } else { Err(Failure::WrongResource { found }) }
+    }
+
+    pub async fn check_writable(&mut self) -> Result<(), Failure> {
+        let takes_writes = self.conn.query_first(format!("SELECT {}", RECIPE.condition.takes_writes)).await?;
+        if takes_writes == Some(true) { Ok(()) } else { Err(Failure::Unfit) }
     }
 
     /// The id that the database has, if it has one.

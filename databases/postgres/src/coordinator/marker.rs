@@ -52,6 +52,7 @@ impl PostgresMarker {
                 let lease = self.sessions.take().await?;
                 lease.session.check_resource(&self.resource).await?;
                 lease.give_back();
+                self.sessions.check_login().await?;
                 Ok(Told::Scanned(Vec::new()))
             }
             Ask::Prepare { .. } => not_its_part("prepare"),
