@@ -130,6 +130,10 @@ fn attribute(tokens: &[Token], layout: Layout) -> Result<AttributeTypeAndValue, 
     let equals = tokens.iter().position(|token| *token == Token::Plain('=')).ok_or(SubjectError::Malformed)?;
     let (key, value) = (text(trimmed(&tokens[..equals])), &tokens[equals + 1..]);
     let value = if layout == Layout::Slashes { value } else { trimmed(value) };
+    // The parser of object identifiers overflows on a longer number.
+    if key.split(|c: char| !c.is_ascii_digit()).any(|digits| digits.len() > 9) {
+        return Err(SubjectError::UnknownAttribute(key));
+    }
     let known = match key.as_str() {
         "GN" => "givenName",
         "E" => "emailAddress",

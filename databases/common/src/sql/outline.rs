@@ -85,7 +85,10 @@ impl<'a> Outline<'a> {
     pub fn unquoted(&self, at: usize) -> String {
         let text = self.text(at..at + 1);
         match text.chars().next() {
-            Some(mark @ ('`' | '"')) => text[1..text.len() - 1].replace(&format!("{mark}{mark}"), &mark.to_string()),
+            Some(mark @ ('`' | '"')) => {
+                let name = &text[1..];
+                name.strip_suffix(mark).unwrap_or(name).replace(&format!("{mark}{mark}"), &mark.to_string())
+            }
             _ => text,
         }
     }
