@@ -26,7 +26,8 @@ impl Branch {
 /// Rolls back the databases first.
 pub async fn roll_back_branches(mut branches: Vec<(ResourceName, Branch)>, blame: v1::Blame) {
     roll_back_databases(&mut branches).await;
-    join_all(branches.into_iter().map(async |(_, branch)| {
+    let blame = &blame;
+    join_all(branches.into_iter().map(|(_, branch)| async move {
         if let Branch::Queues(branch) = branch {
             branch.roll_back(blame.clone()).await;
         }
@@ -39,7 +40,7 @@ pub async fn roll_back_databases(branches: &mut Vec<(ResourceName, Branch)>) {
     let is_queues = |(_, branch): &(ResourceName, Branch)| matches!(branch, Branch::Queues(_));
     let (queues, databases) = std::mem::take(branches).into_iter().partition(is_queues);
     *branches = queues;
-    join_all(databases.into_iter().map(async |(_, branch)| {
+    join_all(databases.into_iter().map(|(_, branch)| async move {
         if let Branch::Database(branch) = branch {
             branch.roll_back().await;
         }
