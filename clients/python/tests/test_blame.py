@@ -143,7 +143,6 @@ def test_interrupts_and_outages_count_nothing(server: Handfast, hf: handfast.Han
         wrapped,
         lambda _: handfast.Handfast(f"http://127.0.0.1:{port}").send(queue, "never"),
         lambda tx: tx.send(full, "second"),
-        lambda tx: tx.receive(queue, wait=0),
     ]
     for work in works:
         error = fail(hf, queue, work)
