@@ -1,4 +1,4 @@
-//! Dead letters in groups: those of one queue that died for the same reason, with the same error but for its values.
+//! Dead letters in groups: those of one queue with the same dead-letter reason, and the same error but for its values.
 //!
 //! Each group has one small record, which changes with each letter that comes or leaves. So nobody has to read a million
 //! letters to see that they have one cause. A letter that died before this version is in no group. It is known by its place,
