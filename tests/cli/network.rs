@@ -148,6 +148,8 @@ async fn s17_a_pool_may_finish_all_its_handshakes_before_its_first_request() {
     let request = format!("GET /v1/queues HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer {}\r\n\r\n", shop.key);
     for stream in &mut pool {
         stream.write_all(request.as_bytes()).await.unwrap();
+        // A TLS stream buffers what its socket does not take at once, as when the task has used up its budget.
+        stream.flush().await.unwrap();
     }
     for stream in pool {
         let line = tokio::io::BufReader::new(stream).lines().next_line().await.unwrap();
