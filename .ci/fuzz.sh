@@ -1,7 +1,7 @@
 #!/bin/sh
 # Runs each fuzz target for a while, up to two at a time on each processor:
 #
-#     . .ci/env.sh; .ci/fuzz.sh [TARGET...]
+#     . scripts/env.sh; .ci/fuzz.sh [TARGET...]
 #
 # HANDFAST_FUZZ_SECONDS (default 60) is how long each runs. What is found lies in fuzz/artifacts, and the target's program runs it
 # again: "$CARGO_TARGET_DIR/ci/TARGET" FILE. Inputs that reach something new are added to a corpus in the cache, never to the

@@ -33,7 +33,7 @@ ruff check .
 ruff format --check .
 mypy --strict
 # The scripts that pack the programs.
-ruff check "$checkout/.ci/packaging" --config pyproject.toml
-ruff format --check "$checkout/.ci/packaging" --config pyproject.toml
-mypy --strict "$checkout"/.ci/packaging/licences.py "$checkout"/.ci/packaging/wheel/*.py
+ruff check "$checkout/packaging" --config pyproject.toml
+ruff format --check "$checkout/packaging" --config pyproject.toml
+mypy --strict "$checkout"/packaging/licences.py "$checkout"/packaging/wheel/*.py
 python -m pytest -p no:cacheprovider "$@"

@@ -1,6 +1,6 @@
 """Prints the licences of all that is linked into the programs: each text once, below the names of its crates.
 
-cargo metadata --locked --format-version 1 | python3 .ci/packaging/licences.py
+cargo metadata --locked --format-version 1 | python3 packaging/licences.py
 """
 
 import json

@@ -1,8 +1,8 @@
 #!/bin/sh
 # Packs the programs for users: a wheel for pip, and a .deb for Debian and Ubuntu. Prints where they are.
 #
-#     .ci/package                    # builds the programs, and packs them into dist/
-#     .ci/package PROGRAMS PACKAGES  # packs the programs of one directory into another
+#     scripts/package.sh                    # builds the programs, and packs them into dist/
+#     scripts/package.sh PROGRAMS PACKAGES  # packs the programs of one directory into another
 #
 # A package runs on systems with the C library of this machine or a newer one. Debian 12 is old enough for all that the README names.
 set -eu
@@ -10,11 +10,11 @@ cd "$(dirname -- "$0")/.."
 exec </dev/null
 
 if [ $# -eq 0 ]; then
-    .ci/setup.sh package >&2
-    . .ci/env.sh
+    scripts/setup.sh package >&2
+    . scripts/env.sh
     host=$(rustc -vV | sed -n 's/^host: //p')
     if [ -x "$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata" ]; then
-        .ci/release.sh >&2
+        scripts/release.sh >&2
         programs=$HANDFAST_CACHE/release/$host/release
     else
         cargo build --release --locked --bins >&2
@@ -32,7 +32,7 @@ trap 'rm -rf "$scratch"' EXIT
 trap 'exit 1' INT TERM
 tree=$scratch/tree
 mkdir -p "$packages" "$tree/programs" "$tree/man" "$tree/completions"
-cp -R .ci/packaging/debian .ci/packaging/wheel/* "$tree"
+cp -R packaging/debian packaging/wheel/* "$tree"
 for program in handfast handfast-coordinator; do
     strip -o "$tree/programs/$program" "$programs/$program"
 done
@@ -42,7 +42,7 @@ handfast=$tree/programs/handfast
 "$handfast" completions zsh >"$tree/completions/_handfast"
 "$handfast" completions fish >"$tree/completions/handfast.fish"
 cargo metadata --locked --format-version 1 --filter-platform "$(rustc -vV | sed -n 's/^host: //p')" |
-    python3 .ci/packaging/licences.py >"$tree/licences.txt"
+    python3 packaging/licences.py >"$tree/licences.txt"
 
 others=$(objdump -p "$tree"/programs/* | sed -n 's/^ *NEEDED *//p' | sort -u | grep -v -E '^(libc|libm|ld-linux.*)\.so\.' || true)
 if [ -n "$others" ]; then
@@ -64,7 +64,7 @@ handfast ($VERSION) unstable; urgency=medium
 
   * The README says what is new, under "Coming from an older version".
 
- -- $(sed -n 's/^Maintainer: //p' .ci/packaging/debian/control)  $(date -R -u -d "@$SOURCE_DATE_EPOCH")
+ -- $(sed -n 's/^Maintainer: //p' packaging/debian/control)  $(date -R -u -d "@$SOURCE_DATE_EPOCH")
 END
 
 (cd "$tree" && dpkg-buildpackage --build=binary --no-sign) >&2

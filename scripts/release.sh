@@ -2,15 +2,15 @@
 # Builds the programs for use: the compiler is told which way the code goes under load, by a first build that counts it in the
 # benchmarks. That takes twice as long as the plain release build; docs/performance.md says what it gains.
 #
-#     .ci/release.sh
+#     scripts/release.sh
 #
 # Prints where the programs are.
 set -eu
 cd "$(dirname -- "$0")/.."
 exec </dev/null
 
-.ci/setup.sh build
-. .ci/env.sh
+scripts/setup.sh build
+. scripts/env.sh
 host=$(rustc -vV | sed -n 's/^host: //p')
 profdata=$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata
 if [ ! -x "$profdata" ]; then

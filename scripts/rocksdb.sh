@@ -2,7 +2,7 @@
 # Builds RocksDB's static library once for this machine (four minutes on two cores), outside any checkout, and prints the
 # variables that make every later build link it:
 #
-#     eval "$(.ci/rocksdb.sh)"
+#     eval "$(scripts/rocksdb.sh)"
 #
 # The sources are those of the crate librocksdb-sys, at the version that Cargo.lock names, and so are the settings. Only the units
 # are larger: each includes about twenty sources, so that the compiler reads the headers 17 times and not 342 times. RocksDB

@@ -2,10 +2,10 @@
 # Installs from Debian's packages what the build and the tests need and this machine lacks, and says what and why. Does nothing
 # when nothing is missing. It needs no standard input, and root or sudo only if there is something to install.
 #
-#     .ci/setup.sh          # for the build and for all tests
-#     .ci/setup.sh nightly  # also for the tests of .ci/nightly
-#     .ci/setup.sh build    # for the build and the demo alone
-#     .ci/setup.sh package  # for the build and the packages
+#     scripts/setup.sh          # for the build and for all tests
+#     scripts/setup.sh nightly  # also for the tests of .ci/nightly
+#     scripts/setup.sh build    # for the build and the demo alone
+#     scripts/setup.sh package  # for the build and the packages
 set -eu
 
 purpose=${1:-tests}

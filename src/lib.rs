@@ -4,11 +4,10 @@
 //! programs of this package do.
 
 pub mod cli;
-mod console;
 pub mod server;
-pub mod store;
 
-pub use handfast_trigger_runner as trigger;
+pub use handfast_store_rocksdb as store;
+pub use handfast_trigger::runner as trigger;
 
 /// Benchmarks of a running server.
 pub mod bench {
@@ -19,6 +18,6 @@ pub mod bench {
 
 // A build with the mutants' mistakes must never become a program that serves.
 const _: () = assert!(
-    !handfast_machine::MISTAKES_BUILT_IN,
+    !handfast_state_machine::MISTAKES_BUILT_IN,
     "the mistakes of tests/proof/simulation/mutants are for its tests alone"
 );

@@ -1,7 +1,7 @@
 //! A transaction's work beyond its coordinator's own queues.
 
 use futures_util::future::join_all;
-use handfast_database::{BranchFailure, DatabaseBranch};
+use handfast_db::{BranchFailure, DatabaseBranch};
 use handfast_protocol::ResourceName;
 use handfast_wire::v1;
 

@@ -18,7 +18,7 @@ pub(crate) mod request;
 use std::sync::Arc;
 
 use handfast_crash_points::{CrashPoint, reach};
-use handfast_database::{BranchFailure, Decision, LastResource, RollbackCause};
+use handfast_db::{BranchFailure, Decision, LastResource, RollbackCause};
 use handfast_protocol::{Blame, GlobalId, Heuristic, Resource, ResourceName};
 use handfast_wire::v1;
 use ready::roll_back_last;

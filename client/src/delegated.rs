@@ -1,9 +1,9 @@
 //! A transaction that is done with the queues: only work at one database is left.
 
-use handfast_mysql::MysqlBranch;
-use handfast_postgres::PostgresBranch;
+use handfast_db_mysql::MysqlBranch;
+use handfast_db_postgres::PostgresBranch;
+use handfast_db_sqlite::SqliteBranch;
 use handfast_protocol::{Blame, GlobalId, ResourceName};
-use handfast_sqlite::SqliteBranch;
 
 use crate::enlist::EnlistError;
 use crate::error::RequestError;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_database::{JoinError, RollbackCause, Secrets};
-use handfast_postgres::postgres_text;
+use handfast_db::{JoinError, RollbackCause, Secrets};
+use handfast_db_postgres::postgres_text;
 use handfast_protocol::{GlobalId, Resource, ResourceKind, ResourceName, Xid};
 use handfast_wire::{Malformed, v1};
 use uuid::Uuid;

@@ -90,17 +90,17 @@ pub use view::{
 // Types of other crates that this crate's functions take and return. A program that names them through this crate always has the
 // version that fits.
 pub use bytes::Bytes;
-pub use handfast_database::sql::{Dialect, Nature, TransactionControl, check as check_statement};
-pub use handfast_database::{Fault, Lent, RollbackCause};
-pub use handfast_mysql::{MysqlBranch, MysqlStatementError, blame_of_mysql};
-pub use handfast_postgres::{PostgresBranch, PostgresStatementError, blame_of};
+pub use handfast_db::sql::{Dialect, Nature, TransactionControl, check as check_statement};
+pub use handfast_db::{Fault, Lent, RollbackCause};
+pub use handfast_db_mysql::{MysqlBranch, MysqlStatementError, blame_of_mysql};
+pub use handfast_db_postgres::{PostgresBranch, PostgresStatementError, blame_of};
+pub use handfast_db_sqlite::{SqliteBranch, SqliteRow, SqliteStatementError, blame_of_sqlite};
 pub use handfast_protocol::{
     Blame, Closed, CoordinatorId, DeadLetter, DeadLetterReason, GlobalId, Heuristic, Incarnation, MessageId,
     MessageInvalid, Outcome, Priority, ProducerName, ProducerNameError, ProducerSequence, Properties, QueueName,
     QueueNameError, Resource, ResourceKind, ResourceName, ResourceNameError, RetryDelays, Rights, RightsOn,
     SettingInvalid, Settings, SettingsInForce, Timestamp, UnknownRight, Xid, settings,
 };
-pub use handfast_sqlite::{SqliteBranch, SqliteRow, SqliteStatementError, blame_of_sqlite};
 pub use uuid::Uuid;
 pub use {mysql_async, rusqlite, tokio_postgres};
 

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use handfast_protocol::limits::{BODY_BYTES_MAX, CHUNK_BYTES_MAX};
 
-pub use handfast_database::limits::{
+pub use handfast_db::limits::{
     DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, DATABASE_HEARD_WITHIN, EXAMINED_AFTER_FAILURE,
     IDLE_CONNECTIONS_MAX, STATEMENTS_KEPT_MAX,
 };
-pub use handfast_postgres::limits::IDLE_CONNECTION_AGE_MAX;
-pub use handfast_sqlite::limits::{SQLITE_BUSY_TIMEOUT, SQLITE_COMMANDS_MAX, SQLITE_COMMIT_ATTEMPTS};
+pub use handfast_db_postgres::limits::IDLE_CONNECTION_AGE_MAX;
+pub use handfast_db_sqlite::limits::{SQLITE_BUSY_TIMEOUT, SQLITE_COMMANDS_MAX, SQLITE_COMMIT_ATTEMPTS};
 
 /// Requests that wait for the session task. Beyond this number a caller waits for room.
 pub const REQUESTS_QUEUED_MAX: usize = 4 << 10;

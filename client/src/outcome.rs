@@ -1,6 +1,6 @@
 //! The outcome of a transaction, and the way to ask for it later.
 
-use handfast_database::RollbackCause;
+use handfast_db::RollbackCause;
 use handfast_protocol::{GlobalId, Heuristic};
 use handfast_wire::v1;
 use handfast_wire::v1::transaction_outcome::Kind;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use handfast_database::{Database, Site};
+use handfast_db::{Database, Site};
 use handfast_protocol::{Resource, ResourceName};
 
 use crate::dropped::DroppedMessages;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_database::{BranchFailure, RollbackCause};
+use handfast_db::{BranchFailure, RollbackCause};
 use handfast_protocol::MessageId;
 use handfast_wire::v1;
 use tokio::time::Instant;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use handfast_database::{BranchFailure, RollbackCause, Secrets, service_key};
+use handfast_db::{BranchFailure, RollbackCause, Secrets, service_key};
 use handfast_protocol::{MessageId, Resource, Xid};
 use handfast_wire::v1;
 use handfast_wire::v1::move_message::To;

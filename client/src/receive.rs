@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_database::RollbackCause;
+use handfast_db::RollbackCause;
 use handfast_protocol::{QueueName, Timestamp};
 use handfast_wire::{Malformed, v1};
 

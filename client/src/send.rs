@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use handfast_database::RollbackCause;
+use handfast_db::RollbackCause;
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
 use handfast_protocol::{MessageId, MessageInvalid, ProducerSequence, Timestamp};
 use handfast_wire::v1::new_message::Deliver;

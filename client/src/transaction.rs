@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_database::{BranchFailure, DatabaseBranch, Lent, RollbackCause};
-use handfast_mysql::{LentConn, MysqlBranch};
-use handfast_postgres::{LentClient, PostgresBranch};
+use handfast_db::{BranchFailure, DatabaseBranch, Lent, RollbackCause};
+use handfast_db_mysql::{LentConn, MysqlBranch};
+use handfast_db_postgres::{LentClient, PostgresBranch};
+use handfast_db_sqlite::{LentConnection, SqliteBranch};
 use handfast_protocol::{Blame, GlobalId, MessageId, Resource, ResourceKind, ResourceName};
-use handfast_sqlite::{LentConnection, SqliteBranch};
 use handfast_wire::v1::move_message::To;
 use handfast_wire::{Malformed, v1};
 use join::other_kind;

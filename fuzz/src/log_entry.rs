@@ -5,9 +5,9 @@
 
 use bytes::Bytes;
 use handfast_access as access;
-use handfast_coordinator_core as coordinator;
-use handfast_machine::{decode_batch, encode_batch};
+use handfast_coordinator as coordinator;
 use handfast_queue as queue;
+use handfast_state_machine::{decode_batch, encode_batch};
 
 use crate::again::same;
 

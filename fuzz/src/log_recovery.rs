@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use handfast_log::disk::{Crash, Disk, DiskFile, SimulatedDisk, Survival};
-use handfast_log::limits::SEGMENT_BYTES_MIN;
-use handfast_log::{Log, LogOptions, OpenError, Record};
+use handfast_wal::disk::{Crash, Disk, DiskFile, SimulatedDisk, Survival};
+use handfast_wal::limits::SEGMENT_BYTES_MIN;
+use handfast_wal::{Log, LogOptions, OpenError, Record};
 
 use crate::draws::Draws;
 use crate::log_format::{ENTRY, PURGE, STATE, Segment, Written};

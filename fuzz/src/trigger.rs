@@ -4,8 +4,8 @@
 
 use std::path::Path;
 
-use handfast_database::ValueKind;
-use handfast_database::sql::{Dialect, Parameter, Statement, obstacles};
+use handfast_db::ValueKind;
+use handfast_db::sql::{Dialect, Parameter, Statement, obstacles};
 use handfast_trigger::{Parameters, TriggerFile};
 use rusqlite::Connection;
 use serde_json::Value;
@@ -73,7 +73,7 @@ fn member<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
     value.get(name).or_else(|| value.as_object()?.iter().find_map(|(other, found)| alike(other).then_some(found)))
 }
 
-fn check_value(expected: &Value, found: &handfast_database::Value<'_>) {
+fn check_value(expected: &Value, found: &handfast_db::Value<'_>) {
     match expected {
         Value::Null => assert_eq!(found.kind(), ValueKind::Null),
         Value::String(text) => assert_eq!(found.text(), text),

@@ -1,4 +1,4 @@
-"""Says on which systems the programs run: .ci/package has looked at what they need."""
+"""Says on which systems the programs run: scripts/package.sh has looked at what they need."""
 
 import os
 from typing import Any

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
+use handfast_json::BackupRecord;
 use handfast_protocol::show_byte_count;
-use handfast_records::BackupRecord;
 
 use super::output::print_done;
 use super::{CommandError, Ended, Options};

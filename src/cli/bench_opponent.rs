@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use handfast_bench::{
     BenchError, Database, Display, Figures, Kind, Load, Rival, Rivalry, SqliteRival, describe, run_load,
 };
-use handfast_private_postgres::{Options as PostgresOptions, PostgresServer};
 use handfast_protocol::ResourceKind;
+use handfast_temp_postgres::{Options as PostgresOptions, PostgresServer};
 
 use super::CommandError;
 use super::bench_compare::ComparedWork;

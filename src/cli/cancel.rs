@@ -1,7 +1,7 @@
 //! `handfast cancel`.
 
+use handfast_json::MessageCancelled;
 use handfast_protocol::{MessageId, QueueName};
-use handfast_records::MessageCancelled;
 
 use super::output::print_done;
 use super::queue::queue_name;

@@ -1,6 +1,6 @@
 //! `handfast console`: a way into the web console.
 
-use handfast_records::ConsoleOpened;
+use handfast_json::ConsoleOpened;
 
 use super::output::print_done;
 use super::{CommandError, Ended, Options};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 pub use handfast_crash_test::CrashTestError;
 use handfast_crash_test::witness::Witness;
 use handfast_crash_test::{Run, Settings, Work, draw_seed};
-use handfast_trigger_runner::{Observer, WORKERS_MAX};
+use handfast_trigger::runner::{Observer, WORKERS_MAX};
 
 use super::database::{DatabaseArgs, kind};
 use super::output::print_report;

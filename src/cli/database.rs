@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use handfast_databases::Named;
+use handfast_drivers::databases::Named;
 use handfast_protocol::ResourceKind;
 
 use super::CommandError;

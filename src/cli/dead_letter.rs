@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use handfast_client::{DeadLetterGroup, Handfast, PeekedMessage, QueueMoved, Received};
+use handfast_json::{DeadLetterGroupRecord, DeadLettersDiscarded, DeadLettersReturned, MessageRecord};
 use handfast_protocol::{MessageId, QueueName};
-use handfast_records::{DeadLetterGroupRecord, DeadLettersDiscarded, DeadLettersReturned, MessageRecord};
 
 use super::messages::MessagePrinter;
 use super::output::{print_done, print_list, print_one};

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub use handfast_crash_test::demo::Error as DemoError;
+use handfast_crash_test::demo::{KillPlan, LedgerChoice, OrderSource, OwnSql, Settings};
 use handfast_crash_test::draw_seed;
-use handfast_databases::Named;
-pub use handfast_demo::Error as DemoError;
-use handfast_demo::{KillPlan, LedgerChoice, OrderSource, OwnSql, Settings};
+use handfast_drivers::databases::Named;
 
 use super::database::by_url;
 use super::output::print_report;
@@ -86,11 +86,11 @@ impl Args {
     async fn run_until(self, stopped: impl Future<Output = ()>, options: &Options) -> Result<Ended, CommandError> {
         let settings = self.settings()?;
         let progress = Progress::of_messages(100);
-        let tell = |at: handfast_demo::Progress| {
+        let tell = |at: handfast_crash_test::demo::Progress| {
             let what = format!("{} killed, {} of {} orders", at.kills, at.done, at.orders);
             progress.tell(at.done * 100 / at.orders.max(1), what);
         };
-        let audited = handfast_demo::run(&settings, stopped, tell).await;
+        let audited = handfast_crash_test::demo::run(&settings, stopped, tell).await;
         drop(progress);
         let audit = audited.map_err(CommandError::Demo)?;
         print_report(options.output, &audit, &audit.text())?;

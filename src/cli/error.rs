@@ -7,12 +7,13 @@ use handfast_bench::BenchError;
 use handfast_client::{ConnectError, NotCommitted, ProducerError, ReceiveError, RequestError, SendError};
 use handfast_protocol::{GlobalId, QueueName, RemoteName, RemoteNameError, ResourceName, Xid};
 use handfast_tls::SubjectError;
-use handfast_trigger_runner::TriggerError;
+use handfast_trigger::runner::TriggerError;
 
 use super::crash_test::CrashTestError;
 use super::demo::DemoError;
 use super::send_many::ImportFailed;
-use crate::server::{ServeError, TOO_MANY_CONNECTIONS};
+use crate::server::ServeError;
+use handfast_server::net::refusals::TOO_MANY_CONNECTIONS;
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]

@@ -1,9 +1,9 @@
 //! `handfast queue form`: a form on another web page sends to a queue.
 
 use handfast_client::{Handfast, Rights};
+use handfast_json::QueueSet;
 use handfast_protocol::settings::WebForm;
 use handfast_protocol::{QueueName, Settings};
-use handfast_records::QueueSet;
 use url::form_urlencoded::byte_serialize;
 
 use super::output::print_done;

@@ -3,7 +3,7 @@
 use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 
 use handfast_client::Received;
-use handfast_records::MessageRecord;
+use handfast_json::MessageRecord;
 
 use super::OutputFormat;
 use super::escape::{self, SafeJson};

@@ -4,9 +4,9 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use handfast_client::{Fate, Handfast, MoveOptions, QueuePurge, QueueView, RefusalCode, RequestError};
+use handfast_json::{QueueCreated, QueueDeleted, QueueMovedRecord, QueuePurged, QueueRecord, QueueSet};
 use handfast_protocol::settings::{SettingRow, WebForm};
 use handfast_protocol::{QueueName, Settings, Timestamp};
-use handfast_records::{QueueCreated, QueueDeleted, QueueMovedRecord, QueuePurged, QueueRecord, QueueSet};
 
 use super::form;
 use super::output::{print_done, print_list, print_note, print_one};

@@ -1,12 +1,12 @@
 //! `handfast remote`: other queue managers, to which this server delivers messages.
 
 use handfast_client::{Fate, Handfast, RemoteChange, RemoteView};
+use handfast_json::{RemoteChanged, RemoteRecord};
 use handfast_protocol::{RemoteName, RemoteNameError};
-use handfast_records::{RemoteChanged, RemoteRecord};
 
 use super::output::{print_done, print_list, print_one};
 use super::{CommandError, Ended, Options};
-use crate::server::{check_remote_address, wall_clock};
+use handfast_server::{check_remote_address, wall_clock};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use handfast_client::{Handfast, NewResource};
+use handfast_json::{FindingRecord, ResourceChanged, ResourceRecord};
 use handfast_protocol::{ResourceKind, ResourceName, ResourceNameError};
-use handfast_records::{FindingRecord, ResourceChanged, ResourceRecord};
 
 use super::database::{self, DatabaseArgs};
 use super::output::{print_done, print_list, print_note};

@@ -1,8 +1,8 @@
 //! The rights on queues, and on the queue manager. `handfast queue` and `handfast user` have these commands.
 
 use handfast_client::{Handfast, Rights, RightsOn, UnknownRight};
+use handfast_json::{RightsChanged, RightsRecord};
 use handfast_protocol::QueueName;
-use handfast_records::{RightsChanged, RightsRecord};
 
 use super::output::{print_done, print_list, print_one, print_pairs};
 use super::queue::queue_name;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use handfast_client::{Handfast, Message, RemoteView, SendOptions, WhenFull};
 use handfast_import::{BATCH_MESSAGES_DEFAULT, BATCH_MESSAGES_MAX, Digest, Edition, ImportError, check_json};
+use handfast_json::{ImportPreview, MessageSent, MessagesImported, PreviewRecord};
 use handfast_protocol::limits::BODY_BYTES_MAX;
 use handfast_protocol::{MessageId, MessageInvalid, Priority, QueueName, Timestamp};
-use handfast_records::{ImportPreview, MessageSent, MessagesImported, PreviewRecord};
 
 use super::input::{InputArgs, stdin_file};
 use super::output::{print_done, print_report};

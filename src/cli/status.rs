@@ -1,8 +1,8 @@
 //! `handfast status`: the server's use of memory and disk, with the limits.
 
 use handfast_client::GaugeView;
+use handfast_json::StatusRecord;
 use handfast_protocol::show_byte_count;
-use handfast_records::StatusRecord;
 use serde::Serialize;
 
 use super::output::{OutputFormat, print_list, print_one};

@@ -4,8 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use handfast_client::{BranchView, Force, Handfast, TransactionFilter, TransactionView};
+use handfast_json::{TransactionRecord, TransactionResolved};
 use handfast_protocol::{GlobalId, Outcome, Xid};
-use handfast_records::{TransactionRecord, TransactionResolved};
 
 use super::output::{print_done, print_list, print_one};
 use super::{CommandError, Ended, Options};

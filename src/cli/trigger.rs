@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use handfast_trigger::TriggerFile;
-use handfast_trigger_runner::{Runner, Settings, TriggerError, WORKERS_MAX};
+use handfast_trigger::runner::{Runner, Settings, TriggerError, WORKERS_MAX};
 
 use super::crash_test::WitnessArgs;
 use super::output::print_done;

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use handfast_client::{Handfast, MadeKey, NewKey, Rights, UserView};
-use handfast_records::{KeyRecord, UserChanged, UserRecord};
+use handfast_json::{KeyRecord, UserChanged, UserRecord};
 use handfast_tls::canonical_subject;
 
 use super::escape::one_line;

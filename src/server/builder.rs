@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use handfast_protocol::{RemoteName, UserName};
 
-use super::host_names::{HostName, PublicAddress};
 use super::serve::{ServeError, ServeOptions, Server};
+use handfast_server::net::host_names::{HostName, PublicAddress};
 
 #[derive(Debug, Clone, Default)]
 pub struct ServerBuilder {

@@ -1,42 +1,21 @@
 //! The door that every request passes. It keeps web pages out (S2), and finds out who asks (S1). Every page that somebody opens
 //! can send requests to servers on the same machine, and can point its own name to 127.0.0.1.
 
-use std::fmt::Display;
 use std::sync::Arc;
 
-use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, Version, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::middleware::Next;
 use axum::response::Response;
+use handfast_server::net::refusals::{Refused, answer};
 use handfast_wire::{NO_PAGE_HEADER, SESSION_PATH};
-use tonic::Status;
 
-use super::entry::{Arrival, Entered, Entrance, NotEntered};
-use super::gateway;
-use super::host_names::HostNames;
-use crate::console;
+use handfast_server::auth::authenticator::{Arrival, Entered, Entrance, NotEntered};
+use handfast_server::net::host_names::HostNames;
 
 /// Pages that need no key. Machines that watch a server have none, and clients fetch the authority before they have one.
 const OPEN_TO_ALL: [&str; 2] = ["/health", "/ca.pem"];
-
-/// The reason that a full server gives.
-pub const TOO_MANY_CONNECTIONS: &str =
-    "this server has too many connections; try again later, close idle ones, or raise its limit of open files";
-
-/// Why a request is refused.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
-    #[error("{0} is no name of this server; if it should be one, start the server with: --host-name {0}")]
-    Host(String),
-    #[error("the header Host names no host; this server's names are given with --host-name")]
-    UnreadableHost,
-    #[error("this server takes no requests of other web pages")]
-    Origin,
-    #[error("this is gRPC, and its requests have the content type application/grpc")]
-    NotGrpc,
-}
 
 #[derive(Debug)]
 pub struct Gate {
@@ -46,15 +25,16 @@ pub struct Gate {
 
 /// Lets a request pass together with its user, or answers it.
 pub async fn guard(State(gate): State<Arc<Gate>>, mut request: Request, next: Next) -> Response {
-    let (is_for_programs, is_for_people) = (gateway::has(request.uri().path()), console::has(request.uri().path()));
+    let (is_for_programs, is_for_people) =
+        (handfast_http::has(request.uri().path()), handfast_console::has(request.uri().path()));
     let answer = match (is_for_programs, is_for_people) {
-        (true, _) => gateway::not_entered,
-        (_, true) => console::not_entered,
+        (true, _) => handfast_http::not_entered,
+        (_, true) => handfast_console::not_entered,
         (false, false) => answer,
     };
     if let Err(refused) = judge(&gate.names, request.uri(), request.headers()) {
         if refused == Refused::Origin
-            && let Some(page) = gateway::ForeignPage::of(&request)
+            && let Some(page) = handfast_http::ForeignPage::of(&request)
         {
             // The queue may take the form of this page. Without a user, the request can do nothing else.
             request.extensions_mut().insert(page);
@@ -62,7 +42,7 @@ pub async fn guard(State(gate): State<Arc<Gate>>, mut request: Request, next: Ne
         }
         return answer(StatusCode::FORBIDDEN, &refused);
     }
-    if !OPEN_TO_ALL.contains(&request.uri().path()) && !console::is_open_to_all(request.uri().path()) {
+    if !OPEN_TO_ALL.contains(&request.uri().path()) && !handfast_console::is_open_to_all(request.uri().path()) {
         let admit_by = if is_for_people { Entrance::admit_person } else { Entrance::admit };
         match admit(&gate.entrance, admit_by, &request) {
             Ok(entered) => drop(request.extensions_mut().insert(entered)),
@@ -82,39 +62,6 @@ fn admit(entrance: &Entrance, admit_by: AdmitBy, request: &Request) -> Result<En
         stranger.has_entered();
     }
     Ok(entered)
-}
-
-/// Answers plain HTTP from another machine (S4).
-pub async fn speaks_tls() -> Response {
-    answer(StatusCode::FORBIDDEN, &"this server speaks TLS: use https://")
-}
-
-/// Answers a connection for which the server has no file descriptor to spare (S17).
-pub async fn too_many_connections(version: Version) -> Response {
-    let mut response = answer(StatusCode::SERVICE_UNAVAILABLE, &TOO_MANY_CONNECTIONS);
-    response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
-    if version < Version::HTTP_2 {
-        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
-    }
-    response
-}
-
-/// The body tells people the reason, and the headers tell the same to gRPC clients.
-fn answer(code: StatusCode, reason: &dyn Display) -> Response {
-    let status = match code {
-        StatusCode::UNAUTHORIZED => Status::unauthenticated(reason.to_string()),
-        StatusCode::SERVICE_UNAVAILABLE => Status::unavailable(reason.to_string()),
-        _ => Status::permission_denied(reason.to_string()),
-    };
-    let mut response = status.into_http::<Body>();
-    *response.status_mut() = code;
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
-    if code == StatusCode::UNAUTHORIZED {
-        // Browsers and old tools then ask for a name and a key.
-        response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"handfast\""));
-    }
-    *response.body_mut() = Body::from(format!("{reason}\n"));
-    response
 }
 
 /// Judges a request by its head.

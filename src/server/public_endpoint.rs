@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use handfast_tls::Fingerprint;
 
-use super::authority::Authority;
 use super::builder::ServerBuilder;
-use super::certificates::{Certificates, Source};
-use super::entry::Door;
-use super::handshakes::Handshakes;
-use super::host_names::HostNames;
-use super::tls_error::TlsError;
+use handfast_server::auth::authenticator::Door;
+use handfast_server::net::builtin_ca::Authority;
+use handfast_server::net::certificates::{Certificates, Source};
+use handfast_server::net::handshakes::Handshakes;
+use handfast_server::net::host_names::HostNames;
+use handfast_server::net::tls_error::TlsError;
 
 /// Names that each certificate of our own authority has, for clients on the server's machine.
 const NEAR: [&str; 3] = ["localhost", "127.0.0.1", "::1"];

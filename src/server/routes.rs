@@ -13,19 +13,18 @@ use handfast_wire::v1::handfast_server::HandfastServer;
 use handfast_wire::v1::resource_manager_server::ResourceManagerServer;
 use tonic::service::Routes;
 
-use super::accounts::Accounts;
-use super::connections::Routers;
-use super::door::{Gate, guard, speaks_tls};
-use super::entry::Entered;
-use super::gateway;
-use super::grpc_tools;
-use super::limits::MESSAGE_BYTES_MAX;
-use super::metrics;
-use super::resource_manager::Participant;
-use super::role::Role;
-use super::unary::Service;
-use super::upgrade::upgrade;
-use crate::console;
+use super::middleware::{Gate, guard};
+use handfast_server::auth::authenticator::Entered;
+use handfast_server::limits::MESSAGE_BYTES_MAX;
+use handfast_server::metrics::endpoint;
+use handfast_server::metrics::stats::Accounts;
+use handfast_server::net::connections::Routers;
+use handfast_server::net::refusals::speaks_tls;
+use handfast_server::rpc::grpc_tools;
+use handfast_server::rpc::resource_manager::Participant;
+use handfast_server::rpc::unary::Service;
+use handfast_server::rpc::upgrade::upgrade;
+use handfast_server::runtime::role::Role;
 
 /// The answers of the port. `authority`: the certificate that signs the server's own, if the server has such an authority.
 /// `body_bytes_max`: the largest body of a message.
@@ -47,9 +46,9 @@ pub fn pages(role: Role, service: Service, gate: Gate, authority: Option<Arc<str
     let authority = Router::new().route("/ca.pem", get(show_authority)).with_state(authority);
     // A nested router does not get its own root with a slash behind it.
     let queues = Router::new()
-        .nest(gateway::ROOT, gateway::routes(sessions.clone(), body_bytes_max))
-        .route(&format!("{}/", gateway::ROOT), any(gateway::no_such_path));
-    let console = console::routes(sessions.clone(), role);
+        .nest(handfast_http::ROOT, handfast_http::routes(sessions.clone(), body_bytes_max))
+        .route(&format!("{}/", handfast_http::ROOT), any(handfast_http::no_such_path));
+    let console = handfast_console::routes(sessions.clone(), role);
     let session = Router::new().route(SESSION_PATH, get(upgrade)).with_state(sessions);
     let pages = pages.merge(authority).merge(queues).merge(session).merge(console);
     let all = pages.merge(grpc.into_axum_router()).fallback(nothing_here);
@@ -91,7 +90,7 @@ async fn scrape(
     State((accounts, role)): State<(Arc<Accounts>, Role)>,
     Extension(entered): Extension<Entered>,
 ) -> Response {
-    match metrics::render(&accounts, role, entered.user).await {
+    match endpoint::render(&accounts, role, entered.user).await {
         Some(text) => ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response(),
         None => (StatusCode::SERVICE_UNAVAILABLE, "not serving\n").into_response(),
     }

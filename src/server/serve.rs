@@ -14,45 +14,45 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use handfast_access::{Kind, Request as Access};
 use handfast_client::{Handfast, RequestError};
-use handfast_coordinator::drivers::{Drivers, Secrets};
 use handfast_crash_points::{CrashPoint, reach};
-use handfast_log::disk::{DiskError, RealDisk};
-use handfast_log::{Log, LogOptions, LogWriter, OpenError as LogOpenError};
-use handfast_machine::{Fatal, Node, Request, Sizes};
+use handfast_drivers::{Drivers, Secrets};
 use handfast_protocol::{RemoteName, UserName};
 use handfast_queue::manager;
 use handfast_replica::{Replica, ReplicaConfig, StartError, StopReason};
+use handfast_state_machine::{Fatal, Node, Request, Sizes};
 use handfast_store::Deferred;
+use handfast_wal::disk::{DiskError, RealDisk};
+use handfast_wal::{Log, LogOptions, LogWriter, OpenError as LogOpenError};
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
-use super::accounts::Accounts;
-use super::availability::watch_availability;
 use super::builder::{FirstUser, ServerBuilder};
-use super::calls::{Call, carry_calls};
-use super::connections::{Listeners, Routers};
-use super::core_thread::{self, Core, Effects, Input};
-use super::data_directory::{DataDirectory, DirectoryError};
-use super::door::Gate;
-use super::entry::Entrance;
-use super::flush::{FlushFailed, flush, flush_when_due};
-use super::front::Front;
-use super::handshakes::Handshakes;
-use super::histogram::Times;
-use super::http::pages;
-use super::keys;
-use super::limits::{
+use super::middleware::Gate;
+use super::public_endpoint::Front;
+use super::routes::pages;
+use handfast_server::auth::authenticator::Entrance;
+use handfast_server::auth::keys;
+use handfast_server::limits::{
     BARRIERS_MAX, CALLS_UNDER_WAY_MAX, CORE_ENDED_WITHIN, EPOCH_LOOK, PROPOSALS_MAX, REQUESTED_KIB_MAX,
     RESOURCES_HEARD_WITHIN, SHARED_CORE_PROCESSORS_MAX, STOP_GRACE,
 };
-use super::proposer::{Applied, Machine, follow_leadership, pass_barriers, propose};
-use super::remotes::{Errand, carry_errands};
-use super::role::Role;
-use super::session::{OwnProcess, SessionIdentity, Sessions};
-use super::space::watch_space;
-use super::tls_error::TlsError;
-use super::unary::{Resources, Service};
-use crate::store::{Flusher, OpenError as StoreOpenError, RocksStore};
+use handfast_server::metrics::histogram::Times;
+use handfast_server::metrics::stats::Accounts;
+use handfast_server::net::connections::{Listeners, Routers};
+use handfast_server::net::handshakes::Handshakes;
+use handfast_server::net::tls_error::TlsError;
+use handfast_server::rpc::session::{OwnProcess, SessionIdentity, Sessions};
+use handfast_server::rpc::unary::{Resources, Service};
+use handfast_server::runtime::core_thread::{self, Core, Effects, Input};
+use handfast_server::runtime::health_checks::watch_availability;
+use handfast_server::runtime::proposer::{Applied, Machine, follow_leadership, pass_barriers, propose};
+use handfast_server::runtime::remote_links::{Errand, carry_errands};
+use handfast_server::runtime::resource_calls::{Call, carry_calls};
+use handfast_server::runtime::role::Role;
+use handfast_server::storage::data_directory::{DataDirectory, DirectoryError};
+use handfast_server::storage::disk_space::watch_space;
+use handfast_server::storage::flush::{FlushFailed, flush, flush_when_due};
+use handfast_store_rocksdb::{Flusher, OpenError as StoreOpenError, RocksStore};
 
 #[derive(Debug, Clone)]
 pub struct ServeOptions {

@@ -1,14 +1,9 @@
 //! `handfast bench` against a real server: every kind prints what its contract says, and leaves nothing behind.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "harness/mod.rs"]
-mod harness;
-
 use std::time::{Duration, Instant};
 
-use handfast_private_postgres::{Options, PostgresServer};
-use harness::{Running, Server, until};
+use crate::harness::{Running, Server, until};
+use handfast_temp_postgres::{Options, PostgresServer};
 use rustix::process::Signal;
 use serde_json::Value;
 

@@ -1,7 +1,5 @@
 //! A queue manager as a part of an application: the same client, without a network.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
 use std::path::Path;
 use std::task::Poll;
 use std::time::Duration;

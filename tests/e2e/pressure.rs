@@ -1,25 +1,19 @@
 //! Back-pressure on real servers: a client that asks for more than the server can take has to wait, and nobody else does.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![cfg(target_os = "linux")]
-
-#[path = "harness/mod.rs"]
-mod harness;
-#[path = "harness/session.rs"]
-mod session;
 
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use crate::harness::Server;
+use crate::harness::session::Session;
 use futures_util::future::join_all;
 use handfast_client::{CommitOutcome, GaugeView, Handfast, Message, QueueSettings, Transaction};
 use handfast_test_disks::{Strace, skipped};
 use handfast_wire::v1;
 use handfast_wire::v1::request::Ask;
-use harness::Server;
 use rustix::process::Signal;
-use session::Session;
 use tokio::sync::Mutex;
 
 /// Each test holds this lock, so that it measures alone.

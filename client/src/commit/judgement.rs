@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use handfast_database::{BranchFailure, Fault};
+use handfast_db::{BranchFailure, Fault};
 use handfast_protocol::{Blame, Resource};
 use tokio::time::timeout;
 
@@ -33,7 +33,7 @@ impl Ending {
 
 /// Whether the database answers a new connection.
 async fn is_well(pool: &Pool, resource: &Arc<Resource>) -> bool {
-    let Some(database) = handfast_databases::of(resource.kind) else { return false };
+    let Some(database) = handfast_drivers::databases::of(resource.kind) else { return false };
     let site = pool.site(database, &resource.name);
     timeout(DATABASE_CONNECT_WITHIN, site.is_well(resource)).await.unwrap_or(false)
 }

@@ -1,7 +1,7 @@
 //! Makes the branches of a transaction ready to commit.
 
 use futures_util::future::join_all;
-use handfast_database::{BranchFailure, Finished, LastResource};
+use handfast_db::{BranchFailure, Finished, LastResource};
 
 use super::Ending;
 use crate::branch::Branch;

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures_util::Stream;
-use handfast_database::is_host_here;
+use handfast_db::is_host_here;
 use handfast_tls::{Connector, Fingerprint, Trust};
 use handfast_wire::v1::handfast_client::HandfastClient;
 use handfast_wire::{from_no_page, v1};

@@ -6,7 +6,7 @@ use std::io;
 
 use bytes::Bytes;
 use futures_util::stream;
-use handfast_database::{is_here, open_first};
+use handfast_db::{is_here, open_first};
 use handfast_wire::{Delimited, HEARTBEAT, SESSION_PATH, SESSION_PROTOCOL, v1};
 use hyper::header::{AUTHORIZATION, CONNECTION, HOST, UPGRADE};
 use hyper::{Request, StatusCode};

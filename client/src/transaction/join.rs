@@ -4,7 +4,7 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use handfast_database::{DatabaseBranch, Joining};
+use handfast_db::{DatabaseBranch, Joining};
 use handfast_protocol::{Resource, ResourceKind, ResourceName};
 use tokio::time::Instant;
 
@@ -70,7 +70,8 @@ impl Transaction {
         lent: Option<Box<dyn Any + Send>>,
     ) -> Result<Box<dyn DatabaseBranch>, EnlistError> {
         let other = |asked| other_kind(resource.name.clone(), resource.kind, asked);
-        let database = handfast_databases::of(resource.kind).ok_or_else(|| other(asked.unwrap_or("database")))?;
+        let database =
+            handfast_drivers::databases::of(resource.kind).ok_or_else(|| other(asked.unwrap_or("database")))?;
         if let Some(asked) = asked.filter(|asked| *asked != database.name()) {
             return Err(other(asked));
         }

@@ -7,7 +7,7 @@ use handfast_client::{
     SqliteStatementError,
 };
 
-use handfast_private_postgres::PostgresError;
+use handfast_temp_postgres::PostgresError;
 
 use crate::limits::{BYTES_UNDER_WAY_MAX, ORDER_BYTES_MIN};
 

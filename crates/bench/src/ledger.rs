@@ -102,7 +102,7 @@ impl Ledger {
     /// The file of the database, if it does not exist yet and adding the resource will create it.
     pub fn missing_file(&self) -> Option<PathBuf> {
         let path = PathBuf::from(&self.database.address);
-        let is_file = handfast_databases::of(self.database.kind).is_some_and(|database| database.is_file());
+        let is_file = handfast_drivers::databases::of(self.database.kind).is_some_and(|database| database.is_file());
         (is_file && !path.exists()).then_some(path)
     }
 

@@ -1,7 +1,7 @@
 //! Says why a transaction has not ended, and what ends it rightly.
 
 use handfast_client::{BranchView, ResourceView, TransactionView};
-use handfast_coordinator::drivers::Sighting;
+use handfast_drivers::Sighting;
 use handfast_protocol::{CallFailed, Outcome};
 
 use super::words::visible;

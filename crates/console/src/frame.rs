@@ -8,7 +8,7 @@ use super::fields::Fields;
 use super::trouble::Trouble;
 use super::visitor::{Visitor, if_allowed};
 use super::words::{counted, grouped};
-use crate::server::Role;
+use handfast_server::Role;
 
 /// The page in the navigation that somebody is at.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use handfast_machine::{Answer, Request};
 use handfast_protocol::QueueName;
 use handfast_queue::manager::{Answer as Queued, QueueView, Request as AskQueues};
+use handfast_state_machine::{Answer, Request};
 
 use super::curve::Curve;
 use super::limits::{MINUTES_MAX, QUEUES_DRAWN, RATES_MAX, SAMPLE_EVERY, SAMPLES_MAX, SAMPLES_PER_MINUTE};
 use super::words::rough;
-use crate::server::{Role, Sessions};
+use handfast_server::{Role, Sessions};
 
 /// A sample takes at most this part of the core's time. With very many queues, samples are fewer.
 const SHARE_OF_CORE: u32 = 200;

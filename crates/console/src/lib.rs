@@ -47,7 +47,7 @@ use axum::routing::{get, post};
 
 use self::history::History;
 use self::trouble::Trouble;
-use crate::server::{Role, Sessions};
+use handfast_server::{Role, Sessions};
 
 pub use self::trouble::not_entered;
 
@@ -137,7 +137,7 @@ fn page(page: &impl Template) -> Response {
 /// Browsers name the origin of each form. The door has refused all others than ours, so a form without one is no page's (S2).
 async fn only_own_forms(request: Request, next: Next) -> Response {
     if request.method() == Method::POST && !request.headers().contains_key(header::ORIGIN) {
-        let text = "this server takes forms of its own pages only; programs use /v1, see docs/http.md";
+        let text = "this server takes forms of its own pages only; programs use /v1, see docs/guides/http.md";
         return Trouble::new(StatusCode::FORBIDDEN, text).into_response();
     }
     next.run(request).await

@@ -3,9 +3,9 @@
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
-use handfast_machine::{Answer, Request};
 use handfast_protocol::{QueueName, Timestamp};
 use handfast_queue::manager::{Answer as Queued, QueueSearch, QueueView, Request as AskQueues};
+use handfast_state_machine::{Answer, Request};
 
 use super::curve::Curve;
 use super::fields::Fields;
@@ -16,7 +16,7 @@ use super::needs::{Cure, Need, Observed, needs};
 use super::trouble::Trouble;
 use super::visitor::{Visitor, if_allowed};
 use super::{Console, in_doubt, page};
-use crate::server::{Role, wall_clock};
+use handfast_server::{Role, wall_clock};
 
 #[derive(Debug, Template)]
 #[template(path = "now.html")]

@@ -14,7 +14,7 @@ use super::trouble::Trouble;
 use super::visitor::Visitor;
 use super::words::{grouped, rate, rough};
 use super::{Console, page};
-use crate::server::wall_clock;
+use handfast_server::wall_clock;
 
 #[derive(Debug, Template)]
 #[template(path = "queues.html")]

@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use super::fields::Fields;
 use super::trouble::Trouble;
 use super::{Console, page};
-use crate::server::{Arrival, Door, Entered};
+use handfast_server::{Arrival, Door, Entered};
 
 #[derive(Debug, Template)]
 #[template(path = "sign_in.html")]

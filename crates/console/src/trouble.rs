@@ -8,7 +8,7 @@ use axum::response::{Html, IntoResponse, Response};
 use handfast_client::{RequestError, SendError};
 
 use super::set_protection;
-use crate::server::Problem;
+use handfast_http::Problem;
 
 /// The reason why a page cannot be shown, or why a form had no effect.
 #[derive(Debug)]

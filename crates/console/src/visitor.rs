@@ -8,7 +8,8 @@ use handfast_protocol::UserId;
 
 use super::Console;
 use super::trouble::Trouble;
-use crate::server::{Caller, Entered};
+use handfast_http::Caller;
+use handfast_server::Entered;
 
 /// The client has this user's rights, and a session that ends with the request.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use handfast_protocol::Timestamp;
 
-use crate::server::wall_clock;
+use handfast_server::wall_clock;
 
 /// With a comma at each thousand.
 pub fn grouped(number: u64) -> String {

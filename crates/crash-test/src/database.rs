@@ -4,8 +4,8 @@
 use std::path::Path;
 
 use handfast_checker::history::Row;
-use handfast_database::{Columns, Onlooker};
-use handfast_databases::Named;
+use handfast_db::{Columns, Onlooker};
+use handfast_drivers::databases::Named;
 
 use crate::error::CrashTestError;
 use crate::limits::{DATABASE_WAIT, LOCKS_GO_WITHIN};

@@ -6,7 +6,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use handfast_client::{ConnectError, ProducerError, RequestError, SendError};
-use handfast_database::LookError;
+use handfast_db::LookError;
 use handfast_import::ImportError;
 use handfast_trigger::TriggerFileError;
 

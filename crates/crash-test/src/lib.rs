@@ -21,6 +21,7 @@
 pub mod audit;
 mod chronicle;
 mod database;
+pub mod demo;
 mod error;
 pub mod limits;
 mod messages;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use handfast_databases::Named;
+use handfast_drivers::databases::Named;
 
 /// The user's choices for a crash test.
 #[derive(Debug, Clone)]

@@ -13,7 +13,7 @@ use crate::error::CrashTestError;
 use handfast_checker::history::{self, Event, EventKind, Fact, Op, Row};
 use handfast_client::{CommitOutcome, Message, Received};
 use handfast_protocol::{GlobalId, Properties, QueueName, ResourceName};
-use handfast_trigger_runner::{MarkStatement, Observer, WorkerStep};
+use handfast_trigger::runner::{MarkStatement, Observer, WorkerStep};
 use rustix::time::{ClockId, clock_gettime};
 
 /// The header that names the transaction which sent a message on.

@@ -5,9 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use handfast_database::{
-    DriverPanic, PasswordFileIgnored, Secrets, catch_panic, in_parentheses, is_here, open_first_of,
-};
+use handfast_db::{DriverPanic, PasswordFileIgnored, Secrets, catch_panic, in_parentheses, is_here, open_first_of};
 use handfast_protocol::ResourceName;
 use handfast_tls::Connector;
 use handfast_tls::database::{DatabaseTls, TlsSettingError};

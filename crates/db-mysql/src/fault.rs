@@ -1,8 +1,8 @@
 //! Tells whose fault a refusal of MariaDB or MySQL is (P22). The lists name the refusals that are not the message's; it is to blame for
 //! all others.
 
-use handfast_database::Fault;
-use handfast_database::sql::Statement;
+use handfast_db::Fault;
+use handfast_db::sql::Statement;
 use handfast_protocol::Blame;
 use mysql_async::{DriverError, Error};
 

@@ -31,8 +31,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use handfast_database::sql::Dialect;
-use handfast_database::{
+use handfast_db::sql::Dialect;
+use handfast_db::{
     Columns, Database, Driver, Finding, InstallError, Installed, LookError, Onlooker, Registration, Secrets, Sighting,
     Site, Target,
 };

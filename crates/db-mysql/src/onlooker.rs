@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use handfast_database::{LookError, Onlooker, Secrets};
+use handfast_db::{LookError, Onlooker, Secrets};
 use handfast_protocol::ResourceName;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row, Value};

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use handfast_database::Secrets;
+use handfast_db::Secrets;
 
 /// In the home directory.
 pub const OWN_FILE: &str = ".my.cnf";

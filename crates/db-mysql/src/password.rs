@@ -3,7 +3,7 @@
 //!
 //! A password goes to another machine only over TLS, and only from a section of the file that names this host (S13).
 
-use handfast_database::{Password, PasswordFileIgnored, Secrets, read_password_file};
+use handfast_db::{Password, PasswordFileIgnored, Secrets, read_password_file};
 use handfast_protocol::ResourceName;
 
 use crate::option_file::{OWN_FILE, parse, value_of};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use handfast_database::is_host_here;
+use handfast_db::is_host_here;
 use handfast_protocol::ResourceName;
 use handfast_tls::database::{ClientIdentity, DatabaseTls, TlsVersion, Verification};
 

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use handfast_database::{fill, recipe};
+use handfast_db::{fill, recipe};
 use serde::Deserialize;
 
 use crate::limits::WAIT_LONGER;

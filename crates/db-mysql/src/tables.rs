@@ -156,7 +156,8 @@ mod tests {
 
     #[test]
     fn the_manual_has_the_tables_for_administrators() {
-        let manual: String = include_str!("../../../docs/mariadb.md").split_whitespace().collect();
+        let manual: String =
+            std::fs::read_to_string("../../docs/operations/mariadb.md").unwrap().split_whitespace().collect();
         for (_, create) in Tables::in_schema("s").create() {
             let create: String = create.replace("s.", "").split_whitespace().collect();
             assert!(manual.contains(&create), "{create}");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_database::limits::CALL_TIMEOUT;
+use handfast_db::limits::CALL_TIMEOUT;
 
 /// The interval at which a server uses the session that keeps copies of the server away (P3).
 pub const PRESENCE_BEAT: Duration = Duration::from_secs(2);

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use handfast_database::{fill, recipe};
+use handfast_db::{fill, recipe};
 use serde::Deserialize;
 
 #[derive(Debug, Deserialize)]

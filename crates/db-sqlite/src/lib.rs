@@ -22,7 +22,7 @@ mod wal_files;
 /// Files have no group here.
 #[cfg(not(unix))]
 mod wal_files {
-    pub fn share_with_group(_: &rusqlite::Connection) -> Option<handfast_database::Finding> {
+    pub fn share_with_group(_: &rusqlite::Connection) -> Option<handfast_db::Finding> {
         None
     }
 }
@@ -32,8 +32,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use handfast_database::sql::Dialect;
-use handfast_database::{
+use handfast_db::sql::Dialect;
+use handfast_db::{
     Columns, Database, Driver, Finding, InstallError, Installed, LookError, Onlooker, Registration, Secrets, Sighting,
     Site, Target,
 };

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use handfast_database::recipe;
+use handfast_db::recipe;
 use serde::Deserialize;
 
 #[derive(Debug, Deserialize)]

@@ -7,8 +7,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use handfast_database::sql::{ColumnSource, ColumnUse, ParameterRole, StatementParameter};
-use handfast_database::{Bound, Value, ValueKind};
+use handfast_db::sql::{ColumnSource, ColumnUse, ParameterRole, StatementParameter};
+use handfast_db::{Bound, Value, ValueKind};
 use rusqlite::types::{ToSqlOutput, Value as SqliteValue};
 
 /// One parameter of a query.
@@ -119,7 +119,7 @@ struct TooLong(String);
 
 #[cfg(test)]
 mod tests {
-    use handfast_database::sql::{Dialect, Statement};
+    use handfast_db::sql::{Dialect, Statement};
     use rusqlite::ToSql;
     use serde_json::value::RawValue;
 

@@ -4,7 +4,7 @@
 use std::fs::{self, Metadata};
 use std::os::unix::fs::{MetadataExt, lchown};
 
-use handfast_database::Finding;
+use handfast_db::Finding;
 use rusqlite::Connection;
 
 const GROUP_WRITES: u32 = 0o020;

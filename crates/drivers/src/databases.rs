@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use handfast_database::{Database, LookError, Onlooker};
-use handfast_mysql::Mysql;
-use handfast_postgres::Postgres;
+use handfast_db::{Database, LookError, Onlooker};
+use handfast_db_mysql::Mysql;
+use handfast_db_postgres::Postgres;
+use handfast_db_sqlite::Sqlite;
 use handfast_protocol::ResourceKind;
-use handfast_sqlite::Sqlite;
 
 /// The database behind a kind of resource; `None` for a service, which is none.
 pub fn of(kind: ResourceKind) -> Option<&'static dyn Database> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use handfast_database::{
+use handfast_db::{
     Driver, Finding, InstallError, Installed, Registration, Secrets, Sighting, Target, Unanswered, catch_panic,
 };
 use handfast_protocol::{Ask, CallFailed, GlobalId, Identity, Resource, ResourceKind, ResourceName, Told};
@@ -34,7 +34,7 @@ impl Drivers {
         Drivers { secrets, ready: Mutex::new(BTreeMap::new()) }
     }
 
-    /// Puts one question to one resource. It ends within [`handfast_database::limits::CALL_TIMEOUT`].
+    /// Puts one question to one resource. It ends within [`handfast_db::limits::CALL_TIMEOUT`].
     pub async fn call(&self, resource: &Resource, ask: Ask) -> Result<Told, CallFailed> {
         // The driver stays after a panic: it may hold the lock that keeps copies of this server away (P3).
         let called = catch_panic(async { self.ready(resource).call(ask).await }).await;
@@ -66,7 +66,7 @@ impl Drivers {
 
     /// The traces of a transaction at a database now. `None` for a service, which has a list of its own.
     pub async fn sight(&self, resource: &Resource, id: GlobalId) -> Option<Result<Sighting, CallFailed>> {
-        let sighted = catch_panic(handfast_databases::of(resource.kind)?.sight(resource, id, &self.secrets)).await;
+        let sighted = catch_panic(crate::databases::of(resource.kind)?.sight(resource, id, &self.secrets)).await;
         Some(sighted.unwrap_or_else(|panic| Err(panic.at(resource))))
     }
 

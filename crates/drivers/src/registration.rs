@@ -1,6 +1,6 @@
 //! `resource add` and `resource test`. The registration itself is a command of the core.
 
-use handfast_database::{Finding, InstallError, Installed, Registration, Secrets, Target, catch_panic};
+use handfast_db::{Finding, InstallError, Installed, Registration, Secrets, Target, catch_panic};
 use handfast_protocol::Resource;
 
 use super::service;
@@ -14,7 +14,7 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
         return Err(InstallError::Unfit { name: name.clone(), findings });
     }
     let name = name.clone();
-    let installed = match handfast_databases::of(*kind) {
+    let installed = match crate::databases::of(*kind) {
         Some(database) => catch_panic(database.install(registration, secrets)).await,
         None => catch_panic(service::install(registration, secrets)).await,
     };
@@ -26,7 +26,7 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
 
 /// Looks and changes nothing.
 pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
-    let examined = match handfast_databases::of(target.kind()) {
+    let examined = match crate::databases::of(target.kind()) {
         Some(database) => catch_panic(database.examine(target, secrets)).await,
         None => catch_panic(service::examine(target, secrets)).await,
     };
@@ -36,5 +36,5 @@ pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
 
 /// A setting that may make the resource behave otherwise than its owner expects.
 pub fn setting(resource: &Resource) -> Option<Finding> {
-    handfast_databases::of(resource.kind)?.setting(resource)
+    crate::databases::of(resource.kind)?.setting(resource)
 }

@@ -14,8 +14,8 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{Gateway, Problem};
-use crate::server::entry::{Entered, NotEntered};
-use crate::server::session::Sessions;
+use handfast_server::auth::authenticator::{Entered, NotEntered};
+use handfast_server::rpc::session::Sessions;
 
 #[derive(Debug, Clone)]
 pub struct Caller {

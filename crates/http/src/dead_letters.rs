@@ -8,8 +8,8 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use handfast_client::PeekedMessage;
+use handfast_json::{DeadLetterGroupRecord, DeadLettersDiscarded, DeadLettersReturned, MessageRecord};
 use handfast_protocol::{MessageId, QueueName};
-use handfast_records::{DeadLetterGroupRecord, DeadLettersDiscarded, DeadLettersReturned, MessageRecord};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 

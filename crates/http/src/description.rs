@@ -18,7 +18,7 @@ use super::problem::ProblemRecord;
 
 #[derive(Debug, OpenApi)]
 #[openapi(
-    info(title = "Handfast", description = "Transactional message queues. docs/http.md has examples."),
+    info(title = "Handfast", description = "Transactional message queues. docs/guides/http.md has examples."),
     servers((url = "/v1")),
     components(schemas(ProblemRecord)),
     modifiers(&Keys)

@@ -10,7 +10,7 @@ use axum::extract::State;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use handfast_client::{Handfast, QueueView, RefusalCode, RequestError, TransactionView};
-use handfast_records::{QueueDeleted, QueueRecord, TransactionRecord};
+use handfast_json::{QueueDeleted, QueueRecord, TransactionRecord};
 use serde::Serialize;
 use tokio::sync::watch;
 

@@ -14,10 +14,10 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use handfast_client::{Message, RefusalCode};
 use handfast_import::SubmittedForm;
-use handfast_machine::{Answer, Request as Ask};
 use handfast_protocol::QueueName;
 use handfast_protocol::settings::{FormValues, WebForm};
 use handfast_queue::manager::{Answer as Queued, Request as AskQueues};
+use handfast_state_machine::{Answer, Request as Ask};
 
 use super::accepted::Accepted;
 use super::body::{Content, has_content_type};
@@ -25,8 +25,8 @@ use super::caller::Caller;
 use super::limits::{FORM_ADDRESSES_MAX, FORMS_A_SECOND_MAX};
 use super::parameters::QueueInPath;
 use super::{Gateway, Problem, ROOT};
-use crate::server::door::Refused;
-use crate::server::entry::Arrival;
+use handfast_server::auth::authenticator::Arrival;
+use handfast_server::net::refusals::Refused;
 
 /// The content type of a plain HTML form.
 const FORM: &[u8] = b"application/x-www-form-urlencoded";

@@ -44,7 +44,7 @@ use self::accepted::AcceptedByRoute;
 use self::body::Intake;
 use self::forms::FormCounter;
 use self::transactions::TransactionTable;
-use super::session::Sessions;
+use handfast_server::rpc::session::Sessions;
 
 /// The begin of all paths here.
 pub const ROOT: &str = "/v1";
@@ -119,7 +119,7 @@ fn described_routes() -> OpenApiRouter<Gateway> {
 }
 
 pub async fn no_such_path() -> Problem {
-    Problem::new(StatusCode::NOT_FOUND, RefusalCode::NotFound, "there is nothing at this path; see docs/http.md")
+    Problem::new(StatusCode::NOT_FOUND, RefusalCode::NotFound, "there is nothing at this path; see docs/guides/http.md")
 }
 
 async fn no_such_method() -> Problem {

@@ -52,7 +52,7 @@ pub const TIMED_OUT_LOOK: Duration = Duration::from_secs(1);
 pub const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// The longest time of a transaction, as the coordinator allows.
-pub const TRANSACTION_TIMEOUT_MAX: Duration = handfast_coordinator_core::limits::TIMEOUT_MAX;
+pub const TRANSACTION_TIMEOUT_MAX: Duration = handfast_coordinator::limits::TIMEOUT_MAX;
 
 /// Messages of one request that are read. A send outside a transaction takes fewer.
 pub const RECORDS_MAX: usize = 50_000;

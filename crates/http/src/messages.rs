@@ -7,9 +7,9 @@ use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use handfast_client::{Bytes, Handfast, Message, MessageId, PeekedMessage, QueuePosition, RefusalCode, SendOptions};
 use handfast_import::{Edition, Messages};
+use handfast_json::{MessageRecord, MessageSent};
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
 use handfast_protocol::{QueueName, Timestamp, UserId, parse_duration};
-use handfast_records::{MessageRecord, MessageSent};
 use serde::Deserialize;
 use utoipa::IntoParams;
 

@@ -6,8 +6,8 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use handfast_client::{Force, Handfast, RequestError, TransactionFilter, TransactionView};
+use handfast_json::{ResourceRecord, StatusRecord, TransactionRecord, TransactionResolved};
 use handfast_protocol::{GlobalId, Outcome, Xid};
-use handfast_records::{ResourceRecord, StatusRecord, TransactionRecord, TransactionResolved};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 

@@ -6,8 +6,8 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use handfast_client::Fate;
+use handfast_json::{QueueCreated, QueueDeleted, QueueRecord, SettingFields};
 use handfast_protocol::QueueName;
-use handfast_records::{QueueCreated, QueueDeleted, QueueRecord, SettingFields};
 use serde::Deserialize;
 use utoipa::IntoParams;
 

@@ -1,12 +1,12 @@
 //! The queue managers to which this server delivers.
 
 use axum::Json;
-use handfast_records::RemoteRecord;
+use handfast_json::RemoteRecord;
 
 use super::Problem;
 use super::caller::Caller;
 use super::description::Refusals;
-use crate::server::wall_clock;
+use handfast_server::wall_clock;
 
 /// Lists the remotes, each with its state and its waiting messages.
 #[utoipa::path(

@@ -9,8 +9,8 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use handfast_client::{Blame, CommitOutcome, KnownOutcome, RefusalCode, SendOptions, Transaction};
+use handfast_json::{MessageCancelled, MessageRecord, MessageSent, TransactionOutcome};
 use handfast_protocol::{GlobalId, QueueName, UserId};
-use handfast_records::{MessageCancelled, MessageRecord, MessageSent, TransactionOutcome};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -23,7 +23,7 @@ use super::parameters::{MessageInPath, Parameters, QueueInPath, QueueToRead, Tra
 use super::properties::{DEADLINE, TRANSACTION, refuse_properties};
 use super::shares::{Share, Shares};
 use super::{Gateway, Problem};
-use crate::server::wall_clock::wall_clock;
+use handfast_server::runtime::wall_clock::wall_clock;
 
 /// A transaction that stays open between requests. Dropping it rolls it back.
 #[derive(Debug)]

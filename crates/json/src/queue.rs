@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn each_setting_has_its_line_in_the_documentation() {
-        let page = include_str!("../../../docs/json.md");
+        let page = std::fs::read_to_string("../../docs/reference/json.md").unwrap();
         for row in SETTINGS {
             assert!(page.contains(&format!("| `{}` | ", row.field())), "docs/json.md lacks {}", row.field());
         }

@@ -7,9 +7,9 @@ use std::env;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use handfast_log::disk::RealDisk;
-use handfast_log::{Log, LogOptions, LogWriter};
 use handfast_replica::{Committed, Replica, ReplicaConfig, StateMachine, StateMachineError};
+use handfast_wal::disk::RealDisk;
+use handfast_wal::{Log, LogOptions, LogWriter};
 use tokio::sync::mpsc;
 
 const PAYLOAD_BYTES: usize = 1024;

@@ -1,7 +1,7 @@
 //! The log of a copied store.
 
-use handfast_log::disk::Disk;
-use handfast_log::{Log, LogError, Record};
+use handfast_wal::disk::Disk;
+use handfast_wal::{Log, LogError, Record};
 
 use crate::codec::{self, LogIdRecord, StateRecord};
 use crate::error::DecodeError;

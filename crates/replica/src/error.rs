@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::sync::Arc;
 
-use handfast_log::LogError;
+use handfast_wal::LogError;
 
 use crate::limits::{PAYLOAD_BYTES_MAX, UNFLUSHED_BYTES_MAX};
 

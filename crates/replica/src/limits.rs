@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_log::limits::{CACHE_BYTES_DEFAULT, PENDING_BYTES_MAX};
+use handfast_wal::limits::{CACHE_BYTES_DEFAULT, PENDING_BYTES_MAX};
 
 /// The largest payload. A branch is staged in entries of about 1 MiB (P26) and the default message limit is 4 MiB: twice
 /// that leaves room for an envelope, and stays far below a log segment of 64 MiB.

@@ -4,7 +4,7 @@
 //! back from another time, and going on would either lose what the other half knows or apply one
 //! history on top of another.
 
-use handfast_log::LogWriter;
+use handfast_wal::LogWriter;
 
 use crate::error::StartError;
 use crate::raft::{LogId, entry_from_log, log_index};

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use handfast_log::LogWriter;
+use handfast_wal::LogWriter;
 use tokio::sync::{Mutex, watch};
 
 use crate::error::{BarrierError, FlushError, ProposeError, StartError, StopReason};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use handfast_coordinator_core::limits::{CALLS_MAX, RESOURCES_MAX};
-use handfast_machine::limits::ENTRIES_IN_FLIGHT_MAX;
+use handfast_coordinator::limits::{CALLS_MAX, RESOURCES_MAX};
+use handfast_state_machine::limits::ENTRIES_IN_FLIGHT_MAX;
 
 /// Pause between two checks at the start whether the first epoch has begun. It begins one or two fdatasyncs after the
 /// replica leads.

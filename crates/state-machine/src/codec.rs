@@ -34,7 +34,7 @@ pub enum BatchUnreadable {
     #[error("a command about users: {0}")]
     Access(#[from] handfast_access::Unreadable),
     #[error("a coordinator command: {0}")]
-    Coordinator(#[from] handfast_coordinator_core::CommandUnreadable),
+    Coordinator(#[from] handfast_coordinator::CommandUnreadable),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -155,12 +155,12 @@ fn encode_command(command: &Command, bytes: &mut Vec<u8>) {
         }
         Command::Coordinator(command) => {
             bytes.push(COORDINATOR);
-            part(bytes, |bytes| handfast_coordinator_core::encode_command(command, bytes));
+            part(bytes, |bytes| handfast_coordinator::encode_command(command, bytes));
         }
         Command::Together { queue, coordinator } => {
             bytes.push(TOGETHER);
             part(bytes, |bytes| handfast_queue::encode_command(queue, bytes));
-            part(bytes, |bytes| handfast_coordinator_core::encode_command(coordinator, bytes));
+            part(bytes, |bytes| handfast_coordinator::encode_command(coordinator, bytes));
         }
         Command::Attach { visitor, approach } => {
             bytes.push(ATTACH);
@@ -266,15 +266,15 @@ fn decode_command(rest: &mut Bytes) -> Result<Command, BatchUnreadable> {
             })
         }
         QUEUE => Ok(Command::Queue(handfast_queue::decode_command(&next_part(rest)?)?)),
-        COORDINATOR => Ok(Command::Coordinator(handfast_coordinator_core::decode_command(&next_part(rest)?)?)),
+        COORDINATOR => Ok(Command::Coordinator(handfast_coordinator::decode_command(&next_part(rest)?)?)),
         TOGETHER => {
             let queue = handfast_queue::decode_command(&next_part(rest)?)?;
-            let coordinator = handfast_coordinator_core::decode_command(&next_part(rest)?)?;
+            let coordinator = handfast_coordinator::decode_command(&next_part(rest)?)?;
             Ok(Command::Together { queue, coordinator })
         }
         ATTACH => {
             let (record, _) = take::<AttachV1>(&next_part(rest)?)?;
-            let visitor = handfast_coordinator_core::Identity {
+            let visitor = handfast_coordinator::Identity {
                 coordinator: CoordinatorId(Uuid::from_bytes(record.coordinator)),
                 incarnation: Incarnation(record.incarnation),
                 epoch: record.epoch,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use handfast_access as access;
-use handfast_coordinator_core as coordinator;
+use handfast_coordinator as coordinator;
 use handfast_protocol::{Incarnation, Timestamp};
 use handfast_queue as queue;
 use uuid::Uuid;

@@ -1,7 +1,7 @@
 //! The input and output of a member: events, and the actions that it wants done.
 
 use bytes::Bytes;
-use handfast_coordinator_core as coordinator;
+use handfast_coordinator as coordinator;
 use handfast_protocol::{Caller, ConnectionId, Incarnation, RemoteName, RequestId};
 use handfast_queue::manager::Space;
 use uuid::Uuid;

@@ -1,6 +1,6 @@
 //! The identity under which this member has begun its epochs.
 
-use handfast_coordinator_core as coordinator;
+use handfast_coordinator as coordinator;
 use handfast_protocol::{CoordinatorId, Incarnation, Timestamp};
 use uuid::Uuid;
 

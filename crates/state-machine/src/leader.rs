@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::Duration;
 
-use handfast_coordinator_core as coordinator;
-use handfast_delivery::Courier;
+use handfast_coordinator as coordinator;
+use handfast_forwarder::Courier;
 use handfast_protocol::{Caller, ConnectionId, Gauge, GlobalId, Outcome, RemoteName, RequestId, Timestamp, UserId};
 use handfast_queue as queue;
 use handfast_queue::manager::{self, Manager, Resolved, Space};

@@ -1,6 +1,6 @@
 //! Shows an operator a transaction's branch on this server's own queues, beside its branches at resources.
 
-use handfast_coordinator_core::{Answer, BranchView, TransactionState, TransactionView};
+use handfast_coordinator::{Answer, BranchView, TransactionState, TransactionView};
 use handfast_protocol::ResourceName;
 use handfast_queue::manager::Manager;
 use handfast_store::StoreError;

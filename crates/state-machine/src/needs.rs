@@ -1,7 +1,7 @@
 //! The right that each request needs. A new request does not compile until its line is here.
 
 use handfast_access as access;
-use handfast_coordinator_core as coordinator;
+use handfast_coordinator as coordinator;
 use handfast_protocol::{CoordinatorId, GlobalId, MessageId, QueueName, Rights, Xid};
 use handfast_queue::BodyId;
 use handfast_queue::manager::{self, NewMessage, Way};

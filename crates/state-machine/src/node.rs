@@ -4,7 +4,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use handfast_coordinator_core as coordinator;
+use handfast_coordinator as coordinator;
 use handfast_protocol::{Gauge, QueueName, Timestamp, Xid};
 use handfast_queue::Tally;
 use handfast_queue::manager::Space;

@@ -1,6 +1,6 @@
 //! Requests about remotes, and the words that pass between two queue managers.
 
-use handfast_delivery::{LineView, Phase};
+use handfast_forwarder::{LineView, Phase};
 use handfast_protocol::{DeliveryPlace, MessageId, Properties, QueueName, RemoteName};
 use handfast_queue::Body;
 use handfast_queue::manager::Incoming;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use crate::visit::{Approach, Attached};
-use handfast_coordinator_core as coordinator;
+use handfast_coordinator as coordinator;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemoteRequest {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_access as access;
-use handfast_coordinator_core as coordinator;
+use handfast_coordinator as coordinator;
 use handfast_protocol::{CoordinatorId, GlobalId, QueueName, Rights, RightsOn, Timestamp, UserName, Xid};
 use handfast_queue as queue;
 use handfast_queue::manager as queues;

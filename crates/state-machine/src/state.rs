@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use handfast_access as access;
 use handfast_access::On;
-use handfast_coordinator_core as coordinator;
+use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Bqual, GlobalId, Outcome, Timestamp, UserId, Xid};
 use handfast_queue as queue;

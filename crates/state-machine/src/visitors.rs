@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use handfast_coordinator_core::Identity;
+use handfast_coordinator::Identity;
 use handfast_protocol::CoordinatorId;
 use handfast_store::{Family, Overlay, Store, StoreError};
 use uuid::Uuid;

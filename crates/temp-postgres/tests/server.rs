@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use handfast_private_postgres::{Options, PostgresError, PostgresServer};
+use handfast_temp_postgres::{Options, PostgresError, PostgresServer};
 
 const PREPARE: &str = "begin; insert into orders values (2); prepare transaction 'branch'";
 

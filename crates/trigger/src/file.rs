@@ -8,7 +8,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use handfast_database::sql::{Dialect, Statement, StatementError};
+use handfast_db::sql::{Dialect, Statement, StatementError};
 use handfast_protocol::{QueueName, ResourceName, parse_duration};
 use serde::Deserialize;
 use toml::Spanned;

@@ -7,6 +7,7 @@ mod encoding;
 mod file;
 mod limits;
 mod parameters;
+pub mod runner;
 
 pub use file::{Database, TriggerFile, TriggerFileError};
 pub use handfast_protocol::{DurationError, parse_duration};

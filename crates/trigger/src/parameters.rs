@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use handfast_database::sql::Parameter;
-use handfast_database::{Value, ValueKind};
+use handfast_db::sql::Parameter;
+use handfast_db::{Value, ValueKind};
 use serde_json::value::RawValue;
 
 use crate::encoding::{UTF8_MARK, is_utf16};
@@ -114,7 +114,7 @@ fn member<'a>(members: &Members<'a>, name: &str) -> Option<&'a RawValue> {
 
 #[cfg(test)]
 mod tests {
-    use handfast_database::sql::{Dialect, Statement};
+    use handfast_db::sql::{Dialect, Statement};
 
     use super::*;
 

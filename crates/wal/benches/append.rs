@@ -13,9 +13,9 @@ use std::sync::{Arc, Barrier};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use handfast_log::disk::{Disk, DiskFile, RealDisk};
-use handfast_log::limits::SEGMENT_BYTES_DEFAULT;
-use handfast_log::{Log, LogOptions, LogWriter, Record};
+use handfast_wal::disk::{Disk, DiskFile, RealDisk};
+use handfast_wal::limits::SEGMENT_BYTES_DEFAULT;
+use handfast_wal::{Log, LogOptions, LogWriter, Record};
 
 const PAYLOAD_BYTES: usize = 1024;
 const WRITERS: [u64; 3] = [1, 64, 256];

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use handfast_fuzz::{TARGETS, Target, schedule};
-use handfast_log::disk::SplitMix64;
+use handfast_wal::disk::SplitMix64;
 
 /// Any number: the same mutations each time.
 const SEED: u64 = 20_260_101;

@@ -1,6 +1,6 @@
 //! Blind mutations: a few bytes of a kept input changed, left out, doubled, or joined to another one's.
 
-use handfast_log::disk::SplitMix64;
+use handfast_wal::disk::SplitMix64;
 
 /// Changes of one mutation.
 const CHANGES_MAX: u64 = 6;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use handfast::store::RocksStore;
 use handfast_client::{CommitOutcome, Handfast, Message, QueueSettings};
-use handfast_machine::Node;
+use handfast_state_machine::Node;
 use handfast_store::Deferred;
 use handfast_test_disks::{FileSystem, LoopDisk, copy_directory, skipped};
 use tempfile::TempDir;

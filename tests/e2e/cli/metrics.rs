@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use handfast_client::{Blame, Handfast};
-use handfast_private_mariadb::MariadbServer;
-use handfast_private_postgres::{Options, PostgresServer};
+use handfast_temp_mariadb::MariadbServer;
+use handfast_temp_postgres::{Options, PostgresServer};
 use rustix::process::Signal;
 
 use crate::harness::{Server, http_get, until};

@@ -1,12 +1,5 @@
 //! The command line as its users meet it: the real program, a real server, whole outputs.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../harness/mod.rs"]
-mod harness;
-#[path = "../harness/session.rs"]
-mod session;
-
 mod backup;
 mod browser;
 mod compatibility;

@@ -223,7 +223,7 @@ fn s9_a_coordinator_enters_another_queue_manager_as_a_user() {
     far.own(&["queue", "grant", "shipments", "north", "WriteMessage"]).ok();
     add().done();
     let mut client = std::process::Command::new(std::env::current_exe().unwrap());
-    client.args(["--exact", "network::sends_far_away", "--ignored"]);
+    client.args(["--exact", "cli::network::sends_far_away", "--ignored"]);
     let sent = client.env(NEAR, address).env("HANDFAST_PASSWORD_FAR", &entry.key).output().unwrap();
     near.kill().ok();
     near.wait().ok();

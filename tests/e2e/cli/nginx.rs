@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
+use crate::cli::tls::Site;
 use crate::harness::{Run, Running, Server, free_port, handfast, until};
-use crate::tls::Site;
 
 struct Proxied {
     _nginx: Running,
@@ -18,7 +18,7 @@ impl Proxied {
     fn start() -> Proxied {
         let (site, server, port) = (Site::new(), Server::start(), free_port());
         site.issue("queue", "/CN=localhost", "ca", "subjectAltName=DNS:localhost");
-        let manual = include_str!("../../docs/operating.md");
+        let manual = std::fs::read_to_string("docs/operations/deployment.md").unwrap();
         let block = manual.split_once("```nginx\n").unwrap().1.split_once("```").unwrap().0;
         let block = block
             .replace("listen 443", &format!("listen 127.0.0.1:{port}"))

@@ -4,12 +4,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use handfast_coordinator::drivers::Secrets;
+use handfast_drivers::Secrets;
 use handfast_test_disks::{FileSystem, LoopDisk, say, skipped};
 use serde_json::{Value, json};
 
+use crate::cli::metrics::assert_has;
 use crate::harness::{Run, Running, Server, handfast, http_get, until};
-use crate::metrics::assert_has;
 
 fn remote(plant: &Server) -> Value {
     plant.run(&["remote", "show", "berlin", "--output", "json"]).json()

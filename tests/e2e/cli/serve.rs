@@ -10,8 +10,8 @@ use handfast_wire::v1::reply::Answer;
 use handfast_wire::v1::request::Ask;
 use rustix::process::Signal;
 
+use crate::harness::session::{self, Session};
 use crate::harness::{Run, Server, free_port, handfast, http_get, mode, ready_line, until, wait};
-use crate::session::{self, Session};
 
 #[test]
 fn one_line_says_that_it_is_ready_and_a_signal_stops_it_cleanly() {

@@ -8,8 +8,8 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::harness::{Run, handfast, handfast_coordinator, http_get, wait};
 
-const UNIT: &str = include_str!("../../.ci/packaging/debian/handfast.service");
-const SETTINGS: &str = include_str!("../../.ci/packaging/debian/handfast.env");
+const UNIT: &str = include_str!("../../../packaging/debian/handfast.service");
+const SETTINGS: &str = include_str!("../../../packaging/debian/handfast.env");
 
 /// The arguments in the unit's line.
 fn arguments() -> Vec<&'static str> {

@@ -1,7 +1,7 @@
 //! Promises that hold from the moment at which a server says "listening".
 
 use handfast_client::Handfast;
-use handfast_private_postgres::{Options, PostgresServer};
+use handfast_temp_postgres::{Options, PostgresServer};
 
 use crate::harness::Server;
 

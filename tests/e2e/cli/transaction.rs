@@ -1,14 +1,14 @@
 //! `handfast transaction`: what is under way, and what an operator may do about it.
 
 use handfast_client::{Blame, CommitOutcome, Handfast, Message};
-use handfast_private_postgres::{Options, PostgresServer};
+use handfast_temp_postgres::{Options, PostgresServer};
 use handfast_wire::v1;
 use handfast_wire::v1::reply::Answer;
 use handfast_wire::v1::request::Ask;
 use serde_json::{Value, json};
 
+use crate::harness::session::{Session, commit};
 use crate::harness::{Server, plain, until};
-use crate::session::{Session, commit};
 
 /// A transaction that has received a message and joined a database.
 async fn begin(server: &Server) -> (Handfast, handfast_client::Transaction) {

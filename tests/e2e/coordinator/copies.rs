@@ -1,7 +1,7 @@
 //! P3: a copied directory is a coordinator that nobody knows, until its operator says otherwise.
 
+use crate::coordinator::world::World;
 use crate::harness::{Server, handfast_coordinator, until};
-use crate::world::World;
 use handfast_client::{CommitOutcome, Handfast, Message};
 use handfast_test_disks::copy_directory;
 

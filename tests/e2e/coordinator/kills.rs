@@ -14,12 +14,12 @@ use handfast_crash_test::checker::history::{EventKind, Fact, History, Op, Terms}
 use handfast_crash_test::checker::judge;
 use handfast_crash_test::witness::{Witness, insert, told};
 use handfast_crash_test::{Chronicle, Database, audit};
-use handfast_databases::Named;
-use handfast_private_postgres::{Options, PostgresServer};
+use handfast_drivers::databases::Named;
 use handfast_protocol::{QueueName, ResourceName};
+use handfast_temp_postgres::{Options, PostgresServer};
 
+use crate::coordinator::world::{World, attached};
 use crate::harness::until;
-use crate::world::{World, attached};
 
 const SEED: u64 = 0x5eed;
 const MESSAGES: u64 = 60;

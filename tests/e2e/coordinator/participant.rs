@@ -10,9 +10,9 @@ use serde_json::json;
 use tonic::transport::Channel;
 use uuid::Uuid;
 
+use crate::coordinator::world::transactions;
+use crate::harness::session::Session;
 use crate::harness::{Server, http_get, until};
-use crate::session::Session;
-use crate::world::transactions;
 
 const COORDINATOR: CoordinatorId = CoordinatorId(Uuid::from_u128(77));
 

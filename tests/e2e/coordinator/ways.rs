@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use handfast_client::{Blame, CommitOutcome, EnlistError, Handfast, Message, NotCommitted};
 
+use crate::coordinator::world::{World, transactions};
 use crate::harness::{Run, Server, handfast, handfast_coordinator, http_get, until};
-use crate::world::{World, transactions};
 
 /// Receive in the north, a row in the ledger, send in the south.
 async fn ship(handfast: &Handfast) -> handfast_client::Transaction {

@@ -7,9 +7,9 @@ use std::time::Duration;
 use handfast_client::{Blame, CommitOutcome, Handfast, Message};
 use handfast_crash_points::CrashPoint;
 
+use crate::crash_points::row::{Row, Scene, Way, Who};
+use crate::crash_points::world::World;
 use crate::harness::Running;
-use crate::row::{Row, Scene, Way, Who};
-use crate::world::World;
 
 const WAY: &str = "HANDFAST_TEST_WAY";
 const SERVER: &str = "HANDFAST_TEST_SERVER";
@@ -40,7 +40,7 @@ const WORDS: [(&str, Told); 5] = [
 
 pub fn start(world: &World, row: &Row, at: Option<&str>, seconds: u64) -> Running {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["client::one_transaction", "--exact", "--ignored", "--nocapture"]).stdin(Stdio::null());
+    command.args(["crash_points::client::one_transaction", "--exact", "--ignored", "--nocapture"]).stdin(Stdio::null());
     command.env(WAY, format!("{:?}", world.way)).env(SERVER, world.coordinator().url());
     command.env(TABLE, &world.table).env(SECONDS, seconds.to_string()).env(SCENE, format!("{:?}", row.scene));
     if let Some(at) = at {

@@ -4,13 +4,13 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 
-use handfast_private_postgres::{Options, PostgresServer};
+use handfast_temp_postgres::{Options, PostgresServer};
 use rustix::process::Signal;
 
+use crate::crash_points::row::{Dies, Meanwhile, Row, Who};
+use crate::crash_points::trial::SHORT_SECONDS;
+use crate::crash_points::world::World;
 use crate::harness::{Running, Server, until, wait_for_stop};
-use crate::row::{Dies, Meanwhile, Row, Who};
-use crate::trial::SHORT_SECONDS;
-use crate::world::World;
 
 /// Time for the coordinator to sweep. It looks for branches every 2 s, and ends those that nobody leads once they are 5 s old.
 const SWEEPS: Duration = Duration::from_secs(9);

@@ -3,11 +3,6 @@
 //!
 //! `HANDFAST_ROWS=13,M16` runs the rows that stand for these numbers alone.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../harness/mod.rs"]
-mod harness;
-
 mod client;
 mod damage;
 mod meanwhile;
@@ -23,12 +18,12 @@ use std::thread;
 use std::time::Instant;
 
 use handfast_crash_points::CrashPoint;
-use handfast_private_postgres::{Options, PostgresServer};
+use handfast_temp_postgres::{Options, PostgresServer};
 use handfast_test_disks::{FileSystem, LoopDisk, Strace, skipped};
 
-use crate::row::Meanwhile;
-use crate::table::{ELSEWHERE, SIMULATED, TABLE};
-use crate::trial::try_row;
+use crate::crash_points::row::Meanwhile;
+use crate::crash_points::table::{ELSEWHERE, SIMULATED, TABLE};
+use crate::crash_points::trial::try_row;
 
 /// Most of a row is waiting.
 const AT_A_TIME: usize = 9;

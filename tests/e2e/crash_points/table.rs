@@ -1,16 +1,16 @@
 //! The rows. Their numbers are those of the tables in docs/crash-points.md.
 
-use crate::row::Damage::{Flip, PowerLost, PowerLostLater, TornEnd};
-use crate::row::Dies;
-use crate::row::Ends::{Committed, DeadLetter, Heuristic, RolledBack};
-use crate::row::Meanwhile::{
+use crate::crash_points::row::Damage::{Flip, PowerLost, PowerLostLater, TornEnd};
+use crate::crash_points::row::Dies;
+use crate::crash_points::row::Ends::{Committed, DeadLetter, Heuristic, RolledBack};
+use crate::crash_points::row::Meanwhile::{
     BranchRolledBack, CoordinatorAway, CoordinatorDies, CoordinatorWaits, DatabaseDies, NorthDies, OrderExpires,
     PatienceEnds, PostgresRestored, QueuePurged, RowsCleared, SlotsTaken, SweepsPass, SyncFails, TimeRunsOut,
 };
-use crate::row::Row;
-use crate::row::Scene::{Delegates, GivesUp, Inside, Refused, SendsNothing, StatementFails};
-use crate::row::Way::{Local, Mariadb, Marker, Sqlite, StandaloneMarker, StandaloneTwoPhase, TwoPhase};
-use crate::row::Who::{Client, Coordinator, North, South};
+use crate::crash_points::row::Row;
+use crate::crash_points::row::Scene::{Delegates, GivesUp, Inside, Refused, SendsNothing, StatementFails};
+use crate::crash_points::row::Way::{Local, Mariadb, Marker, Sqlite, StandaloneMarker, StandaloneTwoPhase, TwoPhase};
+use crate::crash_points::row::Who::{Client, Coordinator, North, South};
 
 pub const TABLE: &[Row] = &[
     // One entry holds the decision and the work.
@@ -182,10 +182,10 @@ pub const TABLE: &[Row] = &[
 
 /// Crash points that other tests bring real processes to: the file, and the test in it.
 pub const ELSEWHERE: &[(&str, &str, &str)] = &[
-    ("9", "tests/cli/messages.rs", "p18_without_disk_space_nothing_new_is_taken_and_the_rest_goes_on"),
-    ("50", "tests/cli/messages.rs", "p18_what_is_received_from_a_full_disk_makes_room"),
-    ("47", "tests/cli/serve.rs", "the_directory_is_private_and_one_process_has_it"),
-    ("M15", "tests/coordinator/copies.rs", "p3_a_second_coordinator_on_a_copied_directory_is_refused"),
+    ("9", "tests/e2e/cli/messages.rs", "p18_without_disk_space_nothing_new_is_taken_and_the_rest_goes_on"),
+    ("50", "tests/e2e/cli/messages.rs", "p18_what_is_received_from_a_full_disk_makes_room"),
+    ("47", "tests/e2e/cli/serve.rs", "the_directory_is_private_and_one_process_has_it"),
+    ("M15", "tests/e2e/coordinator/copies.rs", "p3_a_second_coordinator_on_a_copied_directory_is_refused"),
 ];
 
 /// Crash points that real processes cannot be brought to, and why.

@@ -1,14 +1,14 @@
 //! One row, from its beginning to what is found.
 
-use handfast_private_postgres::{Options, PostgresServer};
+use handfast_temp_postgres::{Options, PostgresServer};
 use rustix::process::Signal;
 
-use crate::client::{self, Told};
-use crate::damage;
+use crate::crash_points::client::{self, Told};
+use crate::crash_points::damage;
+use crate::crash_points::meanwhile::{Postgres, die_inside, stand_still, wait_for_standby};
+use crate::crash_points::row::{Damage, Ends, Meanwhile, Row, Scene, Who};
+use crate::crash_points::world::{Found, World};
 use crate::harness::{Running, until};
-use crate::meanwhile::{Postgres, die_inside, stand_still, wait_for_standby};
-use crate::row::{Damage, Ends, Meanwhile, Row, Scene, Who};
-use crate::world::{Found, World};
 
 /// Timeouts for a transaction that is to end in time, and for one that is not.
 const LONG_SECONDS: u64 = 30;

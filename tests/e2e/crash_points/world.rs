@@ -1,13 +1,13 @@
 //! The servers and the database of one row.
 
-use handfast_private_mariadb::MariadbServer;
-use handfast_private_postgres::PostgresServer;
+use handfast_temp_mariadb::MariadbServer;
+use handfast_temp_postgres::PostgresServer;
 use handfast_test_disks::{FileSystem, LoopDisk};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
+use crate::crash_points::row::{Meanwhile, Row, Scene, Way, Who};
 use crate::harness::{Server, handfast, handfast_coordinator, until};
-use crate::row::{Meanwhile, Row, Scene, Way, Who};
 
 /// Room for a server that takes messages.
 const DISK_BYTES: u64 = 2 << 30;

@@ -3,8 +3,6 @@
 //!
 //! `HANDFAST_KILLS` (default 60) is how often somebody is killed in each of the four runs, `HANDFAST_SEED` (default 1) chooses whom.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 mod accomplice;
 
 use std::os::unix::fs::{MetadataExt, chown};
@@ -12,8 +10,8 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use handfast_private_mariadb::MariadbServer;
-use handfast_private_postgres::{Options, PostgresServer};
+use handfast_temp_mariadb::MariadbServer;
+use handfast_temp_postgres::{Options, PostgresServer};
 use handfast_test_disks::memory_directory;
 use serde_json::Value;
 

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use handfast_client::{Handfast, Message, QueueSettings};
 
-use super::harness::{Server, until};
 use super::{MIB, disk, in_parallel, memory, rate, until_idle};
+use crate::harness::{Server, until};
 
 /// G7: memory does not grow with the backlog.
 const MEMORY_MAX: u64 = 300 * MIB;

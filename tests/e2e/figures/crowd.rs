@@ -6,8 +6,8 @@ use futures_util::future::join_all;
 use handfast_client::{Handfast, Message, QueueSettings};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use super::harness::Server;
 use super::{MIB, in_parallel, memory};
+use crate::harness::Server;
 
 /// An idle connection takes less.
 const CONNECTION_BYTES_MAX: u64 = 32 << 10;

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use handfast_client::{Handfast, Message};
 
 use super::backlog::{BATCH, CLIENTS, receive_many};
-use super::harness::Server;
 use super::{MIB, in_parallel, memory};
+use crate::harness::Server;
 
 const MESSAGES: usize = 10_000_000;
 /// They come in parts, so that the queue stays short.

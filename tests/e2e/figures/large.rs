@@ -6,8 +6,8 @@ use bytes::Bytes;
 use handfast_client::{Handfast, Message, QueueSettings};
 use handfast_protocol::limits::BODY_BYTES_MAX;
 
-use super::harness::{Server, handfast};
 use super::{MIB, in_parallel, memory};
+use crate::harness::{Server, handfast};
 
 /// The bound of the server's memory. It does not depend on the number of messages under way.
 const MEMORY_MAX: u64 = 300 * MIB;

@@ -5,11 +5,7 @@
 //! cargo test --profile ci --test figures -- --ignored --nocapture crowd
 //! ```
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![cfg(target_os = "linux")]
-
-#[path = "../harness/mod.rs"]
-mod harness;
 
 mod backlog;
 mod crowd;
@@ -19,9 +15,9 @@ mod large;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use crate::harness::Server;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use harness::Server;
 
 const MIB: u64 = 1 << 20;
 

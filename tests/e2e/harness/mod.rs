@@ -1,7 +1,7 @@
 //! A real server on a directory of its own, and the real command line against it. Dropping a [`Server`] or a [`Running`] ends its
 //! process.
 
-#![allow(dead_code, reason = "each test program uses its part of it")]
+pub mod session;
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};

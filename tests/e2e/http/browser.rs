@@ -3,12 +3,12 @@
 use std::process::Command;
 use std::time::Duration;
 
-use handfast_private_postgres::{Options, PostgresServer};
+use handfast_temp_postgres::{Options, PostgresServer};
 
-use crate::console::{submit, values};
+use crate::harness::session::Session;
 use crate::harness::{Run, Server, until};
-use crate::session::Session;
-use crate::{ask, receive};
+use crate::http::console::{submit, values};
+use crate::http::{ask, receive};
 
 /// Names a directory for pictures of all pages.
 const PICTURES: &str = "HANDFAST_PICTURES";
@@ -71,7 +71,7 @@ async fn nightly_people_can_use_the_console_in_a_browser() {
     until("the first page tells it", || ask(&server, "GET /", "").body.contains("A transaction has been in doubt"));
     // Nothing is built inside the checkout.
     let tools = server.path("browser");
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/http/browser");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/http/browser");
     let copied = Run::of(Command::new("cp").args(["-r", source]).arg(&tools));
     assert_eq!(copied.code, Some(0), "{copied:?}");
     let installed = Run::of(Command::new("npm").args(["ci", "--no-audit", "--no-fund"]).current_dir(&tools));

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::harness::{Server, until};
-use crate::{Answer, ask, ask_with, receive};
+use crate::http::{Answer, ask, ask_with, receive};
 
 /// Sends a form as a browser does that shows a page of this origin.
 fn submit_from(server: &Server, origin: &str, path: &str, form: &str, cookie: &str) -> Answer {

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::harness::Server;
-use crate::{Answer, ask_with};
+use crate::http::{Answer, ask_with};
 
 const SHOP: &str = "http://shop.example";
 const THANKS: &str = "http://shop.example/thanks";

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::harness::{Server, until};
-use crate::{Answer, ask, ask_with, receive, start};
+use crate::http::{Answer, ask, ask_with, receive, start};
 
 #[test]
 fn queues_are_made_filled_and_read() {
@@ -156,9 +156,9 @@ fn bad_input_is_refused_in_plain_words() {
         ("POST /v1/queues/others/messages", "1", 404, "others does not exist"),
         ("POST /v1/transactions/7/commit", "", 400, "COORDINATOR-INCARNATION-EPOCH-SEQUENCE"),
         ("POST /v1/transactions?timeout=0s", "", 400, "timeout=5m"),
-        ("GET /v1/nothing", "", 404, "docs/http.md"),
-        ("GET /v1", "", 404, "docs/http.md"),
-        ("GET /v1/", "", 404, "docs/http.md"),
+        ("GET /v1/nothing", "", 404, "docs/guides/http.md"),
+        ("GET /v1", "", 404, "docs/guides/http.md"),
+        ("GET /v1/", "", 404, "docs/guides/http.md"),
         ("PATCH /v1/queues/orders", "", 405, "Allow"),
     ];
     for (line, body, status, text) in table {

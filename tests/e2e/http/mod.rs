@@ -1,12 +1,5 @@
 //! The HTTP gateway as curl uses it: a real server, and requests in clear.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../harness/mod.rs"]
-mod harness;
-#[path = "../harness/session.rs"]
-mod session;
-
 mod browser;
 mod console;
 mod forms;
@@ -17,7 +10,7 @@ mod options;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use harness::Server;
+use crate::harness::Server;
 use serde_json::Value;
 
 /// An answer in its parts.

@@ -4,9 +4,9 @@ use std::io::{BufRead, BufReader};
 
 use serde_json::{Value, json};
 
+use crate::harness::session::Session;
 use crate::harness::{Server, until};
-use crate::session::Session;
-use crate::{ask, start};
+use crate::http::{ask, start};
 
 #[test]
 fn dead_letters_are_listed_and_returned() {

@@ -8,7 +8,7 @@ use handfast_protocol::Timestamp;
 use serde_json::{Value, json};
 
 use crate::harness::{Server, until};
-use crate::{Answer, ask, ask_with, start};
+use crate::http::{Answer, ask, ask_with, start};
 
 const SEND: &str = "POST /v1/queues/orders/messages";
 const MANY: &str = "content-type: application/vnd.handfast+json\r\n";

@@ -6,8 +6,8 @@ use serde_json::json;
 use handfast_test_disks::copy_directory;
 
 use crate::harness::{Running, Server, handfast, until};
-use crate::sqlite::with_ledger;
-use crate::{run, summary, write};
+use crate::trigger::sqlite::with_ledger;
+use crate::trigger::{run, summary, write};
 
 const ORDERS: u32 = 200;
 const STATEMENTS: [&str; 1] = ["insert into booking (id) values (:id)"];

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-use handfast_private_mariadb::MariadbServer;
+use handfast_temp_mariadb::MariadbServer;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;

@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 
 use crate::harness::{Running, handfast, until};
-use crate::{begun, with_queues};
+use crate::trigger::{begun, with_queues};
 
 /// Name, text, and what the refusal has to say.
 const REFUSED: [(&str, &str, &[&str]); 9] = [
@@ -90,7 +90,7 @@ fn p22_a_sqlite_file_that_went_away_is_waited_for_and_costs_no_attempt() {
     rusqlite::Connection::open(server.path("ledger.db")).unwrap().execute_batch("create table t(a)").unwrap();
     server.run(&["resource", "add", "ledger", "--sqlite", "ledger.db"]).done();
     server.run(&["send", "orders", "1"]).ok();
-    crate::write(&server, &["insert into t values (1)"]);
+    crate::trigger::write(&server, &["insert into t values (1)"]);
     let run = ["trigger", "run", "trigger.toml"];
     let trigger = Running::start(&mut server.command(&run));
     until("the first is done", || server.bodies("shipments") == ["1"]);

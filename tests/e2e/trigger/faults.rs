@@ -6,8 +6,8 @@ use serde_json::json;
 use tokio_postgres::NoTls;
 
 use crate::harness::{Run, Running, Server};
-use crate::postgres::{MODES, with_ledger};
-use crate::{dead_letters, sqlite};
+use crate::trigger::postgres::{MODES, with_ledger};
+use crate::trigger::{dead_letters, sqlite};
 
 pub const SCHEMA: &str = "create table booking (id int primary key)";
 

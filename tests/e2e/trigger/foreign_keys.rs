@@ -1,11 +1,11 @@
 //! Foreign keys in SQLite: off as in SQLite's own program, unless the resource was added with them.
 
-use crate::run;
+use crate::trigger::run;
 
 /// With foreign keys, replacing a customer deletes the bookings that refer to it.
 #[test]
 fn rows_of_other_tables_stay_unless_foreign_keys_are_asked_for() {
-    let server = crate::with_queues("5");
+    let server = crate::trigger::with_queues("5");
     let ledger = rusqlite::Connection::open(server.path("ledger.db")).unwrap();
     let schema = "create table customer (id integer primary key, name text);
         create table booking (id integer primary key, customer integer references customer on delete cascade);

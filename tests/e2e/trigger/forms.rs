@@ -1,7 +1,7 @@
 //! The rows of a table are the same, in whatever form people's programs have saved the orders.
 
 use crate::harness::Server;
-use crate::{postgres, run, sqlite, summary};
+use crate::trigger::{postgres, run, sqlite, summary};
 
 const SCHEMA: &str = "create table booking (id integer, customer text, amount numeric(9,2))";
 const ROWS: &str = "select id, customer, cast(amount as text) from booking order by id";

@@ -4,7 +4,7 @@ use fastrand::Rng;
 use serde_json::json;
 
 use crate::harness::Server;
-use crate::{dead_letters, postgres, run, sqlite};
+use crate::trigger::{dead_letters, postgres, run, sqlite};
 
 const SCHEMA: &str = "create table result (expression text, typed text, given text)";
 

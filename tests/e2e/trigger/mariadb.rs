@@ -1,10 +1,10 @@
 //! Triggers whose work takes too long at MariaDB: because it waits for locks, or by itself (P22).
 
-use handfast_private_mariadb::MariadbServer;
+use handfast_temp_mariadb::MariadbServer;
 use serde_json::json;
 
 use crate::harness::{Running, Server};
-use crate::{dead_letters, with_queues};
+use crate::trigger::{dead_letters, with_queues};
 
 const PARTS: u32 = 12;
 

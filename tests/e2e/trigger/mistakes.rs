@@ -1,12 +1,12 @@
 //! A mistake in the trigger's file stops the trigger, and no message dies of it (P22).
 
-use handfast_private_mariadb::MariadbServer;
+use handfast_temp_mariadb::MariadbServer;
 use serde_json::{Value, json};
 
-use crate::faults::{SCHEMA, assert_first_died, run};
 use crate::harness::{Run, Server};
-use crate::postgres::{MODES, with_ledger};
-use crate::{dead_letters, sqlite, with_queues};
+use crate::trigger::faults::{SCHEMA, assert_first_died, run};
+use crate::trigger::postgres::{MODES, with_ledger};
+use crate::trigger::{dead_letters, sqlite, with_queues};
 
 const SALE: &str = "create table sale (id int, customer text not null)";
 

@@ -1,10 +1,5 @@
 //! Triggers as their users meet them: the real program, a real server, real databases.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../harness/mod.rs"]
-mod harness;
-
 mod backup;
 mod demo;
 mod failures;
@@ -23,7 +18,7 @@ mod values;
 use handfast_client::Handfast;
 use serde_json::{Value, json};
 
-use harness::Server;
+use crate::harness::Server;
 
 /// A server with the queues that the triggers here name.
 fn with_queues(max_attempts: &str) -> Server {

@@ -1,10 +1,10 @@
 //! Triggers with PostgreSQL, by marker and in two phases.
 
-use handfast_private_postgres::{Options, PostgresServer};
+use handfast_temp_postgres::{Options, PostgresServer};
 use serde_json::json;
 
 use crate::harness::{Running, Server, until};
-use crate::{begun, dead_letters, run, summary, with_queues, write};
+use crate::trigger::{begun, dead_letters, run, summary, with_queues, write};
 
 pub fn with_ledger(mode: &[&str], schema: &str) -> (Server, PostgresServer) {
     let database = PostgresServer::start(Options::default()).unwrap();

@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
-use handfast_private_postgres::{Options, PostgresServer};
+use handfast_temp_postgres::{Options, PostgresServer};
 use handfast_test_disks::{FileSystem, LoopDisk, copy_directory, skipped};
 use tempfile::TempDir;
 
@@ -81,7 +81,7 @@ fn a_snapshot_leaves_the_other_alone(directory: TempDir, snapshot: impl FnOnce(&
     let database = PostgresServer::start(Options::default()).unwrap();
     database.psql("create table booking (id int)").unwrap();
     let mut production = Server::start_on(handfast, directory);
-    crate::create_queues(&production, "5");
+    crate::trigger::create_queues(&production, "5");
     let url = database.url();
     production.run(&["resource", "add", "ledger", "--two-phase", "--postgres", &url]).done();
     production.kill();
@@ -96,7 +96,7 @@ fn a_snapshot_leaves_the_other_alone(directory: TempDir, snapshot: impl FnOnce(&
     until("the copy knows that it is one", || problem(&copy).contains("handfast resource adopt ledger"));
 
     production.run_with(&["send", "orders"], br#"{"id": 1}"#).ok();
-    crate::write(&production, &["insert into booking values (:id)"]);
+    crate::trigger::write(&production, &["insert into booking values (:id)"]);
     let trigger = Running::start(&mut production.command(&["trigger", "run", "trigger.toml", "--until-empty"]));
     production.wait_for_crash("asking/commit");
     // Nobody holds the lock now.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::harness::Server;
-use crate::{dead_letters, run, summary, with_queues};
+use crate::trigger::{dead_letters, run, summary, with_queues};
 
 pub fn with_ledger(max_attempts: &str, schema: &str) -> (Server, rusqlite::Connection) {
     let server = with_queues(max_attempts);

@@ -1,7 +1,7 @@
 //! A message that was taken once and is too large by now.
 
 use crate::harness::{Server, handfast};
-use crate::{dead_letters, summary, with_queues};
+use crate::trigger::{dead_letters, summary, with_queues};
 
 /// The trigger goes on: the message has its attempts, and becomes a dead letter.
 #[test]

@@ -1,9 +1,9 @@
 //! A column's type decides about a value that is compared with it, and no message's values stop a trigger (P22).
 
-use handfast_private_mariadb::MariadbServer;
+use handfast_temp_mariadb::MariadbServer;
 
 use crate::harness::Server;
-use crate::{dead_letters, postgres, run, sqlite, with_queues};
+use crate::trigger::{dead_letters, postgres, run, sqlite, with_queues};
 
 const STOCK: &str = "\
     create table stock (id bigint primary key, article varchar(30), pieces int); create table found (form int, id bigint);

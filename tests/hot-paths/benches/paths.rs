@@ -1,7 +1,7 @@
 //! The time that a message takes on each path: `cargo bench -p handfast-benches`.
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use handfast_benches::Path;
+use handfast_hot_paths::Path;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 
-use handfast_benches::Path;
+use handfast_hot_paths::Path;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -1,10 +1,10 @@
 //! One member over a store in memory, whose log commits at once.
 
 use bytes::Bytes;
-use handfast_coordinator_core::{self as coordinator, Ask, CallId, Resource, Told};
-use handfast_machine::{Action, Answer, Entry, Event, Node, Refusal, Request};
+use handfast_coordinator::{self as coordinator, Ask, CallId, Resource, Told};
 use handfast_protocol::{Caller, ConnectionId, Incarnation, Outcome, PrepareVote, QueueName, RequestId, Timestamp};
 use handfast_queue::manager;
+use handfast_state_machine::{Action, Answer, Entry, Event, Node, Refusal, Request};
 use handfast_store::MemStore;
 use std::sync::Arc;
 

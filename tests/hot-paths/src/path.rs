@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_coordinator_core::{self as coordinator, Report, Resource, Votes};
-use handfast_log::disk::SimulatedDisk;
-use handfast_log::{Log, LogOptions, Record};
-use handfast_machine::{Answer, Request, decode_batch, encode_batch};
+use handfast_coordinator::{self as coordinator, Report, Resource, Votes};
 use handfast_protocol::{GlobalId, Properties, QueueName, ResourceKind, ResourceName};
 use handfast_queue::manager::{self, NewBody, NewMessage};
+use handfast_state_machine::{Answer, Request, decode_batch, encode_batch};
+use handfast_wal::disk::SimulatedDisk;
+use handfast_wal::{Log, LogOptions, Record};
 use uuid::Uuid;
 
 use crate::member::Member;

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use handfast_benches::Path;
+use handfast_hot_paths::Path;
 use handfast_test_instructions::instructions;
 
 /// Compilers, libraries and processors differ by up to this share.

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use handfast_log::disk::{Disk, DiskError, DiskFile, SimulatedDisk};
 use handfast_store::{Family, Store, StoreError, WriteBatch};
+use handfast_wal::disk::{Disk, DiskError, DiskFile, SimulatedDisk};
 
 use crate::server::FlushedStore;
 

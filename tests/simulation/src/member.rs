@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use handfast_machine::{Action, Answer, Entry, Event, Node, Refusal, RemoteOrder, Request};
 use handfast_protocol::{Caller, ConnectionId, Incarnation, QueueName, RequestId, Timestamp, UserId};
 use handfast_queue::StoredMessage;
 use handfast_queue::manager;
+use handfast_state_machine::{Action, Answer, Entry, Event, Node, Refusal, RemoteOrder, Request};
 use handfast_store::{MemStore, Store};
 use std::ops::ControlFlow;
 use uuid::Uuid;

@@ -1,6 +1,6 @@
 //! The queues and resources of the main job.
 
-use handfast_coordinator_core::Resource;
+use handfast_coordinator::Resource;
 use handfast_protocol::{ProducerName, QueueName, ResourceName};
 
 /// The queue in which the orders wait.

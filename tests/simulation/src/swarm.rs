@@ -3,8 +3,8 @@
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use handfast_log::disk::SplitMix64;
 use handfast_test_checkout::commit;
+use handfast_wal::disk::SplitMix64;
 
 use crate::pace::{Pace, ThreadClock};
 use crate::plan::{Mutant, Plan, Scene, Sizes, Trouble, Way, Worded};

@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_log::disk::SplitMix64;
-use handfast_machine::{Answer, Clock, Event, Refusal, Request};
 use handfast_protocol::{Bqual, ConnectionId, Gtrid, MessageId, ProducerName, Properties, QueueName, RequestId};
 use handfast_protocol::{Settings, SettingsInForce, Timestamp, Xid};
 use handfast_queue::Blame;
 use handfast_queue::manager::{self, Deliver, NewBody, NewMessage};
+use handfast_state_machine::{Answer, Clock, Event, Refusal, Request};
+use handfast_wal::disk::SplitMix64;
 
 use crate::delivery::Fault;
 use crate::member::Member;

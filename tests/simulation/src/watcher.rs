@@ -7,10 +7,10 @@ use std::ops::ControlFlow;
 
 use crate::server::in_doubt;
 use handfast_checker::history::{Outcome, State as Stage};
-use handfast_coordinator_core as coordinator;
-use handfast_machine::{Applied, Command, Entry, State, decode_batch};
+use handfast_coordinator as coordinator;
 use handfast_protocol::{self as protocol, GlobalId, Xid};
 use handfast_queue as queue;
+use handfast_state_machine::{Applied, Command, Entry, State, decode_batch};
 use handfast_store::{Family, MemStore, Store};
 
 /// A step of a transaction, made by an entry of the log.

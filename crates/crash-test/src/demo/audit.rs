@@ -8,11 +8,11 @@ use handfast_client::{Handfast, TransactionFilter};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::decimal::Decimal;
-use crate::ledger::Written;
-use crate::orders::Orders;
-use crate::processes::Kills;
-use crate::settings::LINE;
+use crate::demo::decimal::Decimal;
+use crate::demo::ledger::Written;
+use crate::demo::orders::Orders;
+use crate::demo::processes::Kills;
+use crate::demo::settings::LINE;
 
 const PAGE: u32 = 1_000;
 

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use handfast_crash_test::limits::LOOK_EVERY;
+use crate::limits::LOOK_EVERY;
 
-use crate::processes::{Processes, Victim};
-use crate::settings::KillPlan;
+use crate::demo::processes::{Processes, Victim};
+use crate::demo::settings::KillPlan;
 
 /// The longest pause between two kills of a run that is measured in time.
 const PAUSE_MAX_MS: u64 = 2_500;

@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use handfast_database::{Columns, Onlooker};
-use handfast_databases::Named;
-use handfast_private_postgres::{Options as PostgresOptions, PostgresServer};
+use handfast_db::{Columns, Onlooker};
+use handfast_drivers::databases::Named;
+use handfast_temp_postgres::{Options as PostgresOptions, PostgresServer};
 
-use crate::orders::Orders;
-use crate::settings::{LINE, LedgerChoice, Settings};
+use crate::demo::orders::Orders;
+use crate::demo::settings::{LINE, LedgerChoice, Settings};
 
 /// A database that was killed has to answer within this time.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(30);

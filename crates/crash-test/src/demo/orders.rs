@@ -8,8 +8,8 @@ use anyhow::{Context, bail};
 use handfast_import::CsvRows;
 use serde_json::{Map, Value};
 
-use crate::decimal::{Decimal, DecimalError};
-use crate::settings::{LINE, OrderSource, Settings};
+use crate::demo::decimal::{Decimal, DecimalError};
+use crate::demo::settings::{LINE, OrderSource, Settings};
 
 /// The content of the file. The audit compares the end with it.
 #[derive(Debug)]
@@ -107,7 +107,7 @@ mod tests {
     fn the_sample_in_the_repository_is_the_one_that_is_made() {
         let mut made = Vec::new();
         write_sample(1_000, &mut made).unwrap();
-        let kept = std::fs::read("../../../../examples/orders.csv").unwrap();
+        let kept = std::fs::read("../../examples/orders.csv").unwrap();
         assert!(kept == made, "write it again: see write_sample");
     }
 }

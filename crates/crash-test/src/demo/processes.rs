@@ -3,12 +3,12 @@
 use std::fs::File;
 use std::path::Path;
 
-use handfast_crash_test::Program;
+use crate::Program;
 use serde::Serialize;
 use tokio::process::Child;
 
-use crate::ledger::Ledger;
-use crate::settings::LINE;
+use crate::demo::ledger::Ledger;
+use crate::demo::settings::LINE;
 
 /// The number of kills of each process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]

@@ -3,19 +3,19 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use crate::Program;
+use crate::limits::{LOOK_EVERY, PATIENCE, SETTLE_WITHIN};
 use anyhow::{anyhow, bail};
 use handfast_client::{Handfast, QueueSettings, TransactionFilter};
-use handfast_crash_test::Program;
-use handfast_crash_test::limits::{LOOK_EVERY, PATIENCE, SETTLE_WITHIN};
 use tokio::time::timeout;
 
-use crate::audit::{Audit, Course, Found};
-use crate::kill_schedule::{KillSchedule, Seen};
-use crate::ledger::Ledger;
-use crate::orders::Orders;
-use crate::processes::Processes;
-use crate::run_directory::RunDirectory;
-use crate::settings::{LINE, OwnSql, Settings};
+use crate::demo::audit::{Audit, Course, Found};
+use crate::demo::kill_schedule::{KillSchedule, Seen};
+use crate::demo::ledger::Ledger;
+use crate::demo::orders::Orders;
+use crate::demo::processes::Processes;
+use crate::demo::run_directory::RunDirectory;
+use crate::demo::settings::{LINE, OwnSql, Settings};
 
 /// Ctrl-C at a terminal reaches all processes at once. Another process may end before this one gets the signal, but this one gets
 /// it within this time.

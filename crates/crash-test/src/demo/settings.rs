@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use handfast_databases::Named;
+use handfast_drivers::databases::Named;
 
 /// The column that the demo's own table adds to those of the file; the messages have it too.
 pub const LINE: &str = "handfast_line";

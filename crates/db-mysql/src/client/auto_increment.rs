@@ -1,6 +1,6 @@
 //! Recognizes an exhausted AUTO_INCREMENT column at MySQL. It hands out its last number again, and reports a duplicate key.
 
-use handfast_database::Bound;
+use handfast_db::Bound;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 

@@ -6,7 +6,7 @@
 use std::convert::Infallible;
 use std::sync::{Arc, Once};
 
-use handfast_database::LockWaits;
+use handfast_db::LockWaits;
 use handfast_protocol::Resource;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use handfast_database::Fault;
-use handfast_database::sql::{ColumnSource, Statement};
+use handfast_db::Fault;
+use handfast_db::sql::{ColumnSource, Statement};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Row};
 use tokio::time::Instant;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_database::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, STATEMENTS_KEPT_MAX};
-use handfast_database::{Idle, JoinError, Secrets};
+use handfast_db::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, STATEMENTS_KEPT_MAX};
+use handfast_db::{Idle, JoinError, Secrets};
 use handfast_protocol::{Resource, marker};
 use mysql_async::consts::StatusFlags;
 use mysql_async::prelude::Queryable;

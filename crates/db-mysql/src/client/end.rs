@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use handfast_database::limits::DATABASE_COMMIT_WITHIN;
-use handfast_database::{BranchFailure, Decision, Fault, LastResource, RollbackCause};
+use handfast_db::limits::DATABASE_COMMIT_WITHIN;
+use handfast_db::{BranchFailure, Decision, Fault, LastResource, RollbackCause};
 use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, ROLLED_BACK};
 use handfast_protocol::{Blame, GlobalId, Resource};
 use mysql_async::Error;

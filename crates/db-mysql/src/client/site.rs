@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use handfast_database::{DatabaseBranch, IdleConnections, JoinError, Joining, Site};
+use handfast_db::{DatabaseBranch, IdleConnections, JoinError, Joining, Site};
 use handfast_protocol::Resource;
 use mysql_async::Conn;
 use tokio::sync::oneshot;

@@ -1,7 +1,7 @@
 //! Examines a MariaDB or MySQL database for `resource add` and `resource test`. It changes nothing.
 
-use handfast_database::limits::CALL_TIMEOUT;
-use handfast_database::{Finding, Secrets, Target};
+use handfast_db::limits::CALL_TIMEOUT;
+use handfast_db::{Finding, Secrets, Target};
 use mysql_async::Error;
 use mysql_async::prelude::Queryable;
 use tokio::time::timeout;

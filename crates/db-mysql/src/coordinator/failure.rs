@@ -1,6 +1,6 @@
 //! Why MariaDB or MySQL gave no answer to the coordinator.
 
-use handfast_database::{Class, Unanswered};
+use handfast_db::{Class, Unanswered};
 use handfast_protocol::ResourceKind;
 use mysql_async::Error;
 use uuid::Uuid;

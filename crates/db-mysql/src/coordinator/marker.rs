@@ -2,8 +2,8 @@
 //! transaction ended, and its question ends one that is still open (P12).
 
 use async_trait::async_trait;
-use handfast_database::limits::CLEAR_ROWS;
-use handfast_database::{Driver, Secrets, Sessions};
+use handfast_db::limits::CLEAR_ROWS;
+use handfast_db::{Driver, Secrets, Sessions};
 use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, ROLLED_BACK};
 use handfast_protocol::{Ask, CallFailed, GlobalId, Outcome, Resource, Told};
 use mysql_async::prelude::Queryable;

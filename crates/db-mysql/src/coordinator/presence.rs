@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 
-use handfast_database::{Judgement, LastVisit, Secrets, catch_panic};
+use handfast_db::{Judgement, LastVisit, Secrets, catch_panic};
 use handfast_protocol::{Identity, Resource};
 use mysql_async::prelude::Queryable;
 use tokio::task::AbortHandle;

@@ -1,8 +1,8 @@
 //! One connection of the coordinator: its waits are bounded, and it reads what is committed.
 
 use async_trait::async_trait;
-use handfast_database::Secrets;
-use handfast_database::limits::{CONNECT_TIMEOUT, LOCK_TIMEOUT, SESSION_IDLE};
+use handfast_db::Secrets;
+use handfast_db::limits::{CONNECT_TIMEOUT, LOCK_TIMEOUT, SESSION_IDLE};
 use handfast_protocol::{Resource, ResourceName};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
@@ -58,7 +58,7 @@ impl Session {
 }
 
 #[async_trait]
-impl handfast_database::Session for Session {
+impl handfast_db::Session for Session {
     type Failure = Failure;
 
     async fn open(resource: &Resource, secrets: &Secrets) -> Result<Session, Failure> {

@@ -1,6 +1,6 @@
 //! A look at one transaction, for people. It only reads.
 
-use handfast_database::{Secrets, Session as _, Sighting, look_within_time};
+use handfast_db::{Secrets, Session as _, Sighting, look_within_time};
 use handfast_protocol::{CallFailed, GlobalId, Resource};
 use mysql_async::prelude::Queryable;
 

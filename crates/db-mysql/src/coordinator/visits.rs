@@ -1,6 +1,6 @@
 //! The coordinator's row (P3).
 
-use handfast_database::{Judgement, LastVisit, incarnation_text, last_visit};
+use handfast_db::{Judgement, LastVisit, incarnation_text, last_visit};
 use handfast_protocol::marker::COORDINATOR_TABLE;
 use handfast_protocol::{Identity, Resource};
 use mysql_async::prelude::Queryable;

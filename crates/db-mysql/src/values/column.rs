@@ -3,8 +3,8 @@
 //! Left alone, the server compares a text column with a number as numbers, reads `'7x'` as 7, takes `TRUE` for the first member of an
 //! ENUM, and refuses a time with `Z`.
 
-use handfast_database::sql::ColumnUse;
-use handfast_database::{Value, ValueKind};
+use handfast_db::sql::ColumnUse;
+use handfast_db::{Value, ValueKind};
 use mysql_async::Column;
 use mysql_async::consts::{ColumnFlags, ColumnType as WireType};
 

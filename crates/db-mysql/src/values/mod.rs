@@ -9,8 +9,8 @@ mod time;
 
 use std::collections::BTreeMap;
 
-use handfast_database::sql::{ColumnSource, ColumnUse, ParameterRole, Statement, StatementParameter};
-use handfast_database::{Bound, Value, ValueKind};
+use handfast_db::sql::{ColumnSource, ColumnUse, ParameterRole, Statement, StatementParameter};
+use handfast_db::{Bound, Value, ValueKind};
 use mysql_async::{Params, Value as MysqlValue};
 
 pub use self::column::ColumnType;
@@ -183,7 +183,7 @@ fn list(
 
 #[cfg(test)]
 mod tests {
-    use handfast_database::sql::Dialect;
+    use handfast_db::sql::Dialect;
     use serde_json::value::RawValue;
 
     use super::*;

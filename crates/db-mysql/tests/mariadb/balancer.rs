@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_database::DatabaseBranch;
-use handfast_private_mariadb::MariadbServer;
+use handfast_db::DatabaseBranch;
+use handfast_temp_mariadb::MariadbServer;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use tokio::net::{TcpListener, TcpStream};

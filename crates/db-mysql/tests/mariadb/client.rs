@@ -4,14 +4,14 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_database::conformance::Client;
-use handfast_database::sql::{Dialect, Statement};
-use handfast_database::{
+use handfast_db::conformance::Client;
+use handfast_db::sql::{Dialect, Statement};
+use handfast_db::{
     Bound, Database, DatabaseBranch, Decision, Fault, Finished, Joining, LastResource, Lent, Site, Stopped, Time, Value,
 };
-use handfast_mysql::{LentConn, Mysql, MysqlBranch, MysqlStatementError};
-use handfast_private_mariadb::MariadbServer;
+use handfast_db_mysql::{LentConn, Mysql, MysqlBranch, MysqlStatementError};
 use handfast_protocol::{Ask, GlobalId, Outcome, Resource, Told};
+use handfast_temp_mariadb::MariadbServer;
 use mysql_async::params;
 use mysql_async::prelude::Queryable;
 use serde_json::value::RawValue;

@@ -1,10 +1,10 @@
 //! The coordinator's side, at a real MariaDB.
 
-use handfast_database::conformance::{self, Client};
-use handfast_database::{Database, Target};
-use handfast_mysql::Mysql;
-use handfast_private_mariadb::MariadbServer;
+use handfast_db::conformance::{self, Client};
+use handfast_db::{Database, Target};
+use handfast_db_mysql::Mysql;
 use handfast_protocol::{Ask, CallFailed, GlobalId, Outcome, ResourceKind, Told};
+use handfast_temp_mariadb::MariadbServer;
 
 use crate::world::{IDENTITY, MysqlClient, add, secrets};
 
@@ -54,7 +54,7 @@ async fn a_database_is_added_once_and_a_foreign_table_is_left_alone() {
     let first = add(&server.url()).await;
     assert_eq!(add(&server.url()).await.id, first.id);
     server.sql("DROP TABLE handfast_outcome; CREATE TABLE handfast_outcome (a int)").unwrap();
-    let registration = handfast_database::Registration {
+    let registration = handfast_db::Registration {
         kind: ResourceKind::MysqlMarker,
         name: first.name.clone(),
         address: &server.url(),

@@ -1,6 +1,6 @@
 //! The values of a message in the columns of a real MariaDB.
 
-use handfast_database::{DatabaseBranch, Decision, Fault, Stopped};
+use handfast_db::{DatabaseBranch, Decision, Fault, Stopped};
 
 use crate::client::{World, finish, run_all, run_for};
 

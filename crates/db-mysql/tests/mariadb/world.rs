@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use handfast_database::conformance::{Client, Written};
-use handfast_database::{Database, Installed, Registration, Secrets};
-use handfast_mysql::Mysql;
-use handfast_private_mariadb::MariadbServer;
+use handfast_db::conformance::{Client, Written};
+use handfast_db::{Database, Installed, Registration, Secrets};
+use handfast_db_mysql::Mysql;
 use handfast_protocol::{
     CoordinatorId, GlobalId, Identity, Incarnation, Outcome, Resource, ResourceKind, ResourceName, Xid, marker,
 };
+use handfast_temp_mariadb::MariadbServer;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use tokio::sync::Mutex;

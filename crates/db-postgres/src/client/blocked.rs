@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use handfast_database::LockWaits;
+use handfast_db::LockWaits;
 use handfast_protocol::Resource;
 use tokio::time::sleep;
 use tokio_postgres::types::Type;

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use handfast_database::limits::{DATABASE_CONNECT_WITHIN, DATABASE_HEARD_WITHIN};
-use handfast_database::sql::{Dialect, Nature, TransactionControl, check};
-use handfast_database::{
+use handfast_db::limits::{DATABASE_CONNECT_WITHIN, DATABASE_HEARD_WITHIN};
+use handfast_db::sql::{Dialect, Nature, TransactionControl, check};
+use handfast_db::{
     Bound, BranchFailure, DatabaseBranch, Fault, Finished, JoinError, LockWaits, RollbackCause, Stopped, Time,
 };
 use handfast_protocol::{Blame, GlobalId, Resource, ResourceName};

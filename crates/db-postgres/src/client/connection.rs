@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use futures_util::TryStreamExt;
 use futures_util::future::join;
-use handfast_database::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, STATEMENTS_KEPT_MAX};
-use handfast_database::{Idle, JoinError, Secrets};
+use handfast_db::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, STATEMENTS_KEPT_MAX};
+use handfast_db::{Idle, JoinError, Secrets};
 use handfast_protocol::{Gtrid, Resource, ResourceKind, ResourceName, marker};
 use rustls::ClientConfig;
 use tokio::runtime::Handle;

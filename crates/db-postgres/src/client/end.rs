@@ -17,8 +17,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use handfast_database::limits::DATABASE_COMMIT_WITHIN;
-use handfast_database::{BranchFailure, Decision, Fault, LastResource, RollbackCause};
+use handfast_db::limits::DATABASE_COMMIT_WITHIN;
+use handfast_db::{BranchFailure, Decision, Fault, LastResource, RollbackCause};
 use handfast_protocol::{Blame, GlobalId, PreparedName, Resource, ResourceName, marker};
 use tokio::time::timeout;
 use tokio_postgres::Error;

@@ -1,7 +1,7 @@
 //! Tells whose fault a refusal of PostgreSQL is (P22), by the lists in `recipe.toml`. They cannot be complete: functions raise
 //! codes of their own, and foreign servers pass on theirs.
 
-use handfast_database::Fault;
+use handfast_db::Fault;
 use handfast_protocol::Blame;
 use tokio_postgres::error::DbError;
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use handfast_database::sql::{Dialect, Nature, Statement, check};
+use handfast_db::sql::{Dialect, Nature, Statement, check};
 use handfast_protocol::Resource;
 use tokio_postgres::error::{DbError, ErrorPosition, SqlState};
 use tokio_postgres::types::Type;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use handfast_database::{DatabaseBranch, IdleConnections, JoinError, Joining, Site};
+use handfast_db::{DatabaseBranch, IdleConnections, JoinError, Joining, Site};
 use handfast_protocol::Resource;
 use tokio::sync::oneshot;
 use tokio_postgres::Client;

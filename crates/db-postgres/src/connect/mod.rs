@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_database::{Password, PasswordElsewhere, PasswordFileIgnored, Secrets, in_parentheses, is_here, share};
+use handfast_db::{Password, PasswordElsewhere, PasswordFileIgnored, Secrets, in_parentheses, is_here, share};
 use handfast_protocol::ResourceName;
 use handfast_tls::database::TlsSettingError;
 use rustls::ClientConfig;

@@ -1,7 +1,7 @@
 //! The password for a PostgreSQL server: `HANDFAST_PASSWORD_<NAME>`, else `PGPASSWORD`, else the first line that fits in the password
 //! file (`PGPASSFILE`, or `.pgpass` in the home directory; `postgresql\pgpass.conf` in that of a Windows user's programs).
 
-use handfast_database::{Password, PasswordElsewhere, PasswordFileIgnored, Secrets, read_password_file};
+use handfast_db::{Password, PasswordElsewhere, PasswordFileIgnored, Secrets, read_password_file};
 use handfast_protocol::{ResourceName, pgpass};
 
 /// The file that PostgreSQL's own programs read if `PGPASSFILE` is not set.

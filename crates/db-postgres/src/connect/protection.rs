@@ -167,7 +167,7 @@ fn only_version(settings: &Settings) -> Result<Option<TlsVersion>, Unprotected> 
 
 #[cfg(test)]
 mod tests {
-    use handfast_database::Secrets;
+    use handfast_db::Secrets;
 
     use super::*;
     use crate::connect::config_of;

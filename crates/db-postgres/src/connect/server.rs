@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use handfast_database::is_here;
+use handfast_db::is_here;
 use tokio::net::lookup_host;
 use tokio_postgres::Config;
 use tokio_postgres::config::{Host, SslMode};

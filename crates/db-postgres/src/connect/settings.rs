@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
-use handfast_database::Secrets;
+use handfast_db::Secrets;
 use percent_encoding::percent_decode_str;
 use tokio_postgres::{Config, Error};
 

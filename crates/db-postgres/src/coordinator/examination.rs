@@ -1,7 +1,7 @@
 //! Examines a PostgreSQL database for `resource add` and `resource test`. It only reads.
 
-use handfast_database::limits::CALL_TIMEOUT;
-use handfast_database::{Finding, Secrets, Target};
+use handfast_db::limits::CALL_TIMEOUT;
+use handfast_db::{Finding, Secrets, Target};
 use handfast_protocol::marker::{COORDINATOR_TABLE, OUTCOME_TABLE, RESOURCE_TABLE};
 use handfast_protocol::{Resource, ResourceKind};
 use tokio::time::timeout;

@@ -3,7 +3,7 @@
 use std::error::Error as _;
 use std::io;
 
-use handfast_database::{Class, PasswordFileIgnored, Unanswered};
+use handfast_db::{Class, PasswordFileIgnored, Unanswered};
 use handfast_protocol::{ResourceKind, Xid};
 use uuid::Uuid;
 

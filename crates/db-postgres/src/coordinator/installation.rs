@@ -1,7 +1,7 @@
 //! `resource add` for a PostgreSQL database: the tables, the resource's id, the coordinator's row. One transaction.
 
-use handfast_database::limits::CALL_TIMEOUT;
-use handfast_database::{InstallError, Installed, Judgement, Registration, Secrets, adopt_note, tables_note};
+use handfast_db::limits::CALL_TIMEOUT;
+use handfast_db::{InstallError, Installed, Judgement, Registration, Secrets, adopt_note, tables_note};
 use handfast_protocol::marker::RESOURCE_TABLE;
 use handfast_protocol::{Identity, Resource};
 use tokio::time::timeout;

@@ -2,7 +2,7 @@
 //! coordinator asks only how a transaction ended, and its question ends one that is still open (P12).
 
 use async_trait::async_trait;
-use handfast_database::{Driver, Secrets, Sessions};
+use handfast_db::{Driver, Secrets, Sessions};
 use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, ROLLED_BACK};
 use handfast_protocol::{Ask, CallFailed, GlobalId, Outcome, Resource, Told};
 use tokio_postgres::types::Type;

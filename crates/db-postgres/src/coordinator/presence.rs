@@ -7,7 +7,7 @@
 
 use std::sync::LazyLock;
 
-use handfast_database::{Judgement, LastVisit, Secrets, catch_panic};
+use handfast_db::{Judgement, LastVisit, Secrets, catch_panic};
 use handfast_protocol::{CoordinatorId, Identity, Resource};
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;

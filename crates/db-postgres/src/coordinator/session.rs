@@ -1,8 +1,8 @@
 //! One connection to PostgreSQL, set up so that its commits are durable and its waits are bounded.
 
 use async_trait::async_trait;
-use handfast_database::Secrets;
-use handfast_database::limits::{CONNECT_TIMEOUT, LOCK_TIMEOUT, STATEMENT_TIMEOUT};
+use handfast_db::Secrets;
+use handfast_db::limits::{CONNECT_TIMEOUT, LOCK_TIMEOUT, STATEMENT_TIMEOUT};
 use handfast_protocol::{Resource, ResourceKind, ResourceName};
 use tokio::task::JoinHandle;
 use tokio_postgres::Client;
@@ -80,7 +80,7 @@ impl Session {
 }
 
 #[async_trait]
-impl handfast_database::Session for Session {
+impl handfast_db::Session for Session {
     type Failure = Failure;
 
     /// Connects to a registered resource, makes the settings and reads them back (P12), and compares the resource's id (P3).

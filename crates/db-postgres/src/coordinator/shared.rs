@@ -1,7 +1,7 @@
 //! The work that both kinds of PostgreSQL resource do in the same way: attach and clear markers.
 
-use handfast_database::limits::CLEAR_ROWS;
-use handfast_database::{Judgement, LastVisit, incarnation_text, last_visit};
+use handfast_db::limits::CLEAR_ROWS;
+use handfast_db::{Judgement, LastVisit, incarnation_text, last_visit};
 use handfast_protocol::marker::COORDINATOR_TABLE;
 use handfast_protocol::{GlobalId, Identity, Resource};
 use tokio_postgres::Transaction;

@@ -5,8 +5,8 @@
 //! sweep ends it (P8).
 
 use async_trait::async_trait;
-use handfast_database::limits::SCAN_BRANCHES;
-use handfast_database::{Driver, Judgement, Secrets, Sessions};
+use handfast_db::limits::SCAN_BRANCHES;
+use handfast_db::{Driver, Judgement, Secrets, Sessions};
 use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, ROLLED_BACK};
 use handfast_protocol::{
     Ask, CallFailed, CoordinatorId, GlobalId, Heuristic, Incarnation, Outcome, PreparedName, Resource, ResourceName,

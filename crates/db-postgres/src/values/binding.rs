@@ -3,7 +3,7 @@
 use std::error::Error;
 
 use bytes::{BufMut, BytesMut};
-use handfast_database::{Value, ValueKind};
+use handfast_db::{Value, ValueKind};
 use tokio_postgres::types::{Format, IsNull, Kind, ToSql, Type};
 
 use super::array::array;

@@ -1,6 +1,6 @@
 //! The types of literals, as PostgreSQL knows them.
 
-use handfast_database::{Value, ValueKind};
+use handfast_db::{Value, ValueKind};
 
 /// The kind of literal that a JSON value becomes. The kinds of all values together choose the SQL of a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use handfast_database::Bound;
+use handfast_db::Bound;
 
 use super::literal::Literal;
 use super::query::{Form, Query};

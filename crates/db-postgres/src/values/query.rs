@@ -6,8 +6,8 @@
 
 use std::ops::Range;
 
-use handfast_database::Value;
-use handfast_database::sql::{ParameterRole, Statement, StatementParameter};
+use handfast_db::Value;
+use handfast_db::sql::{ParameterRole, Statement, StatementParameter};
 
 use super::binding::Binding;
 use super::literal::Literal;
@@ -157,7 +157,7 @@ fn number(order: &mut Vec<Taken>, taken: Taken, is_shared: bool) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use handfast_database::sql::Dialect;
+    use handfast_db::sql::Dialect;
 
     use super::*;
 

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use handfast_database::sql::{ColumnUse, Statement};
+use handfast_db::sql::{ColumnUse, Statement};
 use tokio_postgres::error::{DbError, ErrorPosition, SqlState};
 use tokio_postgres::types::Type;
 

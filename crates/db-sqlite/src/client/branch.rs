@@ -4,10 +4,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use handfast_database::sql::{Dialect, Nature, TransactionControl, check};
-use handfast_database::{
-    Bound, BranchFailure, DatabaseBranch, Fault, Finished, JoinError, RollbackCause, Stopped, Time,
-};
+use handfast_db::sql::{Dialect, Nature, TransactionControl, check};
+use handfast_db::{Bound, BranchFailure, DatabaseBranch, Fault, Finished, JoinError, RollbackCause, Stopped, Time};
 use handfast_protocol::{Blame, GlobalId, Resource, ResourceName};
 use rusqlite::ToSql;
 use rusqlite::types::{FromSql, FromSqlError, ToSqlOutput, Value, ValueRef};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use handfast_database::{Decision, JoinError};
+use handfast_db::{Decision, JoinError};
 use handfast_protocol::{GlobalId, Resource};
 use tokio::sync::{mpsc, oneshot};
 

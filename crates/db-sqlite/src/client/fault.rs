@@ -1,6 +1,6 @@
 //! Tells whose fault a refusal of SQLite is (P22). The lists are in `recipe.toml`.
 
-use handfast_database::Fault;
+use handfast_db::Fault;
 use handfast_protocol::Blame;
 
 use crate::recipe::RECIPE;

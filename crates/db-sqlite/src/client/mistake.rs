@@ -1,7 +1,7 @@
 //! Finds the mistakes in a trigger's statement that show only when it runs (P22). SQLite can read the statement, so the code of its
 //! refusal alone would blame the message.
 
-use handfast_database::sql::Statement;
+use handfast_db::sql::Statement;
 use rusqlite::types::Value;
 
 use super::connection::SqliteConnection;

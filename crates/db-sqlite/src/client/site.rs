@@ -4,7 +4,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
-use handfast_database::{DatabaseBranch, Decision, JoinError, Joining, LastResource, Site};
+use handfast_db::{DatabaseBranch, Decision, JoinError, Joining, LastResource, Site};
 use handfast_protocol::Resource;
 use rusqlite::Connection;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};

@@ -7,8 +7,8 @@ use std::time::Duration;
 use std::{fmt, thread};
 
 use handfast_crash_points::{CrashPoint, reach};
-use handfast_database::limits::STATEMENTS_KEPT_MAX;
-use handfast_database::{BranchFailure, Decision, Fault, JoinError};
+use handfast_db::limits::STATEMENTS_KEPT_MAX;
+use handfast_db::{BranchFailure, Decision, Fault, JoinError};
 use handfast_protocol::{GlobalId, Resource, marker};
 use rusqlite::types::Value;
 use rusqlite::{Connection, ErrorCode, InterruptHandle, OpenFlags, OptionalExtension, params_from_iter};

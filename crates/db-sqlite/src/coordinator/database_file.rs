@@ -3,7 +3,7 @@
 use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 
-use handfast_database::limits::LOCK_TIMEOUT;
+use handfast_db::limits::LOCK_TIMEOUT;
 use handfast_protocol::Resource;
 use handfast_protocol::marker::RESOURCE_TABLE;
 use rusqlite::{Connection, OpenFlags, OptionalExtension};

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use handfast_database::{Finding, Target};
+use handfast_db::{Finding, Target};
 use handfast_protocol::Resource;
 use rusqlite::Connection;
 use tokio::task::spawn_blocking;

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use handfast_database::{Class, Unanswered};
+use handfast_db::{Class, Unanswered};
 use handfast_protocol::ResourceKind;
 use uuid::Uuid;
 

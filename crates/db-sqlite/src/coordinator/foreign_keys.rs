@@ -2,7 +2,7 @@
 //! `libsqlite3-sys` is compiled to enforce them, and a statement cannot change that inside of a transaction. So clients set them
 //! as the resource says.
 
-use handfast_database::Finding;
+use handfast_db::Finding;
 use handfast_protocol::{Resource, ResourceKind};
 
 /// Whether foreign keys are enforced, and how to change it. `None` if the resource is no SQLite database.

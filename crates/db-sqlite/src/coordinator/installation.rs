@@ -5,7 +5,7 @@ use std::fs::OpenOptions;
 use std::io;
 use std::path::Path;
 
-use handfast_database::{InstallError, Installed, Judgement, Registration, adopt_note, tables_note};
+use handfast_db::{InstallError, Installed, Judgement, Registration, adopt_note, tables_note};
 use handfast_protocol::marker::RESOURCE_TABLE;
 use handfast_protocol::{Identity, Resource, ResourceKind, ResourceName};
 use rusqlite::TransactionBehavior;

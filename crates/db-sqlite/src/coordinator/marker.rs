@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use handfast_database::limits::{CALL_TIMEOUT, CLEAR_ROWS};
-use handfast_database::{Driver, Judgement, LastVisit, Unanswered, incarnation_text, last_visit};
+use handfast_db::limits::{CALL_TIMEOUT, CLEAR_ROWS};
+use handfast_db::{Driver, Judgement, LastVisit, Unanswered, incarnation_text, last_visit};
 use handfast_protocol::marker::{COMMITTED, COORDINATOR_TABLE, OUTCOME_TABLE, ROLLED_BACK};
 use handfast_protocol::{Ask, CallFailed, GlobalId, Identity, Outcome, Resource, Told};
 use rusqlite::{Connection, OptionalExtension, TransactionBehavior, params};

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use handfast_database::Finding;
+use handfast_db::Finding;
 
 /// `None` if only this machine has the file, as far as can be told.
 pub fn network_finding(path: &Path) -> Option<Finding> {

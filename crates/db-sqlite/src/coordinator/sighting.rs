@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use handfast_database::{Sighting, look_within_time};
+use handfast_db::{Sighting, look_within_time};
 use handfast_protocol::{CallFailed, GlobalId, Resource};
 use rusqlite::OptionalExtension;
 use tokio::task::spawn_blocking;

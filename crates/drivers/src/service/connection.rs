@@ -5,8 +5,8 @@ use std::future::{Ready, ready};
 use std::io;
 use std::task::{Context, Poll};
 
-use handfast_database::limits::{CONNECT_TIMEOUT, STATEMENT_TIMEOUT};
-use handfast_database::{Secrets, is_here, open_first, service_key};
+use handfast_db::limits::{CONNECT_TIMEOUT, STATEMENT_TIMEOUT};
+use handfast_db::{Secrets, is_here, open_first, service_key};
 use handfast_protocol::{Identity, ResourceName};
 use handfast_tls::{Connector, Fingerprint, Trust};
 use handfast_wire::v1::resource_manager_client::ResourceManagerClient;

@@ -1,8 +1,8 @@
 //! The driver of a service: one connection that all calls share.
 
 use async_trait::async_trait;
-use handfast_database::limits::{CALL_TIMEOUT, SCAN_BRANCHES};
-use handfast_database::{Class, Driver, Secrets, Unanswered};
+use handfast_db::limits::{CALL_TIMEOUT, SCAN_BRANCHES};
+use handfast_db::{Class, Driver, Secrets, Unanswered};
 use handfast_protocol::{
     Ask, CallFailed, CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, PrepareVote, Resource, Told, Xid,
 };
@@ -14,7 +14,7 @@ use tracing::info;
 
 use super::connection::{Approach, Client, attach, connect, resource_id};
 use super::failure::Failure;
-use crate::drivers::limits::SCAN_PAGE;
+use crate::limits::SCAN_PAGE;
 
 #[derive(Debug)]
 pub struct Service {

@@ -1,7 +1,7 @@
 //! `resource add` and `resource test` for a service.
 
-use handfast_database::limits::CALL_TIMEOUT;
-use handfast_database::{Finding, InstallError, Installed, Registration, Secrets, Target, adopt_note};
+use handfast_db::limits::CALL_TIMEOUT;
+use handfast_db::{Finding, InstallError, Installed, Registration, Secrets, Target, adopt_note};
 use handfast_protocol::{Identity, Resource, ResourceKind, ResourceName};
 use handfast_wire::v1::attach_reply::Kind;
 use tokio::time::timeout;

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use handfast_database::{Class, PasswordElsewhere, Unanswered};
+use handfast_db::{Class, PasswordElsewhere, Unanswered};
 use handfast_protocol::ResourceKind;
 use handfast_wire::Malformed;
 use uuid::Uuid;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use handfast_private_postgres::Account;
+use handfast_temp_postgres::Account;
 use tempfile::TempDir;
 
 const NEW_KEY: &str = "-nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256";

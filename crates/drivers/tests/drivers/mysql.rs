@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use handfast_coordinator::drivers::Target;
-use handfast_databases::Named;
-use handfast_private_mariadb::MariadbServer;
+use handfast_drivers::Target;
+use handfast_drivers::databases::Named;
 use handfast_protocol::ResourceKind;
+use handfast_temp_mariadb::MariadbServer;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 

@@ -4,9 +4,9 @@ use std::fs;
 use std::io::Write;
 use std::process::Command;
 
-use handfast_coordinator::drivers::{Drivers, Secrets, Target};
-use handfast_private_postgres::{Options, PostgresServer};
+use handfast_drivers::{Drivers, Secrets, Target};
 use handfast_protocol::{Resource, ResourceKind, ResourceName};
+use handfast_temp_postgres::{Options, PostgresServer};
 use tempfile::TempDir;
 
 use crate::world::{ATTACH, IDENTITY, ledger, postgres, secrets};

@@ -1,9 +1,9 @@
 //! An application on its own connection to PostgreSQL.
 
 use async_trait::async_trait;
-use handfast_coordinator::drivers::conformance::{Client, Written};
-use handfast_private_postgres::PostgresServer;
+use handfast_drivers::conformance::{Client, Written};
 use handfast_protocol::{GlobalId, Outcome, PreparedName, Resource, ResourceName, Xid, marker};
+use handfast_temp_postgres::PostgresServer;
 use tokio::sync::{Mutex, RwLock};
 use tokio::task::JoinHandle;
 use tokio_postgres::NoTls;

@@ -1,6 +1,6 @@
 //! Both PostgreSQL drivers run the conformance tables, on a server whose defaults are against them.
 
-use handfast_coordinator::drivers::{conformance, driver};
+use handfast_drivers::{conformance, driver};
 use handfast_protocol::{Ask, ResourceKind, Told};
 
 use crate::postgres_client::PostgresClient;

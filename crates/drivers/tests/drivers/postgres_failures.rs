@@ -1,9 +1,9 @@
 //! The drivers of a PostgreSQL server that goes away, comes back, forgets, is another one, or refuses.
 
-use handfast_coordinator::drivers::conformance::{Client, Written};
-use handfast_coordinator::drivers::driver;
-use handfast_private_postgres::Options;
+use handfast_drivers::conformance::{Client, Written};
+use handfast_drivers::driver;
 use handfast_protocol::{Ask, CallFailed, Outcome, Resource, ResourceKind, Told};
+use handfast_temp_postgres::Options;
 use uuid::Uuid;
 
 use crate::postgres_client::{PostgresClient, connect};

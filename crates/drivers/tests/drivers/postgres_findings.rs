@@ -1,8 +1,8 @@
 //! The exact words of `resource test` and `resource add` about a PostgreSQL database.
 
-use handfast_coordinator::drivers::{Finding, InstallError, Target};
-use handfast_private_postgres::{Options, PostgresServer};
+use handfast_drivers::{Finding, InstallError, Target};
 use handfast_protocol::{Resource, ResourceKind};
+use handfast_temp_postgres::{Options, PostgresServer};
 
 use crate::world::{ATTACH, IDENTITY, add, drivers, ledger, postgres};
 

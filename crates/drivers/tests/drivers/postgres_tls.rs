@@ -3,8 +3,8 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use handfast_private_postgres::PostgresServer;
 use handfast_protocol::ResourceKind;
+use handfast_temp_postgres::PostgresServer;
 
 use crate::certificates::Certificates;
 use crate::world::{assert_connection, examined, postgres};

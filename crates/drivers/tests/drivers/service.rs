@@ -1,7 +1,7 @@
 //! The driver of a gRPC service.
 
-use handfast_coordinator::drivers::limits::SCAN_PAGE;
-use handfast_coordinator::drivers::{Finding, Target, driver};
+use handfast_drivers::limits::SCAN_PAGE;
+use handfast_drivers::{Finding, Target, driver};
 use handfast_protocol::{
     Ask, Bqual, CallFailed, CoordinatorId, GlobalId, Heuristic, Identity, PrepareVote, Resource, ResourceKind, Told,
     Xid,

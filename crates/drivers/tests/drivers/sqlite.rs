@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use handfast_coordinator::drivers::conformance::Client;
-use handfast_coordinator::drivers::{Finding, Target, conformance, driver};
+use handfast_drivers::conformance::Client;
+use handfast_drivers::{Finding, Target, conformance, driver};
 use handfast_protocol::{Ask, CallFailed, Identity, Outcome, Resource, ResourceKind, Told};
 use tempfile::TempDir;
 use uuid::Uuid;

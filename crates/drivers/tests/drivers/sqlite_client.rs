@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use async_trait::async_trait;
-use handfast_coordinator::drivers::conformance::{Client, Written};
+use handfast_drivers::conformance::{Client, Written};
 use handfast_protocol::{GlobalId, Outcome, Resource, Xid, marker};
 use rusqlite::{Connection, ErrorCode, OpenFlags};
 

@@ -2,11 +2,11 @@
 
 use std::ffi::OsString;
 
-use handfast_coordinator::drivers::{Drivers, Finding, Installed, Secrets, Target};
-use handfast_private_postgres::{Options, PostgresServer};
+use handfast_drivers::{Drivers, Finding, Installed, Secrets, Target};
 use handfast_protocol::{
     Ask, CoordinatorId, GlobalId, Identity, Incarnation, Resource, ResourceKind, ResourceName, Xid,
 };
+use handfast_temp_postgres::{Options, PostgresServer};
 use uuid::Uuid;
 
 pub const IDENTITY: Identity =

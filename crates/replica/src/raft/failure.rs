@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use handfast_log::LogError;
+use handfast_wal::LogError;
 
 use crate::error::StopReason;
 
@@ -35,7 +35,7 @@ impl FirstFailure {
 
 #[cfg(test)]
 mod tests {
-    use handfast_log::disk::{Cause, DiskError, Operation};
+    use handfast_wal::disk::{Cause, DiskError, Operation};
 
     use super::*;
 

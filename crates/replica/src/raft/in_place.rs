@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use handfast_log::Record;
+use handfast_wal::Record;
 
 use crate::limits::{IN_PLACE_BYTES_MAX, IN_PLACE_RECENT, IN_PLACE_SLOW, IN_PLACE_SLOW_APPENDS};
 

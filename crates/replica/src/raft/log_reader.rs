@@ -10,7 +10,7 @@ use std::vec;
 
 use bytes::Bytes;
 use futures_util::{Stream, stream};
-use handfast_log::LogWriter;
+use handfast_wal::LogWriter;
 use openraft::{OptionalSend, RaftLogReader};
 use tokio::sync::watch;
 

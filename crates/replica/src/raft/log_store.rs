@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::BytesMut;
-use handfast_log::{LogError, LogWriter, Record};
+use handfast_wal::{LogError, LogWriter, Record};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend};
 use tokio::sync::{oneshot, watch};

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use handfast_log::LogWriter;
+use handfast_wal::LogWriter;
 use tokio::sync::watch;
 
 use super::record::log_index;

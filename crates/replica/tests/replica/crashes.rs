@@ -3,9 +3,9 @@
 
 use crate::recorder::{Kept, Record, Recorder};
 use bytes::Bytes;
-use handfast_log::disk::{Crash, Fault, SimulatedDisk, SplitMix64, Survival};
-use handfast_log::{Log, LogError, LogOptions, LogWriter};
 use handfast_replica::{Leadership, ProposeError, Replica, ReplicaConfig, StopReason};
+use handfast_wal::disk::{Crash, Fault, SimulatedDisk, SplitMix64, Survival};
+use handfast_wal::{Log, LogError, LogOptions, LogWriter};
 
 /// Small segments, so that a few hundred entries change them often.
 const SEGMENT_BYTES: u64 = 16 << 10;

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use crate::recorder::{Kept, Record, Recorder};
 use bytes::Bytes;
-use handfast_log::disk::RealDisk;
-use handfast_log::{Log, LogOptions, LogWriter};
 use handfast_replica::{
     Leadership, PAYLOAD_BYTES_MAX, ProposeError, Replica, ReplicaConfig, StartError, StopReason, UNFLUSHED_BYTES_MAX,
 };
+use handfast_wal::disk::RealDisk;
+use handfast_wal::{Log, LogOptions, LogWriter};
 
 fn open_log(directory: &Path) -> LogWriter {
     let disk = RealDisk::open(directory).unwrap();

@@ -12,10 +12,10 @@ use handfast_wire::ShownKey;
 use tokio::sync::watch;
 use tonic::Status;
 
-use super::session::Peer;
-use super::sign_ins::SignIns;
-use super::strangers::Stranger;
-use super::wall_clock::wall_clock;
+use super::console_sessions::SignIns;
+use crate::net::unauthenticated::Stranger;
+use crate::rpc::session::Peer;
+use crate::runtime::wall_clock::wall_clock;
 
 /// A way into the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, header};
 use handfast_protocol::UserId;
 use handfast_tls::sha256;
 
-use super::entry::Entered;
+use super::authenticator::Entered;
 use super::keys;
 
 /// A sign-in lasts so long.

@@ -9,7 +9,7 @@ use handfast_protocol::UserName;
 use handfast_tls::sha256;
 use handfast_wire::{is_key, key_of};
 
-use super::wall_clock::wall_clock;
+use crate::runtime::wall_clock::wall_clock;
 
 /// A key that somebody asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,17 +4,17 @@ use std::cmp::Reverse;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use handfast_access::Request as Access;
-use handfast_coordinator_core::{Answer as Coordinated, Ended, Request as Ask, ResourceView, TransactionView};
-use handfast_machine::{Answer, ForeignBranch, RemoteView, Request};
+use handfast_coordinator::{Answer as Coordinated, Ended, Request as Ask, ResourceView, TransactionView};
 use handfast_protocol::{DeadLetterReason, Gauge, Rights, UserId};
 use handfast_queue::Tally;
 use handfast_queue::manager::{Answer as Queued, QueueView, Request as QueueAsk};
+use handfast_state_machine::{Answer, ForeignBranch, RemoteView, Request};
 
-use super::accounts::Accounts;
-use super::availability::{list_remotes, list_resources};
-use super::core_thread::Core;
 use super::exposition::{MetricKind, Page};
-use super::role::Role;
+use super::stats::Accounts;
+use crate::runtime::core_thread::Core;
+use crate::runtime::health_checks::{list_remotes, list_resources};
+use crate::runtime::role::Role;
 
 /// Queues with series of their own. More would make a scrape slower than its interval. The totals count all queues.
 const QUEUES_SHOWN_MAX: usize = 1000;

@@ -4,19 +4,19 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use handfast_machine::{Recovery, RemoteRequest, Request};
 use handfast_protocol::Gauge;
 use handfast_queue::manager;
 use handfast_replica::{LOG_MEMORY_BYTES_MAX, Replica, UNFLUSHED_BYTES_MAX};
+use handfast_state_machine::{Recovery, RemoteRequest, Request};
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
-use super::certificates::Certificates;
-use super::core_thread::Core;
-use super::entry::Entrance;
 use super::histogram::Times;
-use super::limits::REQUESTED_KIB_MAX;
-use super::space::free_bytes;
-use crate::store::Flusher;
+use crate::auth::authenticator::Entrance;
+use crate::limits::REQUESTED_KIB_MAX;
+use crate::net::certificates::Certificates;
+use crate::runtime::core_thread::Core;
+use crate::storage::disk_space::free_bytes;
+use handfast_store_rocksdb::Flusher;
 
 /// The parts of the server that the figures are read from.
 #[derive(Debug)]

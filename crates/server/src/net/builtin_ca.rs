@@ -13,8 +13,8 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use time::OffsetDateTime;
 
-use super::data_directory::{failed, make_private, write_private};
 use super::tls_error::TlsError;
+use crate::storage::data_directory::{failed, make_private, write_private};
 
 const DIRECTORY: &str = "tls";
 

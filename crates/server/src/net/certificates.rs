@@ -17,7 +17,7 @@ use x509_cert::der::{Decode, Encode};
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 
-use super::authority::{Authority, date};
+use super::builtin_ca::{Authority, date};
 use super::host_names::HostName;
 use super::log_throttle::LogThrottle;
 use super::pem_files;

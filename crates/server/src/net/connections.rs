@@ -20,18 +20,18 @@ use tokio_rustls::server::TlsStream;
 use tonic::codegen::Service;
 
 use super::descriptors;
-use super::door::too_many_connections;
-use super::entry::{Arrival, Door};
 use super::handshakes::Handshakes;
-use super::limits::{
+use super::local_listener::{Listening, LocalListener};
+use super::log_throttle::LogThrottle;
+use super::refusals::too_many_connections;
+use super::unauthenticated::{Stranger, Strangers};
+use super::unread_body::drained;
+use crate::auth::authenticator::{Arrival, Door};
+use crate::limits::{
     ACCEPT_PAUSE, HEAD_BYTES_MAX, HTTP2_FRAME_BYTES, HTTP2_STREAMS_MAX, HTTP2_WINDOW_BYTES, LISTEN_BACKLOG,
     REFUSALS_MAX, REFUSED_WITHIN, UNAUTHENTICATED_OF_ADDRESS_MAX,
 };
-use super::local_listener::{Listening, LocalListener};
-use super::log_throttle::LogThrottle;
-use super::session::Peer;
-use super::strangers::{Stranger, Strangers};
-use super::unread_body::drained;
+use crate::rpc::session::Peer;
 
 /// The sockets of a server, not yet registered with a runtime.
 pub struct Listeners {

@@ -8,8 +8,8 @@ use std::os::fd::AsRawFd;
 
 use rustix::process::{Resource, getrlimit};
 
-use super::entry::Door;
-use super::limits::{ADMINISTRATOR_DESCRIPTORS, DESCRIPTORS_RESERVED, OUTGOING_DESCRIPTORS_SHARE};
+use crate::auth::authenticator::Door;
+use crate::limits::{ADMINISTRATOR_DESCRIPTORS, DESCRIPTORS_RESERVED, OUTGOING_DESCRIPTORS_SHARE};
 
 /// The process's limit of open files. It is read each time, so that `prlimit` takes effect without a restart.
 pub fn limit() -> u64 {

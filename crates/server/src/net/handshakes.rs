@@ -18,10 +18,10 @@ use x509_cert::Certificate;
 use x509_cert::der::Decode;
 
 use super::certificates::Certificates;
-use super::entry::ClientCertificate;
-use super::limits::HANDSHAKE_THREADS;
 use super::pem_files;
 use super::tls_error::TlsError;
+use crate::auth::authenticator::ClientCertificate;
+use crate::limits::HANDSHAKE_THREADS;
 
 /// The protocols that clients may choose between.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];

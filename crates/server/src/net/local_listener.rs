@@ -14,7 +14,7 @@ use rustix::process::geteuid;
 use tokio::io::Interest;
 use tokio::net::{UnixListener, UnixStream};
 
-use super::entry::Door;
+use crate::auth::authenticator::Door;
 
 /// The bound socket, not yet registered with a runtime.
 pub struct LocalListener {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-use super::limits::{WARNING_CAUSES_MAX, WARNING_REPEATED_AFTER};
+use crate::limits::{WARNING_CAUSES_MAX, WARNING_REPEATED_AFTER};
 
 #[derive(Debug, Default)]
 pub struct LogThrottle(Mutex<Recent>);

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::data_directory::DirectoryError;
+use crate::storage::data_directory::DirectoryError;
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]

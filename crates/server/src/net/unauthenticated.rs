@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{sleep, timeout};
 
-use super::limits::{
+use crate::limits::{
     AUTHENTICATION_ROUNDS_MAX, ENTERED_WITHIN, STRANGERS_MAX, STRANGERS_OF_ADDRESS_MAX, TURN_AWAITED_FOR,
 };
 

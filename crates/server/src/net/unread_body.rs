@@ -13,7 +13,7 @@ use hyper::{Request, header};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
-use super::limits::{UNREAD_BODY_DISCARDED_FOR, UNREAD_BODY_PAUSE_MAX};
+use crate::limits::{UNREAD_BODY_DISCARDED_FOR, UNREAD_BODY_PAUSE_MAX};
 
 /// A body whose rest is read in the background when it is dropped.
 #[derive(Debug)]

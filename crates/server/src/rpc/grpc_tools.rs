@@ -6,8 +6,8 @@ use tonic_health::ServingStatus;
 use tonic_health::server::{HealthReporter, health_reporter};
 use tonic_reflection::server::Builder;
 
-use super::core_thread::Core;
-use super::limits::HOUSEKEEPING;
+use crate::limits::HOUSEKEEPING;
+use crate::runtime::core_thread::Core;
 
 /// The name under which tools ask for the health of the whole server.
 const WHOLE: &str = "";

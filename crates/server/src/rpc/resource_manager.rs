@@ -1,20 +1,20 @@
 //! The gRPC service `ResourceManager`: this queue manager as a participant of other coordinators (XA+ 2.3). Each call is one
 //! request to the machine; nothing is kept here.
 
-use handfast_coordinator_core::Identity;
-use handfast_machine::participant::{self, NoVote};
-use handfast_machine::{Answer, Approach, Attached, Refusal, Request, Visit};
+use handfast_coordinator::Identity;
 use handfast_protocol::{CoordinatorId, Incarnation, Outcome, PrepareVote, UserId, Xid};
 use handfast_queue::manager;
 use handfast_queue::manager::RequestRefused;
+use handfast_state_machine::participant::{self, NoVote};
+use handfast_state_machine::{Answer, Approach, Attached, Refusal, Request, Visit};
 use handfast_wire::v1;
 use handfast_wire::v1::attach_reply::Kind;
 use handfast_wire::v1::resource_manager_server::ResourceManager;
 use tonic::{Response, Status};
 use uuid::Uuid;
 
-use super::core_thread::Core;
-use super::entry::entered;
+use crate::auth::authenticator::entered;
+use crate::runtime::core_thread::Core;
 
 #[derive(Debug)]
 pub struct Participant {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::{Context, Poll, ready};
 
-use handfast_machine::{Answer, Refusal};
+use handfast_state_machine::{Answer, Refusal};
 use handfast_wire::v1;
 use prost::Message;
 use tokio::sync::{Semaphore, mpsc};
@@ -15,7 +15,7 @@ use tokio_stream::Stream;
 use tonic::Status;
 
 use super::convert;
-use super::limits::{ANSWERS_BYTES_AIM, ANSWERS_PER_MESSAGE};
+use crate::limits::{ANSWERS_BYTES_AIM, ANSWERS_PER_MESSAGE};
 
 /// An answer on its way to a session.
 #[derive(Debug)]

@@ -7,24 +7,24 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use handfast_client::{InProcess, ServerFrames};
-use handfast_machine::{Event, RemoteRequest, Request};
 use handfast_protocol::ConnectionId;
 use handfast_queue::manager as queues;
 use handfast_replica::Leadership;
+use handfast_state_machine::{Event, RemoteRequest, Request};
 use handfast_wire::{VERSION, v1};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
 use tonic::Status;
 
-use super::answers::{Answers, Said, SessionAnswer};
 use super::convert::{Asked, OLDEST};
-use super::core_thread::{Core, Input, Waiter, put};
-use super::entry::Entered;
-use super::limits::{
+use super::responses::{Answers, Said, SessionAnswer};
+use super::unary::Resources;
+use crate::auth::authenticator::Entered;
+use crate::limits::{
     BODY_PARTS_OPEN_MAX, KEEP_ALIVE, LISTS_OPEN_MAX, RECEIVES_OPEN_MAX, SESSION_UNITS_MAX, STAGING_WINDOW,
 };
-use super::unary::Resources;
+use crate::runtime::core_thread::{Core, Input, Waiter, put};
 
 /// The messages that a client sends in one session.
 pub trait ClientFrames: Stream<Item = Result<v1::ClientFrames, Status>> + Send + Unpin + 'static {}
@@ -201,7 +201,7 @@ impl Reader {
 /// for each unit.
 fn units(ask: &Request) -> u32 {
     use handfast_access::Request as Access;
-    use handfast_coordinator_core::Request as Coordinated;
+    use handfast_coordinator::Request as Coordinated;
     use queues::Request as Queued;
     let open_at_a_time = match ask {
         Request::Queue(Queued::Receive { .. } | Queued::AskRoom { .. }) | Request::BeginReceive { .. } => {

@@ -4,24 +4,24 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use handfast_access::{Kind, Request as Access};
-use handfast_coordinator::drivers::{Drivers, Finding, Installed, Sighting, Target, setting};
-use handfast_coordinator_core::{Answer as Coordinated, CallFailed, Identity, Request as Ask, Resource, ResourceView};
-use handfast_machine::{Answer, Refusal, RemoteRequest, Request};
+use handfast_coordinator::{Answer as Coordinated, CallFailed, Identity, Request as Ask, Resource, ResourceView};
+use handfast_drivers::{Drivers, Finding, Installed, Sighting, Target, setting};
 use handfast_protocol::{Gauge, GlobalId, ResourceKind, ResourceName, Rights, UserId};
 use handfast_queue::manager;
+use handfast_state_machine::{Answer, Refusal, RemoteRequest, Request};
 use handfast_wire::v1;
 use handfast_wire::v1::refusal::Code;
 use tonic::{Status, Streaming};
 
-use super::accounts::Accounts;
-use super::answers::Answers;
-use super::backup::back_up;
 use super::convert::{self, Asked, OLDEST};
-use super::core_thread::Core;
-use super::entry::{Entered, entered};
-use super::keys::{self, KeyOwner, KeyWanted};
-use super::role::Role;
+use super::responses::Answers;
 use super::session::{Peer, SessionIdentity, Sessions};
+use crate::auth::authenticator::{Entered, entered};
+use crate::auth::keys::{self, KeyOwner, KeyWanted};
+use crate::metrics::stats::Accounts;
+use crate::runtime::core_thread::Core;
+use crate::runtime::role::Role;
+use crate::storage::backup::back_up;
 
 /// Answers requests that need more than the machine: those that register or test a resource, and those for the server's
 /// status.

@@ -15,10 +15,10 @@ use tokio::time::{Instant, interval_at};
 use tokio_stream::StreamExt;
 use tonic::Status;
 
-use super::answers::Answers;
-use super::entry::Entered;
-use super::limits::MESSAGE_BYTES_MAX;
+use super::responses::Answers;
 use super::session::Sessions;
+use crate::auth::authenticator::Entered;
+use crate::limits::MESSAGE_BYTES_MAX;
 
 /// Accepts the upgrade, and gives the connection to a session once the answer has left. A web page cannot make a
 /// browser ask for this upgrade.

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use handfast_access as access;
-use handfast_coordinator_core as coordinator;
-use handfast_machine::{Command, Entry, decode_batch};
+use handfast_coordinator as coordinator;
 use handfast_queue as queue;
 use handfast_queue::remote::RemoteCommand;
+use handfast_state_machine::{Command, Entry, decode_batch};
 
 /// The names of an entry's commands; none if the entry cannot be read.
 pub fn commands_of(payload: &Bytes) -> Vec<&'static str> {

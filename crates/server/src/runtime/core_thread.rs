@@ -12,12 +12,12 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use handfast_access as access;
-use handfast_coordinator_core as coordinator;
-use handfast_coordinator_core::{Ended, Identity, Note};
+use handfast_coordinator as coordinator;
+use handfast_coordinator::{Ended, Identity, Note};
 use handfast_crash_points::{CrashPoint, is_armed, reach_about};
-use handfast_machine::{Action, Answer, Clock, Entry, Event, Fatal, Node, Recovery, Refusal, Request};
 use handfast_protocol::{Caller, ConnectionId, Gauge, QueueName, RequestId, Timestamp, UserId};
 use handfast_queue::{Tally, manager};
+use handfast_state_machine::{Action, Answer, Clock, Entry, Event, Fatal, Node, Recovery, Refusal, Request};
 use handfast_store::{Deferred, Store, StoreError};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc::error::TrySendError;
@@ -25,13 +25,13 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tokio::task;
 use tokio::time::timeout;
 
-use super::answers::{Said, SessionAnswer};
-use super::calls::Call;
-use super::commands::commands_of_all;
-use super::histogram::Times;
-use super::limits::{CORE_INPUTS_MAX, ENTRIES_AHEAD_MAX, EVENTS_PER_ROUND, REQUESTS_PER_ROUND};
-use super::remotes::Errand;
+use super::command_names::commands_of_all;
+use super::remote_links::Errand;
+use super::resource_calls::Call;
 use super::wall_clock::wall_clock;
+use crate::limits::{CORE_INPUTS_MAX, ENTRIES_AHEAD_MAX, EVENTS_PER_ROUND, REQUESTS_PER_ROUND};
+use crate::metrics::histogram::Times;
+use crate::rpc::responses::{Said, SessionAnswer};
 
 /// The receiver of an answer.
 #[derive(Debug)]

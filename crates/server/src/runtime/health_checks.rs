@@ -6,15 +6,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use handfast_coordinator::drivers::Drivers;
-use handfast_coordinator_core::{Answer as Coordinated, Request as Ask, Resource, ResourceView};
-use handfast_machine::{Answer, Event, RemoteAnswer, RemoteRequest, RemoteView, Request};
+use handfast_coordinator::{Answer as Coordinated, Request as Ask, Resource, ResourceView};
+use handfast_drivers::Drivers;
 use handfast_protocol::{Identity, ResourceName};
+use handfast_state_machine::{Answer, Event, RemoteAnswer, RemoteRequest, RemoteView, Request};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 use super::core_thread::{Core, Stopped};
-use super::limits::{HEALTH_CHECK_EVERY, OUTAGE_LOGGED_EVERY};
+use crate::limits::{HEALTH_CHECK_EVERY, OUTAGE_LOGGED_EVERY};
 
 /// Runs until the core is gone.
 pub async fn watch_availability(core: Core, drivers: Arc<Drivers>) {

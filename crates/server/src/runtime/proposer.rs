@@ -5,13 +5,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use handfast_crash_points::{CrashPoint, reach_about};
-use handfast_machine::{Entry, Event, commands_in};
 use handfast_protocol::Incarnation;
 use handfast_replica::{Committed, Leadership, ProposeError, Replica, StateMachine, StateMachineError, StopReason};
+use handfast_state_machine::{Entry, Event, commands_in};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use uuid::Uuid;
 
-use super::commands::commands_of;
+use super::command_names::commands_of;
 use super::core_thread::{Core, Input, Stopped};
 
 /// Commands that were applied since the process began.

@@ -8,19 +8,19 @@ use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use handfast_client::{ConnectError, DeliverySession, RefusalCode, RequestError};
-use handfast_coordinator::drivers::{Secrets, service_key};
-use handfast_machine::{
-    Answer, Approach, Attached, Event, Outbound, OutboundMessage, RemoteOrder, RemoteWord, Request, Visit,
-};
+use handfast_drivers::{Secrets, service_key};
 use handfast_protocol::{DeliveryPlace, Incarnation, Properties, QueueName, RemoteName, ResourceName};
 use handfast_queue::remote::{BundleRefused, Gap, Refusal};
 use handfast_queue::{Body, BodyId, manager};
+use handfast_state_machine::{
+    Answer, Approach, Attached, Event, Outbound, OutboundMessage, RemoteOrder, RemoteWord, Request, Visit,
+};
 use handfast_wire::v1;
 use handfast_wire::v1::source_attached::Result as AttachResult;
 use tokio::sync::mpsc;
 
 use super::core_thread::Core;
-use super::limits::REMOTE_CONNECT_WITHIN;
+use crate::limits::REMOTE_CONNECT_WITHIN;
 
 /// An order of the machine for one connection.
 #[derive(Debug)]

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use handfast_coordinator::drivers::Drivers;
-use handfast_coordinator_core::{Ask, CallId, Resource};
+use handfast_coordinator::{Ask, CallId, Resource};
 use handfast_crash_points::{CrashPoint, reach_about};
-use handfast_machine::Event;
+use handfast_drivers::Drivers;
+use handfast_state_machine::Event;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::core_thread::Core;
-use super::limits::CALLS_UNDER_WAY_MAX;
+use crate::limits::CALLS_UNDER_WAY_MAX;
 
 /// One question to a resource. The coordinator limits the number of open ones.
 #[derive(Debug)]

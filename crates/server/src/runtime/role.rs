@@ -5,11 +5,11 @@
 use std::fmt;
 use std::str::FromStr;
 
-use handfast_machine::Request;
+use handfast_state_machine::Request;
 use handfast_wire::v1;
 use handfast_wire::v1::refusal::Code;
 
-use super::convert;
+use crate::rpc::convert;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {

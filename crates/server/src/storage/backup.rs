@@ -8,24 +8,24 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use handfast_crash_points::{CrashPoint, reach};
-use handfast_log::disk::{DiskError, RealDisk};
-use handfast_log::limits::SEGMENT_BYTES_MIN;
-use handfast_log::{Log, LogOptions};
-use handfast_machine::{Fatal, State};
 use handfast_replica::CopyError;
+use handfast_state_machine::{Fatal, State};
 use handfast_store::StoreError;
+use handfast_wal::disk::{DiskError, RealDisk};
+use handfast_wal::limits::SEGMENT_BYTES_MIN;
+use handfast_wal::{Log, LogOptions};
 use handfast_wire::v1;
 use handfast_wire::v1::refusal::Code;
 use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
-use super::accounts::Accounts;
 use super::backup_directory::{BackupDirectory, Unfit};
 use super::data_directory::{DirectoryError, write_identity_of_copy};
 use super::flush::{FlushFailed, flush};
-use super::role::Role;
-use super::wall_clock::wall_clock;
-use crate::store::{OpenError, RocksStore};
+use crate::metrics::stats::Accounts;
+use crate::runtime::role::Role;
+use crate::runtime::wall_clock::wall_clock;
+use handfast_store_rocksdb::{OpenError, RocksStore};
 
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
@@ -42,7 +42,7 @@ pub enum BackupError {
     #[error("the log of the copy cannot be written: {0}")]
     Disk(#[from] DiskError),
     #[error("the log of the copy cannot be opened: {0}")]
-    Log(#[from] handfast_log::OpenError),
+    Log(#[from] handfast_wal::OpenError),
     #[error(transparent)]
     Replica(#[from] CopyError),
     #[error(transparent)]

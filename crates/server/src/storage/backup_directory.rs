@@ -5,9 +5,9 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use super::accounts::allocated;
 use super::data_directory::{DirectoryError, make_private};
-use super::space::free_bytes;
+use super::disk_space::free_bytes;
+use crate::metrics::stats::allocated;
 
 /// Why a directory takes no backup.
 #[derive(Debug, thiserror::Error)]

@@ -12,7 +12,7 @@ use rustix::fs::{FlockOperation, flock};
 use uuid::Uuid;
 
 use super::identity::{Identity, IdentityUnreadable, Marks};
-use super::role::Role;
+use crate::runtime::role::Role;
 
 /// An opened data directory: locked against other processes until it is dropped.
 #[derive(Debug)]

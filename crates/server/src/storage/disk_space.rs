@@ -3,14 +3,14 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use handfast_machine::Event;
 use handfast_protocol::show_byte_count;
 use handfast_queue::manager::Space;
 use handfast_queue::manager::limits::space_margin;
+use handfast_state_machine::Event;
 use tokio::sync::Notify;
 
-use super::core_thread::Core;
-use super::limits::{FLUSH_ROOM_BYTES, HOUSEKEEPING, LOOKS_PER_FLUSH};
+use crate::limits::{FLUSH_ROOM_BYTES, HOUSEKEEPING, LOOKS_PER_FLUSH};
+use crate::runtime::core_thread::Core;
 
 /// Tells the core when less than `reserve` bytes are free, and when space is ample again. While space is low, it asks
 /// for flushes: deleted messages free their space only when the deletions are in the store's files, and without sends

@@ -5,10 +5,10 @@ use handfast_crash_points::{CrashPoint, reach};
 use handfast_replica::Replica;
 use tokio::sync::Notify;
 
-use super::core_thread::Core;
-use super::limits::{FLUSH_AT_BYTES, FLUSH_AT_COMMANDS, HOUSEKEEPING};
-use super::proposer::Applied;
-use crate::store::Flusher;
+use crate::limits::{FLUSH_AT_BYTES, FLUSH_AT_COMMANDS, HOUSEKEEPING};
+use crate::runtime::core_thread::Core;
+use crate::runtime::proposer::Applied;
+use handfast_store_rocksdb::Flusher;
 
 /// A flush failed. Writes since the last one may never become durable, so the process ends (D12).
 #[derive(Debug, thiserror::Error)]

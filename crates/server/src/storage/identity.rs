@@ -6,7 +6,7 @@ use std::str::FromStr;
 use handfast_protocol::Incarnation;
 use uuid::Uuid;
 
-use super::role::Role;
+use crate::runtime::role::Role;
 
 /// The content of the file `identity`: the role that is served from the directory, its id, its incarnation, and the
 /// file's marks. A copied file has another inode or time of birth, so its marks no longer match.

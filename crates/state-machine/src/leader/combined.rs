@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use handfast_coordinator_core as coordinator;
+use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, GlobalId, QueueName, RequestId};
 use handfast_queue::manager;

@@ -1,6 +1,6 @@
 //! The work that follows a command.
 
-use handfast_coordinator_core as coordinator;
+use handfast_coordinator as coordinator;
 use handfast_protocol::{RemoteName, RequestId, Xid};
 use handfast_queue as queue;
 use handfast_queue::{QueueId, manager};

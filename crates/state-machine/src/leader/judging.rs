@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use handfast_access::On;
-use handfast_coordinator_core as coordinator;
+use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{
     Caller, CoordinatorId, GlobalId, MessageId, QueueName, QueuePart, Rights, SENDER_HEADER, Timestamp, UserId, Xid,

@@ -1,6 +1,6 @@
 //! Each transaction of the coordinator has a branch at the queues beside it, which begins, ends and fails with it (D8).
 
-use handfast_coordinator_core as coordinator;
+use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{GlobalId, Outcome, RollbackReason, Timestamp, UserId, Xid};
 use handfast_queue as queue;

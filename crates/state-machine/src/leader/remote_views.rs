@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_delivery::{LineView, Phase, UNANSWERED_MAX};
+use handfast_forwarder::{LineView, Phase, UNANSWERED_MAX};
 use handfast_protocol::{DeadLetterReason, RemoteName, Timestamp};
 use handfast_store::StoreError;
 

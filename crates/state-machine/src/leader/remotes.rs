@@ -1,7 +1,7 @@
 //! Connects the courier with the queues, and with the remotes that the shell reaches.
 
-use handfast_coordinator_core as coordinator;
-use handfast_delivery::{Answered, Hand, Handed};
+use handfast_coordinator as coordinator;
+use handfast_forwarder::{Answered, Hand, Handed};
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
 use handfast_protocol::{

@@ -1,9 +1,9 @@
 //! Rollbacks of unknown cause, and transactions that time out (P103).
 
-use handfast_coordinator_core::CallFailed;
-use handfast_machine::{Event, Request};
+use handfast_coordinator::CallFailed;
 use handfast_protocol::{DeadLetterReason, GlobalId, Message, ResourceKind, ResourceName, Settings, Timestamp};
 use handfast_queue::{Blame, manager};
+use handfast_state_machine::{Event, Request};
 
 use crate::world::{World, queue, resource};
 
@@ -67,7 +67,7 @@ fn p103_a_database_that_is_down_explains_a_timeout() {
     let mut world = with_order();
     world.add(resource("ledger", ResourceKind::PostgresTwoPhase));
     let stock = resource("stock", ResourceKind::PostgresTwoPhase);
-    let stock = handfast_coordinator_core::Resource { id: uuid::Uuid::from_u128(98), ..stock };
+    let stock = handfast_coordinator::Resource { id: uuid::Uuid::from_u128(98), ..stock };
     world.add(stock);
     pass(&mut world, 2);
     let down = CallFailed::Unreachable { resource: ResourceName::new("stock").unwrap(), cause: "refused".to_owned() };

@@ -1,9 +1,9 @@
 //! Log entries as bytes.
 
 use bytes::Bytes;
-use handfast_coordinator_core::Identity;
-use handfast_machine::{Approach, Batch, Command, commands_in, decode_batch, encode_batch};
+use handfast_coordinator::Identity;
 use handfast_protocol::{CoordinatorId, Incarnation, QueueName, Timestamp};
+use handfast_state_machine::{Approach, Batch, Command, commands_in, decode_batch, encode_batch};
 use proptest::prelude::*;
 use std::sync::Arc;
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use handfast_coordinator_core::{self as coordinator, KnownOutcome, Votes};
-use handfast_machine::{Answer, Event, Refusal, Request};
+use handfast_coordinator::{self as coordinator, KnownOutcome, Votes};
 use handfast_protocol::{ConnectionId, GlobalId, ResourceKind, RollbackReason, Timestamp};
 use handfast_queue::manager::{self, RequestRefused, Space};
+use handfast_state_machine::{Answer, Event, Refusal, Request};
 
 use crate::world::{World, message, queue, resource};
 

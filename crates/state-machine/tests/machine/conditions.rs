@@ -1,9 +1,9 @@
 //! The conditions that the shell reports of its process hold for each of its leaderships.
 
 use bytes::Bytes;
-use handfast_machine::{Event, Refusal, Sizes};
 use handfast_protocol::Properties;
 use handfast_queue::manager::{self, NewBody, NewMessage, RequestRefused, Space};
+use handfast_state_machine::{Event, Refusal, Sizes};
 
 use crate::world::{World, queue};
 

@@ -1,10 +1,10 @@
 //! Leaderships (P2) and time (P4).
 
 use bytes::Bytes;
-use handfast_machine::limits::FEATURE_LEVEL;
-use handfast_machine::{Answer, Batch, Command, Entry, Event, Fatal, Node, Refusal, Request, encode_batch};
 use handfast_protocol::{Incarnation, Timestamp};
 use handfast_queue::manager::{self, RequestRefused};
+use handfast_state_machine::limits::FEATURE_LEVEL;
+use handfast_state_machine::{Answer, Batch, Command, Entry, Event, Fatal, Node, Refusal, Request, encode_batch};
 use handfast_store::MemStore;
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ fn p2_what_an_older_epoch_proposed_is_without_effect() {
     let request = world.ask(create("orders"));
     let mut out = Vec::new();
     world.node.flush(world.now, &mut out);
-    let [handfast_machine::Action::Propose(late)] = out.as_slice() else { panic!("{out:?}") };
+    let [handfast_state_machine::Action::Propose(late)] = out.as_slice() else { panic!("{out:?}") };
     let late = late.clone();
 
     world.lead();
@@ -117,10 +117,7 @@ fn replay_gives_the_same_state() {
         let id = world.begin();
         world.send(Some(id), "orders", "two");
         world
-            .coordinator(handfast_coordinator_core::Request::Commit {
-                id,
-                votes: handfast_coordinator_core::Votes::default(),
-            })
+            .coordinator(handfast_coordinator::Request::Commit { id, votes: handfast_coordinator::Votes::default() })
             .unwrap();
         world
     };

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use handfast_coordinator_core::Identity;
-use handfast_machine::{Answer, Approach, Attached, ForeignBranch, Refusal, Request, Visit, local_branch};
+use handfast_coordinator::Identity;
 use handfast_protocol::{
     Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, PrepareVote, ResourceKind, Timestamp, Xid,
 };
 use handfast_queue::manager;
+use handfast_state_machine::{Answer, Approach, Attached, ForeignBranch, Refusal, Request, Visit, local_branch};
 use uuid::Uuid;
 
 use crate::world::{World, queue, resource};
@@ -121,9 +121,8 @@ fn g6_branches_of_other_coordinators_are_listed() {
     let own = world.begin();
     world.send(Some(own), "orders", "own");
     world.enlist(own, "ledger");
-    let commit =
-        handfast_coordinator_core::Request::Commit { id: own, votes: handfast_coordinator_core::Votes::default() };
-    assert!(matches!(world.coordinator(commit), Ok(handfast_coordinator_core::Answer::Go)));
+    let commit = handfast_coordinator::Request::Commit { id: own, votes: handfast_coordinator::Votes::default() };
+    assert!(matches!(world.coordinator(commit), Ok(handfast_coordinator::Answer::Go)));
     assert!(world.node.state().queue.is_prepared(&local_branch(own)));
 
     prepare(&mut world, &branch(3, 1));
@@ -147,7 +146,7 @@ fn p100_a_session_neither_lists_nor_ends_the_branches_of_handfasts_coordinators(
     let own = world.begin();
     world.send(Some(own), "orders", "own");
     world.enlist(own, "ledger");
-    world.coordinator(handfast_coordinator_core::Request::Commit { id: own, votes: Default::default() }).unwrap();
+    world.coordinator(handfast_coordinator::Request::Commit { id: own, votes: Default::default() }).unwrap();
     let (own, standalone, foreign) = (local_branch(own), branch(3, 1), Xid { format_id: u32::MAX - 1, ..branch(3, 2) });
     prepare(&mut world, &standalone);
     prepare(&mut world, &foreign);

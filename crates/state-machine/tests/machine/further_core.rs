@@ -1,8 +1,8 @@
 //! A further core joins by a line in `world.rs`, and keeps its state across a restart.
 
 use bytes::Bytes;
-use handfast_machine::{Answer, CoreAction, CoreEvent, Event, FurtherCore, LeadingCore, Refusal, Request};
 use handfast_protocol::{RequestId, Timestamp};
+use handfast_state_machine::{Answer, CoreAction, CoreEvent, Event, FurtherCore, LeadingCore, Refusal, Request};
 use handfast_store::{Family, Overlay, Store, StoreError};
 
 use crate::world::World;

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use handfast_coordinator_core::{Answer, Ask, CallFailed, KnownOutcome, Note, Report, Request, Told, Votes};
-use handfast_machine::limits::PATIENCE;
-use handfast_machine::{Event, Refusal};
+use handfast_coordinator::{Answer, Ask, CallFailed, KnownOutcome, Note, Report, Request, Told, Votes};
 use handfast_protocol::{
     ConnectionId, GlobalId, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason, Timestamp,
 };
 use handfast_queue::manager;
+use handfast_state_machine::limits::PATIENCE;
+use handfast_state_machine::{Event, Refusal};
 
 use crate::world::{CONNECTION, World, queue, resource};
 
@@ -47,14 +47,14 @@ fn the_report_of_a_commit_concludes() {
 fn reported_ahead() -> (World, RequestId, usize) {
     let (mut world, id) = delegated();
     let before = world.log.len();
-    let report = world.ask(handfast_machine::Request::ReportAhead { id });
+    let report = world.ask(handfast_state_machine::Request::ReportAhead { id });
     world.settle();
     assert_eq!((world.answer(report), world.log.len()), (None, before), "it waits for company");
     (world, report, before)
 }
 
 fn assert_followed(world: &mut World, report: RequestId, entries: usize) {
-    let committed = handfast_machine::Answer::Coordinator(Answer::Outcome(KnownOutcome::Committed));
+    let committed = handfast_state_machine::Answer::Coordinator(Answer::Outcome(KnownOutcome::Committed));
     assert_eq!((world.answer(report), world.log.len()), (Some(Ok(committed)), entries));
     assert_eq!(world.count("shipments"), 1);
     world.check();
@@ -94,7 +94,7 @@ fn p12_an_uncertain_report_asks_the_database() {
     for outcome in [Outcome::Committed, Outcome::RolledBack] {
         let (mut world, id) = delegated();
         let asked =
-            world.ask(handfast_machine::Request::Coordinator(Request::Report { id, report: Report::Uncertain }));
+            world.ask(handfast_state_machine::Request::Coordinator(Request::Report { id, report: Report::Uncertain }));
         world.settle();
         assert_eq!(world.answer(asked), None, "only the database knows");
         world.told(is_fence, Ok(Told::Fenced(outcome)));
@@ -102,7 +102,7 @@ fn p12_an_uncertain_report_asks_the_database() {
             Outcome::Committed => (KnownOutcome::Committed, (0, 1)),
             Outcome::RolledBack => (KnownOutcome::RolledBack(RollbackReason::Fenced), (1, 0)),
         };
-        let answer = handfast_machine::Answer::Coordinator(Answer::Outcome(known));
+        let answer = handfast_state_machine::Answer::Coordinator(Answer::Outcome(known));
         assert_eq!(world.answer(asked), Some(Ok(answer)));
         assert_eq!((world.count("orders"), world.count("shipments")), counts);
         world.check();
@@ -138,9 +138,9 @@ fn failures(world: &mut World) -> (u32, u32) {
 fn p11_p22_a_client_gives_its_go_back_with_its_blame() {
     let (mut world, id) = delegated();
     let blame = Some(handfast_queue::Blame::Message { error: "no such account".to_owned() });
-    let answer = world.get(handfast_machine::Request::Rollback { id, blame });
+    let answer = world.get(handfast_state_machine::Request::Rollback { id, blame });
     let rolled_back = KnownOutcome::RolledBack(RollbackReason::Fenced);
-    assert_eq!(answer, Ok(handfast_machine::Answer::Coordinator(Answer::Outcome(rolled_back))));
+    assert_eq!(answer, Ok(handfast_state_machine::Answer::Coordinator(Answer::Outcome(rolled_back))));
     assert!(!world.calls.iter().any(|(.., ask)| is_fence(ask)), "the database need not be asked");
     assert_eq!((world.count("orders"), world.count("shipments")), (1, 0));
     assert_eq!(failures(&mut world), (1, 0));
@@ -153,16 +153,19 @@ fn p11_p22_a_client_gives_its_go_back_with_its_blame() {
 fn p17_p22_a_purge_ends_with_what_is_given_back() {
     let (mut world, id) = delegated();
     let purge = manager::Request::Purge { name: queue("orders"), to_dead_letter: true };
-    world.ask(handfast_machine::Request::Queue(purge));
+    world.ask(handfast_state_machine::Request::Queue(purge));
     let name = handfast_protocol::QueueName::dead_letter();
     let wait = manager::Request::Receive { xid: None, queue: name, wait: Duration::from_secs(10) };
-    let waiting = world.ask(handfast_machine::Request::Queue(wait));
+    let waiting = world.ask(handfast_state_machine::Request::Queue(wait));
     world.settle();
     assert_eq!(world.answer(waiting), None);
     let blame = Some(handfast_queue::Blame::Message { error: "no such account".to_owned() });
-    world.get(handfast_machine::Request::Rollback { id, blame }).unwrap();
+    world.get(handfast_state_machine::Request::Rollback { id, blame }).unwrap();
     let served = world.answer(waiting);
-    assert!(matches!(served, Some(Ok(handfast_machine::Answer::Queue(manager::Answer::Received(_))))), "{served:?}");
+    assert!(
+        matches!(served, Some(Ok(handfast_state_machine::Answer::Queue(manager::Answer::Received(_))))),
+        "{served:?}"
+    );
     world.check();
 }
 
@@ -170,7 +173,7 @@ fn p17_p22_a_purge_ends_with_what_is_given_back() {
 #[test]
 fn p11_nobody_else_can_give_it_back() {
     let (mut world, id) = delegated();
-    let asked = world.ask_on(ConnectionId(77), handfast_machine::Request::Rollback { id, blame: None });
+    let asked = world.ask_on(ConnectionId(77), handfast_state_machine::Request::Rollback { id, blame: None });
     world.settle();
     assert!(matches!(world.answer(asked), Some(Err(Refusal::Coordinator(_)))));
     let report = Request::Report { id, report: Report::Committed };
@@ -195,12 +198,12 @@ fn p16_a_forced_decision_names_the_message() {
     let (mut world, id) = delegated();
     world.step(Event::Disconnected { connection: CONNECTION });
     let resolve = Request::Resolve { id, outcome: Outcome::Committed, force: true };
-    let asked = world.ask(handfast_machine::Request::Coordinator(resolve));
+    let asked = world.ask(handfast_state_machine::Request::Coordinator(resolve));
     let ledger = ResourceName::new("ledger").unwrap();
     let gone = CallFailed::Unreachable { resource: ledger.clone(), cause: "it is gone".to_owned() };
     world.told(is_fence, Err(gone));
     let answer = world.answer(asked);
-    let Some(Ok(handfast_machine::Answer::Coordinator(Answer::Untold { outcome, branches }))) = answer else {
+    let Some(Ok(handfast_state_machine::Answer::Coordinator(Answer::Untold { outcome, branches }))) = answer else {
         panic!("{answer:?}")
     };
     assert_eq!((outcome, &branches[0].resource), (Outcome::Committed, &ledger));
@@ -244,7 +247,7 @@ fn p2_an_answer_to_an_ended_leadership_decides_nothing() {
     let (first, second) = (go("first"), go("second"));
     // The next leadership finds them in another order.
     for id in [second, first] {
-        world.ask(handfast_machine::Request::Coordinator(Request::Report { id, report: Report::Uncertain }));
+        world.ask(handfast_state_machine::Request::Coordinator(Request::Report { id, report: Report::Uncertain }));
     }
     world.settle();
     let asked_before = std::mem::take(&mut world.calls);

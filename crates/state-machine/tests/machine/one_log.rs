@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use handfast_coordinator_core::{Answer, Ask, KnownOutcome, Request, Told, Votes};
-use handfast_machine::local_branch;
+use handfast_coordinator::{Answer, Ask, KnownOutcome, Request, Told, Votes};
 use handfast_protocol::{GlobalId, Heuristic, ResourceKind, ResourceName, RollbackReason};
 use handfast_queue::manager;
+use handfast_state_machine::local_branch;
 use handfast_store::{Family, Overlay};
 
 use crate::world::{World, queue, resource};
@@ -44,7 +44,7 @@ fn dropping_it_puts_the_message_back() {
     world.send(None, "orders", "two");
     let id = world.begin();
     assert_eq!(world.receive(Some(id), "orders").as_deref(), Some("one"));
-    world.get(handfast_machine::Request::Rollback { id, blame: None }).unwrap();
+    world.get(handfast_state_machine::Request::Rollback { id, blame: None }).unwrap();
     assert_eq!(world.receive(None, "orders").as_deref(), Some("one"));
 }
 
@@ -132,13 +132,14 @@ fn p10_sends_released_in_one_entry_are_handed_out_in_their_order() {
     world.queues(manager::Request::OpenExclusive { queue: name.clone(), wait: Duration::ZERO }).unwrap();
     let reader = Some(local_branch(world.begin()));
     let receive = manager::Request::Receive { xid: reader, queue: name, wait: Duration::from_secs(5) };
-    let receive = world.ask(handfast_machine::Request::Queue(receive));
+    let receive = world.ask(handfast_state_machine::Request::Queue(receive));
     for id in [second, first] {
         let of = |ask: &Ask| matches!(ask, Ask::Commit { xid } if GlobalId::try_from(xid) == Ok(id));
         world.told_unsettled(of, Ok(Told::Done));
     }
     assert!(world.commit_one());
-    let Some(Ok(handfast_machine::Answer::Queue(manager::Answer::Received(received)))) = world.answer(receive) else {
+    let Some(Ok(handfast_state_machine::Answer::Queue(manager::Answer::Received(received)))) = world.answer(receive)
+    else {
         panic!("both are free, and nothing is handed out");
     };
     assert_eq!(received.message.body, "one");
@@ -155,13 +156,13 @@ fn p17_a_conflict_at_apply_rolls_everything_back() {
     world.send(Some(id), "shipments", "one");
     let delete = manager::Request::DeleteQueue { name: queue("shipments"), discard: true, journal: false };
     let (deleting, deciding) = (
-        world.ask(handfast_machine::Request::Queue(delete)),
-        world.ask(handfast_machine::Request::Coordinator(commit(id, &["ledger"]))),
+        world.ask(handfast_state_machine::Request::Queue(delete)),
+        world.ask(handfast_state_machine::Request::Coordinator(commit(id, &["ledger"]))),
     );
     world.settle();
     assert!(world.answer(deleting).unwrap().is_ok());
     let rolled_back = Answer::Outcome(KnownOutcome::RolledBack(RollbackReason::Conflict));
-    assert_eq!(world.answer(deciding), Some(Ok(handfast_machine::Answer::Coordinator(rolled_back))));
+    assert_eq!(world.answer(deciding), Some(Ok(handfast_state_machine::Answer::Coordinator(rolled_back))));
     assert!(world.calls.iter().any(|(_, _, ask)| matches!(ask, Ask::Rollback { .. })), "{:?}", world.calls);
     assert!(!world.calls.iter().any(|(_, _, ask)| matches!(ask, Ask::Commit { .. })), "{:?}", world.calls);
     world.check();

@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use handfast_access::{self as access, Kind};
-use handfast_coordinator_core::{self as coordinator, Identity, Votes};
-use handfast_machine::{Answer, Approach, Refusal, Request, local_branch};
+use handfast_coordinator::{self as coordinator, Identity, Votes};
 use handfast_protocol::{
     Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, MessageId, Outcome, ProducerName, QueueName, ResourceKind,
     ResourceName, Rights, Settings, UserId, UserName, Xid,
 };
 use handfast_queue::manager::{self, QueueSearch, RequestRefused};
 use handfast_queue::{Blame, BodyId, Load};
+use handfast_state_machine::{Answer, Approach, Refusal, Request, local_branch};
 use uuid::Uuid;
 
 use crate::world::{World, message, queue, resource};

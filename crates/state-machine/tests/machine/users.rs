@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use handfast_access as access;
-use handfast_coordinator_core::Identity;
-use handfast_machine::{Answer, Approach, Attached, Refusal, Request};
+use handfast_coordinator::Identity;
 use handfast_protocol::{
     Bqual, ConnectionId, CoordinatorId, GlobalId, Gtrid, Incarnation, ProducerName, ProducerSequence, QueueName,
     Rights, SENDER_HEADER, UserId, UserName, Xid,
 };
 use handfast_queue::manager::{self, RequestRefused};
+use handfast_state_machine::{Answer, Approach, Attached, Refusal, Request};
 use uuid::Uuid;
 
 use crate::rights::{add, grant};
@@ -114,12 +114,12 @@ fn s9_nobody_ends_a_branch_of_the_servers_own_coordinator() {
     let mut world = World::new();
     let ann = add(&mut world, "ann");
     grant(&mut world, None, "ann", Rights::COORDINATE, Rights::NONE);
-    let begin = handfast_coordinator_core::Request::Begin { timeout: Duration::from_secs(60) };
+    let begin = handfast_coordinator::Request::Begin { timeout: Duration::from_secs(60) };
     let id = match world.get(Request::Coordinator(begin)) {
-        Ok(Answer::Coordinator(handfast_coordinator_core::Answer::Begun { id, .. })) => id,
+        Ok(Answer::Coordinator(handfast_coordinator::Answer::Begun { id, .. })) => id,
         other => panic!("{other:?}"),
     };
-    let rollback = manager::Request::Rollback { xid: handfast_machine::local_branch(id), blame: None };
+    let rollback = manager::Request::Rollback { xid: handfast_state_machine::local_branch(id), blame: None };
     assert_eq!(world.get_as(ann, Request::Queue(rollback)), Err(Refusal::OtherUsers));
 }
 

@@ -1,14 +1,14 @@
 //! One member over a store in memory, with a log that the test commits when it likes.
 
 use bytes::Bytes;
-use handfast_coordinator_core as coordinator;
-use handfast_coordinator_core::{Ask, CallFailed, CallId, Note, Resource, Told};
-use handfast_machine::{Action, Answer, Entry, Event, Node, Refusal, Request, Sizes, local_branch};
+use handfast_coordinator as coordinator;
+use handfast_coordinator::{Ask, CallFailed, CallId, Note, Resource, Told};
 use handfast_protocol::{
     Caller, ConnectionId, GlobalId, Incarnation, Properties, QueueName, RequestId, ResourceKind, ResourceName,
     Timestamp, UserId,
 };
 use handfast_queue::manager::{self, NewBody, NewMessage};
+use handfast_state_machine::{Action, Answer, Entry, Event, Node, Refusal, Request, Sizes, local_branch};
 use handfast_store::MemStore;
 use uuid::Uuid;
 

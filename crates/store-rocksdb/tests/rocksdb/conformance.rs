@@ -1,15 +1,13 @@
 //! The conformance suite on the store on disk. A crash is a copy of its directory, taken while it is open: what `kill -9` leaves,
 //! since nothing that was written lies anywhere but in memory and in those files.
 
-#![allow(clippy::unwrap_used, reason = "in a test")]
-
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use handfast::store::RocksStore;
 use handfast_store::conformance::{self, Reopen};
 use handfast_store::{Family, Store, StoreError, Visit, WriteBatch};
+use handfast_store_rocksdb::RocksStore;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use tempfile::TempDir;

@@ -2,8 +2,6 @@
 //! names the file. It never reports a missing key, begins an empty store or repairs anything. A last write that a power cut tore
 //! is no damage if nothing rested on it yet.
 
-#![allow(clippy::unwrap_used, reason = "in a test")]
-
 use std::ffi::OsString;
 use std::fs;
 use std::ops::ControlFlow;
@@ -11,8 +9,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use handfast::store::{OpenError, RocksStore};
 use handfast_store::{Family, Store, StoreError, WriteBatch};
+use handfast_store_rocksdb::{OpenError, RocksStore};
 use tempfile::TempDir;
 
 const ENTRIES: u32 = 200;

@@ -1,13 +1,11 @@
 //! P18: what is deleted gives its space back while the store is open, once the deletions are flushed.
 
-#![allow(clippy::unwrap_used, reason = "in a test")]
-
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use handfast::store::RocksStore;
 use handfast_store::{Family, Store, WriteBatch};
+use handfast_store_rocksdb::RocksStore;
 
 const BODIES: u64 = 320;
 const BODY_BYTES: usize = 256 << 10;

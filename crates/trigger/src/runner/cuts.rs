@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use handfast_protocol::MessageId;
 
-use crate::limits::CUTS_KEPT_MAX;
+use crate::runner::limits::CUTS_KEPT_MAX;
 
 /// How the work of a message ended the last time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

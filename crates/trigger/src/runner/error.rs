@@ -2,9 +2,9 @@
 
 use std::io;
 
+use crate::TriggerFileError;
 use handfast_client::{EnlistError, RequestError};
 use handfast_protocol::ResourceName;
-use handfast_trigger::TriggerFileError;
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use crate::{Database, Parameters, TriggerFileError};
 use handfast_client::{Received, Transaction};
-use handfast_database::sql::{Dialect, Obstacle, Parameter, Statement, obstacles};
-use handfast_database::{Bound, Fault, Stopped, Time, Value};
+use handfast_db::sql::{Dialect, Obstacle, Parameter, Statement, obstacles};
+use handfast_db::{Bound, Fault, Stopped, Time, Value};
 use handfast_protocol::{ResourceKind, ResourceName};
-use handfast_trigger::{Database, Parameters, TriggerFileError};
 use tokio::time::{Instant, timeout_at};
 
-use crate::condition::TroubleAt;
-use crate::observer::{MarkStatement, Reporter};
-use crate::work::FailureKind;
+use crate::runner::condition::TroubleAt;
+use crate::runner::observer::{MarkStatement, Reporter};
+use crate::runner::work::FailureKind;
 
 /// The statements of a trigger file, parsed in the dialect of its database.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
-use crate::limits::PROGRESS_EVERY;
+use crate::runner::limits::PROGRESS_EVERY;
 
 #[derive(Debug, Default)]
 pub struct Tally {

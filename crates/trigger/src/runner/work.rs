@@ -1,16 +1,16 @@
 //! The work of a trigger on one message inside a transaction, and the kinds of failure.
 
+use crate::ParameterError;
 use handfast_client::{
     EnlistError, Message, ReceiveError, Received, RefusalCode, RequestError, SendError, Transaction,
 };
 use handfast_protocol::{Properties, QueueName};
-use handfast_trigger::ParameterError;
 use tokio_postgres::error::SqlState;
 
-use crate::condition::TroubleAt;
-use crate::error::TriggerError;
-use crate::observer::{Reporter, WorkerStep};
-use crate::statements::{Limit, Statements};
+use crate::runner::condition::TroubleAt;
+use crate::runner::error::TriggerError;
+use crate::runner::observer::{Reporter, WorkerStep};
+use crate::runner::statements::{Limit, Statements};
 
 /// A trigger file whose statements were parsed for its database.
 #[derive(Debug)]

@@ -8,27 +8,27 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::{Database, TriggerFile};
 use handfast_client::limits::DATABASE_COMMIT_WITHIN;
 use handfast_client::{
     Blame, CommitOutcome, EnlistError, ExclusiveReader, Handfast, InDoubt, KnownOutcome, ReceiveError, Received,
     RefusalCode, RollbackCause, Transaction,
 };
-use handfast_trigger::{Database, TriggerFile};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::aftermath::Aftermath;
-use crate::condition::{Condition, TroubleAt};
-use crate::cuts::{Cuts, Last};
-use crate::error::TriggerError;
-use crate::limits::{
+use crate::runner::aftermath::Aftermath;
+use crate::runner::condition::{Condition, TroubleAt};
+use crate::runner::cuts::{Cuts, Last};
+use crate::runner::error::TriggerError;
+use crate::runner::limits::{
     END_WITHIN, EXCLUSIVE_WAIT, PAUSE_MAX, PAUSE_MIN, RECEIVE_WAIT, RECEIVE_WAIT_UNTIL_EMPTY, ROLLBACK_WITHIN,
 };
-use crate::observer::{Observer, Reporter, WorkerStep};
-use crate::statements::{Limit, Statements};
-use crate::tally::{Summary, Tally, count};
-use crate::work::{FailureKind, Work};
+use crate::runner::observer::{Observer, Reporter, WorkerStep};
+use crate::runner::statements::{Limit, Statements};
+use crate::runner::tally::{Summary, Tally, count};
+use crate::runner::work::{FailureKind, Work};
 
 /// How a trigger is run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -432,7 +432,7 @@ async fn statements(handfast: &Handfast, database: Database) -> Result<Statement
     let Some(found) = resources.into_iter().find(|view| view.resource.name == database.resource) else {
         return Err(TriggerError::NoResource { name: database.resource });
     };
-    match handfast_databases::of(found.resource.kind) {
+    match handfast_drivers::databases::of(found.resource.kind) {
         Some(kind) => Ok(Statements::new(database, kind.dialect())?),
         None => Err(TriggerError::NotDatabase { name: database.resource }),
     }

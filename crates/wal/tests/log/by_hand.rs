@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use handfast_log::disk::{Fault, SimulatedDisk};
-use handfast_log::{ByHand, Log, LogError, LogWriter, Record};
+use handfast_wal::disk::{Fault, SimulatedDisk};
+use handfast_wal::{ByHand, Log, LogError, LogWriter, Record};
 
 use crate::workload::SMALL;
 

@@ -4,8 +4,8 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use handfast_log::disk::{Cause, Crash, Disk, DiskFile, Fault, Operation, SimulatedDisk, Survival};
-use handfast_log::{Damage, Log, LogError, LogOptions, OpenError, Record};
+use handfast_wal::disk::{Cause, Crash, Disk, DiskFile, Fault, Operation, SimulatedDisk, Survival};
+use handfast_wal::{Damage, Log, LogError, LogOptions, OpenError, Record};
 
 use crate::model::Model;
 use crate::workload::SMALL;

@@ -4,8 +4,8 @@
 //! After each crash everything that was synced is there, nothing behind a hole, and nothing that was never appended. The
 //! state that an open showed survives the next loss of power (P28, D12; crash points 33 to 35 and 51).
 
-use handfast_log::disk::{Cause, Crash, Disk, DiskFile, Fault, SimulatedDisk, SplitMix64, Survival};
-use handfast_log::{Log, LogError, LogOptions, OpenError};
+use handfast_wal::disk::{Cause, Crash, Disk, DiskFile, Fault, SimulatedDisk, SplitMix64, Survival};
+use handfast_wal::{Log, LogError, LogOptions, OpenError};
 
 use crate::model::{History, Model};
 use crate::workload::{SMALL, Workload};

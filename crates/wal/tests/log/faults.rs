@@ -1,8 +1,8 @@
 //! A disk that refuses: failed writes and syncs poison the log (D12), a full disk does not (P18).
 
 use bytes::Bytes;
-use handfast_log::disk::{Cause, Crash, Disk, DiskError, Fault, Operation, SimulatedDisk, Survival};
-use handfast_log::{Log, LogError, OpenError, Position, Record};
+use handfast_wal::disk::{Cause, Crash, Disk, DiskError, Fault, Operation, SimulatedDisk, Survival};
+use handfast_wal::{Log, LogError, OpenError, Position, Record};
 
 use crate::model::{History, Model};
 use crate::workload::{SMALL, Workload};
@@ -180,12 +180,12 @@ fn the_first_entry_of_a_log_has_index_1() {
 #[test]
 fn impossible_segments_are_refused() {
     for segment_bytes in [0, 4088, 4100, 2 << 30] {
-        let refused = Log::open(SimulatedDisk::new(), handfast_log::LogOptions { segment_bytes, ..SMALL }).unwrap_err();
+        let refused = Log::open(SimulatedDisk::new(), handfast_wal::LogOptions { segment_bytes, ..SMALL }).unwrap_err();
         assert_eq!(refused, OpenError::SegmentBytes { segment_bytes, min: 4096, max: 1 << 30 });
     }
     // Segments must also be large enough for the stored state.
     let disk = SimulatedDisk::new();
-    let mut log = Log::open(disk.clone(), handfast_log::LogOptions { segment_bytes: 65536, ..SMALL }).unwrap();
+    let mut log = Log::open(disk.clone(), handfast_wal::LogOptions { segment_bytes: 65536, ..SMALL }).unwrap();
     log.append(&[Record::State { payload: Bytes::from(vec![0; 1000]) }]).unwrap();
     let refused = Log::open(disk, SMALL).unwrap_err();
     assert_eq!(refused, OpenError::SegmentBytes { segment_bytes: 4096, min: 8000, max: 1 << 30 });

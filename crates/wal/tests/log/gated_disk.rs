@@ -3,7 +3,7 @@
 use std::sync::mpsc::{Receiver, Sender};
 use std::sync::{Arc, Mutex};
 
-use handfast_log::disk::{Disk, DiskError, DiskFile, SimulatedDisk};
+use handfast_wal::disk::{Disk, DiskError, DiskFile, SimulatedDisk};
 
 /// A disk whose syncs wait until the test releases each of them. So a test decides what happens meanwhile.
 #[derive(Debug)]

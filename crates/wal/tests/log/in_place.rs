@@ -4,9 +4,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use handfast_log::disk::{Crash, Fault, SimulatedDisk, Survival};
-use handfast_log::limits::IDLE_MARK;
-use handfast_log::{Log, LogError};
+use handfast_wal::disk::{Crash, Fault, SimulatedDisk, Survival};
+use handfast_wal::limits::IDLE_MARK;
+use handfast_wal::{Log, LogError};
 
 use crate::workload::SMALL;
 use crate::writer::{Notes, entry, gated, start, wait_until_named};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use handfast_log::disk::Disk;
-use handfast_log::{Log, LogError, Record};
+use handfast_wal::disk::Disk;
+use handfast_wal::{Log, LogError, Record};
 
 /// Compared as a whole with a log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

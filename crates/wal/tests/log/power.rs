@@ -6,9 +6,9 @@ use std::io::Write;
 use std::thread;
 use std::time::Instant;
 
-use handfast_log::LogOptions;
-use handfast_log::disk::SplitMix64;
 use handfast_test_disks::{Ending, FileSystem, LoopDisk, Writer, say, skipped};
+use handfast_wal::LogOptions;
+use handfast_wal::disk::SplitMix64;
 
 use crate::model::Model;
 use crate::script::{self, DIRECTORY, Step, script};

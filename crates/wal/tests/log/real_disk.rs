@@ -1,8 +1,8 @@
 //! The same log over a directory of the operating system.
 
 use bytes::Bytes;
-use handfast_log::disk::{Cause, Disk, DiskFile, Operation, RealDisk};
-use handfast_log::{Log, LogOptions, OpenError, Record};
+use handfast_wal::disk::{Cause, Disk, DiskFile, Operation, RealDisk};
+use handfast_wal::{Log, LogOptions, OpenError, Record};
 use rustix::fs::FallocateFlags;
 
 use crate::model::Model;

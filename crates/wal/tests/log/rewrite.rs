@@ -1,8 +1,8 @@
 //! The kept tail: a restart makes it durable before it shows it (P28, D12).
 
 use bytes::Bytes;
-use handfast_log::disk::{Crash, Disk, Fault, SimulatedDisk, Survival};
-use handfast_log::{Log, LogOptions, Record};
+use handfast_wal::disk::{Crash, Disk, Fault, SimulatedDisk, Survival};
+use handfast_wal::{Log, LogOptions, Record};
 
 use crate::model::Model;
 use crate::workload::SMALL;

@@ -3,8 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
-use handfast_log::disk::RealDisk;
-use handfast_log::{Log, LogError, LogOptions, OpenError, Record};
+use handfast_wal::disk::RealDisk;
+use handfast_wal::{Log, LogError, LogOptions, OpenError, Record};
 
 use crate::model::{History, Model};
 use crate::workload::Workload;

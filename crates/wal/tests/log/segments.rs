@@ -1,8 +1,8 @@
 //! The change of segments, and the reuse of purged ones.
 
 use bytes::Bytes;
-use handfast_log::disk::{Crash, Disk, DiskFile, SimulatedDisk, Survival};
-use handfast_log::{Log, LogOptions, OpenError, Record};
+use handfast_wal::disk::{Crash, Disk, DiskFile, SimulatedDisk, Survival};
+use handfast_wal::{Log, LogOptions, OpenError, Record};
 
 use crate::model::Model;
 use crate::workload::SMALL;

@@ -1,6 +1,6 @@
 //! The simulated disk itself: a harness that loses nothing proves nothing.
 
-use handfast_log::disk::{Cause, Crash, Disk, DiskFile, Fault, SimulatedDisk, Survival};
+use handfast_wal::disk::{Cause, Crash, Disk, DiskFile, Fault, SimulatedDisk, Survival};
 
 const BYTES: usize = 2048;
 

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use handfast_log::OpenError;
 use handfast_test_disks::{Ending, Fault, Strace, Traced, memory_directory, say, skipped};
+use handfast_wal::OpenError;
 use tempfile::TempDir;
 
 use crate::model::{History, Model};

@@ -1,8 +1,8 @@
 //! Random work for a log, and the same work for its model.
 
 use bytes::Bytes;
-use handfast_log::disk::{SimulatedDisk, SplitMix64};
-use handfast_log::{Log, LogError, LogOptions, Record};
+use handfast_wal::disk::{SimulatedDisk, SplitMix64};
+use handfast_wal::{Log, LogError, LogOptions, Record};
 
 use crate::model::{History, Model};
 

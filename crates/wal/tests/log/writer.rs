@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use handfast_log::disk::{Cause, Crash, Fault, SimulatedDisk, Survival};
-use handfast_log::{Log, LogError, LogOptions, LogWriter, Record};
+use handfast_wal::disk::{Cause, Crash, Fault, SimulatedDisk, Survival};
+use handfast_wal::{Log, LogError, LogOptions, LogWriter, Record};
 
 use crate::gated_disk::{Gate, GatedDisk, Keeper};
 use crate::model::Model;

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_access as access;
-use handfast_coordinator_core as coordinator;
-use handfast_machine::{Approach, Batch, Command, encode_batch, local_branch};
+use handfast_coordinator as coordinator;
 use handfast_protocol::{
     DeadLetterReason, Heuristic, Incarnation, MessageId, Outcome, ProducerName, ProducerSequence, Properties,
     QueueName, ResourceKind, ResourceName, Rights, Timestamp, UserId, UserName,
@@ -14,6 +13,7 @@ use handfast_protocol::{
 use handfast_queue as queue;
 use handfast_queue::command::RemovalFate;
 use handfast_queue::{BodyId, MessageKey, OutgoingMessage, QueueId, StageId, Work};
+use handfast_state_machine::{Approach, Batch, Command, encode_batch, local_branch};
 use uuid::Uuid;
 
 use super::{Seed, id, seed};

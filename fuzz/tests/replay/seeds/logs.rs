@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use handfast_fuzz::log_recovery::{REPAIRED, UNCACHED, input_of};
-use handfast_log::disk::SimulatedDisk;
-use handfast_log::limits::SEGMENT_BYTES_MIN;
-use handfast_log::{Log, LogOptions, Record};
+use handfast_wal::disk::SimulatedDisk;
+use handfast_wal::limits::SEGMENT_BYTES_MIN;
+use handfast_wal::{Log, LogOptions, Record};
 
 use super::{Seed, seed};
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_machine::local_branch;
 use handfast_protocol::{DeadLetter, DeadLetterReason, MessageId, Properties, QueueName, Timestamp};
+use handfast_state_machine::local_branch;
 use handfast_wire::v1;
 use handfast_wire::v1::change_access::Change;
 use handfast_wire::v1::reply::Answer;

@@ -1,7 +1,7 @@
 //! Names as they are written.
 
-use handfast_machine::local_branch;
 use handfast_protocol::{MessageId, PreparedName, ResourceName};
+use handfast_state_machine::local_branch;
 use uuid::Uuid;
 
 use super::{Seed, id, seed};

@@ -2,10 +2,10 @@
 //! the same sequence until it is answered. After a restart it asks the queue manager for its position and continues there. At the
 //! end it sends a message of another file under the same name and the last sequence, which the queue manager must refuse.
 
-use handfast_machine::{Answer, Refusal, Request};
 use handfast_protocol::ProducerSequence;
 use handfast_queue::manager::{self, NewBody, NewMessage, RequestRefused};
 use handfast_queue::{Load, Refused};
+use handfast_state_machine::{Answer, Refusal, Request};
 
 use super::order::{Heard, Order};
 use crate::limits::{CLIENT_PAUSE, CLIENT_PAUSE_DOUBLINGS, CLIENT_WAIT};

@@ -1,9 +1,9 @@
 //! The role of a client, its orders to the world, and the answers that it gets.
 
-use handfast_coordinator_core::Resource;
-use handfast_machine::Request;
+use handfast_coordinator::Resource;
 use handfast_protocol::{GlobalId, Heuristic, QueueName};
 use handfast_queue::manager::NewMessage;
+use handfast_state_machine::Request;
 use std::time::Duration;
 
 use crate::database::Statement;
@@ -97,7 +97,7 @@ pub enum ClientOutcome {
 /// The result of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Heard {
-    Answer(Result<handfast_machine::Answer, handfast_machine::Refusal>),
+    Answer(Result<handfast_state_machine::Answer, handfast_state_machine::Refusal>),
     /// The session broke. The server may have carried out the request.
     Lost,
     /// The server was not there, so it did not carry out the request.

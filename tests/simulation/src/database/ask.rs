@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use handfast_coordinator_core::{Ask, CallFailed, Identity, Told};
+use handfast_coordinator::{Ask, CallFailed, Identity, Told};
 use handfast_protocol::{CoordinatorId, GlobalId, Heuristic, Outcome, ResourceKind, Xid};
 
 use super::{Answered, Blocked, Change, Database};

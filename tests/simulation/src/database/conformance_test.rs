@@ -6,9 +6,9 @@
 use std::sync::{Mutex, MutexGuard};
 
 use async_trait::async_trait;
-use handfast_coordinator_core::{Ask, CallFailed, CallId, Identity, Resource, Told};
-use handfast_database::Driver;
-use handfast_database::conformance::{self, Case, Client, Written};
+use handfast_coordinator::{Ask, CallFailed, CallId, Identity, Resource, Told};
+use handfast_db::Driver;
+use handfast_db::conformance::{self, Case, Client, Written};
 use handfast_protocol::{Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, Outcome, ResourceKind, ResourceName, Xid};
 use uuid::Uuid;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_checker::history::State as Stage;
-use handfast_coordinator_core::Identity;
+use handfast_coordinator::Identity;
 use handfast_protocol::{CoordinatorId, GlobalId, Outcome, Xid};
 
 /// A row of the table of orders: the order, and the transaction that inserted it. The table has no key, so an order that is

@@ -19,7 +19,7 @@ mod manners;
 use std::collections::BTreeMap;
 
 use handfast_checker::history::State as Stage;
-use handfast_coordinator_core::{Ask, CallFailed, Identity, Resource, Told};
+use handfast_coordinator::{Ask, CallFailed, Identity, Resource, Told};
 use handfast_protocol::GlobalId;
 
 use crate::plan::Mutant;

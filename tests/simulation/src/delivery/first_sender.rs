@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use handfast_access as access;
-use handfast_machine::Request;
 use handfast_protocol::{ConnectionId, Properties, UserId, UserName};
 use handfast_queue::manager::{self, NewBody, NewMessage};
+use handfast_state_machine::Request;
 
 use super::{Fault, TwoServers, queue};
 

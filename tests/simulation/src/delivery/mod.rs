@@ -10,11 +10,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_machine::{Answer, Event, RemoteOrder, RemoteRequest, RemoteWord, Request};
 use handfast_protocol::{Bqual, ConnectionId, Gtrid, Properties, QueueName, RemoteName, RequestId};
 use handfast_protocol::{Settings, SettingsInForce, Timestamp, Xid};
 use handfast_queue::Body;
 use handfast_queue::manager::{self, Incoming, IncomingBundle, IncomingMessage, NewBody, NewMessage, Taken};
+use handfast_state_machine::{Answer, Event, RemoteOrder, RemoteRequest, RemoteWord, Request};
 use uuid::Uuid;
 
 use crate::member::Member;
@@ -351,8 +351,8 @@ impl TwoServers {
     }
 }
 
-fn incoming(outbound: handfast_machine::Outbound) -> Incoming {
-    let message = |message: handfast_machine::OutboundMessage| {
+fn incoming(outbound: handfast_state_machine::Outbound) -> Incoming {
+    let message = |message: handfast_state_machine::OutboundMessage| {
         let Body::Inline(bytes) = message.body else { unreachable!("all bodies are small here") };
         let (id, properties, age) = (message.id, message.properties, message.age);
         IncomingMessage {
@@ -364,7 +364,7 @@ fn incoming(outbound: handfast_machine::Outbound) -> Incoming {
             too_large: 0,
         }
     };
-    let bundle = |bundle: handfast_machine::OutboundBundle| IncomingBundle {
+    let bundle = |bundle: handfast_state_machine::OutboundBundle| IncomingBundle {
         first: bundle.first,
         last: bundle.last,
         messages: bundle.messages.into_iter().map(message).collect(),

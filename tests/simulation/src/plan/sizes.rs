@@ -1,8 +1,8 @@
 //! The sizes of a run's servers. The same promises hold with all sizes.
 
-use handfast_log::disk::SplitMix64;
-use handfast_machine::limits::ENTRIES_IN_FLIGHT_MAX;
 use handfast_queue::manager;
+use handfast_state_machine::limits::ENTRIES_IN_FLIGHT_MAX;
+use handfast_wal::disk::SplitMix64;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sizes {

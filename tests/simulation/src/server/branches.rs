@@ -1,11 +1,11 @@
 //! A queue manager as a resource of another coordinator. This translates the questions of `ResourceManager` into requests to the
 //! machine, and the answers back, as the real driver and the real server do together.
 
-use handfast_coordinator_core::{Ask, CallFailed, Identity, Told};
-use handfast_machine::participant::{NoVote, ended_before, prepare_refused};
-use handfast_machine::{Answer, Approach, Attached, Refusal, Request, Visit};
+use handfast_coordinator::{Ask, CallFailed, Identity, Told};
 use handfast_protocol::{CoordinatorId, GlobalId, Outcome, PrepareVote, Xid};
 use handfast_queue::manager::{self, RequestRefused};
+use handfast_state_machine::participant::{NoVote, ended_before, prepare_refused};
+use handfast_state_machine::{Answer, Approach, Attached, Refusal, Request, Visit};
 
 use crate::limits::SCAN_PAGE;
 use crate::names;

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use handfast_log::disk::SimulatedDisk;
-use handfast_log::{Log, LogOptions};
-use handfast_machine::Node;
+use handfast_state_machine::Node;
+use handfast_wal::disk::SimulatedDisk;
+use handfast_wal::{Log, LogOptions};
 
 use super::process::open_failure;
 use super::{Failure, FlushedStore};

@@ -8,10 +8,10 @@ mod process;
 
 use std::hash::{Hash, Hasher};
 
-use handfast_coordinator_core::{Ask, CallId, Resource};
-use handfast_log::disk::{Crash, Disk, DiskFile, Fault, SimulatedDisk, Survival};
-use handfast_machine::{Answer, Refusal};
+use handfast_coordinator::{Ask, CallId, Resource};
 use handfast_protocol::{Incarnation, Timestamp};
+use handfast_state_machine::{Answer, Refusal};
+use handfast_wal::disk::{Crash, Disk, DiskFile, Fault, SimulatedDisk, Survival};
 use uuid::Uuid;
 
 use crate::bequest::Bequest;

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use handfast_log::disk::{Cause, SimulatedDisk};
-use handfast_log::{LogError, LogOptions, OpenError, Record};
-use handfast_machine::{Action, Answer, Clock, Entry, Event, Node, Refusal, Request};
 use handfast_protocol::{Caller, ConnectionId, Incarnation, RequestId, Timestamp, UserId, Xid};
 use handfast_queue::manager;
+use handfast_state_machine::{Action, Answer, Clock, Entry, Event, Node, Refusal, Request};
 use handfast_store::Store;
+use handfast_wal::disk::{Cause, SimulatedDisk};
+use handfast_wal::{LogError, LogOptions, OpenError, Record};
 use uuid::Uuid;
 
 use super::{Chore, Effect, Engine, Failure, FlushedStore, Waiter};
@@ -390,11 +390,11 @@ fn monotonic(now: Timestamp) -> Duration {
 }
 
 /// See [`Process::in_doubt`].
-pub fn in_doubt(state: &handfast_machine::State) -> u64 {
+pub fn in_doubt(state: &handfast_state_machine::State) -> u64 {
     (state.coordinator.transactions().len() as u64).max(state.queue.branches().count() as u64)
 }
 
-fn node_sizes(sizes: Sizes) -> handfast_machine::Sizes {
+fn node_sizes(sizes: Sizes) -> handfast_state_machine::Sizes {
     let queues = manager::Sizes {
         ready_keys_max: sizes.ready as usize,
         ready_bytes_max: sizes.ready_bytes as usize,
@@ -402,7 +402,11 @@ fn node_sizes(sizes: Sizes) -> handfast_machine::Sizes {
         work_bytes_max: sizes.work as usize,
         ..manager::Sizes::default()
     };
-    handfast_machine::Sizes { queues, batch_bytes: sizes.batch as usize, entries_in_flight_max: sizes.window as usize }
+    handfast_state_machine::Sizes {
+        queues,
+        batch_bytes: sizes.batch as usize,
+        entries_in_flight_max: sizes.window as usize,
+    }
 }
 
 /// Long enough for a client to ask what became of its transaction.

@@ -1,10 +1,10 @@
 //! Audits the end of a run, mostly with requests that users have too.
 
 use handfast_checker::history::{DeadLetter, EventKind, Fact, Finding, Journaled, Known, Message, Op, Size};
-use handfast_coordinator_core::{self as coordinator, KnownOutcome};
-use handfast_machine::{Answer, Request};
+use handfast_coordinator::{self as coordinator, KnownOutcome};
 use handfast_protocol::{self as protocol, GlobalId, QueueName, QueuePart};
 use handfast_queue::manager;
+use handfast_state_machine::{Answer, Request};
 
 use super::scenery::queues;
 use super::{Ran, World, telling};

@@ -1,10 +1,10 @@
 //! Carries out each event, and the effects that follow from it.
 
 use handfast_checker::history::{EventKind, Fact, Op};
-use handfast_coordinator_core::{self as coordinator, Ask, CallFailed, Resource, Told};
-use handfast_machine::{Answer, Event, Refusal, Request};
+use handfast_coordinator::{self as coordinator, Ask, CallFailed, Resource, Told};
 use handfast_protocol::{ConnectionId, PrepareVote};
 use handfast_queue::manager::Space;
+use handfast_state_machine::{Answer, Event, Refusal, Request};
 
 use super::happening::Happening;
 use super::{ClientId, FrameId, Session, SessionId, Stuck, World};

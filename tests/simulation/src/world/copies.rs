@@ -1,7 +1,7 @@
 //! A copy of the coordinator's data directory, started on another machine while the original goes on. An example is a staging
 //! machine that can reach production's resources (P3). The copy must leave them alone, whatever its log says about them.
 
-use handfast_coordinator_core::{CallFailed, Told};
+use handfast_coordinator::{CallFailed, Told};
 
 use super::World;
 use crate::plan::Way;

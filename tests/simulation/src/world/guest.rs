@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use handfast_access as access;
 use handfast_checker::history::Finding;
-use handfast_machine::{Answer, Refusal, Request};
 use handfast_protocol::{ConnectionId, UserId, UserName};
 use handfast_queue::manager;
+use handfast_state_machine::{Answer, Refusal, Request};
 
 use super::happening::Happening;
 use super::scenery::AUDITOR;

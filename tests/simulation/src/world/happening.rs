@@ -1,7 +1,7 @@
 //! The events of a run. Each event is one step, and a member may die before any of them.
 
-use handfast_coordinator_core::{Ask, CallFailed, Resource, Told};
-use handfast_machine::{Answer, Refusal, Request};
+use handfast_coordinator::{Ask, CallFailed, Resource, Told};
+use handfast_state_machine::{Answer, Refusal, Request};
 
 use super::links::Cut;
 use super::{ClientId, FrameId, SessionId, Visit};

@@ -3,7 +3,7 @@
 //! A link heals by itself. A stream holds back its messages until then, and delivers them or breaks. A question to a resource, or
 //! its answer, is lost, and the coordinator's call times out.
 
-use handfast_coordinator_core::CallFailed;
+use handfast_coordinator::CallFailed;
 
 use super::happening::{Happening, Lane};
 use super::{ClientId, SessionId, World};

@@ -25,9 +25,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use handfast_checker::history::{History, Op};
-use handfast_log::disk::SplitMix64;
-use handfast_machine::{Answer, Refusal};
 use handfast_protocol::{Timestamp, Xid};
+use handfast_state_machine::{Answer, Refusal};
+use handfast_wal::disk::SplitMix64;
 
 use crate::client::{Client, Role};
 use crate::database::{Connection, Database};

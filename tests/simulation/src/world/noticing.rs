@@ -1,9 +1,9 @@
 //! Counts the rare states of a run, as seen from outside. Nothing depends on them.
 
-use handfast_coordinator_core::{self as coordinator, Ask, CallFailed, KnownOutcome, Told};
-use handfast_machine::{Answer, Refusal};
+use handfast_coordinator::{self as coordinator, Ask, CallFailed, KnownOutcome, Told};
 use handfast_protocol::{PrepareVote, RollbackReason, Xid};
 use handfast_queue::manager::RequestRefused;
+use handfast_state_machine::{Answer, Refusal};
 
 use super::World;
 use super::happening::Happening;

@@ -1,9 +1,9 @@
 //! The queue manager's operator, who intervenes in the middle of a run.
 
 use handfast_checker::history::Fact;
-use handfast_machine::Request;
 use handfast_protocol::{QueueName, Settings};
 use handfast_queue::manager;
+use handfast_state_machine::Request;
 
 use super::World;
 use super::scenery::{AUDITOR, queues};

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_checker::history::{EventKind, Fact, Finding, History, Op, Terms};
-use handfast_coordinator_core::{self as coordinator, Identity, Resource};
-use handfast_log::disk::SplitMix64;
-use handfast_machine::{Answer, Approach, Refusal, Request};
+use handfast_coordinator::{self as coordinator, Identity, Resource};
 use handfast_protocol::{ConnectionId, Properties, QueueName, ResourceKind, ResourceName, Timestamp};
 use handfast_queue::SettingsInForce;
 use handfast_queue::manager::{self, NewBody, NewMessage};
+use handfast_state_machine::{Answer, Approach, Refusal, Request};
+use handfast_wal::disk::SplitMix64;
 use uuid::Uuid;
 
 use super::happening::Happening;

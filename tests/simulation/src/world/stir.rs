@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use handfast_checker::history::Fact;
-use handfast_coordinator_core::{self as coordinator, CallFailed, CallId};
-use handfast_machine::{Event, Request};
+use handfast_coordinator::{self as coordinator, CallFailed, CallId};
 use handfast_protocol::Outcome;
 use handfast_queue::manager::Space;
+use handfast_state_machine::{Event, Request};
 
 use super::happening::Happening;
 use super::links::{Cut, Direction};

@@ -1,10 +1,10 @@
 //! A stranger who knows a transaction's id and pretends to lead it. His requests come over another session, so they must have no
 //! effect (P11, P100).
 
-use handfast_coordinator_core::{self as coordinator, Report, Votes};
-use handfast_machine::Request;
+use handfast_coordinator::{self as coordinator, Report, Votes};
 use handfast_protocol::{ConnectionId, ResourceKind};
 use handfast_queue::manager;
+use handfast_state_machine::Request;
 
 use super::{ClientId, World};
 use crate::names;

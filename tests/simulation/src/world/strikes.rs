@@ -1,8 +1,8 @@
 //! Carries out strikes: ends members, and loses or delivers the messages on their way.
 
 use handfast_checker::history::Fact;
-use handfast_coordinator_core::Report;
-use handfast_log::disk::{Crash, Fault, Survival};
+use handfast_coordinator::Report;
+use handfast_wal::disk::{Crash, Fault, Survival};
 
 use super::carry::queues_unreachable;
 use super::happening::Happening;

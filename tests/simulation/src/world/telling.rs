@@ -1,10 +1,10 @@
 //! Writes the history of a run: the clients' requests and answers, the absences of members, and the steps that become durable.
 
 use handfast_checker::history::{Event, EventKind, Fact, Finding, Message, Op, State};
-use handfast_coordinator_core::{self as coordinator, KnownOutcome};
-use handfast_machine::{Answer, Refusal, Request};
+use handfast_coordinator::{self as coordinator, KnownOutcome};
 use handfast_protocol::{RollbackReason, Xid};
 use handfast_queue::manager::{self, NewBody, NewMessage};
+use handfast_state_machine::{Answer, Refusal, Request};
 
 use super::{ClientId, Desk, World};
 use crate::client::{ClientOutcome, Heard, Role};

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use handfast_log::disk::SplitMix64;
+use handfast_wal::disk::SplitMix64;
 
 use crate::plan::{Ending, KINDS_OF_ENDING, Trouble, Victim, Worded};
 

@@ -9,7 +9,7 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
-use handfast_private_postgres::{Account, OrphanGuard, PostgresError, copy, free_port, run};
+use handfast_temp_postgres::{Account, OrphanGuard, PostgresError, copy, free_port, run};
 use tempfile::TempDir;
 
 struct Programs {

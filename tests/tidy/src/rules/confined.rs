@@ -75,12 +75,12 @@ mod tests {
 
     #[test]
     fn the_crash_test_in_other_commands_is_found() {
-        let text = "use handfast_crash_test::Run; use handfast_demo::Error;";
+        let text = "use handfast_crash_test::Run; use handfast_crash_test::demo::Error;";
         let files = [
             "src/cli/crash_test.rs",
             "src/cli/trigger.rs",
             "tests/proof/crash_test/demo/src/run.rs",
-            "tests/coordinator/kills.rs",
+            "tests/e2e/coordinator/kills.rs",
         ];
         assert_eq!(places(&files.map(|path| (path, text))), vec![("src/cli/trigger.rs".to_owned(), 1); 2]);
     }

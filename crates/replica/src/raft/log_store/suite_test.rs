@@ -7,8 +7,8 @@
 use std::io;
 
 use futures_util::{Stream, StreamExt};
-use handfast_log::disk::RealDisk;
-use handfast_log::{Log, LogOptions};
+use handfast_wal::disk::RealDisk;
+use handfast_wal::{Log, LogOptions};
 use openraft::entry::RaftEntry;
 use openraft::rt::AsyncRuntime;
 use openraft::storage::{EntryResponder, RaftStateMachine};

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_coordinator_core::{self as coordinator, KnownOutcome};
-use handfast_log::disk::SplitMix64;
-use handfast_machine::{Answer, Event, Refusal, Request, local_branch};
+use handfast_coordinator::{self as coordinator, KnownOutcome};
 use handfast_protocol::{Caller, ConnectionId, GlobalId, Properties, QueueName, RequestId};
 use handfast_queue::manager::{self, NewBody, NewMessage, RequestRefused};
+use handfast_state_machine::{Answer, Event, Refusal, Request, local_branch};
+use handfast_wal::disk::SplitMix64;
 
 use super::judge::{Judge, Violation};
 use super::shell::Shell;

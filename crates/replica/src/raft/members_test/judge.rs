@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use handfast_machine::{Entry, State};
+use handfast_state_machine::{Entry, State};
 use handfast_store::{Family, MemStore, Store};
 
 use super::clients::QUEUES;
@@ -136,7 +136,7 @@ impl Judge {
     /// A store to which all committed entries were applied one by one, without interruption.
     fn replayed(&self) -> Result<MemStore, Violation> {
         let mut store = MemStore::default();
-        let broken = |cause: handfast_machine::Fatal| Violation(format!("the log cannot be replayed: {cause}"));
+        let broken = |cause: handfast_state_machine::Fatal| Violation(format!("the log cannot be replayed: {cause}"));
         let mut state = State::open(&store).map_err(broken)?;
         for Applied { index, payload, .. } in &self.committed {
             let entry = Entry { index: *index, position: Bytes::new(), payload: payload.clone() };

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_log::disk::{Crash, Disk, Fault, SimulatedDisk};
-use handfast_log::{ByHand, Log, LogOptions, LogWriter, OpenError, Record};
 use handfast_protocol::Timestamp;
 use handfast_store::{Family, MemStore, Store, WriteBatch};
+use handfast_wal::disk::{Crash, Disk, Fault, SimulatedDisk};
+use handfast_wal::{ByHand, Log, LogOptions, LogWriter, OpenError, Record};
 use openraft::rt::AsyncRuntime;
 use tokio::sync::mpsc;
 
@@ -164,7 +164,7 @@ impl Member {
 
 impl Life {
     /// Lets the process run for a tick.
-    pub fn run(&mut self, now: Timestamp) -> Result<(), handfast_machine::Fatal> {
+    pub fn run(&mut self, now: Timestamp) -> Result<(), handfast_state_machine::Fatal> {
         let mut desk = self.shell.desk();
         desk.now = now;
         desk.tick()?;

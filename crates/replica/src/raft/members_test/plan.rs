@@ -1,6 +1,6 @@
 //! The faults that a seed brings, and their frequency.
 
-use handfast_log::disk::{Crash, SplitMix64, Survival};
+use handfast_wal::disk::{Crash, SplitMix64, Survival};
 
 /// Each kind of fault is `None` in a third of the runs. Times are in ticks, chances in a thousand.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_log::LogWriter;
-use handfast_machine::{Action, Answer, Entry, Event, Fatal, Node, Refusal};
 use handfast_protocol::{Incarnation, RequestId, Timestamp};
+use handfast_state_machine::{Action, Answer, Entry, Event, Fatal, Node, Refusal};
 use handfast_store::MemStore;
+use handfast_wal::LogWriter;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};

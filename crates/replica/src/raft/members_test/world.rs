@@ -5,8 +5,8 @@ mod strikes;
 
 use std::collections::BTreeMap;
 
-use handfast_log::disk::{Crash, SplitMix64};
 use handfast_protocol::Timestamp;
+use handfast_wal::disk::{Crash, SplitMix64};
 use tokio::sync::oneshot;
 
 use super::clients::{self, Client};

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use handfast_access::{Answer, KeyView, Kind, MemberView, Refused, Request, RightsView};
-use handfast_machine::Request as Machine;
 use handfast_protocol::{QueueName, Rights, UserName};
+use handfast_state_machine::Request as Machine;
 use handfast_wire::v1::refusal::Code;
 use handfast_wire::v1::reply::Answer as Wire;
 use handfast_wire::{Malformed, v1};
 
 use super::Asked;
-use crate::server::keys::{KeyOwner, KeyWanted};
+use crate::auth::keys::{KeyOwner, KeyWanted};
 
 /// A change of users or rights. The shell makes keys, and the machine does all else.
 pub fn change(wire: v1::ChangeAccess) -> Result<Asked, Malformed> {

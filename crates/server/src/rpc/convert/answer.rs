@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use handfast_coordinator_core as coordinator;
-use handfast_coordinator_core::{KnownOutcome, TransactionState};
-use handfast_machine::{Answer, ForeignBranch};
+use handfast_coordinator as coordinator;
+use handfast_coordinator::{KnownOutcome, TransactionState};
 use handfast_protocol::{GlobalId, Heuristic, Outcome, QueueName, Timestamp};
 use handfast_queue::manager::{self, QueueView, Received};
 use handfast_queue::state::{DeadLetterGroup, ProducerPlace};
 use handfast_queue::{GroupId, MessageKey};
+use handfast_state_machine::{Answer, ForeignBranch};
 use handfast_wire::v1;
 use handfast_wire::v1::reply::Answer as Wire;
 

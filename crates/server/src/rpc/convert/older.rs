@@ -51,7 +51,7 @@ fn known_kind(version: u32, resource: &mut v1::Resource) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::server::convert::refused;
+    use crate::rpc::convert::refused;
 
     /// The highest code of commit 609fac4, whose clients are the oldest.
     const KNOWN_MAX: i32 = Code::ProducerDiverged as i32;

@@ -1,9 +1,9 @@
 //! Refusals to the wire: a code for programs, and a text for people that names the thing, the reason and the remedy.
 
-use handfast_coordinator_core as coordinator;
-use handfast_machine::Refusal;
+use handfast_coordinator as coordinator;
 use handfast_queue as queue;
 use handfast_queue::manager;
+use handfast_state_machine::Refusal;
 use handfast_wire::v1::refusal::Code;
 use handfast_wire::{Malformed, v1};
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use handfast_coordinator_core::Identity;
-use handfast_machine::{Approach, Attached, RemoteAnswer, RemoteRequest, RemoteView, Request};
+use handfast_coordinator::Identity;
 use handfast_protocol::{CoordinatorId, DeliveryPlace, Incarnation, MessageId, QueueName, RemoteName, RemoteNameError};
 use handfast_queue::manager::{Incoming, IncomingBundle, IncomingMessage, Taken};
+use handfast_state_machine::{Approach, Attached, RemoteAnswer, RemoteRequest, RemoteView, Request};
 use handfast_wire::v1::change_remote::Change;
 use handfast_wire::v1::reply::Answer as Wire;
 use handfast_wire::v1::request::Ask;
@@ -14,7 +14,7 @@ use handfast_wire::{Malformed, v1};
 use uuid::Uuid;
 
 use super::request::content_of;
-use crate::server::check_remote_address;
+use crate::check_remote_address;
 
 /// A request of this kind, or the frame back.
 pub fn request(ask: Ask) -> Result<Result<Request, Ask>, Malformed> {
@@ -131,7 +131,7 @@ pub fn answer(answer: RemoteAnswer) -> Wire {
 
 fn state(view: RemoteView) -> v1::RemoteState {
     let RemoteView { name, address, line, queues, delivered: _, refused: _ } = view;
-    let queue = |queue: handfast_machine::RemoteQueueView| v1::RemoteQueue {
+    let queue = |queue: handfast_state_machine::RemoteQueueView| v1::RemoteQueue {
         name: queue.name.as_str().to_owned(),
         waiting: queue.waiting,
         on_the_way: queue.on_the_way,

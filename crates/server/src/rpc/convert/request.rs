@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_coordinator_core::{self as coordinator, Remembered, Votes};
-use handfast_machine::{Request, local_branch};
+use handfast_coordinator::{self as coordinator, Remembered, Votes};
 use handfast_protocol::limits::{CHUNK_BYTES_MAX, ERROR_TEXT_BYTES_MAX};
 use handfast_protocol::{
     GlobalId, MessageId, MessageInvalid, Outcome, ProducerName, ProducerSequence, Properties, QueueName, ResourceKind,
@@ -14,10 +13,11 @@ use handfast_protocol::{
 };
 use handfast_queue::manager::{self, Deliver, NewBody, NewMessage, Way};
 use handfast_queue::{Blame, BodyId, GroupId, Load, MessageKey, QueueId, SettingsInForce};
+use handfast_state_machine::{Request, local_branch};
 use handfast_wire::{Malformed, v1};
 
 use super::{access, remote};
-use crate::server::keys::KeyWanted;
+use crate::auth::keys::KeyWanted;
 
 /// The request in a frame.
 #[derive(Debug)]

@@ -3,8 +3,8 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use handfast::store::{OpenError, RocksStore};
 use handfast_store::{Family, Store, WriteBatch};
+use handfast_store_rocksdb::{OpenError, RocksStore};
 
 const VALUE_BYTES: usize = 2_000;
 const COUNTER: &[u8] = b"batches";

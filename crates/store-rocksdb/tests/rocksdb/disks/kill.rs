@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
-use handfast::store::RocksStore;
 use handfast_store::Store;
+use handfast_store_rocksdb::RocksStore;
 use handfast_test_disks::Writer;
 
-use crate::batches::{Told, batch, count, judge};
+use crate::disks::batches::{Told, batch, count, judge};
 
 /// Set in the process that is killed: the store's directory.
 const DIR: &str = "HANDFAST_TEST_STORE_DIR";
@@ -35,7 +35,7 @@ fn kill_after_flushes(path: &Path, flushes: usize) -> u64 {
 /// The writer reports `flushed n` once the first n batches are flushed, and before it `written m` for the m batches that are
 /// written by then.
 pub fn start_writer(path: &Path) -> Writer {
-    Writer::start("kill::writes_until_killed", [(DIR, path.as_os_str())])
+    Writer::start("disks::kill::writes_until_killed", [(DIR, path.as_os_str())])
 }
 
 #[test]

@@ -4,11 +4,11 @@ use std::thread;
 use std::time::Instant;
 
 use fastrand::Rng;
-use handfast::store::RocksStore;
+use handfast_store_rocksdb::RocksStore;
 use handfast_test_disks::{FileSystem, LoopDisk, say, skipped};
 
-use crate::batches::{Told, judge, latest};
-use crate::kill::start_writer;
+use crate::disks::batches::{Told, judge, latest};
+use crate::disks::kill::start_writer;
 
 /// Power cuts of each file system.
 fn cuts() -> u32 {

@@ -4,12 +4,12 @@ use std::path::Path;
 use std::thread;
 use std::time::Instant;
 
-use handfast::store::{OpenError, RocksStore};
 use handfast_fault_env::{Failing, FaultEnv, Left, Unsynced};
 use handfast_store::Store;
+use handfast_store_rocksdb::{OpenError, RocksStore};
 use handfast_test_disks::{copy_directory, memory_directory, say};
 
-use crate::batches::{Told, batch, judge};
+use crate::disks::batches::{Told, batch, judge};
 
 /// Enough for a compaction among the flushes.
 const FLUSHES: u64 = 6;

@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use handfast::store::RocksStore;
 use handfast_store::{Family, Store, StoreError};
+use handfast_store_rocksdb::RocksStore;
 use rocksdb::Env;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-use crate::batches::{batch, count};
+use crate::disks::batches::{batch, count};
 
 /// Set in the writer's process: the directory of the stages.
 pub const DIRECTORY: &str = "HANDFAST_TEST_STORE_PARENT";

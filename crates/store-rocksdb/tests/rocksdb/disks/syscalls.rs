@@ -8,13 +8,13 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::Instant;
 
-use handfast::store::{OpenError, RocksStore};
 use handfast_store::Family;
+use handfast_store_rocksdb::{OpenError, RocksStore};
 use handfast_test_disks::{Ending, Fault, Strace, Traced, memory_directory, say, skipped};
 use tempfile::TempDir;
 
-use crate::batches::{Told, judge, latest};
-use crate::stages::{self, DIRECTORY, Stage};
+use crate::disks::batches::{Told, judge, latest};
+use crate::disks::stages::{self, DIRECTORY, Stage};
 
 /// Writers at once: they wait for most of their time. RocksDB sleeps for a second after a flush that failed.
 const WRITERS: usize = 8;
@@ -99,7 +99,8 @@ fn a_fault_at_every_call_keeps_what_was_flushed() {
             scope.spawn(|| {
                 while let Some(strike) = { next.lock().unwrap().next() } {
                     let judged =
-                        Run::new(&strace, "stages::writes_and_starts_again", strike.stage, Some(strike)).judge(strike);
+                        Run::new(&strace, "disks::stages::writes_and_starts_again", strike.stage, Some(strike))
+                            .judge(strike);
                     let judged = judged.unwrap_or_else(|wrong| panic!("{strike}: {wrong}"));
                     *came.lock().unwrap().entry((strike.call.clone(), judged)).or_default() += 1;
                 }
@@ -123,7 +124,7 @@ fn a_writer_that_errs_is_found_out() {
         Err(reason) => return skipped("a_writer_that_errs_is_found_out", &reason),
     };
     for (writer, fault) in
-        [("stages::answers_early", Fault::Kill), ("stages::passes_over_failures", Fault::Error("EIO"))]
+        [("disks::stages::answers_early", Fault::Kill), ("disks::stages::passes_over_failures", Fault::Error("EIO"))]
     {
         let is_found_out = |nth| {
             let strike = Strike { stage: Stage::Flush, call: "fdatasync".to_owned(), nth, fault };
@@ -138,7 +139,7 @@ fn strikes(strace: &Strace) -> Vec<Strike> {
     let is_all = std::env::var_os("HANDFAST_NIGHTLY").is_some();
     let mut strikes = Vec::new();
     for stage in Stage::ALL {
-        let plain = Run::new(strace, "stages::writes_and_starts_again", stage, None);
+        let plain = Run::new(strace, "disks::stages::writes_and_starts_again", stage, None);
         assert!(plain.is_done(), "{:?}", plain.traced.reports);
         for (call, times) in plain.traced.calls.iter().filter(|(call, _)| !HARMLESS.contains(&call.as_str())) {
             let (faults, meets_all) = faults(call);

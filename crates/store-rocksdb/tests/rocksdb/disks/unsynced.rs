@@ -5,12 +5,12 @@ use std::thread;
 use std::time::Instant;
 
 use fastrand::Rng;
-use handfast::store::RocksStore;
 use handfast_fault_env::{Failing, FaultEnv, Left, Unsynced};
 use handfast_store::{Family, Store};
+use handfast_store_rocksdb::RocksStore;
 use handfast_test_disks::{memory_directory, say};
 
-use crate::batches::{Told, batch, judge};
+use crate::disks::batches::{Told, batch, judge};
 
 /// Each seed has one store, with [`cycles`] power cuts that may take something away.
 const SEEDS: [u64; 2] = [20_261_122, 20_261_123];

@@ -1,8 +1,8 @@
 //! A worker's steps from the request to commit to the known outcome.
 
-use handfast_coordinator_core::{self as coordinator, KnownOutcome, Remembered, Report, RequestRefused, Votes};
-use handfast_machine::{Answer, Refusal, Request};
+use handfast_coordinator::{self as coordinator, KnownOutcome, Remembered, Report, RequestRefused, Votes};
 use handfast_protocol::{Heuristic, ResourceKind};
+use handfast_state_machine::{Answer, Refusal, Request};
 
 use super::Worker;
 use super::step::{Attempt, Known, Step};

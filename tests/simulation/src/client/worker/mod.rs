@@ -6,9 +6,9 @@ mod ending;
 mod step;
 mod working;
 
-use handfast_coordinator_core as coordinator;
-use handfast_machine::Request;
+use handfast_coordinator as coordinator;
 use handfast_queue::{Blame, manager};
+use handfast_state_machine::Request;
 
 use crate::client::{ClientOutcome, Heard, Job, Order};
 use crate::database::Reply;

@@ -1,8 +1,8 @@
 //! The steps of a worker's job.
 
-use handfast_machine::local_branch;
 use handfast_protocol::{GlobalId, MessageId, Xid};
 use handfast_queue::{Blame, MessageKey};
+use handfast_state_machine::local_branch;
 
 /// The event that the client waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! A worker's steps from the beginning of a transaction to the request to commit it.
 
 use bytes::Bytes;
-use handfast_coordinator_core as coordinator;
-use handfast_machine::{Answer, Refusal, Request};
+use handfast_coordinator as coordinator;
 use handfast_protocol::{Properties, ResourceKind};
 use handfast_queue::manager::{self, NewBody, NewMessage, RequestRefused, Way};
+use handfast_state_machine::{Answer, Refusal, Request};
 
 use super::Worker;
 use super::step::{Attempt, Step};

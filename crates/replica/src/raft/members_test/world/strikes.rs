@@ -1,7 +1,7 @@
 //! The faults that strike the members: crashes and restarts of their processes, failing disks, cuts of the network.
 
-use handfast_log::disk::{Crash, Fault};
 use handfast_protocol::Timestamp;
+use handfast_wal::disk::{Crash, Fault};
 
 use super::super::judge::Violation;
 use super::super::member::Member;

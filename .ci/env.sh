@@ -1,0 +1,2 @@
+# Forwards to scripts/env.sh.
+. scripts/env.sh

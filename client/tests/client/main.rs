@@ -1,0 +1,13 @@
+//! Tests of the client library, against a scripted server and real databases.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod combined;
+mod exports;
+mod postgres;
+mod scripted;
+mod sender;
+mod session;
+mod sqlite;
+mod transaction;
+mod upgrade;

@@ -1,0 +1,8 @@
+//! Tests of the coordinator's state machine: scripted scenarios and random histories.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod histories;
+mod scenarios;
+mod stage;
+mod world;

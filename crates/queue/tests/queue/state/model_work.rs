@@ -1,0 +1,344 @@
+//! The model's sends, branches and staged data.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use handfast_protocol::{DeadLetterReason, ProducerSequence, Xid};
+use handfast_queue::{
+    Body, BodyId, Done, MessageKey, More, Moved, Once, OutgoingMessage, QueueId, Refused, StageId, Status, Work,
+};
+
+use crate::state::model::{Deeds, FirstSend, Letter, Model, Producer};
+
+const PART: usize = handfast_queue::limits::BODY_PART_BYTES;
+
+impl Model {
+    pub fn send(&mut self, at: Option<ProducerSequence>, sends: Vec<OutgoingMessage>) -> Result<Done, Refused> {
+        let Some(at) = at else {
+            self.judge_sends(&sends)?;
+            return Ok(Done::Sent(self.place(sends)));
+        };
+        let name = at.producer.to_string();
+        let gap = |expected| Err(Refused::ProducerGap { producer: name.clone(), sequence: at.sequence, expected });
+        let known = self.producers.get(&at.producer);
+        match known {
+            None if at.sequence > 0 => return Err(Refused::ProducerUnknown { producer: name }),
+            Some(known) if at.epoch < known.epoch => {
+                return Err(Refused::ProducerFenced { producer: name, current: known.epoch });
+            }
+            Some(known) if at.epoch > known.epoch && at.sequence > 0 => return gap(0),
+            Some(known) if at.epoch == known.epoch && at.sequence != known.results.len() as u64 => {
+                let (from, end) = (at.sequence as usize, at.sequence as usize + sends.len());
+                let Some(first) = known.results.get(from..end) else {
+                    return gap(known.results.len() as u64);
+                };
+                let ids: Result<Vec<_>, Refused> = first.iter().cloned().collect();
+                return ids.map(Done::Repeated);
+            }
+            None | Some(_) => {}
+        }
+        let judged = self.judge_sends(&sends);
+        let kept = !sends.is_empty() && !matches!(judged, Err(Refused::StageGone));
+        if kept {
+            let producer = self.producers.entry(at.producer).or_default();
+            if producer.epoch != at.epoch {
+                *producer = Producer { epoch: at.epoch, results: Vec::new() };
+            }
+            let result = |send: &OutgoingMessage| judged.clone().map(|()| send.id);
+            producer.results.extend(sends.iter().map(result));
+        }
+        judged?;
+        Ok(Done::Sent(self.place(sends)))
+    }
+
+    pub fn send_once(&mut self, once: Once, sends: Vec<OutgoingMessage>) -> Result<Done, Refused> {
+        let bodies: Vec<Body> = sends.iter().map(|send| send.body.clone()).collect();
+        if let Some(first) = self.once.get(&once.id) {
+            let is_same = first.digest == once.digest && first.bodies == bodies;
+            let used = Refused::IdUsed { id: once.id.to_string(), at: first.sent_at };
+            return if is_same { Ok(Done::Repeated(first.ids.clone())) } else { Err(used) };
+        }
+        self.judge_sends(&sends)?;
+        let (sent_at, ids) = (sends[0].sent_at, sends.iter().map(|send| send.id).collect());
+        self.once.insert(once.id, FirstSend { sent_at, digest: once.digest, bodies, ids });
+        Ok(Done::Sent(self.place(sends)))
+    }
+
+    /// Messages whose time has come go to the end of their queue.
+    pub fn due(&mut self, keys: &[MessageKey]) -> Done {
+        let mut places = Vec::new();
+        for key in keys.iter().filter(|key| key.queue.part().is_some()) {
+            let is_due = |letter: &Letter| letter.more.retry_at.or(letter.more.deliver_at) <= Some(self.now);
+            let is_free = self.letter(key).is_some_and(|letter| letter.holder.is_none() && is_due(letter));
+            if is_free && self.is_open(key.queue.whole()) {
+                let mut letter = self.remove(key);
+                letter.come(self.now);
+                places.push(self.arrive(key.queue.whole(), letter));
+            }
+        }
+        Done::Committed(places)
+    }
+
+    /// Failed messages wait elsewhere for their next attempt.
+    pub fn set_aside(&mut self, keys: &[MessageKey]) -> Done {
+        let mut left = Vec::new();
+        for key in keys.iter().filter(|key| key.queue.part().is_none() && key.queue != QueueId::DEAD_LETTER) {
+            let waits = |letter: &Letter| letter.holder.is_none() && letter.status.not_before > self.now;
+            if self.is_open(key.queue) && self.letter(key).is_some_and(waits) {
+                let (mut letter, later) = (self.remove(key), self.later(key.queue));
+                letter.more.retry_at = Some(letter.status.not_before);
+                self.arrive(later, letter);
+                left.push(*key);
+            }
+        }
+        Done::Removed(left)
+    }
+
+    pub fn stage_body(&mut self, body: BodyId, part: u32, bytes: &Bytes) -> Result<Done, Refused> {
+        let length = self.bodies.get(&body).map_or(0, Vec::len);
+        if length != part as usize * PART || bytes.is_empty() || bytes.len() > PART {
+            return Err(Refused::StageGone);
+        }
+        self.bodies.entry(body).or_default().extend_from_slice(bytes);
+        Ok(Done::Staged)
+    }
+
+    pub fn stage_work(&mut self, stage: StageId, part: u32, work: Work) -> Result<Done, Refused> {
+        let parts = self.stages.get(&stage).map_or(0, Vec::len);
+        if part as usize != parts || work.stage.is_some() || self.is_owned(stage) {
+            return Err(Refused::StageGone);
+        }
+        self.judge_bodies(&work.sends)?;
+        let deeds = self.read_in(work);
+        self.stages.entry(stage).or_default().push(deeds);
+        Ok(Done::Staged)
+    }
+
+    pub fn unstage(&mut self, stages: &[StageId], bodies: &[BodyId]) -> Done {
+        for stage in stages {
+            if !self.is_owned(*stage) {
+                self.stages.remove(stage);
+            }
+        }
+        bodies.iter().for_each(|body| drop(self.bodies.remove(body)));
+        Done::Staged
+    }
+
+    pub fn commit(&mut self, xid: &Xid, work: Work, hold: bool) -> Result<Done, Refused> {
+        self.judge_branch(xid, &work)?;
+        let stage = work.stage;
+        let deeds = self.read_in(work);
+        let places = self.perform(stage, deeds);
+        self.hold(xid, &places, hold);
+        Ok(Done::Committed(places))
+    }
+
+    pub fn prepare(&mut self, xid: Xid, work: Work) -> Result<Done, Refused> {
+        self.judge_branch(&xid, &work)?;
+        let stage = work.stage;
+        let deeds = self.read_in(work);
+        for key in self.receives_of(stage, &deeds) {
+            self.letter_mut(&key).unwrap().holder = Some(xid.clone());
+        }
+        self.branches.insert(xid, (deeds, stage));
+        Ok(Done::Prepared)
+    }
+
+    pub fn commit_prepared(&mut self, xid: &Xid, hold: bool) -> Result<Done, Refused> {
+        let (deeds, stage) = self.branches.remove(xid).ok_or_else(|| Refused::UnknownXid { xid: xid.clone() })?;
+        let places = self.perform(stage, deeds);
+        self.hold(xid, &places, hold);
+        Ok(Done::Committed(places))
+    }
+
+    pub fn rollback_prepared(&mut self, xid: &Xid) -> Result<Done, Refused> {
+        let (deeds, stage) = self.branches.remove(xid).ok_or_else(|| Refused::UnknownXid { xid: xid.clone() })?;
+        let receives = self.receives_of(stage, &deeds);
+        stage.map(|stage| self.stages.remove(&stage));
+        Ok(Done::RolledBack(self.unlock(receives)))
+    }
+
+    pub fn release(&mut self, xid: &Xid) -> Done {
+        let is_lock = |key: &MessageKey| {
+            self.branches.get(xid).is_some_and(|(deeds, stage)| self.receives_of(*stage, deeds).contains(key))
+        };
+        let held = |letter: &&Letter| letter.holder.as_ref() == Some(xid) && !is_lock(&letter.key);
+        let letters = self.queues.values().flat_map(|queue| &queue.letters);
+        let keys: BTreeSet<MessageKey> = letters.filter(held).map(|letter| letter.key).collect();
+        Done::Released(self.unlock(keys.into_iter().collect()))
+    }
+
+    pub fn return_dead_letters(&mut self, keys: &[MessageKey], to: Option<QueueId>) -> Result<Done, Refused> {
+        match to {
+            Some(QueueId::DEAD_LETTER) => return Err(Refused::DeadLetterQueue),
+            Some(queue) if !self.is_open(queue) => return Err(Refused::QueueGone { queue }),
+            Some(_) | None => {}
+        }
+        let (mut seen, mut targets) = (BTreeSet::new(), Vec::new());
+        for key in keys {
+            let letter = self.letter(key).filter(|letter| letter.dead.is_some() && letter.holder.is_none());
+            let Some(letter) = letter.filter(|_| seen.insert(*key)) else {
+                return Err(Refused::DeadLetterGone { message: *key });
+            };
+            let name = &letter.dead.as_ref().unwrap().0.queue;
+            targets.push(to.or_else(|| self.named(name)).ok_or_else(|| Refused::OriginGone { name: name.clone() })?);
+        }
+        let mut places = Vec::new();
+        for (key, queue) in keys.iter().zip(targets) {
+            let mut letter = self.remove(key);
+            self.start_anew(&mut letter);
+            places.push(self.arrive(queue, letter));
+        }
+        Ok(Done::Committed(places))
+    }
+
+    pub fn start_anew(&self, letter: &mut Letter) {
+        letter.more = More::default();
+        letter.properties.time_to_be_received = None;
+        letter.arrived_at = self.now;
+        letter.dead = None;
+        letter.status = Status::default();
+    }
+
+    fn is_owned(&self, stage: StageId) -> bool {
+        self.branches.values().any(|(_, owned)| *owned == Some(stage))
+    }
+
+    fn judge_targets(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
+        for send in sends {
+            let is_rejected = send.moved.as_ref().is_some_and(|moved| moved.rejected.is_some());
+            if send.queue == QueueId::DEAD_LETTER && !is_rejected {
+                return Err(Refused::DeadLetterQueue);
+            }
+            if !self.is_open(send.queue) {
+                return Err(Refused::QueueGone { queue: send.queue });
+            }
+        }
+        Ok(())
+    }
+
+    fn judge_bodies(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
+        let mut named = BTreeSet::new();
+        let whole = |send: &OutgoingMessage| match &send.body {
+            Body::Inline(_) => true,
+            Body::Apart { body, length } => {
+                named.insert(*body) && self.bodies.get(body).map(|bytes| bytes.len() as u64) == Some(*length)
+            }
+        };
+        if sends.iter().all(whole) { Ok(()) } else { Err(Refused::StageGone) }
+    }
+
+    fn judge_sends(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
+        self.judge_targets(sends)?;
+        self.judge_bodies(sends)
+    }
+
+    fn judge_branch(&self, xid: &Xid, work: &Work) -> Result<(), Refused> {
+        if self.branches.contains_key(xid) {
+            return Err(Refused::DuplicateXid { xid: xid.clone() });
+        }
+        let missing = |stage: &StageId| !self.stages.contains_key(stage) || self.is_owned(*stage);
+        if work.stage.as_ref().is_some_and(missing) {
+            return Err(Refused::StageGone);
+        }
+        let staged = work.stage.map(|stage| &self.stages[&stage]).into_iter().flatten();
+        let earlier = staged.clone().flat_map(|deeds| deeds.sends.iter().map(|(send, _)| send.clone()));
+        let sends: Vec<OutgoingMessage> = earlier.chain(work.sends.iter().cloned()).collect();
+        self.judge_targets(&sends).map_err(|refused| match refused {
+            Refused::QueueGone { .. } => Refused::Conflict,
+            other => other,
+        })?;
+        self.judge_bodies(&work.sends)?;
+        let mut named = BTreeSet::new();
+        let mut receives = staged.flat_map(|deeds| &deeds.receives).chain(&work.receives);
+        let free = receives.all(|key| {
+            let free = self.letter(key).is_some_and(|letter| letter.holder.is_none());
+            free && self.is_open(key.queue) && named.insert(*key)
+        });
+        if free && sends.iter().all(|send| send.moved.as_ref().is_none_or(|moved| named.contains(&moved.from))) {
+            Ok(())
+        } else {
+            Err(Refused::Conflict)
+        }
+    }
+
+    fn read_in(&mut self, work: Work) -> Deeds {
+        let read = |send: OutgoingMessage| {
+            let bytes = match &send.body {
+                Body::Inline(bytes) => bytes.clone(),
+                Body::Apart { body, .. } => self.bodies.remove(body).unwrap().into(),
+            };
+            (send, bytes)
+        };
+        Deeds { sends: work.sends.into_iter().map(read).collect(), receives: work.receives }
+    }
+
+    pub fn receives_of(&self, stage: Option<StageId>, deeds: &Deeds) -> Vec<MessageKey> {
+        let staged = stage.map(|stage| &self.stages[&stage]).into_iter().flatten();
+        staged.chain([deeds]).flat_map(|deeds| deeds.receives.iter().copied()).collect()
+    }
+
+    fn perform(&mut self, stage: Option<StageId>, deeds: Deeds) -> Vec<MessageKey> {
+        let mut all = stage.map(|stage| self.stages.remove(&stage).unwrap()).unwrap_or_default();
+        all.push(deeds);
+        let moved: BTreeSet<MessageKey> =
+            all.iter().flat_map(|deeds| &deeds.sends).filter_map(|(send, _)| Some(send.moved.as_ref()?.from)).collect();
+        for key in all.iter().flat_map(|deeds| &deeds.receives).filter(|key| !moved.contains(key)) {
+            self.remove(key);
+        }
+        let sends = all.into_iter().flat_map(|deeds| deeds.sends);
+        sends.map(|(send, bytes)| self.place_one(send, bytes)).collect()
+    }
+
+    fn shift(&mut self, queue: QueueId, moved: Moved) -> MessageKey {
+        self.letter_mut(&moved.from).unwrap().holder = None;
+        if let Some(error) = moved.rejected {
+            let status = &mut self.letter_mut(&moved.from).unwrap().status;
+            (status.attempts, status.error) = (status.attempts + 1, error);
+            return self.bury(&moved.from, DeadLetterReason::Rejected);
+        }
+        let mut letter = self.remove(&moved.from);
+        self.start_anew(&mut letter);
+        self.arrive(queue, letter)
+    }
+
+    fn place(&mut self, sends: Vec<OutgoingMessage>) -> Vec<MessageKey> {
+        let deeds = self.read_in(Work { sends, ..Work::default() });
+        deeds.sends.into_iter().map(|(send, bytes)| self.place_one(send, bytes)).collect()
+    }
+
+    fn place_one(&mut self, mut send: OutgoingMessage, body: Bytes) -> MessageKey {
+        if let Some(moved) = send.moved.take() {
+            return self.shift(send.queue, *moved);
+        }
+        let letter = Letter {
+            key: MessageKey { queue: send.queue, band: 0, sequence: 0 },
+            id: send.id,
+            properties: send.properties,
+            body,
+            sent_at: send.sent_at,
+            arrived_at: self.now,
+            dead: None,
+            status: Status::default(),
+            holder: None,
+            more: send.more.map(|more| *more).unwrap_or_default(),
+        };
+        let is_early = letter.more.deliver_at.is_some_and(|at| at > self.now);
+        let queue = if is_early { self.later(send.queue) } else { send.queue };
+        self.arrive(queue, letter)
+    }
+
+    fn hold(&mut self, xid: &Xid, places: &[MessageKey], hold: bool) {
+        for key in places.iter().filter(|_| hold) {
+            self.letter_mut(key).unwrap().holder = Some(xid.clone());
+        }
+    }
+
+    /// Unlocks the messages, and returns those that stay in their queues.
+    fn unlock(&mut self, keys: Vec<MessageKey>) -> Vec<MessageKey> {
+        for key in &keys {
+            self.letter_mut(key).unwrap().holder = None;
+        }
+        keys.into_iter().filter(|key| !self.let_go(key)).collect()
+    }
+}

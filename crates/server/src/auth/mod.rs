@@ -1,0 +1,5 @@
+//! Authentication: keys, client certificates and console sessions.
+
+pub mod authenticator;
+pub mod console_sessions;
+pub mod keys;

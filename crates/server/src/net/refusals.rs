@@ -1,0 +1,58 @@
+//! HTTP responses for requests that are refused before they reach a route.
+
+use std::fmt::Display;
+
+use axum::body::Body;
+use axum::http::{HeaderValue, StatusCode, Version, header};
+use axum::response::Response;
+use tonic::Status;
+
+/// The reason that a full server gives.
+pub const TOO_MANY_CONNECTIONS: &str =
+    "this server has too many connections; try again later, close idle ones, or raise its limit of open files";
+
+/// Why a request is refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Refused {
+    #[error("{0} is no name of this server; if it should be one, start the server with: --host-name {0}")]
+    Host(String),
+    #[error("the header Host names no host; this server's names are given with --host-name")]
+    UnreadableHost,
+    #[error("this server takes no requests of other web pages")]
+    Origin,
+    #[error("this is gRPC, and its requests have the content type application/grpc")]
+    NotGrpc,
+}
+
+/// Answers plain HTTP from another machine (S4).
+pub async fn speaks_tls() -> Response {
+    answer(StatusCode::FORBIDDEN, &"this server speaks TLS: use https://")
+}
+
+/// Answers a connection for which the server has no file descriptor to spare (S17).
+pub async fn too_many_connections(version: Version) -> Response {
+    let mut response = answer(StatusCode::SERVICE_UNAVAILABLE, &TOO_MANY_CONNECTIONS);
+    response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+    if version < Version::HTTP_2 {
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
+}
+
+/// The body tells people the reason, and the headers tell the same to gRPC clients.
+pub fn answer(code: StatusCode, reason: &dyn Display) -> Response {
+    let status = match code {
+        StatusCode::UNAUTHORIZED => Status::unauthenticated(reason.to_string()),
+        StatusCode::SERVICE_UNAVAILABLE => Status::unavailable(reason.to_string()),
+        _ => Status::permission_denied(reason.to_string()),
+    };
+    let mut response = status.into_http::<Body>();
+    *response.status_mut() = code;
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+    if code == StatusCode::UNAUTHORIZED {
+        // Browsers and old tools then ask for a name and a key.
+        response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"handfast\""));
+    }
+    *response.body_mut() = Body::from(format!("{reason}\n"));
+    response
+}

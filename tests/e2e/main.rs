@@ -1,0 +1,15 @@
+//! End-to-end tests: real server processes, driven by the CLI, by HTTP and by the Rust client.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod bench;
+mod cli;
+mod coordinator;
+mod crash_points;
+mod crash_test;
+mod figures;
+mod harness;
+mod http;
+mod in_process;
+mod pressure;
+mod trigger;

@@ -1,0 +1,12 @@
+//! Explores every state of the protocol models.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod configurations;
+mod delivery;
+mod mistakes;
+mod network;
+
+/// Each state takes a few small pieces of memory, which this allocator handles faster.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -1,0 +1,18 @@
+//! Runs the deterministic simulation.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod catches;
+mod delivery;
+mod determinism;
+mod exhaustive;
+mod instructions;
+mod mutants;
+mod pairs;
+mod regressions;
+mod rules;
+mod storm;
+mod strangers;
+mod swarm;
+mod times;
+mod upgrade;
