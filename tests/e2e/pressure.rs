@@ -113,7 +113,7 @@ async fn transactions_that_are_faster_than_the_disk_are_slowed() {
 
 /// A server whose data lies in memory: the speed of a disk changes by itself, so rates on it say little about the server.
 fn server_without_a_disk() -> Server {
-    Server::start_on(harness::handfast, tempfile::tempdir_in("/dev/shm").unwrap())
+    Server::start_on(crate::harness::handfast, tempfile::tempdir_in("/dev/shm").unwrap())
 }
 
 /// Messages that 16 workers send in a second.
