@@ -80,7 +80,7 @@ const QUEUE: u8 = 2;
 const COORDINATOR: u8 = 3;
 const TOGETHER: u8 = 4;
 const ATTACH: u8 = 5;
-const CORE: u8 = 6;
+// Tag 6 is reserved: older releases decode it as a command that none of them ever wrote.
 const ACCESS: u8 = 7;
 
 /// The fixed head of an entry: version, epoch, now, number, count of commands; little-endian.
@@ -179,13 +179,6 @@ fn encode_command(command: &Command, bytes: &mut Vec<u8>) {
         Command::Access(command) => {
             bytes.push(ACCESS);
             part(bytes, |bytes| handfast_access::encode_command(command, bytes));
-        }
-        Command::Core { number, command } => {
-            bytes.push(CORE);
-            part(bytes, |bytes| {
-                bytes.push(*number);
-                bytes.extend_from_slice(command);
-            });
         }
     }
 }
@@ -287,11 +280,6 @@ fn decode_command(rest: &mut Bytes) -> Result<Command, BatchUnreadable> {
             Ok(Command::Attach { visitor, approach })
         }
         ACCESS => Ok(Command::Access(handfast_access::decode_command(&next_part(rest)?)?)),
-        CORE => {
-            let part = next_part(rest)?;
-            let number = *part.first().ok_or(BatchUnreadable::Short)?;
-            Ok(Command::Core { number, command: part.slice(1..) })
-        }
         other => Err(BatchUnreadable::Kind(other)),
     }
 }

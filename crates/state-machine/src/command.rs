@@ -1,6 +1,5 @@
 //! The content of a log entry.
 
-use bytes::Bytes;
 use handfast_access as access;
 use handfast_coordinator as coordinator;
 use handfast_protocol::{Incarnation, Timestamp};
@@ -45,11 +44,6 @@ pub enum Command {
     },
     /// A change of users or rights.
     Access(access::Command),
-    /// A command of a further core, in the form that the core gave it.
-    Core {
-        number: u8,
-        command: Bytes,
-    },
 }
 
 /// The result of applying one command.
@@ -66,8 +60,6 @@ pub enum Applied {
     },
     Attach(Attached),
     Access(Result<access::Done, access::Refused>),
-    /// The result of a further core's command.
-    Core(Bytes),
     Together {
         queue: Result<queue::Done, queue::Refused>,
         coordinator: Result<coordinator::Done, coordinator::Refused>,

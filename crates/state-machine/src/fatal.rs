@@ -16,9 +16,6 @@ pub enum Fatal {
         "the data is of a newer version: its feature level is {level}, and this program knows {FEATURE_LEVEL}; start it with a newer program"
     )]
     Newer { level: u16 },
-    /// The program has fewer cores than the one that wrote the entry.
-    #[error("the log has commands of core {number}, which this program does not have; start it with a newer program")]
-    NoCore { number: u8 },
     #[error("log entry {index} cannot be read: {cause}")]
     Entry { index: u64, cause: BatchUnreadable },
 }

@@ -1,7 +1,7 @@
 //! The volatile half of the machine, for one epoch: the manager of the queues and the coordinator, what they have proposed,
 //! and the local branch that ties the two together (design D8).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::mem;
 use std::time::Duration;
 
@@ -16,7 +16,6 @@ use uuid::Uuid;
 use crate::command::{Applied, Command};
 use crate::event::{Action, Recovery};
 use crate::foreign::Via;
-use crate::further_core::{CoreEvent, LeadingCore};
 use crate::limits::ID_START_MAX;
 use crate::local;
 use crate::remotes::RemoteOrder;
@@ -31,7 +30,6 @@ use entries::Entries;
 mod combined;
 mod continuation;
 mod entries;
-mod further;
 mod judging;
 mod local_branches;
 mod remote_views;
@@ -54,10 +52,6 @@ pub(crate) struct Leader {
     is_patient: bool,
     /// Transactions that wait for their first message, each with the time that it has from then on. Nobody has been told of them.
     beginning: BTreeMap<RequestId, (GlobalId, Duration)>,
-    /// By their numbers.
-    further: BTreeMap<u8, Box<dyn LeadingCore>>,
-    /// Requests to further cores that have no answer yet.
-    asked_further: BTreeSet<RequestId>,
     shown: Shown,
     /// Room for the actions of the manager's next step. It is empty between steps.
     spare: Vec<manager::Action>,
@@ -79,7 +73,6 @@ impl Leader {
     ) -> Result<Leader, StoreError> {
         let identity = scene.state.identity.expect("an epoch has begun, so the identity is known");
         let before_first = leadership.as_u128() as u64 & ID_START_MAX;
-        let further = scene.state.further_cores().iter().map(|core| (core.number(), core.lead(identity.epoch)));
         let mut leader = Leader {
             epoch: identity.epoch,
             sizes,
@@ -91,8 +84,6 @@ impl Leader {
             user: UserId::ADMINISTRATOR,
             is_patient: false,
             beginning: BTreeMap::new(),
-            further: further.collect(),
-            asked_further: BTreeSet::new(),
             shown: Shown::default(),
             spare: Vec::new(),
             courier: Courier::new(identity.epoch, identity.manager_id.as_u128() as u64 ^ identity.incarnation.0),
@@ -132,7 +123,7 @@ impl Leader {
     pub fn gauges(&self) -> impl Iterator<Item = Gauge> {
         let entries = Gauge::new("entries_in_flight", "Log entries proposed and not applied", self.entries.in_flight());
         let cores = self.coordinator.gauges().into_iter().chain(self.manager.gauges());
-        cores.chain(self.further.values().flat_map(|core| core.gauges())).chain([entries])
+        cores.chain([entries])
     }
 
     /// Does what was asked. The caller has the right to it.
@@ -181,7 +172,6 @@ impl Leader {
                 Ok(())
             }
             Request::Remote(ask) => self.ask_remotes(scene, caller, ask, out),
-            Request::Core { number, ask } => self.ask_further(scene, caller, number, ask, out),
         }
     }
 
@@ -260,8 +250,7 @@ impl Leader {
         result?;
         self.shown.disconnected(connection);
         self.sources.retain(|_, heard| *heard != connection);
-        self.step_manager(scene, manager::Event::Disconnected { connection }, out)?;
-        self.tell_further(scene, &CoreEvent::Disconnected { connection }, out)
+        self.step_manager(scene, manager::Event::Disconnected { connection }, out)
     }
 
     pub fn keep_alive(
@@ -276,7 +265,6 @@ impl Leader {
     pub fn tick(&mut self, scene: Scene<'_>, out: &mut Vec<Action>) -> Result<(), StoreError> {
         self.step_manager(scene, manager::Event::Tick, out)?;
         self.step_coordinator(scene, coordinator::Event::Tick, out)?;
-        self.tell_further(scene, &CoreEvent::Tick, out)?;
         self.drive(scene, out)
     }
 
@@ -287,8 +275,8 @@ impl Leader {
     /// The time at which it wants the next tick.
     pub fn next_tick(&self) -> Option<Timestamp> {
         let due = self.entries.due().filter(|_| self.has_room());
-        let own = [self.manager.next_tick(), self.coordinator.next_tick(), self.courier.next_tick(), due];
-        own.into_iter().chain(self.further.values().map(|core| core.next_tick())).flatten().min()
+        let ticks = [self.manager.next_tick(), self.coordinator.next_tick(), self.courier.next_tick(), due];
+        ticks.into_iter().flatten().min()
     }
 
     pub fn set_space(&mut self, space: Space) {
@@ -371,9 +359,6 @@ impl Leader {
             (Continuation::Remote(followed), Applied::Queue(result)) => {
                 self.remote_applied(scene, followed, result, out);
                 Ok(())
-            }
-            (Continuation::Core { number, proposal }, Applied::Core(result)) => {
-                self.step_further(scene, number, CoreEvent::Applied { proposal, result }, out)
             }
             (continuation, applied) => unreachable!("{continuation:?} waits for another result than {applied:?}"),
         }
@@ -535,8 +520,6 @@ impl Leader {
                 _ => {}
             }
         }
-        let asked = self.asked_further.into_iter();
-        out.extend(asked.map(|request| Action::Answer { request, answer: Err(Refusal::Unknown) }));
         for action in actions {
             if let manager::Action::Answer { request, answer } = action {
                 let answer = answer.map(Answer::Queue).map_err(Refusal::Queue);

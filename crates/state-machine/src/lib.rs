@@ -21,7 +21,6 @@ mod concerned;
 mod event;
 mod fatal;
 mod foreign;
-mod further_core;
 mod identity;
 mod leader;
 pub mod limits;
@@ -46,7 +45,6 @@ pub use codec::{BatchUnreadable, commands_in, decode_batch, encode_batch};
 pub use command::{Applied, Batch, Command};
 pub use event::{Action, Entry, Event, Recovery};
 pub use fatal::Fatal;
-pub use further_core::{CoreAction, CoreEvent, FURTHER_CORES, FurtherCore, FurtherCores, LeadingCore};
 pub use node::{Broken, Node};
 pub use remotes::{
     Outbound, OutboundBundle, OutboundMessage, RemoteAnswer, RemoteOrder, RemoteQueueView, RemoteRequest, RemoteView,

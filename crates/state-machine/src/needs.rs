@@ -130,7 +130,6 @@ pub(crate) fn needs(ask: &Request) -> Needs<'_> {
         }
         Request::Remote(ask) => of_remotes(ask),
         Request::ListForeign { .. } => on_manager(Rights::GET_PROPERTIES, "see transactions"),
-        Request::Core { .. } => administrators("use this part of the server"),
     }
 }
 

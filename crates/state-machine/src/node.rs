@@ -15,7 +15,6 @@ use crate::codec::encode_batch;
 use crate::command::{Applied, Batch, Command};
 use crate::event::{Action, Entry, Event, Recovery};
 use crate::fatal::Fatal;
-use crate::further_core::{FURTHER_CORES, FurtherCores};
 use crate::leader::Leader;
 use crate::limits::FEATURE_LEVEL;
 use crate::request::Refusal;
@@ -50,12 +49,7 @@ impl<S: Store> fmt::Debug for Node<S> {
 impl<S: Store> Node<S> {
     /// The member as its store remembers it; it follows until the log says [`Event::Lead`].
     pub fn open(store: S) -> Result<Node<S>, Fatal> {
-        Node::open_with(store, FURTHER_CORES)
-    }
-
-    /// The same, for a program with other further cores.
-    pub fn open_with(store: S, further_cores: FurtherCores) -> Result<Node<S>, Fatal> {
-        let state = State::open_with(&store, further_cores)?;
+        let state = State::open(&store)?;
         let (space, sizes) = (Space::default(), Sizes::default());
         Ok(Node { store, state, awaited: None, leader: None, replayed: 0, space, sizes })
     }

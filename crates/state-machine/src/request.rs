@@ -4,7 +4,6 @@
 use std::fmt;
 use std::time::Duration;
 
-use bytes::Bytes;
 use handfast_access as access;
 use handfast_coordinator as coordinator;
 use handfast_protocol::{CoordinatorId, GlobalId, QueueName, Rights, RightsOn, Timestamp, UserName, Xid};
@@ -65,11 +64,6 @@ pub enum Request {
     },
     /// About remotes, and from them.
     Remote(RemoteRequest),
-    /// For a further core, in the form that the core reads. -> [`Answer::Core`]
-    Core {
-        number: u8,
-        ask: Bytes,
-    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,17 +71,11 @@ pub enum Answer {
     Queue(queues::Answer),
     Coordinator(coordinator::Answer),
     Access(access::Answer),
-    Begun {
-        id: GlobalId,
-        deadline: Timestamp,
-        received: Box<queues::Received>,
-    },
+    Begun { id: GlobalId, deadline: Timestamp, received: Box<queues::Received> },
     Attached(Attached),
     Recovered(Vec<Xid>),
     Foreign(Vec<ForeignBranch>),
     Remote(RemoteAnswer),
-    /// Of a further core, in the form that the core writes. A refusal by the core is in there too.
-    Core(Bytes),
 }
 
 /// A prepared branch of another coordinator's transaction, as an operator sees it.
@@ -132,9 +120,7 @@ pub enum Refusal {
     /// Another connection of the same queue manager delivers now (P40).
     #[error("this connection does not deliver for that queue manager (any more); attach first")]
     NotAttached,
-    #[error("this server has no core {number}; ask a newer one")]
-    NoCore { number: u8 },
-    /// A further core was asked, and the leadership ended before it had answered.
+    /// The leadership ended before the result was known. The request may have taken effect.
     #[error("the server restarted before it could say whether this was done")]
     Unknown,
 }

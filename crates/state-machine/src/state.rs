@@ -17,7 +17,6 @@ use crate::command::{Applied, Batch, Command};
 use crate::concerned::Concerned;
 use crate::event::Entry;
 use crate::fatal::{Fatal, unreadable};
-use crate::further_core::{FURTHER_CORES, FurtherCores};
 use crate::identity::Identity;
 use crate::limits::FEATURE_LEVEL;
 use crate::visitors::Visitors;
@@ -49,7 +48,6 @@ pub struct State {
     pub(crate) identity: Option<Identity>,
     pub(crate) visitors: Visitors,
     position: Option<Bytes>,
-    further_cores: FurtherCores,
 }
 
 /// The results of one entry, with the numbers by which its proposer recognises it. There are none if it was judged in another
@@ -64,11 +62,6 @@ pub struct AppliedBatch {
 impl State {
     /// The state as the store holds it.
     pub fn open(store: &dyn Store) -> Result<State, Fatal> {
-        State::open_with(store, FURTHER_CORES)
-    }
-
-    /// The same, for a program with other further cores.
-    pub fn open_with(store: &dyn Store, further_cores: FurtherCores) -> Result<State, Fatal> {
         let identity = match store.get(Family::State, IDENTITY_KEY)? {
             Some(bytes) => Some(decode_identity(&bytes).map_err(|cause| unreadable("identity", IDENTITY_KEY, &cause))?),
             None => None,
@@ -84,12 +77,7 @@ impl State {
             identity,
             visitors: Visitors::open(store)?,
             position: store.get(Family::State, POSITION_KEY)?,
-            further_cores,
         })
-    }
-
-    pub(crate) fn further_cores(&self) -> FurtherCores {
-        self.further_cores
     }
 
     /// The position of the last entry that is in the store, as the log gave it.
@@ -199,11 +187,6 @@ impl State {
             Command::Together { queue, coordinator } => self.apply_together(overlay, now, queue, coordinator)?,
             Command::Attach { visitor, approach } => Applied::Attach(self.visitors.attach(overlay, visitor, approach)),
             Command::Access(command) => Applied::Access(self.access.apply(overlay, command)),
-            Command::Core { number, command } => {
-                let mut cores = self.further_cores.iter();
-                let core = cores.find(|core| core.number() == number).ok_or(Fatal::NoCore { number })?;
-                Applied::Core(core.apply(overlay, now, command)?)
-            }
         })
     }
 

@@ -146,9 +146,7 @@ fn steps(command: &Command, applied: &Applied, branches: &BTreeMap<GlobalId, Vec
         }
         // The command was refused, or it belongs to no transaction.
         (Command::Queue(_) | Command::Coordinator(_) | Command::Together { .. }, _)
-        | (Command::BeginEpoch { .. } | Command::Attach { .. } | Command::Access(_) | Command::Core { .. }, _) => {
-            Vec::new()
-        }
+        | (Command::BeginEpoch { .. } | Command::Attach { .. } | Command::Access(_), _) => Vec::new(),
     }
 }
 
@@ -159,11 +157,7 @@ fn prepares(command: &Command) -> Option<&Xid> {
             queue::Command::Prepare { xid, .. } => Some(xid),
             _ => None,
         },
-        Command::Coordinator(_)
-        | Command::BeginEpoch { .. }
-        | Command::Attach { .. }
-        | Command::Access(_)
-        | Command::Core { .. } => None,
+        Command::Coordinator(_) | Command::BeginEpoch { .. } | Command::Attach { .. } | Command::Access(_) => None,
     }
 }
 

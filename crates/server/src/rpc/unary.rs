@@ -302,7 +302,6 @@ fn needs_connection(request: &Request) -> bool {
         | Request::Attach { .. }
         | Request::Remote(_)
         | Request::Recover { .. }
-        | Request::ListForeign { .. }
-        | Request::Core { .. } => false,
+        | Request::ListForeign { .. } => false,
     }
 }

@@ -25,7 +25,6 @@ fn names(command: &Command) -> Vec<&'static str> {
         Command::Together { queue, coordinator } => vec![of_queue(queue), of_coordinator(coordinator)],
         Command::Attach { .. } => vec!["attach"],
         Command::Access(command) => vec![of_access(command)],
-        Command::Core { .. } => vec!["core"],
     }
 }
 

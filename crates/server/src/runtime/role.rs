@@ -61,8 +61,7 @@ impl Role {
                 | Request::Access(_)
                 | Request::ReportAhead { .. }
                 | Request::Rollback { .. }
-                | Request::ListForeign { .. }
-                | Request::Core { .. },
+                | Request::ListForeign { .. },
             )
             | (Role::QueueManager, _) => None,
         }

@@ -34,11 +34,6 @@ pub(super) enum Continuation {
         request: Option<RequestId>,
     },
     Remote(Followed),
-    /// A further core.
-    Core {
-        number: u8,
-        proposal: u64,
-    },
 }
 
 /// The work that follows when a command about remotes was applied.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use handfast_coordinator::Identity;
 use handfast_protocol::{CoordinatorId, Incarnation, QueueName, Timestamp};
-use handfast_state_machine::{Approach, Batch, Command, commands_in, decode_batch, encode_batch};
+use handfast_state_machine::{Approach, Batch, BatchUnreadable, Command, commands_in, decode_batch, encode_batch};
 use proptest::prelude::*;
 use std::sync::Arc;
 
@@ -18,8 +18,7 @@ fn batch() -> Batch {
     let visitor = Identity { coordinator: CoordinatorId(Uuid::from_u128(7)), incarnation: Incarnation(8), epoch: 9 };
     let attach = |approach| Command::Attach { visitor, approach };
     let attaches = [Approach::First, Approach::Again, Approach::Adopt].map(attach);
-    let core = Command::Core { number: 0xE0, command: Bytes::from_static(b"any bytes") };
-    let commands = [begin, Command::Queue(create), core].into_iter().chain(attaches).collect();
+    let commands = [begin, Command::Queue(create)].into_iter().chain(attaches).collect();
     Batch { epoch: 4, now: Timestamp(5), number: 6, commands }
 }
 
@@ -29,6 +28,14 @@ fn an_entry_reads_back() {
     assert_eq!(decode_batch(&entry), Ok(batch()));
     assert_eq!(commands_in(&entry) as usize, batch().commands.len());
     assert_eq!(commands_in(&entry.slice(..20)), 0);
+}
+
+#[test]
+fn the_reserved_command_tag_is_rejected() {
+    let mut bytes = encode_batch(&batch()).to_vec();
+    let first_tag = encode_batch(&Batch { commands: Vec::new(), ..batch() }).len();
+    bytes[first_tag] = 6;
+    assert_eq!(decode_batch(&Bytes::from(bytes)), Err(BatchUnreadable::Kind(6)));
 }
 
 proptest! {

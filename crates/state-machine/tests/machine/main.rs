@@ -8,7 +8,6 @@ mod combined;
 mod conditions;
 mod epochs;
 mod foreign;
-mod further_core;
 mod marker;
 mod one_log;
 mod rights;

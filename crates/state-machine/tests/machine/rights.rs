@@ -224,7 +224,6 @@ fn of_machine(things: &Things) -> Vec<Row> {
         ("attach", Given::Manager(Rights::COORDINATE), Request::Attach { visitor, approach: Approach::First }, GIVEN),
         ("recover", Given::Manager(Rights::COORDINATE), Request::Recover { coordinator, after: None, limit: 1 }, GIVEN),
         ("list-foreign", Given::Manager(Rights::GET_PROPERTIES), Request::ListForeign { after: None, limit: 1 }, GIVEN),
-        ("core", Given::Nothing, Request::Core { number: 0xE0, ask: Default::default() }, ADMINISTRATORS),
     ]
 }
 

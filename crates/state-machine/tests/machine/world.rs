@@ -12,8 +12,6 @@ use handfast_state_machine::{Action, Answer, Entry, Event, Node, Refusal, Reques
 use handfast_store::MemStore;
 use uuid::Uuid;
 
-use crate::further_core::Diary;
-
 pub const CONNECTION: ConnectionId = ConnectionId(1);
 
 pub struct World {
@@ -67,7 +65,7 @@ impl World {
 
     fn over(store: MemStore, log: Vec<Bytes>) -> World {
         World {
-            node: Node::open_with(store, &[&Diary]).unwrap(),
+            node: Node::open(store).unwrap(),
             now: Timestamp(1_000),
             log,
             proposed: Vec::new(),

@@ -30,7 +30,6 @@ pub fn reply(answer: Answer) -> v1::Reply {
         }
         Answer::Attached(attached) => remote::attached(attached),
         Answer::Remote(answer) => remote::answer(answer),
-        Answer::Core(_) => unreachable!("no request on the wire is for a further core yet"),
     };
     v1::Reply { answer: Some(answer) }
 }

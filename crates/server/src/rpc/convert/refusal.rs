@@ -18,7 +18,6 @@ pub fn refusal(refusal: &Refusal) -> v1::Reply {
         Refusal::Denied(_) | Refusal::OtherUsers | Refusal::NoUser => Code::AccessDenied,
         Refusal::NotLeader => Code::NotLeader,
         Refusal::OwnCoordinator | Refusal::ReservedXid { .. } => Code::Invalid,
-        Refusal::NoCore { .. } => Code::NotHere,
         Refusal::NotAttached => Code::NotLeader,
         Refusal::Unknown => Code::Unknown,
     };
