@@ -8,9 +8,9 @@ use std::sync::{Arc, Weak};
 
 use handfast_client::{InProcess, ServerFrames};
 use handfast_protocol::ConnectionId;
-use handfast_queue::manager as queues;
 use handfast_replica::Leadership;
-use handfast_state_machine::{Event, RemoteRequest, Request};
+use handfast_state_machine::policy::{self, ResponseSize};
+use handfast_state_machine::{Event, Request};
 use handfast_wire::{VERSION, v1};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
@@ -200,29 +200,11 @@ impl Reader {
 /// Units of the session's window that a request takes. It is at least one, because the answers' channel has one place
 /// for each unit.
 fn units(ask: &Request) -> u32 {
-    use handfast_access::Request as Access;
-    use handfast_coordinator::Request as Coordinated;
-    use queues::Request as Queued;
-    let open_at_a_time = match ask {
-        Request::Queue(Queued::Receive { .. } | Queued::AskRoom { .. }) | Request::BeginReceive { .. } => {
-            RECEIVES_OPEN_MAX
-        }
-        Request::Queue(Queued::ReadBody { .. }) => BODY_PARTS_OPEN_MAX,
-        Request::Queue(
-            Queued::Peek { .. }
-            | Queued::PeekBack { .. }
-            | Queued::ShowDeadLetter { .. }
-            | Queued::ListGroups
-            | Queued::ListQueues
-            | Queued::FindQueues(_)
-            | Queued::Recover { .. },
-        )
-        | Request::Coordinator(Coordinated::ListTransactions { .. } | Coordinated::ListResources)
-        | Request::Access(Access::ListMembers | Access::ShowRights { .. })
-        | Request::Recover { .. }
-        | Request::Remote(RemoteRequest::List)
-        | Request::ListForeign { .. } => LISTS_OPEN_MAX,
-        _ => SESSION_UNITS_MAX,
+    let open_at_a_time = match policy::response_size(ask) {
+        ResponseSize::Small => SESSION_UNITS_MAX,
+        ResponseSize::Message => RECEIVES_OPEN_MAX,
+        ResponseSize::BodyPart => BODY_PARTS_OPEN_MAX,
+        ResponseSize::List => LISTS_OPEN_MAX,
     };
     u32::try_from(SESSION_UNITS_MAX / open_at_a_time).expect("constants, checked by a test")
 }
@@ -277,6 +259,7 @@ impl SessionIdentity {
 #[cfg(test)]
 mod tests {
     use handfast_protocol::QueueName;
+    use handfast_queue::manager as queues;
 
     use super::*;
 

@@ -7,8 +7,7 @@ use handfast_access::{Kind, Request as Access};
 use handfast_coordinator::{Answer as Coordinated, CallFailed, Identity, Request as Ask, Resource, ResourceView};
 use handfast_drivers::{Drivers, Finding, Installed, Sighting, Target, setting};
 use handfast_protocol::{Gauge, GlobalId, ResourceKind, ResourceName, Rights, UserId};
-use handfast_queue::manager;
-use handfast_state_machine::{Answer, Refusal, RemoteRequest, Request};
+use handfast_state_machine::{Answer, Refusal, Request, policy};
 use handfast_wire::v1;
 use handfast_wire::v1::refusal::Code;
 use tonic::{Status, Streaming};
@@ -266,7 +265,7 @@ impl v1::handfast_server::Handfast for Service {
         let entered = entered(&request)?;
         let reply = match resources.hear(request.into_inner()) {
             Ok(Asked::ShowServer) => resources.identity.server(entered.peer),
-            Ok(Asked::Machine(request)) if needs_connection(&request) => {
+            Ok(Asked::Machine(request)) if policy::requires_session(&request) => {
                 convert::refused(Code::NotHere, "this request needs the lifetime of a session")
             }
             Ok(Asked::Machine(request)) => resources.ask(request, entered.user).await,
@@ -274,34 +273,5 @@ impl v1::handfast_server::Handfast for Service {
             Err(refused) => *refused,
         };
         Ok(tonic::Response::new(convert::for_version(OLDEST, reply)))
-    }
-}
-
-/// Whether the request needs a session. Transactions, staged bodies, exclusive readers, and what a connection sends in line
-/// or has room for end with it, and a single call has none.
-fn needs_connection(request: &Request) -> bool {
-    match request {
-        Request::Queue(
-            manager::Request::Start { .. }
-            | manager::Request::StageBody { .. }
-            | manager::Request::SendInLine { .. }
-            | manager::Request::AskRoom { .. }
-            | manager::Request::OpenExclusive { .. }
-            | manager::Request::CloseExclusive { .. },
-        )
-        | Request::Coordinator(Ask::Begin { .. })
-        | Request::Remote(RemoteRequest::Attach { .. } | RemoteRequest::TakeIn(_))
-        | Request::BeginReceive { .. } => true,
-        Request::Queue(_)
-        | Request::Participant(_)
-        | Request::Coordinator(_)
-        | Request::Access(_)
-        | Request::SendCommit { .. }
-        | Request::ReportAhead { .. }
-        | Request::Rollback { .. }
-        | Request::Attach { .. }
-        | Request::Remote(_)
-        | Request::Recover { .. }
-        | Request::ListForeign { .. } => false,
     }
 }

@@ -5,7 +5,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use handfast_state_machine::Request;
+use handfast_state_machine::{Request, policy};
 use handfast_wire::v1;
 use handfast_wire::v1::refusal::Code;
 
@@ -40,31 +40,10 @@ impl Role {
 
     /// The refusal of a request that this server does not serve.
     pub fn refusal(self, request: &Request) -> Option<v1::Reply> {
-        match (self, request) {
-            (
-                Role::Coordinator,
-                Request::Queue(_)
-                | Request::Participant(_)
-                | Request::BeginReceive { .. }
-                | Request::SendCommit { .. }
-                | Request::Attach { .. }
-                | Request::Remote(_)
-                | Request::Recover { .. },
-            ) => {
-                let text = "this is a coordinator; it keeps no queues: give --server of a queue manager";
-                Some(convert::refused(Code::NotHere, text))
-            }
-            // A coordinator has no foreign branches, so it answers with an empty list.
-            (
-                Role::Coordinator,
-                Request::Coordinator(_)
-                | Request::Access(_)
-                | Request::ReportAhead { .. }
-                | Request::Rollback { .. }
-                | Request::ListForeign { .. },
-            )
-            | (Role::QueueManager, _) => None,
-        }
+        (self == Role::Coordinator && policy::requires_queue_manager(request)).then(|| {
+            let text = "this is a coordinator; it keeps no queues: give --server of a queue manager";
+            convert::refused(Code::NotHere, text)
+        })
     }
 }
 

@@ -15,7 +15,7 @@ use handfast_store::StoreError;
 
 use super::Leader;
 use crate::event::Action;
-use crate::needs::{Needs, Ownership, Right, needs};
+use crate::policy::{Ownership, Permission, Requirements, holds_memory, required_permissions};
 use crate::remotes::RemoteRequest;
 use crate::request::{Answer, Denied, Refusal, Request};
 use crate::scene::Scene;
@@ -59,7 +59,7 @@ impl Leader {
         if !access.knows(caller.user) && !is(Mutant::JudgesAtTheDoor) {
             return Ok(Err(Refusal::NoUser));
         }
-        if takes_memory(ask)
+        if holds_memory(ask)
             && let Some(refused) = self.manager.beyond_share(caller.user)
         {
             return Ok(Err(Refusal::Queue(refused)));
@@ -67,18 +67,18 @@ impl Leader {
         if access.is_administrator(caller.user) || is(Mutant::JudgesAtTheDoor) {
             return Ok(Ok(()));
         }
-        let Needs { right, whose } = needs(ask);
-        if let Err(refusal) = self.judge_ownership(scene, caller.user, &whose) {
+        let Requirements { permission, ownership } = required_permissions(ask);
+        if let Err(refusal) = self.judge_ownership(scene, caller.user, &ownership) {
             return Ok(Err(refusal));
         }
-        Ok(match right {
-            Right::Entry => Ok(()),
-            Right::Queue { rights: Rights::RECEIVE_MESSAGE, .. } if is(Mutant::ForgetsARight) => Ok(()),
-            Right::Queue { name, rights, verb } => judge_queue(scene, caller.user, name, rights, verb),
-            Right::Send(messages) => messages.iter().try_for_each(|message| {
+        Ok(match permission {
+            Permission::Authenticated => Ok(()),
+            Permission::Queue { rights: Rights::RECEIVE_MESSAGE, .. } if is(Mutant::ForgetsARight) => Ok(()),
+            Permission::Queue { name, rights, verb } => judge_queue(scene, caller.user, name, rights, verb),
+            Permission::Send(messages) => messages.iter().try_for_each(|message| {
                 judge_queue(scene, caller.user, &message.queue, Rights::WRITE_MESSAGE, "send to")
             }),
-            Right::Settings { of, letters } => {
+            Permission::Settings { of, letters } => {
                 let sets = match of {
                     Some(of) => {
                         judge_queue(scene, caller.user, of, Rights::SET_QUEUE_PROPERTIES, "change the settings of")
@@ -87,33 +87,33 @@ impl Leader {
                 };
                 sets.and_then(|()| judge_target(scene, caller.user, letters.as_ref()))
             }
-            Right::Manager { rights, verb } => judge_manager(scene, caller.user, rights, verb),
-            Right::Administrators { verb } => Err(denied(scene, caller.user, verb, None, Rights::NONE)),
-            Right::DeadLetters { ids, rights, verb, to } => {
+            Permission::Manager { rights, verb } => judge_manager(scene, caller.user, rights, verb),
+            Permission::Administrators { verb } => Err(denied(scene, caller.user, verb, None, Rights::NONE)),
+            Permission::DeadLetters { ids, rights, verb, to } => {
                 let judged = judge_dead_letters(scene, caller.user, ids, rights, verb)?;
                 judged.and_then(|()| judge_target(scene, caller.user, to))
             }
-            Right::Move { from, to } => {
+            Permission::Move { from, to } => {
                 let taken = match from {
                     Some(from) => judge_queue(scene, caller.user, from, Rights::RECEIVE_MESSAGE, "receive from"),
                     None => judge_manager(scene, caller.user, OF_DEAD_LETTERS, "take dead letters"),
                 };
                 taken.and_then(|()| judge_target(scene, caller.user, to))
             }
-            Right::Cancel { id, .. } if is_sender(scene, caller.user, id)? => Ok(()),
-            Right::Cancel { queue, .. } => {
+            Permission::Cancel { id, .. } if is_sender(scene, caller.user, id)? => Ok(()),
+            Permission::Cancel { queue, .. } => {
                 judge_queue(scene, caller.user, queue, Rights::RECEIVE_MESSAGE, "cancel messages of")
             }
-            Right::Body(body) if self.shown.includes(caller, body) => Ok(()),
-            Right::Body(body) => Err(Refusal::Queue(RequestRefused::BodyNotStaged { body })),
+            Permission::Body(body) if self.shown.includes(caller, body) => Ok(()),
+            Permission::Body(body) => Err(Refusal::Queue(RequestRefused::BodyNotStaged { body })),
         })
     }
 
     /// A transaction of somebody else is refused like one that does not exist (S7).
-    fn judge_ownership(&self, scene: Scene<'_>, user: UserId, whose: &Ownership<'_>) -> Result<(), Refusal> {
+    fn judge_ownership(&self, scene: Scene<'_>, user: UserId, ownership: &Ownership<'_>) -> Result<(), Refusal> {
         let access = &scene.state.access;
         let is_others = |xid: &Xid| self.manager.user_of(xid).is_some_and(|owner| owner != user);
-        match whose {
+        match ownership {
             Ownership::Nothing => Ok(()),
             Ownership::Transaction(id) if is_others(&local_branch(*id)) => {
                 Err(coordinator::RequestRefused::NotActive { id: *id }.into())
@@ -179,20 +179,6 @@ impl Leader {
             }
             ask => ask,
         }
-    }
-}
-
-/// Whether the server remembers something for the request until a later one.
-fn takes_memory(ask: &Request) -> bool {
-    use manager::Request as Q;
-    match ask {
-        Request::BeginReceive { .. } | Request::Coordinator(coordinator::Request::Begin { .. }) => true,
-        Request::Queue(ask) => {
-            let receives =
-                matches!(ask, Q::Receive { .. } | Q::ReceiveAt { .. } | Q::Cancel { .. } | Q::MoveReceived { .. });
-            receives || matches!(ask, Q::Start { .. } | Q::StageBody { .. } | Q::Send { xid: Some(_), .. })
-        }
-        _ => false,
     }
 }
 

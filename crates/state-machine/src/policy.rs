@@ -1,0 +1,552 @@
+//! Classifies every request for authorization, flow control and routing.
+//!
+//! | function | decides |
+//! |---|---|
+//! | `required_permissions` | what a user other than an administrator needs to make the request |
+//! | `holds_memory` | whether the user's share of the leader's memory is checked first |
+//! | [`response_size`] | how much of the session's flow-control window the request takes |
+//! | [`requires_session`] | whether the request is refused as a unary call |
+//! | [`requires_queue_manager`] | whether a standalone coordinator refuses the request |
+//!
+//! No match here has a `_` arm, so a new request does not compile until it is classified.
+
+use handfast_access as access;
+use handfast_coordinator as coordinator;
+use handfast_protocol::{CoordinatorId, GlobalId, MessageId, QueueName, Rights, Xid};
+use handfast_queue::BodyId;
+use handfast_queue::manager::{self, NewMessage, Way};
+
+use crate::remotes::RemoteRequest;
+use crate::request::Request;
+
+/// Both have to hold.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Requirements<'a> {
+    pub permission: Permission<'a>,
+    pub ownership: Ownership<'a>,
+}
+
+/// The right, with the words for a refusal: "may not ...".
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Permission<'a> {
+    /// Every user may ask. The answer tells nothing of others, or leaves them out.
+    Authenticated,
+    Queue {
+        name: &'a QueueName,
+        rights: Rights,
+        verb: &'static str,
+    },
+    /// To send to the queue of each message.
+    Send(&'a [NewMessage]),
+    /// To create a queue, or to change the settings of this one. If they name a queue for its dead letters: to send there, too.
+    Settings {
+        of: Option<&'a QueueName>,
+        letters: Option<QueueName>,
+    },
+    Manager {
+        rights: Rights,
+        verb: &'static str,
+    },
+    Administrators {
+        verb: &'static str,
+    },
+    /// The right on the queue that each dead letter came from (S12).
+    DeadLetters {
+        ids: &'a [MessageId],
+        rights: Rights,
+        verb: &'static str,
+        to: Option<&'a QueueName>,
+    },
+    /// To take messages out of one queue, or out of all dead letters, and to send them to another one.
+    Move {
+        from: Option<&'a QueueName>,
+        to: Option<&'a QueueName>,
+    },
+    /// To cancel a message that waits for its time: the sender may, and everybody who may receive it.
+    Cancel {
+        queue: &'a QueueName,
+        id: MessageId,
+    },
+    /// The body of a message that this session was shown (S10).
+    Body(BodyId),
+}
+
+/// The thing that has to be the user's own.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Ownership<'a> {
+    Nothing,
+    /// The transaction that the user began (S8).
+    Transaction(GlobalId),
+    /// The branch that the user started: it works there (S8).
+    Branch(&'a Xid),
+    /// A branch of a coordinator that nobody knows here would never be ended by it. So its user has to lead it (S9).
+    Start(&'a Xid),
+    /// The end of a branch is up to its coordinator's user, or to the one who started it (S9).
+    End {
+        xid: &'a Xid,
+        rolls_back: bool,
+    },
+    /// Nobody else speaks for this coordinator (S9).
+    Coordinator(CoordinatorId),
+}
+
+const ANY_USER: Requirements<'static> =
+    Requirements { permission: Permission::Authenticated, ownership: Ownership::Nothing };
+
+fn queue<'a>(name: &'a QueueName, rights: Rights, verb: &'static str) -> Requirements<'a> {
+    Requirements { permission: Permission::Queue { name, rights, verb }, ownership: Ownership::Nothing }
+}
+
+fn on_manager(rights: Rights, verb: &'static str) -> Requirements<'static> {
+    Requirements { permission: Permission::Manager { rights, verb }, ownership: Ownership::Nothing }
+}
+
+fn administrators(verb: &'static str) -> Requirements<'static> {
+    Requirements { permission: Permission::Administrators { verb }, ownership: Ownership::Nothing }
+}
+
+fn own(ownership: Ownership<'_>) -> Requirements<'_> {
+    Requirements { permission: Permission::Authenticated, ownership }
+}
+
+fn moves<'a>(from: Option<&'a QueueName>, to: Option<&'a QueueName>) -> Requirements<'a> {
+    Requirements { permission: Permission::Move { from, to }, ownership: Ownership::Nothing }
+}
+
+fn sets(of: Option<&QueueName>, letters: Option<QueueName>) -> Requirements<'_> {
+    Requirements { permission: Permission::Settings { of, letters }, ownership: Ownership::Nothing }
+}
+
+fn branch(xid: Option<&Xid>) -> Ownership<'_> {
+    xid.map_or(Ownership::Nothing, Ownership::Branch)
+}
+
+pub(crate) fn required_permissions(request: &Request) -> Requirements<'_> {
+    match request {
+        Request::Queue(request) | Request::Participant(request) => queue_permissions(request),
+        Request::Coordinator(request) => coordinator_permissions(request),
+        Request::Access(request) => access_permissions(request),
+        Request::BeginReceive { queue: name, .. } => queue(name, Rights::RECEIVE_MESSAGE, "receive from"),
+        Request::SendCommit { id, messages, .. } => {
+            Requirements { permission: Permission::Send(messages), ownership: Ownership::Transaction(*id) }
+        }
+        Request::ReportAhead { id } | Request::Rollback { id, .. } => own(Ownership::Transaction(*id)),
+        Request::Attach { visitor, .. } => {
+            let ownership = Ownership::Coordinator(visitor.coordinator);
+            Requirements { ownership, ..on_manager(Rights::COORDINATE, "lead transactions here") }
+        }
+        Request::Recover { coordinator, .. } => {
+            let ownership = Ownership::Coordinator(*coordinator);
+            Requirements { ownership, ..on_manager(Rights::COORDINATE, "recover branches") }
+        }
+        Request::Remote(request) => remote_permissions(request),
+        Request::ListForeign { .. } => on_manager(Rights::GET_PROPERTIES, "see transactions"),
+    }
+}
+
+/// The right to send to each queue is judged with the messages, because a refusal is a result (P37).
+fn remote_permissions(request: &RemoteRequest) -> Requirements<'_> {
+    match request {
+        RemoteRequest::Attach { visitor, .. } => own(Ownership::Coordinator(visitor.coordinator)),
+        RemoteRequest::TakeIn(_) => ANY_USER,
+        RemoteRequest::List => on_manager(Rights::GET_PROPERTIES, "see remotes"),
+        RemoteRequest::Add { .. }
+        | RemoteRequest::Remove { .. }
+        | RemoteRequest::Pause { .. }
+        | RemoteRequest::Retry { .. }
+        | RemoteRequest::Adopt { .. }
+        | RemoteRequest::TakeBack { .. } => on_manager(Rights::SET_PROPERTIES, "change remotes"),
+    }
+}
+
+fn queue_permissions(request: &manager::Request) -> Requirements<'_> {
+    use manager::Request;
+    match request {
+        Request::CreateQueue { settings, .. } => sets(None, settings.dead_letter_queue()),
+        Request::SetQueue { name, changes } => sets(Some(name), changes.dead_letter_queue()),
+        Request::DeleteQueue { name, .. } => queue(name, Rights::DELETE_QUEUE, "delete"),
+        Request::Purge { name, .. } => queue(name, Rights::RECEIVE_MESSAGE, "purge"),
+        Request::MoveQueue { name, to, .. } => moves(Some(name), Some(to)),
+        Request::MoveReceived { xid, way: Way::To(name), .. } => {
+            Requirements { ownership: Ownership::Branch(xid), ..queue(name, Rights::WRITE_MESSAGE, "send to") }
+        }
+        // The user may receive the message for good, so it may also reject it.
+        Request::MoveReceived { xid, way: Way::Rejected(_), .. } => own(Ownership::Branch(xid)),
+        // The list has only queues that the user may look at.
+        Request::ListQueues | Request::FindQueues(_) => ANY_USER,
+        Request::ShowQueue { name } => queue(name, Rights::GET_QUEUE_PROPERTIES, "look at"),
+        Request::SendInLine { messages, .. } | Request::SendOnce { messages, .. } => {
+            Requirements { permission: Permission::Send(messages), ownership: Ownership::Nothing }
+        }
+        Request::AskRoom { queue: name, .. } => queue(name, Rights::WRITE_MESSAGE, "send to"),
+        Request::Send { xid, messages, .. } => {
+            Requirements { permission: Permission::Send(messages), ownership: branch(xid.as_ref()) }
+        }
+        // Staged bodies belong to their connection, and producers' names to their user (S11).
+        Request::StageBody { .. } | Request::ShowProducer { .. } => ANY_USER,
+        Request::Receive { xid, queue: name, .. } => {
+            Requirements { ownership: branch(xid.as_ref()), ..queue(name, Rights::RECEIVE_MESSAGE, "receive from") }
+        }
+        Request::ReceiveAt { xid, queue: name, .. } => {
+            Requirements { ownership: Ownership::Branch(xid), ..queue(name, Rights::RECEIVE_MESSAGE, "receive from") }
+        }
+        Request::Cancel { xid, queue, id } => {
+            Requirements { permission: Permission::Cancel { queue, id: *id }, ownership: Ownership::Branch(xid) }
+        }
+        Request::PeekBack { queue: name, .. } if *name == QueueName::dead_letter() => {
+            on_manager(Rights::PEEK_DEAD_LETTER, "see all dead letters")
+        }
+        Request::Peek { queue: name, .. } | Request::PeekBack { queue: name, .. } => {
+            queue(name, Rights::PEEK_MESSAGE, "peek into")
+        }
+        // It comes from the machine itself, which has judged it.
+        Request::TakeIn { .. } => ANY_USER,
+        Request::ListGroups => on_manager(Rights::PEEK_DEAD_LETTER, "see all dead letters"),
+        Request::ReturnGroup { to, .. } => moves(None, to.as_ref()),
+        Request::DiscardGroup { .. } => moves(None, None),
+        Request::PeekDeadLettersOf { .. } => on_manager(Rights::PEEK_DEAD_LETTER, "see all dead letters"),
+        Request::ReadBody { body, .. } => {
+            Requirements { permission: Permission::Body(*body), ownership: Ownership::Nothing }
+        }
+        Request::OpenExclusive { queue: name, .. } | Request::CloseExclusive { queue: name } => {
+            queue(name, Rights::RECEIVE_MESSAGE, "read alone from")
+        }
+        // It takes part in a transaction of another coordinator, and is the user's own from now on.
+        Request::Start { xid, .. } => own(Ownership::Start(xid)),
+        Request::End { xid } => own(Ownership::Branch(xid)),
+        Request::Prepare { xid } | Request::Commit { xid, .. } | Request::Forget { xid } => {
+            own(Ownership::End { xid, rolls_back: false })
+        }
+        Request::Rollback { xid, .. } => own(Ownership::End { xid, rolls_back: true }),
+        Request::Recover { .. } => on_manager(Rights::COORDINATE, "recover branches"),
+        Request::ShowDeadLetter { id } => {
+            let (ids, rights) = (std::slice::from_ref(id), Rights::PEEK_MESSAGE);
+            let permission = Permission::DeadLetters { ids, rights, verb: "see dead letters of", to: None };
+            Requirements { permission, ownership: Ownership::Nothing }
+        }
+        Request::ReturnDeadLetters { ids, to } => {
+            let (rights, verb) = (Rights::RECEIVE_MESSAGE, "return dead letters of");
+            let permission = Permission::DeadLetters { ids, rights, verb, to: to.as_ref() };
+            Requirements { permission, ownership: Ownership::Nothing }
+        }
+    }
+}
+
+fn coordinator_permissions(request: &coordinator::Request) -> Requirements<'_> {
+    use coordinator::Request;
+    match request {
+        Request::Begin { .. } => ANY_USER,
+        Request::Enlist { id, .. }
+        | Request::Commit { id, .. }
+        | Request::Report { id, .. }
+        | Request::Rollback { id }
+        | Request::Outcome { id, .. } => own(Ownership::Transaction(*id)),
+        Request::AddResource { .. } | Request::RemoveResource { .. } | Request::Adopt { .. } => {
+            on_manager(Rights::SET_PROPERTIES, "change resources")
+        }
+        Request::ListResources => on_manager(Rights::GET_PROPERTIES, "see resources"),
+        Request::ListTransactions { .. } | Request::ShowTransaction { .. } => {
+            on_manager(Rights::GET_PROPERTIES, "see transactions")
+        }
+        Request::Resolve { .. } | Request::Forget { .. } => on_manager(Rights::RESOLVE, "resolve transactions"),
+    }
+}
+
+/// Rights on the queue manager are the administrators' to give. Otherwise a user who may add users could help itself to any
+/// right.
+fn access_permissions(request: &access::Request) -> Requirements<'_> {
+    use access::Request;
+    match request {
+        Request::Add { .. }
+        | Request::Remove { .. }
+        | Request::Join { .. }
+        | Request::Leave { .. }
+        | Request::AddKey { .. }
+        | Request::RemoveKey { .. }
+        | Request::BindCertificate { .. } => on_manager(Rights::SET_PERMISSIONS, "change users"),
+        Request::Grant { on: Some(name), .. } => queue(name, Rights::CHANGE_QUEUE_PERMISSIONS, "change the rights on"),
+        Request::Grant { on: None, .. } => administrators("change rights on the queue manager"),
+        Request::SetOwner { queue: name, .. } => queue(name, Rights::TAKE_QUEUE_OWNERSHIP, "change the owner of"),
+        Request::ListMembers => on_manager(Rights::GET_PERMISSIONS, "see users"),
+        Request::ShowRights { on: Some(name) } => queue(name, Rights::GET_QUEUE_PERMISSIONS, "see the rights on"),
+        Request::ShowRights { on: None } => on_manager(Rights::GET_PERMISSIONS, "see rights on the queue manager"),
+        Request::May { rights: Rights::NONE, verb } => administrators(verb),
+        Request::May { rights, verb } => on_manager(*rights, verb),
+    }
+}
+
+/// Whether the leader keeps state in memory for this request until a later request releases it.
+pub(crate) fn holds_memory(request: &Request) -> bool {
+    match request {
+        Request::Queue(request) => match request {
+            manager::Request::Receive { .. }
+            | manager::Request::ReceiveAt { .. }
+            | manager::Request::Cancel { .. }
+            | manager::Request::MoveReceived { .. }
+            | manager::Request::Start { .. }
+            | manager::Request::StageBody { .. } => true,
+            manager::Request::Send { xid, .. } => xid.is_some(),
+            manager::Request::CreateQueue { .. }
+            | manager::Request::SetQueue { .. }
+            | manager::Request::DeleteQueue { .. }
+            | manager::Request::Purge { .. }
+            | manager::Request::MoveQueue { .. }
+            | manager::Request::ListQueues
+            | manager::Request::FindQueues(_)
+            | manager::Request::ShowQueue { .. }
+            | manager::Request::SendInLine { .. }
+            | manager::Request::SendOnce { .. }
+            | manager::Request::AskRoom { .. }
+            | manager::Request::ShowProducer { .. }
+            | manager::Request::Peek { .. }
+            | manager::Request::PeekBack { .. }
+            | manager::Request::TakeIn { .. }
+            | manager::Request::ListGroups
+            | manager::Request::ReturnGroup { .. }
+            | manager::Request::DiscardGroup { .. }
+            | manager::Request::PeekDeadLettersOf { .. }
+            | manager::Request::ReadBody { .. }
+            | manager::Request::OpenExclusive { .. }
+            | manager::Request::CloseExclusive { .. }
+            | manager::Request::End { .. }
+            | manager::Request::Prepare { .. }
+            | manager::Request::Commit { .. }
+            | manager::Request::Forget { .. }
+            | manager::Request::Rollback { .. }
+            | manager::Request::Recover { .. }
+            | manager::Request::ShowDeadLetter { .. }
+            | manager::Request::ReturnDeadLetters { .. } => false,
+        },
+        Request::Coordinator(request) => match request {
+            coordinator::Request::Begin { .. } => true,
+            coordinator::Request::Enlist { .. }
+            | coordinator::Request::Commit { .. }
+            | coordinator::Request::Report { .. }
+            | coordinator::Request::Rollback { .. }
+            | coordinator::Request::Outcome { .. }
+            | coordinator::Request::AddResource { .. }
+            | coordinator::Request::RemoveResource { .. }
+            | coordinator::Request::Adopt { .. }
+            | coordinator::Request::ListResources
+            | coordinator::Request::ListTransactions { .. }
+            | coordinator::Request::ShowTransaction { .. }
+            | coordinator::Request::Resolve { .. }
+            | coordinator::Request::Forget { .. } => false,
+        },
+        Request::BeginReceive { .. } => true,
+        Request::Participant(_)
+        | Request::Access(_)
+        | Request::SendCommit { .. }
+        | Request::ReportAhead { .. }
+        | Request::Rollback { .. }
+        | Request::Attach { .. }
+        | Request::Recover { .. }
+        | Request::ListForeign { .. }
+        | Request::Remote(_) => false,
+    }
+}
+
+/// The flow-control class of a request. The larger its response can be, the fewer such requests a session may have open.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ResponseSize {
+    /// The class of all other requests, which are limited only by the size of the window.
+    Small,
+    /// A receive or a capacity reservation. Both can wait, and a receive returns a message with its inline body.
+    Message,
+    /// One part of a large body.
+    BodyPart,
+    /// A page of messages, or a list of queues, transactions or other objects.
+    List,
+}
+
+/// Returns the flow-control class of a request.
+#[inline]
+pub fn response_size(request: &Request) -> ResponseSize {
+    match request {
+        Request::Queue(request) => match request {
+            manager::Request::Receive { .. } | manager::Request::AskRoom { .. } => ResponseSize::Message,
+            manager::Request::ReadBody { .. } => ResponseSize::BodyPart,
+            manager::Request::Peek { .. }
+            | manager::Request::PeekBack { .. }
+            | manager::Request::ShowDeadLetter { .. }
+            | manager::Request::ListGroups
+            | manager::Request::ListQueues
+            | manager::Request::FindQueues(_)
+            | manager::Request::Recover { .. } => ResponseSize::List,
+            manager::Request::CreateQueue { .. }
+            | manager::Request::SetQueue { .. }
+            | manager::Request::DeleteQueue { .. }
+            | manager::Request::Purge { .. }
+            | manager::Request::MoveQueue { .. }
+            | manager::Request::MoveReceived { .. }
+            | manager::Request::ShowQueue { .. }
+            | manager::Request::SendInLine { .. }
+            | manager::Request::SendOnce { .. }
+            | manager::Request::Send { .. }
+            | manager::Request::StageBody { .. }
+            | manager::Request::ShowProducer { .. }
+            | manager::Request::ReceiveAt { .. }
+            | manager::Request::Cancel { .. }
+            | manager::Request::TakeIn { .. }
+            | manager::Request::ReturnGroup { .. }
+            | manager::Request::DiscardGroup { .. }
+            | manager::Request::PeekDeadLettersOf { .. }
+            | manager::Request::OpenExclusive { .. }
+            | manager::Request::CloseExclusive { .. }
+            | manager::Request::Start { .. }
+            | manager::Request::End { .. }
+            | manager::Request::Prepare { .. }
+            | manager::Request::Commit { .. }
+            | manager::Request::Forget { .. }
+            | manager::Request::Rollback { .. }
+            | manager::Request::ReturnDeadLetters { .. } => ResponseSize::Small,
+        },
+        Request::Coordinator(request) => match request {
+            coordinator::Request::ListTransactions { .. } | coordinator::Request::ListResources => ResponseSize::List,
+            coordinator::Request::Begin { .. }
+            | coordinator::Request::Enlist { .. }
+            | coordinator::Request::Commit { .. }
+            | coordinator::Request::Report { .. }
+            | coordinator::Request::Rollback { .. }
+            | coordinator::Request::Outcome { .. }
+            | coordinator::Request::AddResource { .. }
+            | coordinator::Request::RemoveResource { .. }
+            | coordinator::Request::Adopt { .. }
+            | coordinator::Request::ShowTransaction { .. }
+            | coordinator::Request::Resolve { .. }
+            | coordinator::Request::Forget { .. } => ResponseSize::Small,
+        },
+        Request::Access(request) => match request {
+            access::Request::ListMembers | access::Request::ShowRights { .. } => ResponseSize::List,
+            access::Request::Add { .. }
+            | access::Request::Remove { .. }
+            | access::Request::Join { .. }
+            | access::Request::Leave { .. }
+            | access::Request::AddKey { .. }
+            | access::Request::RemoveKey { .. }
+            | access::Request::BindCertificate { .. }
+            | access::Request::Grant { .. }
+            | access::Request::SetOwner { .. }
+            | access::Request::May { .. } => ResponseSize::Small,
+        },
+        Request::Remote(request) => match request {
+            RemoteRequest::List => ResponseSize::List,
+            RemoteRequest::Attach { .. }
+            | RemoteRequest::TakeIn(_)
+            | RemoteRequest::Add { .. }
+            | RemoteRequest::Remove { .. }
+            | RemoteRequest::Pause { .. }
+            | RemoteRequest::Retry { .. }
+            | RemoteRequest::Adopt { .. }
+            | RemoteRequest::TakeBack { .. } => ResponseSize::Small,
+        },
+        Request::BeginReceive { .. } => ResponseSize::Message,
+        Request::Recover { .. } | Request::ListForeign { .. } => ResponseSize::List,
+        Request::Participant(_)
+        | Request::SendCommit { .. }
+        | Request::ReportAhead { .. }
+        | Request::Rollback { .. }
+        | Request::Attach { .. } => ResponseSize::Small,
+    }
+}
+
+/// Whether the request uses state that ends with its session: a transaction, a staged body, an exclusive reader, the order
+/// of pipelined sends, a capacity reservation or the attachment of a remote. A unary call has no session.
+pub fn requires_session(request: &Request) -> bool {
+    match request {
+        Request::Queue(request) => match request {
+            manager::Request::Start { .. }
+            | manager::Request::StageBody { .. }
+            | manager::Request::SendInLine { .. }
+            | manager::Request::AskRoom { .. }
+            | manager::Request::OpenExclusive { .. }
+            | manager::Request::CloseExclusive { .. } => true,
+            manager::Request::CreateQueue { .. }
+            | manager::Request::SetQueue { .. }
+            | manager::Request::DeleteQueue { .. }
+            | manager::Request::Purge { .. }
+            | manager::Request::MoveQueue { .. }
+            | manager::Request::MoveReceived { .. }
+            | manager::Request::ListQueues
+            | manager::Request::FindQueues(_)
+            | manager::Request::ShowQueue { .. }
+            | manager::Request::SendOnce { .. }
+            | manager::Request::Send { .. }
+            | manager::Request::ShowProducer { .. }
+            | manager::Request::Receive { .. }
+            | manager::Request::ReceiveAt { .. }
+            | manager::Request::Cancel { .. }
+            | manager::Request::Peek { .. }
+            | manager::Request::PeekBack { .. }
+            | manager::Request::TakeIn { .. }
+            | manager::Request::ListGroups
+            | manager::Request::ReturnGroup { .. }
+            | manager::Request::DiscardGroup { .. }
+            | manager::Request::PeekDeadLettersOf { .. }
+            | manager::Request::ReadBody { .. }
+            | manager::Request::End { .. }
+            | manager::Request::Prepare { .. }
+            | manager::Request::Commit { .. }
+            | manager::Request::Forget { .. }
+            | manager::Request::Rollback { .. }
+            | manager::Request::Recover { .. }
+            | manager::Request::ShowDeadLetter { .. }
+            | manager::Request::ReturnDeadLetters { .. } => false,
+        },
+        Request::Coordinator(request) => match request {
+            coordinator::Request::Begin { .. } => true,
+            coordinator::Request::Enlist { .. }
+            | coordinator::Request::Commit { .. }
+            | coordinator::Request::Report { .. }
+            | coordinator::Request::Rollback { .. }
+            | coordinator::Request::Outcome { .. }
+            | coordinator::Request::AddResource { .. }
+            | coordinator::Request::RemoveResource { .. }
+            | coordinator::Request::Adopt { .. }
+            | coordinator::Request::ListResources
+            | coordinator::Request::ListTransactions { .. }
+            | coordinator::Request::ShowTransaction { .. }
+            | coordinator::Request::Resolve { .. }
+            | coordinator::Request::Forget { .. } => false,
+        },
+        Request::Remote(request) => match request {
+            RemoteRequest::Attach { .. } | RemoteRequest::TakeIn(_) => true,
+            RemoteRequest::List
+            | RemoteRequest::Add { .. }
+            | RemoteRequest::Remove { .. }
+            | RemoteRequest::Pause { .. }
+            | RemoteRequest::Retry { .. }
+            | RemoteRequest::Adopt { .. }
+            | RemoteRequest::TakeBack { .. } => false,
+        },
+        Request::BeginReceive { .. } => true,
+        Request::Participant(_)
+        | Request::Access(_)
+        | Request::SendCommit { .. }
+        | Request::ReportAhead { .. }
+        | Request::Rollback { .. }
+        | Request::Attach { .. }
+        | Request::Recover { .. }
+        | Request::ListForeign { .. } => false,
+    }
+}
+
+/// Whether only a queue manager serves the request. A standalone coordinator has no foreign branches, but it serves
+/// [`Request::ListForeign`] and returns an empty list.
+#[inline]
+pub fn requires_queue_manager(request: &Request) -> bool {
+    match request {
+        Request::Queue(_)
+        | Request::Participant(_)
+        | Request::BeginReceive { .. }
+        | Request::SendCommit { .. }
+        | Request::Attach { .. }
+        | Request::Remote(_)
+        | Request::Recover { .. } => true,
+        Request::Coordinator(_)
+        | Request::Access(_)
+        | Request::ReportAhead { .. }
+        | Request::Rollback { .. }
+        | Request::ListForeign { .. } => false,
+    }
+}
