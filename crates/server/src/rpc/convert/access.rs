@@ -61,7 +61,7 @@ fn users(names: &[String]) -> Result<Vec<UserName>, Malformed> {
     names.iter().map(|name| user(name)).collect()
 }
 
-pub fn of_access(answer: Answer) -> Wire {
+pub fn encode_response(answer: Answer) -> Wire {
     match answer {
         Answer::Done => Wire::Done(v1::Done::default()),
         Answer::Members(members) => Wire::Users(v1::Users { users: members.into_iter().map(member).collect() }),
@@ -88,7 +88,7 @@ fn line(RightsView { name, rights, owns }: RightsView) -> v1::RightsLine {
     v1::RightsLine { name: name.as_str().to_owned(), rights: rights.0, is_owner: owns }
 }
 
-pub fn code_of_access(refused: &Refused) -> Code {
+pub fn refusal_code(refused: &Refused) -> Code {
     match refused {
         Refused::Unknown { .. } | Refused::Gone | Refused::UnknownKey => Code::NotFound,
         Refused::TooMany { .. } => Code::TooMuch,

@@ -1,13 +1,27 @@
-//! Between the wire and the machine: requests in, answers and refusals out. Input from clients is checked here.
+//! Converts between the protobuf messages and the state machine's types, and validates client input.
+//!
+//! `request`, `response` and `refusal` each have a flat, exhaustive match. The conversions that they call are in one
+//! module per feature, such as `sending` or `dead_letters`. `older` translates responses for clients with an older wire
+//! version.
 
 mod access;
-mod answer;
+mod branches;
+mod dead_letters;
 mod older;
+mod queues;
+mod receiving;
 mod refusal;
-mod remote;
+mod remotes;
 mod request;
+mod resources;
+mod response;
+mod sending;
+mod transactions;
 
-pub use answer::reply;
 pub use older::{OLDEST, for_version};
 pub use refusal::{malformed, refusal, refused, stopping};
 pub use request::{Asked, request};
+pub use response::reply;
+
+/// The maximum number of transactions or branches in one page of a list.
+const PAGE_MAX: usize = 1000;

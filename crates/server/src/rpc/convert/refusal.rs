@@ -1,20 +1,19 @@
 //! Refusals to the wire: a code for programs, and a text for people that names the thing, the reason and the remedy.
 
-use handfast_coordinator as coordinator;
 use handfast_queue as queue;
 use handfast_queue::manager;
 use handfast_state_machine::Refusal;
 use handfast_wire::v1::refusal::Code;
 use handfast_wire::{Malformed, v1};
 
-use super::access::code_of_access;
+use super::{access, transactions};
 
 /// A refusal by the machine.
 pub fn refusal(refusal: &Refusal) -> v1::Reply {
     let code = match refusal {
-        Refusal::Queue(refused) => of_request(refused),
-        Refusal::Coordinator(refused) => of_coordinator(refused),
-        Refusal::Access(refused) => code_of_access(refused),
+        Refusal::Queue(refused) => queue_refusal_code(refused),
+        Refusal::Coordinator(refused) => transactions::refusal_code(refused),
+        Refusal::Access(refused) => access::refusal_code(refused),
         Refusal::Denied(_) | Refusal::OtherUsers | Refusal::NoUser => Code::AccessDenied,
         Refusal::NotLeader => Code::NotLeader,
         Refusal::OwnCoordinator | Refusal::ReservedXid { .. } => Code::Invalid,
@@ -48,7 +47,7 @@ fn answer(code: Code, text: String, expected: u64) -> v1::Reply {
     v1::Reply { answer: Some(v1::reply::Answer::Refusal(refusal)) }
 }
 
-fn of_request(refused: &manager::RequestRefused) -> Code {
+fn queue_refusal_code(refused: &manager::RequestRefused) -> Code {
     use manager::RequestRefused;
     match refused {
         RequestRefused::QueueNotFound { .. } | RequestRefused::PartUnused { .. } => Code::QueueNotFound,
@@ -99,12 +98,12 @@ fn of_request(refused: &manager::RequestRefused) -> Code {
         RequestRefused::DeadLetterNotFound { .. } | RequestRefused::GroupNotFound { .. } => Code::NotFound,
         RequestRefused::DeadLetterLocked { .. } => Code::SharingViolation,
         RequestRefused::OriginGone { .. } => Code::QueueNotFound,
-        RequestRefused::Refused(refused) => of_queue(refused),
+        RequestRefused::Refused(refused) => queue_command_refusal_code(refused),
         RequestRefused::Unknown => Code::Unknown,
     }
 }
 
-fn of_queue(refused: &queue::Refused) -> Code {
+fn queue_command_refusal_code(refused: &queue::Refused) -> Code {
     use queue::Refused;
     match refused {
         Refused::QueueExists { .. } => Code::QueueExists,
@@ -124,48 +123,5 @@ fn of_queue(refused: &queue::Refused) -> Code {
         Refused::DeadLetterGone { .. } => Code::NotFound,
         Refused::IdUsed { .. } => Code::IdUsed,
         Refused::StageFull { .. } => Code::TooLarge,
-    }
-}
-
-fn of_coordinator(refused: &coordinator::RequestRefused) -> Code {
-    use coordinator::RequestRefused;
-    match refused {
-        RequestRefused::NotActive { .. } | RequestRefused::OtherSession { .. } => Code::TransactionNotActive,
-        RequestRefused::RolledBack { .. } => Code::RolledBack,
-        RequestRefused::CommitUnderWay { .. } => Code::CommitUnderWay,
-        RequestRefused::UnknownResource { .. } => Code::NotFound,
-        RequestRefused::NotAttached { .. }
-        | RequestRefused::Ahead { .. }
-        | RequestRefused::BeingChanged { .. }
-        | RequestRefused::OtherResource { .. }
-        | RequestRefused::Overtaken { .. } => Code::Resource,
-        RequestRefused::SecondLastResource { .. }
-        | RequestRefused::NotPrepared { .. }
-        | RequestRefused::NotEnlisted { .. }
-        | RequestRefused::NotDelegated { .. }
-        | RequestRefused::NotInDoubt { .. } => Code::Invalid,
-        RequestRefused::TooManyBranches { .. } | RequestRefused::TextTooLong { .. } => Code::TooLarge,
-        RequestRefused::TooManyTransactions { .. } | RequestRefused::TooManyWaiting { .. } => Code::TooMuch,
-        RequestRefused::DatabaseDisagrees { .. } => Code::DatabaseDisagrees,
-        RequestRefused::DatabaseSilent { .. } => Code::Resource,
-        RequestRefused::Refused(refused) => of_coordinators_state(refused),
-        RequestRefused::Unknown => Code::Unknown,
-    }
-}
-
-fn of_coordinators_state(refused: &coordinator::Refused) -> Code {
-    use coordinator::Refused;
-    match refused {
-        Refused::UnknownResource { .. } | Refused::UnknownTransaction { .. } => Code::NotFound,
-        Refused::ResourceInDoubt { .. } => Code::InDoubt,
-        Refused::TooManyResources { .. }
-        | Refused::OtherwiseDecided { .. }
-        | Refused::EpochEnded { .. }
-        | Refused::NothingToForget { .. }
-        | Refused::Undecided { .. }
-        | Refused::UnknownBranch { .. }
-        | Refused::TooManyBranches { .. }
-        | Refused::NoSpace { .. }
-        | Refused::LocalBranch { .. } => Code::Invalid,
     }
 }

@@ -3,58 +3,53 @@
 use std::time::Duration;
 
 use handfast_coordinator::Identity;
-use handfast_protocol::{CoordinatorId, DeliveryPlace, Incarnation, MessageId, QueueName, RemoteName, RemoteNameError};
+use handfast_protocol::{CoordinatorId, DeliveryPlace, Incarnation, MessageId, QueueName, RemoteName};
 use handfast_queue::manager::{Incoming, IncomingBundle, IncomingMessage, Taken};
-use handfast_state_machine::{Approach, Attached, RemoteAnswer, RemoteRequest, RemoteView, Request};
+use handfast_state_machine::{Approach, Attached, RemoteAnswer, RemoteRequest, RemoteView};
 use handfast_wire::v1::change_remote::Change;
 use handfast_wire::v1::reply::Answer as Wire;
-use handfast_wire::v1::request::Ask;
 use handfast_wire::v1::{attach_source, source_attached};
 use handfast_wire::{Malformed, v1};
 use uuid::Uuid;
 
-use super::request::content_of;
+use super::sending::content_of;
 use crate::check_remote_address;
 
-/// A request of this kind, or the frame back.
-pub fn request(ask: Ask) -> Result<Result<Request, Ask>, Malformed> {
-    let request = match ask {
-        Ask::AttachSource(attach) => {
-            let approach = match attach.approach() {
-                attach_source::Approach::First => Approach::First,
-                attach_source::Approach::Again => Approach::Again,
-                attach_source::Approach::Adopt => Approach::Adopt,
-            };
-            let coordinator = CoordinatorId(uuid(&attach.manager_id)?);
-            let visitor = Identity { coordinator, incarnation: Incarnation(attach.incarnation), epoch: attach.epoch };
-            RemoteRequest::Attach { visitor, approach }
-        }
-        Ask::Deliver(deliver) => RemoteRequest::TakeIn(Box::new(incoming(deliver)?)),
-        Ask::AddRemote(add) => {
-            check_remote_address(&add.address).map_err(Malformed::RemoteAddress)?;
-            RemoteRequest::Add { name: name(add.name)?, address: add.address }
-        }
-        Ask::RemoveRemote(remove) => RemoteRequest::Remove { name: name(remove.name)? },
-        Ask::ListRemotes(_) => RemoteRequest::List,
-        Ask::ChangeRemote(change) => {
-            let what = change.change();
-            let name = name(change.name)?;
-            match what {
-                Change::Unspecified => return Err(Malformed::Missing("change")),
-                Change::Pause => RemoteRequest::Pause { name, paused: true },
-                Change::Resume => RemoteRequest::Pause { name, paused: false },
-                Change::Retry => RemoteRequest::Retry { name },
-                Change::Adopt => RemoteRequest::Adopt { name },
-                Change::TakeBack => RemoteRequest::TakeBack { name },
-            }
-        }
-        other => return Ok(Err(other)),
+pub fn attach(wire: &v1::AttachSource) -> Result<RemoteRequest, Malformed> {
+    let approach = match wire.approach() {
+        attach_source::Approach::First => Approach::First,
+        attach_source::Approach::Again => Approach::Again,
+        attach_source::Approach::Adopt => Approach::Adopt,
     };
-    Ok(Ok(Request::Remote(request)))
+    let coordinator = CoordinatorId(uuid(&wire.manager_id)?);
+    let visitor = Identity { coordinator, incarnation: Incarnation(wire.incarnation), epoch: wire.epoch };
+    Ok(RemoteRequest::Attach { visitor, approach })
 }
 
-fn name(name: String) -> Result<RemoteName, RemoteNameError> {
-    RemoteName::new(name)
+pub fn deliver(wire: v1::Deliver) -> Result<RemoteRequest, Malformed> {
+    Ok(RemoteRequest::TakeIn(Box::new(incoming(wire)?)))
+}
+
+pub fn add(wire: v1::AddRemote) -> Result<RemoteRequest, Malformed> {
+    check_remote_address(&wire.address).map_err(Malformed::RemoteAddress)?;
+    Ok(RemoteRequest::Add { name: RemoteName::new(wire.name)?, address: wire.address })
+}
+
+pub fn remove(wire: v1::RemoveRemote) -> Result<RemoteRequest, Malformed> {
+    Ok(RemoteRequest::Remove { name: RemoteName::new(wire.name)? })
+}
+
+pub fn change(wire: v1::ChangeRemote) -> Result<RemoteRequest, Malformed> {
+    let change = wire.change();
+    let name = RemoteName::new(wire.name)?;
+    Ok(match change {
+        Change::Unspecified => return Err(Malformed::Missing("change")),
+        Change::Pause => RemoteRequest::Pause { name, paused: true },
+        Change::Resume => RemoteRequest::Pause { name, paused: false },
+        Change::Retry => RemoteRequest::Retry { name },
+        Change::Adopt => RemoteRequest::Adopt { name },
+        Change::TakeBack => RemoteRequest::TakeBack { name },
+    })
 }
 
 fn uuid(bytes: &[u8]) -> Result<Uuid, Malformed> {
@@ -96,7 +91,7 @@ fn incoming(wire: v1::Deliver) -> Result<Incoming, Malformed> {
 }
 
 /// The answer to a queue manager that attaches. Resources are attached over another service.
-pub fn attached(attached: Attached) -> Wire {
+pub fn encode_attached(attached: Attached) -> Wire {
     use source_attached::Result;
     let result = match attached {
         Attached::Recorded => Result::Recorded,
@@ -107,7 +102,7 @@ pub fn attached(attached: Attached) -> Wire {
     Wire::SourceAttached(v1::SourceAttached { result: result.into() })
 }
 
-pub fn delivered(Taken { arrived, waits }: Taken) -> Wire {
+pub fn encode_delivered(Taken { arrived, waits }: Taken) -> Wire {
     let refused = arrived.refused.into_iter().map(|refused| v1::BundleRefused {
         bundle: refused.bundle,
         reason: refused.refusal.reason.as_str().to_owned(),
@@ -122,7 +117,7 @@ pub fn delivered(Taken { arrived, waits }: Taken) -> Wire {
     })
 }
 
-pub fn answer(answer: RemoteAnswer) -> Wire {
+pub fn encode_response(answer: RemoteAnswer) -> Wire {
     match answer {
         RemoteAnswer::Done => Wire::Done(v1::Done::default()),
         RemoteAnswer::Remotes(views) => Wire::Remotes(v1::Remotes { remotes: views.into_iter().map(state).collect() }),

@@ -1,0 +1,38 @@
+//! Dead letters and their groups.
+
+use handfast_protocol::{MessageId, QueueName};
+use handfast_queue::state::DeadLetterGroup;
+use handfast_queue::{GroupId, manager};
+use handfast_wire::{Malformed, v1};
+
+pub fn show(wire: &v1::ShowDeadLetter) -> Result<manager::Request, Malformed> {
+    Ok(manager::Request::ShowDeadLetter { id: wire.id.parse()? })
+}
+
+pub fn return_to_queue(wire: v1::ReturnDeadLetters) -> Result<manager::Request, Malformed> {
+    Ok(manager::Request::ReturnDeadLetters {
+        ids: wire.ids.iter().map(|id| id.parse::<MessageId>()).collect::<Result<_, _>>()?,
+        to: wire.to.map(QueueName::new).transpose()?,
+    })
+}
+
+pub fn end_group(wire: v1::EndDeadLetterGroup) -> Result<manager::Request, Malformed> {
+    let group = GroupId::of_text(&wire.group).ok_or(Malformed::Group(wire.group))?;
+    Ok(match wire.discard {
+        true => manager::Request::DiscardGroup { group },
+        false => manager::Request::ReturnGroup { group, to: wire.to.map(QueueName::new).transpose()? },
+    })
+}
+
+pub fn encode_group((id, group, rests_in): (GroupId, DeadLetterGroup, QueueName)) -> v1::DeadLetterGroup {
+    v1::DeadLetterGroup {
+        group: id.to_string(),
+        queue: group.queue.as_str().to_owned(),
+        reason: group.reason.as_str().to_owned(),
+        error: group.error,
+        messages: group.letters,
+        first_at_ms: group.first_at.0,
+        last_at_ms: group.last_at.0,
+        rests_in: rests_in.to_string(),
+    }
+}

@@ -1,0 +1,72 @@
+//! Queue administration: creating, configuring, purging, moving and listing queues.
+
+use std::sync::Arc;
+
+use handfast_protocol::{QueueName, Timestamp};
+use handfast_queue::SettingsInForce;
+use handfast_queue::manager::{self, QueueView};
+use handfast_wire::{Malformed, v1};
+
+pub fn create(wire: v1::CreateQueue) -> Result<manager::Request, Malformed> {
+    Ok(manager::Request::CreateQueue { name: QueueName::new(wire.name)?, settings: Arc::new(settings(wire.settings)) })
+}
+
+fn settings(wire: Option<v1::QueueSettings>) -> SettingsInForce {
+    let (default, wire) = (SettingsInForce::default(), wire.unwrap_or_default());
+    let max_attempts = wire.max_attempts.unwrap_or(default.max_attempts);
+    SettingsInForce::allowing(max_attempts, wire.max_abandoned.unwrap_or(default.max_abandoned))
+}
+
+pub fn set(wire: v1::SetQueue) -> Result<manager::Request, Malformed> {
+    let (name, changes) = (QueueName::new(wire.name)?, v1::Setting::read(&wire.settings)?);
+    if !wire.create {
+        return Ok(manager::Request::SetQueue { name, changes });
+    }
+    let default = SettingsInForce::default();
+    let settings = Arc::new(default.changed(&changes.completed(&default))?);
+    Ok(manager::Request::CreateQueue { name, settings })
+}
+
+pub fn delete(wire: v1::DeleteQueue) -> Result<manager::Request, Malformed> {
+    Ok(manager::Request::DeleteQueue { name: QueueName::new(wire.name)?, discard: wire.discard, journal: wire.journal })
+}
+
+pub fn purge(wire: v1::PurgeQueue) -> Result<manager::Request, Malformed> {
+    Ok(manager::Request::Purge { name: QueueName::to_read(wire.name)?, to_dead_letter: wire.to_dead_letter })
+}
+
+pub fn show(wire: v1::ShowQueue) -> Result<manager::Request, Malformed> {
+    Ok(manager::Request::ShowQueue { name: QueueName::to_read(wire.name)? })
+}
+
+pub fn move_messages(wire: v1::MoveQueue) -> Result<manager::Request, Malformed> {
+    Ok(manager::Request::MoveQueue {
+        name: QueueName::to_read(wire.name)?,
+        to: QueueName::new(wire.to)?,
+        count: wire.count,
+        since: wire.since_ms.map(Timestamp),
+        before: wire.before_ms.map(Timestamp),
+    })
+}
+
+pub fn encode_queue(view: &QueueView) -> v1::Queue {
+    v1::Queue {
+        name: view.name.as_str().to_owned(),
+        messages: view.messages,
+        bytes: view.bytes,
+        locked: view.locked,
+        in_doubt: view.in_doubt,
+        max_attempts: view.settings.max_attempts,
+        max_abandoned: view.settings.max_abandoned,
+        created_at_ms: view.created_at.0,
+        waiting_receives: view.waiting_receives,
+        exclusive_reader: view.exclusive_reader,
+        settings: v1::Setting::all(&view.settings.differences()),
+        modified_at_ms: view.modified_at.0,
+        arrived: view.arrived,
+        oldest_at_ms: view.oldest.map(|at| at.0),
+        full: view.full,
+        scheduled: view.scheduled,
+        journaled: view.journaled,
+    }
+}

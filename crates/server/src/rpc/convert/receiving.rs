@@ -1,0 +1,125 @@
+//! Receiving: receives, peeks, body parts, exclusive readers and moves of received messages.
+
+use std::time::Duration;
+
+use handfast_protocol::limits::{CHUNK_BYTES_MAX, ERROR_TEXT_BYTES_MAX};
+use handfast_protocol::{MessageId, QueueName};
+use handfast_queue::manager::{self, Received, Way};
+use handfast_queue::{BodyId, MessageKey, QueueId};
+use handfast_state_machine::Request;
+use handfast_wire::{Malformed, v1};
+
+use super::branches::{required_transaction, transaction};
+
+/// The maximum number of messages that one peek returns.
+const PEEK_MAX: usize = 1000;
+
+pub fn receive(wire: v1::Receive) -> Result<Request, Malformed> {
+    let v1::Receive { transaction: within, begin, queue, wait_ms } = wire;
+    let wait = Duration::from_millis(wait_ms);
+    Ok(match begin {
+        None => Request::Queue(manager::Request::Receive {
+            xid: transaction(within)?,
+            queue: QueueName::to_read(queue)?,
+            wait,
+        }),
+        Some(_) if within.is_some() => return Err(Malformed::BeginInTransaction),
+        Some(begin) => Request::BeginReceive {
+            timeout: Duration::from_millis(begin.timeout_ms),
+            queue: QueueName::to_read(queue)?,
+            wait,
+        },
+    })
+}
+
+pub fn receive_at(wire: v1::ReceiveAt) -> Result<manager::Request, Malformed> {
+    let MessageKey { band, sequence, .. } = message_key(wire.place.ok_or(Malformed::Missing("place"))?);
+    let xid = required_transaction(wire.transaction)?;
+    Ok(manager::Request::ReceiveAt { xid, queue: QueueName::to_read(wire.queue)?, place: (band, sequence) })
+}
+
+pub fn peek(wire: v1::Peek) -> Result<manager::Request, Malformed> {
+    Ok(manager::Request::Peek {
+        queue: QueueName::to_read(wire.queue)?,
+        after: wire.after.map(message_key),
+        limit: (wire.limit as usize).min(PEEK_MAX),
+        body_bytes: (wire.body_bytes as usize).min(CHUNK_BYTES_MAX),
+        held: wire.held,
+    })
+}
+
+pub fn peek_back(wire: v1::PeekBack) -> Result<manager::Request, Malformed> {
+    let MessageKey { band, sequence, .. } = message_key(wire.before.ok_or(Malformed::Missing("before"))?);
+    Ok(manager::Request::PeekBack {
+        queue: QueueName::to_read(wire.queue)?,
+        before: (band, sequence),
+        limit: (wire.limit as usize).min(PEEK_MAX),
+        body_bytes: (wire.body_bytes as usize).min(CHUNK_BYTES_MAX),
+        held: wire.held,
+    })
+}
+
+pub fn read_body(wire: v1::ReadBody) -> manager::Request {
+    manager::Request::ReadBody { body: BodyId(wire.body), part: wire.part }
+}
+
+pub fn open_exclusive(wire: v1::OpenExclusive) -> Result<manager::Request, Malformed> {
+    Ok(manager::Request::OpenExclusive {
+        queue: QueueName::new(wire.queue)?,
+        wait: Duration::from_millis(wire.wait_ms),
+    })
+}
+
+pub fn close_exclusive(wire: v1::CloseExclusive) -> Result<manager::Request, Malformed> {
+    Ok(manager::Request::CloseExclusive { queue: QueueName::new(wire.queue)? })
+}
+
+pub fn move_received(wire: v1::MoveMessage) -> Result<manager::Request, Malformed> {
+    use v1::move_message::To;
+    let xid = required_transaction(wire.transaction)?;
+    let (id, from) = (wire.id.parse::<MessageId>()?, message_key(wire.key.ok_or(Malformed::Missing("key"))?));
+    let way = match wire.to.ok_or(Malformed::Missing("to"))? {
+        To::Queue(queue) => Way::To(QueueName::new(queue)?),
+        To::Rejected(mut error) => {
+            error.truncate(error.floor_char_boundary(ERROR_TEXT_BYTES_MAX));
+            Way::Rejected(error)
+        }
+    };
+    Ok(manager::Request::MoveReceived { xid, id, from, way })
+}
+
+fn message_key(wire: v1::MessageKey) -> MessageKey {
+    let band = u8::try_from(wire.band).unwrap_or(u8::MAX);
+    MessageKey { queue: QueueId(wire.queue), band, sequence: wire.sequence }
+}
+
+pub fn encode_received(received: Received) -> v1::Received {
+    let Received { key, queue, message, apart, held_by, deliver_at, journaled } = received;
+    let (received_at_ms, transaction) =
+        journaled.map(|(at, transaction)| (Some(at.0), transaction)).unwrap_or_default();
+    let length = apart.map_or(message.body.len() as u64, |(_, length)| length);
+    v1::Received {
+        // Also for a message in a part, because released clients know no parts.
+        queue: queue.whole().as_str().to_owned(),
+        id: message.id.to_string(),
+        key: Some(encode_key(key)),
+        properties: Some(message.properties.into()),
+        body: message.body,
+        apart_body: apart.map_or(0, |(body, _)| body.0),
+        body_length: length,
+        attempts: message.attempts,
+        abandoned: message.abandoned,
+        sent_at_ms: message.sent_at.0,
+        arrived_at_ms: message.arrived_at.0,
+        dead_letter: message.dead_letter.map(v1::DeadLetter::from),
+        begun: None,
+        held_by: held_by.map(|xid| xid.to_string()).unwrap_or_default(),
+        deliver_at_ms: deliver_at.map(|at| at.0),
+        received_at_ms,
+        transaction,
+    }
+}
+
+fn encode_key(key: MessageKey) -> v1::MessageKey {
+    v1::MessageKey { queue: key.queue.0, band: u32::from(key.band), sequence: key.sequence }
+}

@@ -1,0 +1,33 @@
+//! Registration of the databases and services that take part in transactions.
+
+use handfast_coordinator as coordinator;
+use handfast_protocol::ResourceName;
+use handfast_wire::{Malformed, v1};
+
+use super::Asked;
+
+pub fn add(wire: v1::AddResource) -> Result<Asked, Malformed> {
+    let (name, kind) = (ResourceName::new(wire.name)?, wire.kind.parse()?);
+    Ok(Asked::AddResource { name, kind, address: wire.address, foreign_keys: wire.foreign_keys })
+}
+
+pub fn test(wire: v1::TestResource) -> Result<Asked, Malformed> {
+    Ok(Asked::TestResource { name: ResourceName::new(wire.name)? })
+}
+
+pub fn remove(wire: v1::RemoveResource) -> Result<coordinator::Request, Malformed> {
+    Ok(coordinator::Request::RemoveResource { name: ResourceName::new(wire.name)? })
+}
+
+pub fn adopt(wire: v1::AdoptResource) -> Result<coordinator::Request, Malformed> {
+    Ok(coordinator::Request::Adopt { name: ResourceName::new(wire.name)? })
+}
+
+pub fn encode_resource(view: coordinator::ResourceView) -> v1::ResourceState {
+    v1::ResourceState {
+        resource: Some((&view.resource).into()),
+        attached: view.attached,
+        problem: view.problem.unwrap_or_default(),
+        in_doubt: view.in_doubt,
+    }
+}

@@ -1,0 +1,88 @@
+//! Sending: messages, staged bodies, producers and capacity reservations.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use handfast_protocol::limits::CHUNK_BYTES_MAX;
+use handfast_protocol::{MessageId, MessageInvalid, ProducerName, ProducerSequence, Properties, QueueName, Timestamp};
+use handfast_queue::manager::{self, Deliver, NewBody, NewMessage};
+use handfast_queue::{BodyId, Load};
+use handfast_wire::{Malformed, v1};
+
+use super::branches::{required_transaction, transaction};
+
+pub fn send(wire: v1::Send) -> Result<manager::Request, Malformed> {
+    let v1::Send { transaction: by, producer, messages, line, once } = wire;
+    let messages = new_messages(messages)?;
+    if !once.is_empty() {
+        if by.is_some() || producer.is_some() {
+            return Err(Malformed::OnceInTransaction);
+        }
+        let id = ProducerName::new(once).map_err(|invalid| Malformed::Once(invalid.0))?;
+        return Ok(manager::Request::SendOnce { id, messages });
+    }
+    if by.is_none() && producer.is_none() && line > 0 {
+        return Ok(manager::Request::SendInLine { line, messages });
+    }
+    let producer = producer.map(ProducerSequence::try_from).transpose()?;
+    Ok(manager::Request::Send { xid: transaction(by)?, producer, messages })
+}
+
+pub fn stage_body(wire: v1::StageBody) -> Result<manager::Request, Malformed> {
+    Ok(manager::Request::StageBody { body: (wire.body != 0).then_some(BodyId(wire.body)), bytes: chunk(wire.bytes)? })
+}
+
+pub fn show_producer(wire: v1::ShowProducer) -> Result<manager::Request, Malformed> {
+    Ok(manager::Request::ShowProducer { producer: ProducerName::new(wire.producer)? })
+}
+
+pub fn reserve(wire: v1::AskRoom) -> Result<manager::Request, Malformed> {
+    Ok(manager::Request::AskRoom {
+        queue: QueueName::new(wire.queue)?,
+        load: Load { messages: wire.messages, bytes: wire.bytes },
+        wait: Duration::from_millis(wire.wait_ms),
+    })
+}
+
+pub fn cancel(wire: v1::CancelMessage) -> Result<manager::Request, Malformed> {
+    Ok(manager::Request::Cancel {
+        xid: required_transaction(wire.transaction)?,
+        queue: QueueName::new(wire.queue)?,
+        id: wire.id.parse::<MessageId>()?,
+    })
+}
+
+pub fn new_messages(wire: Vec<v1::NewMessage>) -> Result<Vec<NewMessage>, Malformed> {
+    wire.into_iter().map(new_message).collect()
+}
+
+fn new_message(mut wire: v1::NewMessage) -> Result<NewMessage, Malformed> {
+    use v1::new_message::Deliver as When;
+    let queue = QueueName::new(std::mem::take(&mut wire.queue))?;
+    let deliver = wire.deliver.take().map(|when| match when {
+        When::DeliverAfterMs(millis) => Deliver::After(Duration::from_millis(millis)),
+        When::DeliverAtMs(millis) => Deliver::At(Timestamp(millis)),
+    });
+    let (properties, body) = content_of(wire)?;
+    Ok(NewMessage { queue, properties, body, deliver })
+}
+
+/// All but its queue and its time of delivery.
+pub fn content_of(wire: v1::NewMessage) -> Result<(Properties, NewBody), Malformed> {
+    use v1::new_message::Content;
+    let body = match wire.content {
+        None => NewBody::Inline(Bytes::new()),
+        Some(Content::Body(bytes)) => NewBody::Inline(chunk(bytes)?),
+        Some(Content::StagedBody(body)) => NewBody::Staged(BodyId(body)),
+    };
+    let properties = Properties::try_from(wire.properties.unwrap_or_default())?;
+    Ok((properties, body))
+}
+
+/// Larger bodies come in parts (D11).
+fn chunk(bytes: Bytes) -> Result<Bytes, Malformed> {
+    if bytes.len() > CHUNK_BYTES_MAX {
+        return Err(MessageInvalid::BodyTooLong { bytes: bytes.len() }.into());
+    }
+    Ok(bytes)
+}

@@ -1,0 +1,255 @@
+//! Transactions of the coordinator: their requests, responses and refusal codes.
+
+use std::time::Duration;
+
+use handfast_coordinator::{self as coordinator, KnownOutcome, Remembered, TransactionState, Votes};
+use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
+use handfast_state_machine::{ForeignBranch, Request};
+use handfast_wire::v1::refusal::Code;
+use handfast_wire::v1::reply::Answer as Wire;
+use handfast_wire::{Malformed, v1};
+
+use super::branches::blame;
+use super::sending::new_messages;
+use super::{PAGE_MAX, resources};
+
+pub fn begin(wire: v1::Begin) -> coordinator::Request {
+    coordinator::Request::Begin { timeout: Duration::from_millis(wire.timeout_ms) }
+}
+
+pub fn enlist(wire: v1::Enlist) -> Result<coordinator::Request, Malformed> {
+    Ok(coordinator::Request::Enlist { id: wire.gtrid.parse()?, resource: ResourceName::new(wire.resource)? })
+}
+
+pub fn commit(wire: v1::Commit) -> Result<Request, Malformed> {
+    let (id, votes) = (wire.gtrid.parse()?, votes(wire.prepared, wire.joining)?);
+    if wire.messages.is_empty() {
+        return Ok(Request::Coordinator(coordinator::Request::Commit { id, votes }));
+    }
+    Ok(Request::SendCommit { id, votes, messages: new_messages(wire.messages)? })
+}
+
+fn votes(prepared: Vec<String>, joining: Option<v1::Resource>) -> Result<Votes, Malformed> {
+    let prepared = prepared.into_iter().map(ResourceName::new).collect::<Result<_, _>>()?;
+    Ok(Votes { prepared, joining: joining.map(remembered).transpose()? })
+}
+
+fn remembered(wire: v1::Resource) -> Result<Remembered, Malformed> {
+    let knows_settings = wire.foreign_keys.is_some();
+    Ok(Remembered { resource: wire.try_into()?, knows_settings })
+}
+
+pub fn report_outcome(wire: &v1::ReportOutcome) -> Result<Request, Malformed> {
+    let id = wire.gtrid.parse()?;
+    if wire.committed && wire.ahead {
+        return Ok(Request::ReportAhead { id });
+    }
+    let report = if wire.committed { coordinator::Report::Committed } else { coordinator::Report::Uncertain };
+    Ok(Request::Coordinator(coordinator::Request::Report { id, report }))
+}
+
+pub fn rollback(wire: v1::Rollback) -> Result<Request, Malformed> {
+    Ok(Request::Rollback { id: wire.gtrid.parse()?, blame: wire.blame.and_then(blame) })
+}
+
+pub fn outcome(wire: &v1::AskOutcome) -> Result<coordinator::Request, Malformed> {
+    Ok(coordinator::Request::Outcome { id: wire.gtrid.parse()?, wait: Duration::from_millis(wire.wait_ms) })
+}
+
+pub fn list(wire: &v1::ListTransactions) -> Result<coordinator::Request, Malformed> {
+    Ok(coordinator::Request::ListTransactions {
+        in_doubt: wire.in_doubt,
+        after: if wire.after.is_empty() { None } else { Some(wire.after.parse::<GlobalId>()?) },
+        // Zero selects the largest page.
+        limit: if wire.limit == 0 { PAGE_MAX } else { (wire.limit as usize).min(PAGE_MAX) },
+    })
+}
+
+pub fn show(wire: &v1::ShowTransaction) -> Result<coordinator::Request, Malformed> {
+    Ok(coordinator::Request::ShowTransaction { id: wire.gtrid.parse()? })
+}
+
+pub fn resolve(wire: &v1::ResolveTransaction) -> Result<coordinator::Request, Malformed> {
+    Ok(coordinator::Request::Resolve {
+        id: wire.gtrid.parse()?,
+        outcome: if wire.commit { Outcome::Committed } else { Outcome::RolledBack },
+        force: wire.force,
+    })
+}
+
+pub fn forget(wire: &v1::ForgetTransaction) -> Result<coordinator::Request, Malformed> {
+    Ok(coordinator::Request::Forget { id: wire.gtrid.parse()? })
+}
+
+pub fn encode_response(answer: coordinator::Answer) -> Wire {
+    use coordinator::Answer;
+    match answer {
+        Answer::Done => Wire::Done(v1::Done::default()),
+        Answer::Begun { id, deadline } => Wire::Begun(encode_begun(id, deadline)),
+        Answer::Enlisted(enlisted) => Wire::Enlisted(v1::Enlisted {
+            xid: Some((&enlisted.xid).into()),
+            resource: Some((&enlisted.resource).into()),
+        }),
+        Answer::Go => Wire::Go(v1::Go {}),
+        Answer::Outcome(outcome) => Wire::Outcome(encode_outcome(outcome)),
+        Answer::Untold { outcome, branches } => Wire::Outcome(encode_untold(outcome, branches)),
+        Answer::Resources(resources) => Wire::Resources(v1::Resources {
+            resources: resources.into_iter().map(resources::encode_resource).collect(),
+        }),
+        Answer::Transactions(transactions) => Wire::Transactions(v1::Transactions {
+            transactions: transactions.into_iter().map(encode_transaction).collect(),
+        }),
+        Answer::Transaction(view) => {
+            Wire::Transactions(v1::Transactions { transactions: vec![encode_transaction(view)] })
+        }
+    }
+}
+
+pub fn encode_begun(id: GlobalId, deadline: Timestamp) -> v1::Begun {
+    v1::Begun { gtrid: id.to_string(), deadline_ms: deadline.0 }
+}
+
+fn encode_outcome(outcome: KnownOutcome) -> v1::TransactionOutcome {
+    use v1::transaction_outcome::Kind;
+    let (kind, reason, heuristic): (Kind, String, Option<Heuristic>) = match outcome {
+        KnownOutcome::Committed => (Kind::Committed, String::new(), None),
+        KnownOutcome::RolledBack(reason) => (Kind::RolledBack, reason.to_string(), None),
+        KnownOutcome::Heuristic(heuristic) => (Kind::Heuristic, heuristic.to_string(), Some(heuristic)),
+        KnownOutcome::Undecided(state) => (Kind::Undecided, state_text(state).to_owned(), None),
+        KnownOutcome::Forgotten => (Kind::Forgotten, String::new(), None),
+    };
+    let heuristic = v1::Heuristic::from(heuristic).into();
+    v1::TransactionOutcome { kind: kind.into(), reason, heuristic, untold: Vec::new() }
+}
+
+/// An older client reads the outcome, and ignores `untold`.
+fn encode_untold(outcome: Outcome, branches: Vec<coordinator::BranchView>) -> v1::TransactionOutcome {
+    use v1::transaction_outcome::Kind;
+    let kind = match outcome {
+        Outcome::Committed => Kind::Committed,
+        Outcome::RolledBack => Kind::RolledBack,
+    };
+    v1::TransactionOutcome {
+        kind: kind.into(),
+        reason: String::new(),
+        heuristic: v1::Heuristic::None.into(),
+        untold: branches.into_iter().map(encode_branch).collect(),
+    }
+}
+
+/// MSDTC's names of the states.
+fn state_text(state: TransactionState) -> &'static str {
+    match state {
+        TransactionState::Active => "active",
+        TransactionState::Preparing => "preparing",
+        TransactionState::InDoubt => "in-doubt",
+        TransactionState::Committing => "committing",
+        TransactionState::Aborting => "aborting",
+        TransactionState::CannotNotify => "cannot-notify",
+        TransactionState::Forced => "forced",
+        TransactionState::Ended => "ended",
+    }
+}
+
+fn encode_transaction(view: coordinator::TransactionView) -> v1::TransactionState {
+    v1::TransactionState {
+        gtrid: GlobalId::to_string(&view.id),
+        state: state_text(view.state).to_owned(),
+        outcome: view.outcome.map(|outcome| outcome.to_string()).unwrap_or_default(),
+        began_at_ms: view.began_at.map(|at| at.0),
+        age_ms: view.age.map(milliseconds),
+        branches: view.branches.into_iter().map(encode_branch).collect(),
+        suggestion: view.suggestion,
+        foreign: None,
+        steps: view.steps.into_iter().map(|step| v1::TransactionStep { at_ms: step.at.0, step: step.step }).collect(),
+    }
+}
+
+fn encode_branch(view: coordinator::BranchView) -> v1::TransactionBranch {
+    v1::TransactionBranch {
+        resource: view.resource.as_str().to_owned(),
+        state: view.state,
+        error: view.error.unwrap_or_default(),
+        heuristic: v1::Heuristic::from(view.heuristic).into(),
+    }
+}
+
+fn milliseconds(age: Duration) -> u64 {
+    u64::try_from(age.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// A branch of another coordinator's transaction, shown as a transaction.
+pub fn encode_foreign(branch: &ForeignBranch) -> v1::TransactionState {
+    let xid = &branch.xid;
+    let own = GlobalId::try_from(xid).ok();
+    let gtrid = xid.to_string();
+    let bqual = std::str::from_utf8(xid.bqual.as_bytes()).map_or_else(|_| xid.bqual.to_string(), str::to_owned);
+    let who = match own {
+        Some(id) => format!(
+            "coordinator {} decides and tells this server by itself; see there: handfast --server ITS-URL transaction show \
+             {gtrid}",
+            id.coordinator.0.simple()
+        ),
+        None => "the coordinator that prepared it decides; see there".to_owned(),
+    };
+    let (received, sent) = (branch.received, branch.sent);
+    v1::TransactionState {
+        gtrid,
+        state: state_text(TransactionState::InDoubt).to_owned(),
+        outcome: String::new(),
+        began_at_ms: Some(branch.prepared_at.0),
+        age_ms: Some(milliseconds(branch.age)),
+        branches: vec![v1::TransactionBranch {
+            resource: bqual,
+            state: "prepared here".to_owned(),
+            error: String::new(),
+            heuristic: v1::Heuristic::None.into(),
+        }],
+        suggestion: format!("{who}. Until then messages stay locked ({received}) or invisible ({sent})"),
+        foreign: Some(xid.into()),
+        steps: vec![v1::TransactionStep { at_ms: branch.prepared_at.0, step: "Prepared here".to_owned() }],
+    }
+}
+
+pub fn refusal_code(refused: &coordinator::RequestRefused) -> Code {
+    use coordinator::RequestRefused;
+    match refused {
+        RequestRefused::NotActive { .. } | RequestRefused::OtherSession { .. } => Code::TransactionNotActive,
+        RequestRefused::RolledBack { .. } => Code::RolledBack,
+        RequestRefused::CommitUnderWay { .. } => Code::CommitUnderWay,
+        RequestRefused::UnknownResource { .. } => Code::NotFound,
+        RequestRefused::NotAttached { .. }
+        | RequestRefused::Ahead { .. }
+        | RequestRefused::BeingChanged { .. }
+        | RequestRefused::OtherResource { .. }
+        | RequestRefused::Overtaken { .. } => Code::Resource,
+        RequestRefused::SecondLastResource { .. }
+        | RequestRefused::NotPrepared { .. }
+        | RequestRefused::NotEnlisted { .. }
+        | RequestRefused::NotDelegated { .. }
+        | RequestRefused::NotInDoubt { .. } => Code::Invalid,
+        RequestRefused::TooManyBranches { .. } | RequestRefused::TextTooLong { .. } => Code::TooLarge,
+        RequestRefused::TooManyTransactions { .. } | RequestRefused::TooManyWaiting { .. } => Code::TooMuch,
+        RequestRefused::DatabaseDisagrees { .. } => Code::DatabaseDisagrees,
+        RequestRefused::DatabaseSilent { .. } => Code::Resource,
+        RequestRefused::Refused(refused) => command_refusal_code(refused),
+        RequestRefused::Unknown => Code::Unknown,
+    }
+}
+
+fn command_refusal_code(refused: &coordinator::Refused) -> Code {
+    use coordinator::Refused;
+    match refused {
+        Refused::UnknownResource { .. } | Refused::UnknownTransaction { .. } => Code::NotFound,
+        Refused::ResourceInDoubt { .. } => Code::InDoubt,
+        Refused::TooManyResources { .. }
+        | Refused::OtherwiseDecided { .. }
+        | Refused::EpochEnded { .. }
+        | Refused::NothingToForget { .. }
+        | Refused::Undecided { .. }
+        | Refused::UnknownBranch { .. }
+        | Refused::TooManyBranches { .. }
+        | Refused::NoSpace { .. }
+        | Refused::LocalBranch { .. } => Code::Invalid,
+    }
+}
