@@ -1,4 +1,4 @@
-//! `handfast backup`: a copy of a server's data, while it works.
+//! `handfast backup`: makes an online backup of a running server.
 
 use std::path::PathBuf;
 
@@ -10,14 +10,15 @@ use super::{CommandError, Ended, Options};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The directory lies on the server's machine. It gets everything that the server had answered before the command began. A server that \
-starts from a backup leaves each database alone until you run: handfast resource adopt NAME
+The directory is on the server's host. The backup contains everything that the server had acknowledged before the \
+command started. A server restored from a backup does not touch a database until you run `handfast resource adopt \
+NAME`.
 
 Examples:
   handfast backup /var/lib/handfast/backup-1
   handfast --server http://127.0.0.1:1802 backup /var/lib/handfast/coordinator-backup-1")]
 pub struct Args {
-    /// A new directory, or an empty one
+    /// Destination directory; must be new or empty
     #[arg(value_name = "DIR")]
     directory: PathBuf,
 }
@@ -29,7 +30,7 @@ impl Args {
         let absolute = absolute.map_err(|cause| CommandError::Path { path: shown(), cause })?;
         let directory = absolute.to_str().ok_or_else(|| CommandError::PathIsNoText { path: shown() })?;
         let backup = options.connect().await?.back_up(directory).await?;
-        // A service has a /tmp of its own, which goes when it stops.
+        // A systemd service has a private /tmp, which is removed when the service stops.
         if matches!(absolute.try_exists(), Ok(false)) {
             return Err(CommandError::BackupElsewhere { directory: shown() });
         }

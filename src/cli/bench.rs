@@ -1,4 +1,4 @@
-//! `handfast bench`: measures how fast a running server is, and the limit of its disk.
+//! `handfast bench`: measures a running server's throughput and latency, and compares them with the disk's fsync limit.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -21,16 +21,18 @@ use crate::server::{RESERVE_BYTES_MIN, Role, ServeOptions, Server};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A benchmark measures the server that --server names, from this process; each client waits for its answer before it asks again. \
-One second of warm-up does not count. In the same run it measures the limit of the disk: as many logical writers of records as \
-large, one thread that appends whatever is pending to a file that was written before, and calls fdatasync. It prints both, \
-the ratio, and the cost of a message beyond the limit: 1 / rate - limit cycle / clients.
+Measures the server given by --server. Each client waits for a response before it sends its next request. The first \
+second is a warm-up and is not counted.
 
-A server on this machine tells where its data is: the disk's limit is measured there, and its memory is read (the peak since \
-it was started). Otherwise name a directory with --limit-dir; without one it is the current directory.
+The same run measures the disk limit: the same number of writers submit records of the same size to one thread, which \
+writes all pending records to a previously written file and calls fdatasync. The report shows both results, their \
+ratio, and the overhead per message (1 / rate - disk cycle time / clients).
 
-It works in queues of its own, named bench-*, and removes them, after Ctrl-C as well, which prints what was measured until then. \
-Killed with SIGKILL it leaves them; remove them with: handfast queue delete NAME --discard
+For a local server, the disk limit is measured in the server's data directory, and the report includes the server's \
+peak memory use since it started. For other servers it is measured in --limit-dir, or in the current directory.
+
+The benchmark creates queues named bench-* and deletes them at the end. Ctrl-C also deletes them, and prints the \
+results so far. After SIGKILL, delete them with `handfast queue delete NAME --discard`.
 
 Examples:
   handfast bench send
@@ -44,82 +46,84 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Send messages, each in a transaction of its own
+    /// Measure sending, with one transaction per message
     Send {
-        /// Messages that each client sends without waiting for the answer to the first
+        /// Number of messages that each client keeps in flight
         #[arg(long, value_name = "N", default_value_t = 1)]
         #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(WINDOW_MAX)))]
         window: u16,
         #[command(flatten)]
         run: Run,
     },
-    /// Receive messages, each in a transaction of its own
+    /// Measure receiving, with one transaction per message
     Receive {
-        /// The queue keeps a journal of what is received
+        /// Enable the queue's journal of received messages
         #[arg(long)]
         journal: bool,
         #[command(flatten)]
         run: Run,
     },
-    /// Send messages to a queue of a remote, and receive each there before the next one
+    /// Measure forwarding: send a message to a remote queue and receive it there before sending the next
     Deliver {
-        /// The remote, as handfast remote add has named it
+        /// Name of the remote, as given to `handfast remote add`
         #[arg(long = "to", value_name = "NAME")]
         remote: String,
         #[command(flatten)]
         run: Run,
     },
-    /// Receive from one queue and send to another, in one transaction
+    /// Measure transactions that receive from one queue and send to another
     Transfer {
         #[command(flatten)]
         run: Run,
     },
-    /// Receive, insert a row, update one of 10,000 balances, send on, in one transaction
+    /// Measure transactions that span queues and a database
     ///
-    /// The tables handfast_bench_orders and handfast_bench_balances are made in the database and dropped at the end. A
-    /// database that is not registered yet is registered as resource bench during the run; the tables that this makes
-    /// there stay. A missing SQLite file is created, and removed at the end.
+    /// Each transaction receives a message, inserts a row, updates one of 10,000 balances, and sends a message. The
+    /// benchmark creates the tables handfast_bench_orders and handfast_bench_balances and drops them at the end. An
+    /// unregistered database is registered as the resource `bench` during the run; the tables that registration creates
+    /// are not dropped. A missing SQLite file is created, and removed at the end.
     Pair {
         #[command(flatten)]
         database: DatabaseArgs,
-        /// Commit with PREPARE TRANSACTION, in place of a marker row
+        /// Use two-phase commit (PREPARE TRANSACTION) instead of a marker row
         #[arg(long, conflicts_with = "sqlite")]
         two_phase: bool,
-        /// Begin the next transaction as soon as the database has committed; the queues follow a moment later
+        /// Start the next transaction as soon as the database commits, without waiting for the queues
         #[arg(long, conflicts_with = "two_phase")]
         phase_one: bool,
         #[command(flatten)]
         run: Run,
     },
-    /// Compare the server with a database that does the same work alone
+    /// Compare the server with a database that runs the same workload alone
     ///
-    /// The server and a PostgreSQL do the same work in turn. In PostgreSQL the queues are tables: a send is an insert,
-    /// and a receive deletes the first row that nobody has locked (FOR UPDATE SKIP LOCKED). Each transaction is one
-    /// local commit. A pair is also compared with its row changes alone. With SQLite it is compared only with those, in
-    /// the file FILE-rival-PID. In PostgreSQL everything is in the schema handfast_bench_rival, which is removed at the
-    /// end.
+    /// The server and PostgreSQL take turns running the workload. In PostgreSQL, queues are tables: a send is an
+    /// insert, and a receive deletes the first unlocked row (FOR UPDATE SKIP LOCKED). Each transaction is one local
+    /// commit. The benchmark's tables are in the schema handfast_bench_rival, which is dropped at the end.
+    ///
+    /// The `pair` workload is also compared with its row changes alone. With SQLite that is the only baseline, and it
+    /// runs in the file FILE-rival-PID.
     Compare(bench_compare::Args),
 }
 
 #[derive(Debug, clap::Args)]
 pub struct Run {
-    /// Clients at a time
+    /// Number of concurrent clients
     #[arg(long, value_name = "K", default_value_t = 64)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(CONCURRENCY_MAX)))]
     concurrency: u16,
-    /// Bytes of a message's body
+    /// Size of each message body in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 1024)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=BODY_BYTES_MAX as u64))]
     size: u64,
-    /// Seconds to measure
+    /// Duration of the measurement in seconds
     #[arg(long, value_name = "N", default_value_t = 10)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(SECONDS_MAX)))]
     seconds: u16,
-    /// Directory in which the disk's limit is measured [default: the log's directory of a server on this machine,
-    /// otherwise the current directory]
+    /// Directory in which to measure the disk limit [default: a local server's log directory, otherwise the current
+    /// directory]
     #[arg(long, value_name = "DIR")]
     limit_dir: Option<PathBuf>,
-    /// Measure a queue manager inside this process, as an application can embed it; its data stays in this directory
+    /// Measure a queue manager embedded in this process, and store its data in this directory
     #[arg(long, value_name = "DIR")]
     in_process: Option<PathBuf>,
 }
@@ -129,10 +133,10 @@ struct LoadReport<'a> {
     benchmark: &'static str,
     concurrency: usize,
     window: usize,
-    /// See [`Load::goes_on`].
+    /// Whether a client starts its next transaction as soon as the database has committed.
     phase_one: bool,
     size: usize,
-    /// The time that counted, without the warm-up.
+    /// The measured duration, excluding the warm-up.
     seconds: f64,
     count: u64,
     #[serde(flatten)]
@@ -215,7 +219,7 @@ impl Run {
         }
     }
 
-    /// The log's directory if it is known, because the log is what waits for the disk.
+    /// Defaults to the log directory, because the log is where the server calls fsync.
     fn limit_dir(&self, place: &ServerPlace) -> PathBuf {
         match (&self.limit_dir, &place.data_directory) {
             (Some(named), _) => named.clone(),
@@ -275,7 +279,7 @@ pub async fn measure_limit(
     }
 }
 
-/// Makes everything that the run needs, runs it, and removes everything again, even after an error.
+/// Sets up the benchmark, runs it, and cleans up, even after an error.
 pub async fn measure(
     handfast: &Handfast,
     kind: Kind,
@@ -292,7 +296,7 @@ pub async fn measure(
         Ok(work) => run_load(work.clients(handfast, load), load, display, stopped).await,
         Err(error) => Err(error),
     };
-    display.say(|| "clearing up".to_owned());
+    display.say(|| "cleaning up".to_owned());
     let cleared = ground.clear().await;
     let measured = measured?;
     cleared.map(|()| measured)
@@ -305,20 +309,20 @@ impl LoadReport<'_> {
             format!("{name:10}  {rate:>12.0}  {p50_us:>9.0}  {p99_us:>9.0}\n")
         };
         let LoadReport { benchmark, concurrency, window, phase_one, size, seconds, .. } = self;
-        let window = if *window > 1 { format!(" with {window} unanswered each") } else { String::new() };
+        let window = if *window > 1 { format!(" with {window} in flight each") } else { String::new() };
         let phase_one = if *phase_one { " after phase one" } else { "" };
         let mut text =
-            format!("{benchmark}{phase_one}, {concurrency} at a time{window}, {size} bytes, {seconds:.1} s\n\n");
-        text.push_str("                a second     p50 us     p99 us\n");
+            format!("{benchmark}{phase_one}, concurrency {concurrency}{window}, {size} bytes, {seconds:.1} s\n\n");
+        text.push_str("              per second     p50 us     p99 us\n");
         text.push_str(&line("handfast", &self.figures));
         text.push_str(&line("disk limit", &self.limit));
         text.push('\n');
         if let Some(Compared { ratio, cost_us }) = self.compared {
-            text.push_str(&format!("{ratio:.3} of the limit, {cost_us:.1} us a message beyond it\n"));
+            text.push_str(&format!("{ratio:.3} of the disk limit, {cost_us:.1} us overhead per message\n"));
         }
-        text.push_str(&format!("the limit is that of {}", self.limit_dir.display()));
+        text.push_str(&format!("disk limit measured in {}", self.limit_dir.display()));
         if let Some(bytes) = self.memory_peak {
-            text.push_str(&format!("\nthe server's memory at its peak: {} MiB", bytes >> 20));
+            text.push_str(&format!("\npeak server memory: {} MiB", bytes >> 20));
         }
         text
     }

@@ -1,4 +1,4 @@
-//! `handfast bench compare`: a server beside a database that does the same work without it.
+//! `handfast bench compare`: compares a server with a database that runs the same workload alone.
 
 use std::path::PathBuf;
 
@@ -13,22 +13,24 @@ use super::{CommandError, Ended, Options, ServerPlace};
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The work to compare
+    /// Workload to compare
     #[arg(value_enum)]
     work: ComparedWork,
-    /// The PostgreSQL to compare with, and the database of a pair [default: a private one, which needs PostgreSQL installed]
+    /// PostgreSQL database for the baseline and for the `pair` workload [default: a temporary server, which requires
+    /// PostgreSQL to be installed]
     #[arg(long, value_name = "URL")]
     postgres: Option<String>,
-    /// The SQLite database of a pair on the server's host, compared with the row changes alone in a file beside it
+    /// SQLite database on the server's host for the `pair` workload; the baseline runs the row changes alone in a file
+    /// next to it
     #[arg(long, value_name = "FILE", conflicts_with_all = ["postgres", "two_phase"])]
     sqlite: Option<PathBuf>,
-    /// Commit a pair with PREPARE TRANSACTION on both sides, in place of a marker row
+    /// Commit the `pair` workload with PREPARE TRANSACTION on both sides instead of a marker row
     #[arg(long)]
     two_phase: bool,
-    /// Begin the next pair as soon as the database has committed; the queues follow a moment later
+    /// Start the next `pair` transaction as soon as the database commits, without waiting for the queues
     #[arg(long, conflicts_with = "two_phase")]
     phase_one: bool,
-    /// Rounds in which each side is measured once; the figures are medians
+    /// Number of rounds; each round measures each side once, and the report shows medians
     #[arg(long, value_name = "N", default_value_t = 3)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(COMPARISONS_MAX)))]
     runs: u16,
@@ -40,20 +42,20 @@ pub struct Args {
 pub enum ComparedWork {
     /// Send a message
     Send,
-    /// Receive one
+    /// Receive a message
     Receive,
     /// Receive from one queue and send to another
     Transfer,
-    /// The same, and insert a row and update a balance in a database
+    /// Receive a message, insert a row, update a balance, and send a message
     Pair,
 }
 
-/// The figures of one side over all runs.
+/// The results of one side of the comparison over all rounds.
 #[derive(Debug, Serialize)]
 struct Side {
     name: &'static str,
     what: &'static str,
-    /// Clients, or connections where the database had fewer.
+    /// The number of clients, or of connections if the database allowed fewer.
     workers: usize,
     #[serde(flatten)]
     figures: Figures,
@@ -70,7 +72,7 @@ struct ComparisonReport {
     size: usize,
     seconds: f64,
     runs: u16,
-    /// The database and how durable it is.
+    /// A description of the database and its durability settings.
     database: String,
     limit: Figures,
     handfast: Side,
@@ -152,9 +154,10 @@ impl ComparisonReport {
         let ComparisonReport { work, concurrency, phase_one, size, seconds, runs, .. } = self;
         let phase_one = if *phase_one { " after phase one" } else { "" };
         let mut text = format!(
-            "{work}{phase_one}, {concurrency} at a time, {size} bytes, medians of {runs} runs of {seconds:.0} s each in turn\n\n"
+            "{work}{phase_one}, concurrency {concurrency}, {size} bytes, medians of {runs} alternating runs of \
+             {seconds:.0} s\n\n"
         );
-        text.push_str("                  a second     p50 us     p99 us\n");
+        text.push_str("                per second     p50 us     p99 us\n");
         let line = |name: &str, Figures { rate, p50_us, p99_us }: &Figures| {
             format!("{name:14}  {rate:>10.0}  {p50_us:>9.0}  {p99_us:>9.0}")
         };

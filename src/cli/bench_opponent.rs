@@ -1,4 +1,4 @@
-//! The databases that `handfast bench compare` compares a server with, and the work that is done there.
+//! The baselines of `handfast bench compare`: databases that run a workload without Handfast.
 
 use std::path::PathBuf;
 
@@ -17,11 +17,11 @@ pub enum Opponent {
     Postgres {
         url: String,
         two_phase: bool,
-        /// The private server, if no URL was given. It stops when this is dropped.
+        /// The temporary server, if no URL was given. Dropping it stops the server.
         _private: Option<Box<PostgresServer>>,
     },
     Sqlite {
-        /// The database of the pair.
+        /// The database of the `pair` workload.
         database: String,
         /// The file for the row changes alone.
         file: PathBuf,
@@ -29,7 +29,7 @@ pub enum Opponent {
 }
 
 impl Opponent {
-    /// Starts a private PostgreSQL if there is no URL.
+    /// Starts a temporary PostgreSQL server if `url` is `None`.
     pub fn postgres(url: Option<String>, two_phase: bool) -> Result<Opponent, BenchError> {
         let private = match url {
             Some(_) => None,
@@ -43,7 +43,7 @@ impl Opponent {
         Ok(Opponent::Sqlite { database: absolute(database)?, file: SqliteRival::file_beside(database) })
     }
 
-    /// The server's part of the comparison.
+    /// Returns the benchmark that Handfast runs in this comparison.
     pub fn kind(&self, work: ComparedWork) -> Result<Kind, BenchError> {
         let database = match self {
             Opponent::Postgres { url, two_phase: false, .. } => (ResourceKind::PostgresMarker, url),
@@ -60,7 +60,7 @@ impl Opponent {
         })
     }
 
-    /// The database and how durable it is.
+    /// Describes the database and its durability settings.
     pub async fn describe(&self) -> Result<String, BenchError> {
         match self {
             Opponent::Postgres { url, .. } => describe(url).await,
@@ -78,8 +78,7 @@ impl Opponent {
         }
     }
 
-    /// Measures one side. Returns the number of its workers, and their figures. Removes everything that it made, even
-    /// after an error.
+    /// Measures one baseline and returns its worker count and results. Cleans up even after an error.
     pub async fn measure(
         &self,
         (work, side): (ComparedWork, usize),

@@ -1,4 +1,4 @@
-//! `handfast completions`: scripts for shells, made from the command tree.
+//! `handfast completions`: generates shell completion scripts from the command definitions.
 
 use std::io::{self, Write};
 
@@ -13,6 +13,7 @@ Examples:
   handfast completions bash > ~/.local/share/bash-completion/completions/handfast
   handfast completions fish > ~/.config/fish/completions/handfast.fish")]
 pub struct Args {
+    /// Shell to generate the script for
     shell: KnownShell,
 }
 

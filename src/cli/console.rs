@@ -1,4 +1,4 @@
-//! `handfast console`: a way into the web console.
+//! `handfast console`: prints a login link for the web console.
 
 use handfast_json::ConsoleOpened;
 
@@ -7,8 +7,9 @@ use super::{CommandError, Ended, Options};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Open the address in a browser within ten minutes. It works once, and the browser stays signed in for 12 hours with the rights of the \
-user who ran this command. On 127.0.0.1 a server without users needs no sign-in: open http://127.0.0.1:1801 there.
+Open the link in a browser within ten minutes. The link works once and starts a 12-hour console session with the \
+permissions of the user who ran this command. A server without users requires no login on loopback: open \
+http://127.0.0.1:1801 directly.
 
 Examples:
   handfast console

@@ -1,5 +1,6 @@
-//! `handfast-coordinator`: the coordinator alone, for several queue managers (D8). `handfast resource` and `handfast
-//! transaction` manage its resources and transactions, if `--server` names it.
+//! `handfast-coordinator`: a standalone coordinator for several queue managers (D8).
+//!
+//! Manage its resources and transactions with `handfast resource` and `handfast transaction`, using `--server`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -18,7 +19,7 @@ Examples:
   handfast --server http://127.0.0.1:1802 resource add north --service http://127.0.0.1:1801
   handfast --server http://127.0.0.1:1802 transaction list --in-doubt
 
-Exit codes: 0 done, 1 failed, 2 wrong usage.";
+Exit codes: 0 success, 1 failure, 2 usage error.";
 
 /// A two-phase-commit coordinator for several queue managers, databases and services
 #[derive(Debug, Parser)]
@@ -37,22 +38,25 @@ enum Command {
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-When it is ready it prints \"listening on http://HOST:PORT\" on standard output; its log goes to standard error, filtered \
-by RUST_LOG. SIGTERM and SIGINT stop it cleanly. /health and /metrics are on the same port.
+When the coordinator is ready, it prints \"listening on http://HOST:PORT\" to standard output. Logs go to standard \
+error and are filtered by RUST_LOG. SIGTERM and SIGINT trigger a graceful shutdown. /health and /metrics are served \
+on the same port.
 
-On an address beyond loopback it speaks TLS, and lets nobody in until there is a user: handfast user add NAME.
+On a non-loopback address the coordinator uses TLS and rejects clients until you create a user with `handfast user \
+add NAME`.
 
-A flag can also come from the environment, by the name that stands behind it. The flag wins. An empty variable counts as not set.
+Each flag can also be set with the environment variable shown next to it. Flags take precedence, and empty variables \
+are ignored.
 
 Examples:
   handfast-coordinator serve
   handfast-coordinator serve --data /var/lib/handfast-coordinator --listen 127.0.0.1:1802 --log-format json")]
 struct Args {
-    /// The directory that holds everything durable; made if it is not there [default:
-    /// $XDG_DATA_HOME/handfast-coordinator or ~/.local/share/handfast-coordinator]
+    /// Data directory, created if missing [default: $XDG_DATA_HOME/handfast-coordinator or
+    /// ~/.local/share/handfast-coordinator]
     #[arg(long, env = "HANDFAST_DATA", value_name = "DIR")]
     data: Option<PathBuf>,
-    /// The address to listen on; port 0 means any free port
+    /// Address to listen on; port 0 selects a free port
     #[arg(long, env = "HANDFAST_LISTEN", value_name = "ADDRESS", default_value = "127.0.0.1:1802")]
     listen: SocketAddr,
     #[command(flatten)]
@@ -73,7 +77,7 @@ pub fn command() -> clap::Command {
     Cli::command()
 }
 
-/// Runs the command that the process was given. Wrong usage ends the process here, with exit code 2.
+/// Runs the command given on the command line. A usage error exits the process with code 2.
 pub fn main() -> ExitCode {
     let Command::Serve(args) = environment::parse::<Cli>().command;
     if let Err(unusable) = crash_points::enable() {

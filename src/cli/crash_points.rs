@@ -1,4 +1,4 @@
-//! `handfast crash-points`, and the environment variable that selects one of them.
+//! `handfast crash-points`, and the environment variable that activates a crash point.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -11,9 +11,10 @@ use super::{CommandError, Ended, Options};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-HANDFAST_CRASH_AT=POINT[/KIND][#TIMES][=stop] in the environment of handfast or handfast-coordinator ends that process (or \
-stops it, with =stop) when it comes there, for the TIMESth time, about something of that KIND: a command of the log's \
-entries, such as decide, or a question to a resource, such as commit.
+Set HANDFAST_CRASH_AT=POINT[/KIND][#TIMES][=stop] to make handfast or handfast-coordinator crash when it reaches \
+POINT. With #TIMES, the process crashes the TIMESth time it reaches the point. /KIND restricts the point to one log \
+command, such as decide, or to one resource request, such as commit. With =stop, the process is suspended instead of \
+killed.
 
 Examples:
   handfast crash-points
@@ -34,10 +35,10 @@ impl Args {
     }
 }
 
-/// To be called at the start of a program. A variable that cannot be parsed is wrong usage.
+/// Activates the crash point named in the environment. Call at process start. An invalid value is a usage error.
 pub fn enable() -> Result<(), ExitCode> {
     handfast_crash_points::enable().map_err(|error| {
-        // Without a standard error there is nobody to tell.
+        // A failed write to standard error cannot be reported anywhere.
         writeln!(std::io::stderr(), "error: {error}").ok();
         ExitCode::from(2)
     })

@@ -1,4 +1,4 @@
-//! `handfast crash-test`: kills a server and a trigger again and again, and judges the result.
+//! `handfast crash-test`: repeatedly kills a server and a trigger, then checks the recorded history.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,15 +15,19 @@ use super::{CommandError, Ended, Options};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A server of its own and a trigger work on messages, and are killed with SIGKILL again and again: both, one of them, the server \
-while it recovers. At the end everything that they and their clients said is judged: nothing lost, doubled, half done, out of \
-order, dead without a cause, in doubt or locked. The verdict, a page with a timeline, and the whole history go to --dir. Exit \
-code 1: something is wrong, and the smallest part of the history that shows it is among it.
+Starts a separate server and a trigger, and kills them repeatedly with SIGKILL while they process messages: together, \
+separately, and during server recovery. The recorded history is then checked for messages that were lost, duplicated, \
+partially processed, reordered, dead-lettered without cause, or left in doubt or locked.
 
-It needs no privileges. It cannot test what a power cut does: SIGKILL loses nothing that was written, synced or not.
+The verdict, an HTML timeline and the full history are written to --dir. Exit code 1 means that a check failed; the \
+report then includes the smallest part of the history that shows the failure.
 
-With --trigger your own statements run, on the rows of your --csv, at the database that you name; use a test database, as what \
-they write stays there. Beside them the test keeps a table handfast_crash_test_..., and takes it away when all is well.
+The test requires no privileges. It does not simulate power loss, because SIGKILL does not discard data that was \
+written without fsync.
+
+With --trigger, your own statements run on the rows of --csv against the database that you specify. Use a test \
+database, because their changes are not undone. The test also creates a table named handfast_crash_test_..., and \
+drops it if all checks pass.
 
 Examples:
   handfast crash-test
@@ -33,25 +37,26 @@ Examples:
   handfast crash-test --program 'python worker.py' --workers 4
   handfast crash-test --postgres postgres://test@localhost/ledger --two-phase --crash-database 'docker restart -t 0 ledger'")]
 pub struct Args {
-    /// Your own trigger file, in place of made-up orders
+    /// Trigger file to test instead of the built-in order workload
     #[arg(long, value_name = "FILE", requires = "csv")]
     trigger: Option<PathBuf>,
-    /// The rows that become the messages of the trigger's queue
+    /// CSV file whose rows are sent to the trigger's queue
     #[arg(long, value_name = "FILE", requires = "trigger")]
     csv: Option<PathBuf>,
-    /// A program of your own in the trigger's place, such as 'python worker.py'; docs/applications.md says what it has to do
+    /// Application to run instead of the trigger, such as 'python worker.py'; see docs/guides/transactions.md for its
+    /// requirements
     #[arg(long, value_name = "COMMAND", conflicts_with = "trigger")]
     program: Option<String>,
-    /// Without these, the test makes a new SQLite database
+    /// Without a database flag, the test creates a SQLite database
     #[command(flatten)]
     database: DatabaseArgs,
-    /// Commit PostgreSQL by PREPARE TRANSACTION in place of the marker row
+    /// Use two-phase commit (PREPARE TRANSACTION) instead of a marker row
     #[arg(long, requires = "database_args", conflicts_with = "sqlite")]
     two_phase: bool,
-    /// A shell command that crashes the database and starts it again; it runs as often as processes are killed
+    /// Shell command that crashes and restarts the database; runs as often as processes are killed
     #[arg(long, value_name = "COMMAND")]
     crash_database: Option<String>,
-    /// Messages that the trigger handles at a time; with 1, their order is judged too
+    /// Number of messages that the trigger processes concurrently; with 1, message order is also checked
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(WORKERS_MAX)))]
     workers: u16,
@@ -59,22 +64,22 @@ pub struct Args {
     #[arg(long, value_name = "N", default_value_t = 20)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     kills: u32,
-    /// Move about one message in N to the queue by-hand, in place of sending it on
+    /// Move about one in N messages to the queue `by-hand` instead of sending it on
     #[arg(long, value_name = "N", conflicts_with = "program", value_parser = clap::value_parser!(u32).range(1..))]
     reject_one_in: Option<u32>,
-    /// Keep a journal of the orders, and judge it too
+    /// Enable the journal of the order queue and check it too
     #[arg(long)]
     journal: bool,
-    /// Send the orders on to a second server, which is killed too
+    /// Forward the orders to a second server, which is also killed
     #[arg(long, conflicts_with_all = ["trigger", "program"])]
     remote: bool,
-    /// Chooses who is killed and when [default: drawn, and printed]
+    /// Seed that determines which process is killed and when [default: random, and printed]
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
     /// Directory for the report [default: handfast-crash-test-SEED in the current directory]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Keep data, database and logs of the run also when all is well
+    /// Keep the data, database and logs even if all checks pass
     #[arg(long)]
     keep: bool,
 }
@@ -126,7 +131,7 @@ impl Args {
     }
 }
 
-/// Hidden options of `handfast trigger run`. A crash test sets them, so that the trigger writes its steps into a history.
+/// Hidden options of `handfast trigger run`. A crash test sets them to make the trigger record its history.
 #[derive(Debug, clap::Args)]
 pub struct WitnessArgs {
     #[arg(long, value_name = "FILE", hide = true, requires = "witness_table")]

@@ -1,4 +1,4 @@
-//! The flags by which a command names a database.
+//! The flags that select a database, shared by several commands.
 
 use std::path::PathBuf;
 
@@ -11,13 +11,13 @@ use super::CommandError;
 #[derive(Debug, clap::Args)]
 #[group(id = "database_args", multiple = false)]
 pub struct DatabaseArgs {
-    /// A SQLite database on the server's host
+    /// SQLite database file on the server's host
     #[arg(long, value_name = "FILE")]
     sqlite: Option<PathBuf>,
-    /// A PostgreSQL database, such as postgres://app@127.0.0.1/shop
+    /// PostgreSQL URL, such as postgres://app@127.0.0.1/shop
     #[arg(long, value_name = "URL")]
     postgres: Option<String>,
-    /// A database of any kind, by its URL: postgres://app@127.0.0.1/shop, mysql://app@127.0.0.1/shop, or sqlite:FILE
+    /// URL of any supported database: postgres://app@127.0.0.1/shop, mysql://app@127.0.0.1/shop or sqlite:FILE
     #[arg(long, value_name = "URL")]
     database: Option<String>,
 }
@@ -40,7 +40,7 @@ pub fn by_url(url: &str) -> Result<Named, CommandError> {
     Ok(Named { address, ..named })
 }
 
-/// The kind of the resource. Fails if the database cannot take part in that way.
+/// Returns the resource kind. Fails if the database does not support the commit mode.
 pub fn kind(named: &Named, is_two_phase: bool) -> Result<ResourceKind, CommandError> {
     named.database.kind(is_two_phase).ok_or(CommandError::CannotPrepare { database: named.database.name() })
 }
@@ -49,6 +49,6 @@ pub fn kind(named: &Named, is_two_phase: bool) -> Result<ResourceKind, CommandEr
 pub fn absolute(file: &std::path::Path) -> Result<String, CommandError> {
     let path = file.display().to_string();
     let absolute = std::path::absolute(file).map_err(|cause| CommandError::Path { path: path.clone(), cause })?;
-    let not_text = || std::io::Error::new(std::io::ErrorKind::InvalidInput, "it is not UTF-8 text");
+    let not_text = || std::io::Error::new(std::io::ErrorKind::InvalidInput, "the path is not valid UTF-8");
     absolute.into_os_string().into_string().map_err(|_| CommandError::Path { path, cause: not_text() })
 }

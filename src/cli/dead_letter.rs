@@ -1,4 +1,4 @@
-//! `handfast dead-letter`.
+//! `handfast dead-letter`: lists, returns and discards dead letters.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::progress::Progress;
 use super::queue::queue_name;
 use super::{CommandError, Ended, Options, OutputFormat, terminal};
 
-/// The queue that takes the dead letters of all queues that name no other one (P27).
+/// The default dead-letter queue (P27).
 const DEAD_LETTERS: &str = "dead-letter";
 
 #[derive(Debug, clap::Args)]
@@ -32,43 +32,46 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// List dead letters, the oldest first
+    /// List dead letters, oldest first
     List {
-        /// Only those that came from this queue
+        /// Only list dead letters from this source queue
         #[arg(long, value_name = "QUEUE", value_parser = queue_name)]
         queue: Option<QueueName>,
-        /// Those that rest in this queue, which a queue's setting --dead-letter names
+        /// Dead-letter queue to read, as configured by a queue's --dead-letter setting
         #[arg(long, value_name = "QUEUE", value_parser = queue_name, default_value = DEAD_LETTERS)]
         r#in: QueueName,
     },
-    /// Count the dead letters of all queues by their cause: queue, reason, and error but for its numbers
+    /// Count dead letters by source queue, reason and error text, ignoring numbers in the text
     Groups,
-    /// Show one dead letter, with its body
-    Show { id: MessageId },
-    /// Send dead letters back to the queues that they came from
+    /// Show a dead letter, including its body
+    Show {
+        /// Message ID of the dead letter
+        id: MessageId,
+    },
+    /// Return dead letters to their source queues
     Return {
-        /// Ids of the dead letters; either all of them are returned, or none
+        /// IDs of the dead letters; they are returned atomically
         #[arg(required_unless_present_any = ["all", "group"], value_name = "ID")]
         ids: Vec<MessageId>,
-        /// Send them to this queue
+        /// Send the dead letters to this queue instead of their source queues
         #[arg(long, value_name = "QUEUE", value_parser = queue_name)]
         to: Option<QueueName>,
-        /// Return every dead letter, a hundred in each transaction
+        /// Return all dead letters, 100 per transaction
         #[arg(long, conflicts_with = "ids")]
         all: bool,
-        /// Return the dead letters of this group, as `dead-letter groups` names it
+        /// Return the dead letters of this group, as listed by `handfast dead-letter groups`
         #[arg(long, value_name = "GROUP", conflicts_with_all = ["ids", "all"])]
         group: Option<String>,
-        /// With --all, only those that came from this queue
+        /// With --all, only return dead letters from this source queue
         #[arg(long, value_name = "QUEUE", value_parser = queue_name, requires = "all")]
         queue: Option<QueueName>,
-        /// With --all, those that rest in this queue
+        /// With --all, the dead-letter queue to read
         #[arg(long, value_name = "QUEUE", value_parser = queue_name, requires = "all", default_value = DEAD_LETTERS)]
         r#in: QueueName,
     },
-    /// Remove the dead letters of a group for good
+    /// Permanently delete a group of dead letters
     Discard {
-        /// The group, as `dead-letter groups` names it
+        /// Group to delete, as listed by `handfast dead-letter groups`
         #[arg(long, value_name = "GROUP")]
         group: String,
     },
@@ -88,7 +91,7 @@ impl Args {
             Action::Discard { group } => {
                 let found = handfast.dead_letter_groups().await?.groups.into_iter().find(|found| found.group == group);
                 if let Some(DeadLetterGroup { messages, .. }) = found {
-                    confirm(&format!("This destroys {messages} dead letters of group {group}. Go on?"))?;
+                    confirm(&format!("Permanently delete {messages} dead letters of group {group}?"))?;
                 }
                 let ended = handfast.discard_dead_letter_group(&group).await?;
                 let sentence = format!("{} dead letters discarded{}", ended.moved, stayed(ended));
@@ -117,7 +120,7 @@ impl Args {
     }
 }
 
-/// Asks the person at the terminal, if there is one.
+/// Asks for confirmation if there is a terminal.
 fn confirm(question: &str) -> Result<(), CommandError> {
     if terminal::confirm(question)? { Ok(()) } else { Err(CommandError::NotConfirmed) }
 }
@@ -125,7 +128,7 @@ fn confirm(question: &str) -> Result<(), CommandError> {
 fn stayed(ended: QueueMoved) -> String {
     match ended.held {
         0 => String::new(),
-        held => format!("; {held} of the group are left, because a transaction holds them or they have just come"),
+        held => format!("; {held} remain because they are locked by a transaction or have just arrived"),
     }
 }
 
@@ -139,7 +142,10 @@ async fn groups(handfast: &Handfast, output: OutputFormat) -> Result<(), Command
     let columns = ["group", "queue", "reason", "error", "messages", "first_at", "last_at", "rests_in"];
     print_list(output, &rows, if groups_rest_apart { &columns } else { &columns[..columns.len() - 1] })?;
     if found.older > 0 {
-        eprintln!("{} more dead letters are from before this version; see: handfast dead-letter list", found.older);
+        eprintln!(
+            "{} more dead letters are from an older version and are not grouped; see: handfast dead-letter list",
+            found.older
+        );
     }
     Ok(())
 }
@@ -203,14 +209,14 @@ impl<'a> Letters<'a> {
         Letters { handfast, rest_in, pages: Pages::new(handfast, rest_in, Bodies::Left), queue, seen: 0 }
     }
 
-    /// The wanted dead letters of the next page, perhaps none. `None` at the end.
+    /// Returns the matching dead letters of the next page, which may be empty, or `None` at the end.
     async fn next(&mut self) -> Result<Option<Vec<PeekedMessage>>, CommandError> {
         let mut page = self.pages.next(u64::MAX).await?;
         if page.is_empty() {
             return Ok(None);
         }
         self.seen += page.len() as u64;
-        // Anybody may send ordinary messages to a queue that takes dead letters.
+        // A dead-letter queue can also contain ordinary messages.
         page.retain(|peeked| self.came_from_queue(&peeked.message));
         Ok(Some(page))
     }

@@ -16,63 +16,67 @@ use super::{CommandError, Ended, Options};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-It needs nothing but this program. Server, import and trigger are killed with SIGKILL on the way, and a private PostgreSQL too. At \
-the end an audit compares the file with the database and the queues. Exit code 1: it does not add up. The server has a port of its \
-own, and a temporary directory (in TMPDIR) that goes away.
+Imports orders into a queue and moves them to a database with a trigger, while the server, the importer, the trigger \
+and a temporary PostgreSQL server (if used) are killed with SIGKILL. An audit then compares the input file with the \
+database and the queues. Exit code 1 means that they do not match.
 
-Without --statement the demo makes a table of the file's columns. For your own tables, give all three:
+The demo needs only this binary. Its server uses a separate port and a temporary directory in TMPDIR, which is \
+removed afterwards.
+
+By default the demo creates a table with the file's columns. To use your own tables, pass all three of:
   --create 'create table sale (line bigint, total numeric)'
   --statement 'insert into sale (line, total) values (:handfast_line, :total)'
   --audit 'select line, total from sale order by line'
-:name is a column of the file, :handfast_line the line on which the row begins. --audit gives the lines in the order in which \
-they were written, and the value of the --sum column.
+
+:name refers to a column of the file, and :handfast_line to the line on which the row starts. The --audit query must \
+return the line numbers in the order in which they were written, each with the value of the --sum column.
 
 Examples:
   handfast demo
   handfast demo --csv sales.csv --sum total
   handfast demo --postgres --two-phase --rows 5000 --kills 30")]
 pub struct Args {
-    /// The orders: CSV with a header [default: a sample of --rows rows]
+    /// CSV file of orders, with a header row [default: a generated sample of --rows rows]
     #[arg(long, value_name = "FILE")]
     csv: Option<PathBuf>,
-    /// Rows of the sample, when there is no --csv
+    /// Number of sample rows to generate when --csv is not given
     #[arg(long, value_name = "N", default_value_t = 1_000, conflicts_with = "csv")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     rows: u64,
-    /// Use PostgreSQL in place of SQLite; without a URL, a private server is started
+    /// Use PostgreSQL instead of SQLite; without a URL, start a temporary server
     #[arg(long, group = "place", value_name = "URL", num_args = 0..=1, require_equals = true)]
     postgres: Option<Option<String>>,
-    /// Use this database of yours: postgres://app@127.0.0.1/shop, mysql://app@127.0.0.1/shop, or sqlite:FILE
+    /// Use an existing database: postgres://app@127.0.0.1/shop, mysql://app@127.0.0.1/shop or sqlite:FILE
     #[arg(long, group = "place", value_name = "URL")]
     database: Option<String>,
-    /// Commit PostgreSQL by PREPARE TRANSACTION in place of the marker row
+    /// Use two-phase commit (PREPARE TRANSACTION) instead of a marker row
     #[arg(long, requires = "place")]
     two_phase: bool,
-    /// The column that is added up, in exact decimals [default: amount, if there is one]
+    /// Column to sum with exact decimal arithmetic [default: amount, if present]
     #[arg(long, value_name = "COLUMN")]
     sum: Option<String>,
-    /// SQL run once before the first row; may be repeated
+    /// SQL to run once before the first row; can be repeated
     #[arg(long, value_name = "SQL", requires = "statement")]
     create: Vec<String>,
-    /// SQL for each row, in place of an insert into a table of the file's columns; may be repeated
+    /// SQL to run for each row instead of the default insert; can be repeated
     #[arg(long, value_name = "SQL", requires = "audit")]
     statement: Vec<String>,
-    /// SQL that gives the line of each row that was written, in order, and the value to be added up
+    /// SQL query that returns the line number and the value to sum for each row, in the order written
     #[arg(long, value_name = "SQL", requires = "statement")]
     audit: Option<String>,
-    /// Number of times that a process is killed, spread over the run
+    /// Number of kills, spread over the run
     #[arg(long, value_name = "N", default_value_t = 9)]
     kills: u32,
-    /// Go on killing until this many seconds are over, as long as there is work
+    /// Keep killing processes for this many seconds, or until all orders are processed
     #[arg(long, value_name = "SECONDS", conflicts_with = "kills")]
     kill_for: Option<u64>,
-    /// Chooses the process that is killed, and the moment [default: drawn, and printed]
+    /// Seed that determines which process is killed and when [default: random, and printed]
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// Keep everything (data, database, logs) in this new directory
+    /// Keep the data, database and logs in this new directory
     #[arg(long, value_name = "DIR")]
     keep: Option<PathBuf>,
-    /// The handfast program that is run and killed [default: this one]
+    /// Path of the handfast binary to run and kill [default: this binary]
     #[arg(long, value_name = "FILE")]
     handfast: Option<PathBuf>,
 }

@@ -1,5 +1,5 @@
-//! Settings from the environment. clap reads the variable that a flag names; here is the rest: empty variables count as not set,
-//! and a name that no flag has is not passed over in silence.
+//! Configuration from environment variables. clap reads each flag's variable; this module treats empty variables as
+//! unset and reports unknown `HANDFAST_` variables.
 
 use clap::{Arg, Command, CommandFactory, Parser};
 
@@ -7,7 +7,7 @@ use super::{Cli, CommandError};
 
 const OURS: &str = "HANDFAST_";
 
-/// Variables that are no flags: the key of a client, passwords, crash points, and those of the project's tests and scripts.
+/// Variables without a flag: the client's API key, crash points, and those used by the project's tests and scripts.
 const NO_FLAGS: [&str; 11] = [
     "HANDFAST_BENCH_DIR",
     "HANDFAST_CACHE",
@@ -23,13 +23,13 @@ const NO_FLAGS: [&str; 11] = [
 ];
 const NO_FLAGS_BEGIN: [&str; 3] = ["HANDFAST_PAIRS_", "HANDFAST_PASSWORD_", "HANDFAST_TEST_"];
 
-/// The command line with its environment. Wrong usage ends the process with 2.
+/// Parses the command line and the environment. A usage error exits the process with code 2.
 pub fn parse<P: Parser>() -> P {
     let matches = without_empty(P::command()).get_matches();
     P::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut P::command()).exit())
 }
 
-/// clap would take an empty variable for a value.
+/// Detaches empty variables from their flags, because clap would treat them as values.
 fn without_empty(command: Command) -> Command {
     let is_empty = |argument: &Arg| {
         let variable = argument.get_env().and_then(std::env::var_os);
@@ -40,8 +40,8 @@ fn without_empty(command: Command) -> Command {
         .mut_subcommands(without_empty)
 }
 
-/// Variables that look like ours and that nobody reads. If one is nearly the name of a flag, it is an error: its setting would be
-/// missing.
+/// Returns the unknown `HANDFAST_` variables. A name that looks like a typo of a known variable is an error, because
+/// the intended setting would silently be missing.
 pub fn names_without_effect() -> Result<Vec<String>, CommandError> {
     let names = std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned());
     judge(names.filter(|name| name.starts_with(OURS)))
@@ -57,7 +57,7 @@ fn judge(names: impl Iterator<Item = String>) -> Result<Vec<String>, CommandErro
     judged.collect()
 }
 
-/// Those of the flags of a command and of all below it.
+/// Returns the variables of a command's flags, including those of its subcommands.
 fn variables(command: &Command) -> Vec<String> {
     let own = command.get_arguments().filter_map(Arg::get_env).map(|name| name.to_string_lossy().into_owned());
     own.chain(command.get_subcommands().flat_map(variables)).collect()
@@ -67,12 +67,13 @@ fn is_no_flag(name: &str) -> bool {
     NO_FLAGS.contains(&name) || NO_FLAGS_BEGIN.iter().any(|begin| name.starts_with(begin))
 }
 
-/// Kubernetes tells each container where the services are. Those of a service `handfast`, or `handfast-west`, begin as ours do.
+/// Kubernetes injects variables for each service. For a service named `handfast` or `handfast-west`, they start with
+/// `HANDFAST_`.
 fn is_of_kubernetes(name: &str) -> bool {
     name.ends_with("_SERVICE_HOST") || name.ends_with("_PORT") || name.contains("_PORT_")
 }
 
-/// One letter is wrong, or two in a longer name.
+/// Whether `name` is within one edit of `flag`, or two edits for a longer name.
 fn is_slip(name: &str, flag: &str) -> bool {
     let letters_max = if flag.len() - OURS.len() < 6 { 1 } else { 2 };
     strsim::damerau_levenshtein(name, flag) <= letters_max
@@ -107,7 +108,7 @@ mod tests {
             ("HANDFAST_HOST_NAMES", "HANDFAST_HOST_NAME"),
             ("HANDFAST_MAXBODY", "HANDFAST_MAX_BODY"),
         ] {
-            assert_eq!(judged(name), Err(format!("{name} is unknown; did you mean {meant}?")));
+            assert_eq!(judged(name), Err(format!("unknown environment variable {name}; did you mean {meant}?")));
         }
         for name in ["HANDFAST_COLOUR", "HANDFAST_META"] {
             assert_eq!(judged(name), Ok(vec![name.to_owned()]));

@@ -1,4 +1,4 @@
-//! The reasons for which a command fails, worded for its user.
+//! The errors that commands report to the user.
 
 use std::io;
 use std::time::Duration;
@@ -31,13 +31,13 @@ pub enum CommandError {
     #[error(transparent)]
     Producer(ProducerError),
     /// The last messages were printed, but may be received again.
-    #[error("what was printed last may come again: {0}")]
+    #[error("the last printed messages may be redelivered: {0}")]
     NotCommitted(#[from] NotCommitted),
     #[error(transparent)]
     Form(#[from] handfast_protocol::settings::WebFormError),
     #[error(transparent)]
     Import(#[from] Box<ImportFailed>),
-    #[error("no answer from {server} for {within:?}; run the same command again to go on")]
+    #[error("no response from {server} for {within:?}; run the same command again to resume")]
     Away { server: String, within: Duration },
     #[error(transparent)]
     Serve(#[from] Box<ServeError>),
@@ -50,65 +50,68 @@ pub enum CommandError {
     #[error("{0:#}")]
     Demo(DemoError),
     #[error(
-        "transaction {gtrid} is another coordinator's, which decides it; resolve it there: handfast --server ITS-URL transaction resolve {gtrid} ..."
+        "transaction {gtrid} belongs to another coordinator; resolve it there: handfast --server COORDINATOR-URL \
+         transaction resolve {gtrid} ..."
     )]
     OtherCoordinators { gtrid: GlobalId },
-    #[error("transaction {name} is decided by the coordinator that prepared it; resolve it there")]
+    #[error("transaction {name} belongs to the coordinator that prepared it; resolve it there")]
     ForeignTransaction { name: String },
-    #[error("transaction {xid} is unknown here; see: handfast transaction list")]
+    #[error("transaction {xid} not found; see: handfast transaction list")]
     UnknownXid { xid: Xid },
     #[error(
-        "the server wrote the backup to a {directory} that only it sees; a service has a /tmp of its own: name a directory such as /var/lib/handfast/backup-1"
+        "the server wrote the backup to {directory}, but that directory is visible only to the server (a service has \
+         a private /tmp); use a directory such as /var/lib/handfast/backup-1"
     )]
     BackupElsewhere { directory: String },
-    #[error("there is no place for data: neither XDG_DATA_HOME nor HOME is set; name one with --data DIR")]
+    #[error("no default data directory: neither XDG_DATA_HOME nor HOME is set; specify one with --data DIR")]
     NoDataDirectory,
-    #[error("{name} is unknown; did you mean {meant}?")]
+    #[error("unknown environment variable {name}; did you mean {meant}?")]
     Variable { name: String, meant: String },
-    #[error("nothing can be written into {path}: {cause}")]
+    #[error("cannot write to {path}: {cause}")]
     Write { path: String, cause: io::Error },
-    #[error("{path} cannot be made absolute: {cause}")]
+    #[error("cannot resolve path {path}: {cause}")]
     Path { path: String, cause: io::Error },
     /// The text leaves out the URL, which may hold a password.
     #[error(
-        "--database names no database that Handfast works with; it looks like postgres://app@127.0.0.1/shop, mysql://app@127.0.0.1/shop or sqlite:FILE"
+        "unsupported --database URL; expected postgres://app@127.0.0.1/shop, mysql://app@127.0.0.1/shop or \
+         sqlite:FILE"
     )]
     UnknownDatabase,
-    #[error("{database} cannot prepare a transaction; leave out --two-phase")]
+    #[error("{database} does not support prepared transactions; omit --two-phase")]
     CannotPrepare { database: &'static str },
-    #[error("name a database with --sqlite FILE, --postgres URL or --database URL")]
+    #[error("specify a database with --sqlite FILE, --postgres URL or --database URL")]
     NoDatabase,
-    #[error("{path} is no text in UTF-8; choose another name")]
+    #[error("path {path} is not valid UTF-8; choose another name")]
     PathIsNoText { path: String },
-    #[error("resource {name} is not added: the answer was not yes")]
+    #[error("cancelled; resource {name} was not added")]
     NotAdded { name: ResourceName },
     #[error("queue {queue} does not exist; see: handfast queue list")]
     NoQueue { queue: QueueName },
-    #[error("there is no remote {name}; see: handfast remote list")]
+    #[error("remote {name} does not exist; see: handfast remote list")]
     NoRemote { name: RemoteName },
     #[error(transparent)]
     Subject(#[from] SubjectError),
     #[error(transparent)]
     RemoteName(#[from] RemoteNameError),
-    #[error("name a setting of queue {queue}, such as --quota 1GiB; see: handfast queue set --help")]
+    #[error("specify at least one setting for queue {queue}, such as --quota 1GiB; see: handfast queue set --help")]
     NothingToSet { queue: QueueName },
-    #[error("nothing is removed: the answer was not yes")]
+    #[error("cancelled; nothing was removed")]
     NotConfirmed,
-    #[error("standard input cannot be read: {0}")]
+    #[error("cannot read standard input: {0}")]
     Input(io::Error),
-    #[error("standard output cannot be written: {0}")]
+    #[error("cannot write to standard output: {0}")]
     Output(#[from] io::Error),
-    #[error("the process cannot be set up: {0}")]
+    #[error("cannot set up the process: {0}")]
     Process(io::Error),
 }
 
-/// A server that is full is running, and has named its own remedy.
+/// Suggests starting a server, unless the server is running but at its connection limit.
 fn remedy(cause: &handfast_client::Cause) -> &'static str {
     if cause.to_string().contains(TOO_MANY_CONNECTIONS) { "" } else { "; start one with: handfast serve" }
 }
 
 impl CommandError {
-    /// Whether the server is away or still starting, so that the same command may work in a moment.
+    /// Whether the server is unavailable or still starting, so that a retry may succeed.
     pub fn is_away(&self) -> bool {
         match self {
             CommandError::Unreachable { .. } => true,
@@ -119,7 +122,7 @@ impl CommandError {
         }
     }
 
-    /// The same command cannot work before somebody corrects it, or its environment.
+    /// Whether this is a usage error: the command line or the environment must be corrected.
     pub fn is_wrong_usage(&self) -> bool {
         matches!(
             self,
@@ -131,7 +134,8 @@ impl CommandError {
         )
     }
 
-    /// Whether line ends are part of the text's layout, as in the log of a private database. In other errors they come from data.
+    /// Whether newlines are part of the message's layout, as in the log of a temporary database. In other errors they
+    /// come from data and must be escaped.
     pub(super) fn has_several_lines(&self) -> bool {
         matches!(self, CommandError::Bench(_) | CommandError::CrashTest(_) | CommandError::Demo(_))
     }

@@ -1,5 +1,5 @@
-//! Makes text of users, databases and servers safe for terminals and logs: it cannot move the cursor, forge a line, or
-//! reorder its neighbours.
+//! Escapes untrusted text for terminals and logs, so that it cannot move the cursor, forge a line, or reorder
+//! surrounding text.
 
 use std::fmt::Write as _;
 use std::io::{self, Write};

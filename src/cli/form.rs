@@ -1,4 +1,4 @@
-//! `handfast queue form`: a form on another web page sends to a queue.
+//! `handfast queue form`: lets an HTML form on another origin send to a queue.
 
 use handfast_client::{Handfast, Rights};
 use handfast_json::QueueSet;
@@ -9,7 +9,8 @@ use url::form_urlencoded::byte_serialize;
 use super::output::print_done;
 use super::{CommandError, OutputFormat};
 
-/// Adds the user of the form with its one right, and names the page. Run it again if it was interrupted.
+/// Creates the form's user, grants it `WriteMessage`, and stores the allowed origin. Safe to repeat after an
+/// interruption.
 pub async fn open(
     handfast: &Handfast,
     output: OutputFormat,
@@ -18,7 +19,7 @@ pub async fn open(
 ) -> Result<(), CommandError> {
     let (name, user) = (queue.as_str(), WebForm::user(queue));
     handfast.queue(name).await?;
-    // Nobody can enter as a group, and it counts as no user. So an open loopback port stays open (S3).
+    // A group cannot authenticate and does not count as a user, so an open loopback port stays open (S3).
     if !handfast.users().await?.iter().any(|known| known.name == user) {
         handfast.add_group(&user).await?;
     }
@@ -26,7 +27,8 @@ pub async fn open(
     handfast.set_queue(name, Settings::new().form(form)).await?;
     let path = byte_serialize(name.as_bytes()).collect::<String>().replace('+', "%20");
     let sentence = format!(
-        "queue {name} takes forms of {}; write in the page: <form method=\"post\" accept-charset=\"utf-8\" action=\"SERVER/v1/queues/{path}/messages\">",
+        "queue {name} now accepts forms from {}; add this to the page: <form method=\"post\" \
+         accept-charset=\"utf-8\" action=\"SERVER/v1/queues/{path}/messages\">",
         form.origin()
     );
     Ok(print_done(output, &QueueSet { queue: name, set: vec!["form".to_owned()] }, &sentence)?)

@@ -1,4 +1,4 @@
-//! Standard input as messages: the forms that it can have, and the flags that choose one.
+//! The input formats of `handfast send`, and the flags that select them.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
@@ -16,30 +16,30 @@ const READ_BYTES: usize = 256 << 10;
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct InputArgs {
-    /// One message for each line of standard input
+    /// Send each line of standard input as a message
     #[arg(long)]
     pub lines: bool,
-    /// One message for each row of CSV on standard input: a JSON object with the header's names as keys
+    /// Read CSV from standard input and send each row as a JSON object keyed by the header names
     #[arg(long, conflicts_with = "lines")]
     pub csv: bool,
-    /// Whole messages on standard input, as receive --output json writes them, with their properties
+    /// Read messages with their properties from standard input, in the format of `handfast receive --output json`
     #[arg(long, conflicts_with_all = ["lines", "csv", "json"])]
     pub messages: bool,
-    /// Refuse input that is not JSON; with --lines, each JSON value is a message: on one line, on several, or in an
-    /// array
+    /// Reject input that is not JSON; with --lines, send each JSON value as a message, whether it is on one line, spans
+    /// several, or is an element of an array
     #[arg(long, conflicts_with = "csv")]
     pub json: bool,
-    /// Put the line number of each row first in its message, under this key
+    /// Add each row's line number to its message as the first field, under this key
     #[arg(long, value_name = "KEY", requires = "csv")]
     line_key: Option<String>,
-    /// The character between the columns, such as ';' or tab [default: detected from the file]
+    /// Column delimiter, such as ';' or tab [default: detected from the input]
     #[arg(long, value_name = "CHARACTER", requires = "csv")]
     delimiter: Option<Delimiter>,
-    /// Read 9,90 as the number 9.90, and 1.250 as 1250; with =no, 9,90 is text and points are decimal
+    /// Parse 9,90 as 9.90 and 1.250 as 1250; with =no, 9,90 is text and the point is the decimal separator
     #[arg(long, value_name = "yes|no", requires = "csv", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "yes", value_parser = ["yes", "no"])]
     decimal_comma: Option<String>,
-    /// Lines to skip above the names of the columns
+    /// Number of lines to skip before the header row
     #[arg(long, value_name = "LINES", requires = "csv", default_value_t = 0, hide_default_value = true)]
     skip: u64,
 }
@@ -49,7 +49,7 @@ impl InputArgs {
         self.lines || self.csv || self.messages
     }
 
-    /// Opens the input. Returns its records, and a text that describes the recognised form.
+    /// Opens the input. Returns its records and a description of the detected format.
     pub fn open(&self, input: File, edition: Edition) -> Result<(Records, String), ImportError> {
         let input = BufReader::with_capacity(READ_BYTES, UntilEnd::new(input));
         if edition >= Edition::Third { self.read(refuse_binary(input)?, edition) } else { self.read(input, edition) }

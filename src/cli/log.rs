@@ -1,4 +1,4 @@
-//! The log of every command, on standard error. Each event is one line, whatever text its fields hold.
+//! Logging to standard error. Each event is a single line, whatever its fields contain.
 
 use std::fmt;
 use std::io::{self, IsTerminal};
@@ -18,7 +18,7 @@ pub enum LogFormat {
 
 /// Logs events of `level` and above, unless `RUST_LOG` sets another filter.
 pub fn start(level: tracing::Level, format: LogFormat) {
-    // Raft's messages about the only member are of use to developers alone.
+    // Raft's messages about a single-member cluster are only useful to developers.
     let usual = |_| EnvFilter::new(format!("{level},openraft=error"));
     let log = tracing_subscriber::fmt().with_env_filter(EnvFilter::try_from_default_env().unwrap_or_else(usual));
     match format {

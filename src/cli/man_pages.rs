@@ -1,4 +1,4 @@
-//! `handfast man-pages`: a page for each command of both programs, made from the command trees.
+//! `handfast man-pages`: generates a man page for each command of both binaries.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ use super::{Cli, CommandError, Ended, coordinator};
 Examples:
   mkdir -p ~/.local/share/man/man1 && handfast man-pages ~/.local/share/man/man1")]
 pub struct Args {
-    /// A directory that is there
+    /// Existing directory to write the pages to
     #[arg(value_name = "DIR")]
     directory: PathBuf,
 }

@@ -1,4 +1,4 @@
-//! Messages on standard output: bodies for people and pipes, records for programs.
+//! Prints messages to standard output, as raw bodies or as JSON records.
 
 use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 
@@ -26,7 +26,7 @@ impl MessagePrinter {
         })
     }
 
-    /// Prints the place of each message before its body. JSON always has it.
+    /// Prints each message's queue position before its body. JSON output always includes the position.
     pub fn with_places(self, places: bool) -> MessagePrinter {
         match self {
             MessagePrinter::Text { out, is_terminal, .. } => MessagePrinter::Text { out, places, is_terminal },

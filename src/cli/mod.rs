@@ -1,7 +1,8 @@
-//! The command line: its commands send requests to a server, and print the answers for people or for programs.
+//! The `handfast` command line. Commands send requests to a server and print the responses as text or JSON.
 //!
-//! A group of commands is a file here with an `Args` type and its `run`, a variant of [`Command`] and a line of
-//! [`Command::run`]. The output of `--output json` is a contract, which `docs/json.md` describes.
+//! To add a command group, write a module with an `Args` type and a `run` method, then add a variant to `Command` and
+//! an arm to `Command::run`. The output of `--output json` is a stable interface, described in
+//! `docs/reference/json.md`.
 
 mod backup;
 mod bench;
@@ -64,7 +65,7 @@ Examples:
   handfast send orders --csv --producer orders-2026 < orders.csv
   handfast receive orders --wait 5s
 
-Exit codes: 0 done, 1 failed, 2 wrong usage, 3 no message (receive).";
+Exit codes: 0 success, 1 failure, 2 usage error, 3 no message (receive).";
 
 /// A transactional message queue and two-phase-commit coordinator
 #[derive(Debug, Parser)]
@@ -81,45 +82,45 @@ pub struct Cli {
 enum Command {
     /// Run a queue manager
     Serve(serve::Args),
-    /// Create, look at, empty and delete queues
+    /// Manage queues and their permissions
     Queue(queue::Args),
-    /// Send messages
+    /// Send messages to a queue
     Send(send::Args),
-    /// Take back a message that waits for its time
+    /// Cancel a scheduled message
     Cancel(cancel::Args),
-    /// Receive messages: print them, then take them out of their queue
+    /// Print messages and remove them from their queue
     Receive(receive::Args),
-    /// Print messages and leave them where they are
+    /// Print messages without removing them from their queue
     Peek(peek::Args),
-    /// Register the databases and services that take part in transactions
+    /// Manage the databases and services that participate in transactions
     Resource(resource::Args),
-    /// Name other queue managers, and deliver messages to their queues
+    /// Manage the remote queue managers that this server forwards messages to
     Remote(remote::Args),
-    /// Add users, and say who may do what
+    /// Manage users, groups, keys and permissions
     User(user::Args),
-    /// Handle each message of a queue as a trigger file says
+    /// Process a queue's messages with the SQL statements of a trigger file
     Trigger(trigger::Args),
-    /// See transactions, and resolve those in doubt
+    /// Inspect transactions and resolve in-doubt transactions
     Transaction(transaction::Args),
-    /// See dead letters, and send them back
+    /// Inspect, return and discard dead letters
     DeadLetter(dead_letter::Args),
-    /// Show a server's use of memory and disk, with the limits
+    /// Show a server's memory and disk usage and their limits
     Status(status::Args),
-    /// Print a link that lets a browser into the server's web console
+    /// Print a login link for the web console
     Console(console::Args),
-    /// Copy the data of a running server
+    /// Back up a running server
     Backup(backup::Args),
-    /// Measure a running server, and the limit of its disk
+    /// Measure a running server's throughput and latency
     Bench(bench::Args),
-    /// Print a completion script for a shell
+    /// Generate a shell completion script
     Completions(completions::Args),
-    /// Write the man pages of all commands into a directory
+    /// Generate man pages for all commands
     ManPages(man_pages::Args),
-    /// List the places at which a test can end these programs
+    /// List the points at which a test can crash a Handfast process
     CrashPoints(crash_points::Args),
-    /// Kill a working server and trigger again and again, and check that nothing is lost or doubled
+    /// Repeatedly kill a test server and trigger, and check that no message is lost or duplicated
     CrashTest(crash_test::Args),
-    /// Move 1,000 orders through crashes into a database, and audit the result
+    /// Move 1,000 orders into a database while killing processes, and audit the result
     Demo(demo::Args),
 }
 
@@ -171,7 +172,7 @@ impl From<Ended> for ExitCode {
     }
 }
 
-/// Runs the command that the process was given. Wrong usage ends the process here, with exit code 2.
+/// Runs the command given on the command line. A usage error exits the process with code 2.
 pub fn main() -> ExitCode {
     let cli: Cli = environment::parse();
     if let Err(unusable) = crash_points::enable() {
@@ -188,7 +189,7 @@ fn finish(result: Result<Ended, CommandError>) -> ExitCode {
         Err(error) if error.is_broken_pipe() => ExitCode::SUCCESS,
         Err(error) => {
             let escape = if error.has_several_lines() { escape::lines } else { escape::one_line };
-            // Without a standard error there is nobody to tell.
+            // A failed write to standard error cannot be reported anywhere.
             writeln!(std::io::stderr(), "error: {}", escape(&error.to_string())).ok();
             if error.is_wrong_usage() { ExitCode::from(2) } else { ExitCode::FAILURE }
         }

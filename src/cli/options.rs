@@ -1,4 +1,4 @@
-//! The options of every command: the server that it talks to, and the format of its output.
+//! The global options: the server URL and the output format.
 
 use std::panic::resume_unwind;
 use std::time::{Duration, Instant};
@@ -10,28 +10,28 @@ use tracing::Level;
 use super::log::{self, LogFormat};
 use super::{CommandError, Ended, OutputFormat};
 
-/// Pause between two tries while a server is away.
+/// The delay between attempts while a server is unavailable.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct Options {
-    /// The server to talk to
+    /// URL of the server
     #[arg(long, global = true, value_name = "URL", env = "HANDFAST_SERVER")]
     #[arg(default_value = "http://127.0.0.1:1801", help_heading = "Global options")]
     server: String,
-    /// Print for people or for programs
+    /// Output format
     #[arg(long, global = true, value_name = "FORMAT", value_enum, default_value_t = OutputFormat::Text)]
     #[arg(help_heading = "Global options")]
     pub output: OutputFormat,
 }
 
 impl Options {
-    /// Connects to the server. Fails if the server is not there.
+    /// Connects to the server. Fails if the server is unreachable.
     pub async fn connect(&self) -> Result<Handfast, CommandError> {
         Ok(Handfast::connect(&self.server).await?)
     }
 
-    /// Repeats `work` while the server is away, for at most `patience`. Logs this once.
+    /// Retries `work` while the server is unavailable, for at most `patience`. Logs a warning on the first retry.
     pub async fn patiently<T, F>(&self, patience: Duration, mut work: impl FnMut() -> F) -> Result<T, CommandError>
     where
         F: Future<Output = Result<T, CommandError>>,
@@ -42,7 +42,7 @@ impl Options {
             match work().await {
                 Err(error) if error.is_away() && Instant::now() < until => {
                     if !std::mem::replace(&mut is_told, true) {
-                        tracing::warn!("{error}; trying again for {patience:?}");
+                        tracing::warn!("{error}; retrying for {patience:?}");
                     }
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
@@ -62,16 +62,16 @@ impl Options {
         runtime.block_on(command)
     }
 
-    /// The same in one thread. This suits a command that exchanges much with a server on the same machine. More threads
-    /// would only pass the work from one processor to the other.
+    /// Like [`Options::block_on`], but single-threaded. For a command that exchanges many requests with a local server,
+    /// more threads would only move the work between processors.
     pub fn block_on_one_thread(
         &self,
         command: impl Future<Output = Result<Ended, CommandError>> + Send + 'static,
     ) -> Result<Ended, CommandError> {
         log::start(Level::WARN, LogFormat::Text);
         let runtime = Builder::new_current_thread().enable_all().build().map_err(CommandError::Process)?;
-        // The command runs as a task. If `block_on` ran it directly, it would wait until all tasks rest and the sockets
-        // were looked at.
+        // Spawn the command as a task. If `block_on` polled it directly, it would run only after all tasks were idle
+        // and the sockets had been polled.
         let running = runtime.spawn(command);
         runtime.block_on(running).unwrap_or_else(|ended| resume_unwind(ended.into_panic()))
     }

@@ -1,6 +1,6 @@
-//! Standard output: tables for people, JSON for programs.
+//! Prints results as text tables or as JSON.
 //!
-//! Both are made of the same records, so they cannot contradict each other. If a write fails, the command fails, unless
+//! Both formats are rendered from the same records, so they cannot disagree. A failed write fails the command, unless
 //! the reader has closed the pipe.
 
 use std::io::{self, IsTerminal, Write};
@@ -43,7 +43,7 @@ pub fn print_one<T: Serialize>(format: OutputFormat, record: &T) -> io::Result<(
     out.flush()
 }
 
-/// Prints the result of an action: a sentence for people, a record for programs.
+/// Prints the result of an action: `sentence` in text format, `record` in JSON format.
 pub fn print_done<T: Serialize>(format: OutputFormat, record: &T, sentence: &str) -> io::Result<()> {
     print_report(format, record, &one_line(sentence))
 }
@@ -61,9 +61,9 @@ pub fn print_report<T: Serialize>(format: OutputFormat, record: &T, text: &str) 
     }
 }
 
-/// Prints a line for people on standard error.
+/// Prints a human-readable note to standard error.
 pub fn print_note(note: &str) {
-    // Without a standard error there is nobody to tell.
+    // A failed write to standard error cannot be reported anywhere.
     writeln!(io::stderr(), "{}", one_line(note)).ok();
 }
 

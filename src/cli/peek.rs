@@ -1,4 +1,4 @@
-//! `handfast peek`.
+//! `handfast peek`: prints messages without removing them.
 
 use handfast_client::{Handfast, PeekOptions, PeekedMessage, QueuePosition, Received, RefusalCode};
 use handfast_protocol::QueueName;
@@ -8,12 +8,13 @@ use super::messages::MessagePrinter;
 use super::queue::queue_to_read;
 use super::{CommandError, Ended, Options};
 
-/// Messages of one page: few enough to keep it small, enough that pages are few.
+/// Messages per page: a compromise between the size and the number of responses.
 const PAGE: u32 = 100;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Prints what can be received now, in the order in which it would be. Messages that a transaction holds are left out without --held.
+Prints the messages that are available to receive, in delivery order. Messages locked by a transaction are omitted \
+unless you pass --held.
 
 Examples:
   handfast peek orders --count 5
@@ -21,21 +22,22 @@ Examples:
   handfast peek orders --before 3.17 --count 5
   handfast peek orders --output json")]
 pub struct Args {
+    /// Name of the queue
     #[arg(value_parser = queue_to_read)]
     queue: QueueName,
-    /// Print at most this many messages [default: all]
+    /// Maximum number of messages to print [default: all]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// Begin behind this place, such as 3.17
+    /// Start after this queue position, such as 3.17
     #[arg(long, value_name = "PLACE")]
     after: Option<QueuePosition>,
-    /// Print the messages right before this place
+    /// Print the messages immediately before this queue position
     #[arg(long, value_name = "PLACE", conflicts_with = "after", requires = "count")]
     before: Option<QueuePosition>,
-    /// Print the place of each message before its body
+    /// Print each message's queue position before its body
     #[arg(long)]
     places: bool,
-    /// Print the messages that transactions hold, too, each with its transaction
+    /// Include messages locked by a transaction, and show that transaction
     #[arg(long)]
     held: bool,
 }
@@ -72,7 +74,8 @@ impl Args {
     }
 }
 
-/// The place behind which the last `count` messages before `before` begin; `None` is the queue's begin.
+/// Returns the position after which the last `count` messages before `before` start, or `None` for the head of the
+/// queue.
 async fn begin_of(
     handfast: &Handfast,
     queue: &str,
@@ -123,7 +126,7 @@ impl<'a> Pages<'a> {
             return Ok(Vec::new());
         }
         let body_bytes = match self.bodies {
-            // Every body that is not stored apart.
+            // Every body that is stored inline.
             Bodies::Shown => u32::try_from(CHUNK_BYTES_MAX).expect("a chunk is far below 4 GiB"),
             Bodies::Left => 0,
         };
@@ -138,8 +141,8 @@ impl<'a> Pages<'a> {
     }
 }
 
-/// The message with its whole body. Large bodies are read here, one at a time. `None` if somebody received the message
-/// meanwhile.
+/// Returns the message with its full body, fetching a large body separately. Returns `None` if the message has been
+/// received in the meantime.
 pub async fn whole(handfast: &Handfast, peeked: PeekedMessage) -> Result<Option<Received>, CommandError> {
     match handfast.peeked_body(&peeked).await {
         Ok(body) => {
@@ -147,7 +150,7 @@ pub async fn whole(handfast: &Handfast, peeked: PeekedMessage) -> Result<Option<
             received.message.body = body;
             Ok(Some(received))
         }
-        // The body was stored apart, and is gone.
+        // The body was stored separately and has been deleted.
         Err(error) if error.code() == Some(RefusalCode::Invalid) => Ok(None),
         Err(error) => Err(error.into()),
     }

@@ -35,7 +35,7 @@ impl Progress {
         Progress { bar: bar().with_style(style) }
     }
 
-    /// Whether nobody sees the bar, so that requests for its sake can be left out.
+    /// Whether the bar is hidden, in which case callers can skip the requests that feed it.
     pub fn is_hidden(&self) -> bool {
         self.bar.is_hidden()
     }

@@ -1,4 +1,4 @@
-//! `handfast queue`.
+//! `handfast queue`: creates, configures, inspects, purges and deletes queues.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -39,17 +39,19 @@ pub struct Args {
 enum Action {
     /// Create a queue
     Create {
+        /// Name of the queue
         #[arg(value_parser = queue_name)]
         queue: QueueName,
         #[command(flatten)]
         settings: SettingFlags,
-        /// Leave a queue as it is if it exists already
+        /// Succeed without changing the queue if it already exists
         #[arg(long)]
         if_not_exists: bool,
     },
-    /// Change settings of a queue; those that are not named stay as they are
+    /// Change a queue's settings; unspecified settings keep their values
     #[command(arg_required_else_help = true)]
     Set {
+        /// Name of the queue
         #[arg(value_parser = queue_name)]
         queue: QueueName,
         #[command(flatten)]
@@ -57,70 +59,77 @@ enum Action {
     },
     /// List all queues
     List {
-        /// Only queues of this type
+        /// Only list queues of this type
         #[arg(long = "type", value_name = "TEXT")]
         r#type: Option<String>,
-        /// Begin behind the queue of this name, in the order of the list
+        /// Start after the queue with this name, in list order
         #[arg(long, value_name = "QUEUE", value_parser = queue_name)]
         after: Option<QueueName>,
-        /// List at most this many
+        /// Maximum number of queues to list
         #[arg(long, value_name = "N")]
         count: Option<usize>,
     },
-    /// Show one queue
+    /// Show a queue's settings and message counts
     Show {
+        /// Name of the queue
         #[arg(value_parser = queue_to_read)]
         queue: QueueName,
     },
-    /// Delete a queue; its messages become dead letters
+    /// Delete a queue and dead-letter its messages
     Delete {
+        /// Name of the queue
         #[arg(value_parser = queue_name)]
         queue: QueueName,
-        /// Remove its messages for good
+        /// Permanently delete the messages instead of dead-lettering them
         #[arg(long)]
         discard: bool,
-        /// Remove the messages of its journal for good
+        /// Permanently delete the messages in the queue's journal
         #[arg(long)]
         journal: bool,
     },
-    /// Remove all messages of a queue for good
+    /// Permanently delete all messages in a queue
     Purge {
+        /// Name of the queue
         #[arg(value_parser = queue_to_read)]
         queue: QueueName,
-        /// Turn the messages into dead letters
+        /// Dead-letter the messages instead of deleting them
         #[arg(long)]
         to_dead_letter: bool,
     },
-    /// Move the messages of a queue to the end of another one
+    /// Move messages to the end of another queue
     ///
-    /// Each message is always in one of both queues. If the command is interrupted, run it again. Messages that a transaction
-    /// holds stay where they are.
+    /// Each message is in exactly one of the two queues at all times. If the command is interrupted, run it again.
+    /// Messages locked by a transaction are not moved.
     Move {
+        /// Name of the queue
         #[arg(value_parser = queue_to_read)]
         queue: QueueName,
+        /// Name of the destination queue
         #[arg(value_parser = queue_name)]
         to: QueueName,
-        /// Move only the first ones
+        /// Move only the first N messages
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
         count: Option<u64>,
-        /// Move only those that came to the queue at this time or later, such as 2026-12-23T08:00Z
+        /// Only move messages that arrived at or after this time, such as 2026-12-23T08:00Z
         #[arg(long = "from", value_name = "TIME")]
         since: Option<Timestamp>,
-        /// Move only those that came before this time
+        /// Only move messages that arrived before this time
         #[arg(long = "to", id = "to_time", value_name = "TIME")]
         before: Option<Timestamp>,
     },
-    /// Let a form on a web page send to a queue
+    /// Allow an HTML form to send to a queue
     ///
-    /// Its fields become a JSON object, and the browser goes on to the address that you name. A hidden field `_once` with a
-    /// random value makes a double click one message. To end this: handfast queue set QUEUE --form none
+    /// The form's fields become a JSON object, and the browser is redirected to the --then URL. Add a hidden field
+    /// `_once` with a random value to deduplicate double submissions. To disable the form, run `handfast queue set
+    /// QUEUE --form none`.
     Form {
+        /// Name of the queue
         #[arg(value_parser = queue_name)]
         queue: QueueName,
-        /// Scheme and host of the page, such as https://shop.example
+        /// Origin (scheme and host) of the page with the form, such as https://shop.example
         #[arg(long)]
         origin: String,
-        /// The address that follows, such as https://shop.example/thanks
+        /// URL to redirect to after a submission, such as https://shop.example/thanks
         #[arg(long, value_name = "ADDRESS")]
         then: String,
     },
@@ -128,12 +137,12 @@ enum Action {
     Rights(RightsAction),
 }
 
-/// Parses a queue's name in an argument, so that an invalid name is wrong usage.
+/// Parses a queue name argument, so that an invalid name is a usage error.
 pub fn queue_name(text: &str) -> Result<QueueName, handfast_protocol::QueueNameError> {
     QueueName::new(text)
 }
 
-/// The same for a command that only reads the queue: the name may be that of a part, such as `orders+later`.
+/// Like [`queue_name`], for commands that only read: also accepts a subqueue such as `orders+later`.
 pub fn queue_to_read(text: &str) -> Result<QueueName, handfast_protocol::QueueNameError> {
     QueueName::to_read(text)
 }
@@ -167,7 +176,7 @@ impl Args {
                 let fate = if discard { Fate::Discard } else { Fate::DeadLetter };
                 watched(&handfast, &queue, handfast.delete_queue_and_journal(queue.as_str(), fate, journal)).await?;
                 let deleted = QueueDeleted { queue: queue.as_str(), deleted: true };
-                print_done(output, &deleted, &format!("queue {queue} is deleted"))?;
+                print_done(output, &deleted, &format!("queue {queue} deleted"))?;
             }
             Action::Purge { queue, to_dead_letter } => {
                 let fate = if to_dead_letter { Fate::DeadLetter } else { Fate::Discard };
@@ -179,7 +188,7 @@ impl Args {
                 let purged = QueuePurged { queue: queue.as_str(), removed, on_their_way };
                 let left = match on_their_way {
                     0 => String::new(),
-                    count => format!("; {count} are on their way and may arrive"),
+                    count => format!("; {count} are in flight and may still be delivered"),
                 };
                 print_done(output, &purged, &format!("{removed} messages removed from queue {queue}{left}"))?;
             }
@@ -193,7 +202,7 @@ impl Args {
                 let record = QueueMovedRecord { queue: queue.as_str(), to: to.as_str(), moved, held };
                 let stayed = match held {
                     0 => String::new(),
-                    held => format!("; {held} stay because a transaction holds them"),
+                    held => format!("; {held} were not moved because they are locked by a transaction"),
                 };
                 print_done(output, &record, &format!("{moved} messages moved from queue {queue} to {to}{stayed}"))?;
             }
@@ -212,8 +221,8 @@ async fn existing(handfast: &Handfast, queue: &QueueName) -> Result<QueueView, C
     })
 }
 
-/// Asks the person at the terminal, if there is one and messages would be lost. A purge leaves out messages that a
-/// transaction holds (P17), and takes those that wait for their time.
+/// Asks for confirmation if there is a terminal and messages would be lost. A purge skips locked messages (P17) and
+/// includes scheduled ones.
 async fn confirm_purge(handfast: &Handfast, queue: &QueueView) -> Result<(), CommandError> {
     let of = |view: &QueueView| view.messages.saturating_sub(view.locked + view.in_doubt);
     let later = match terminal::is_there() {
@@ -221,11 +230,11 @@ async fn confirm_purge(handfast: &Handfast, queue: &QueueView) -> Result<(), Com
         false => 0,
     };
     let free = of(queue) + later;
-    let question = format!("This destroys {free} messages of queue {}. Go on?", queue.name);
+    let question = format!("Permanently delete {free} messages from queue {}?", queue.name);
     if free == 0 || terminal::confirm(&question)? { Ok(()) } else { Err(CommandError::NotConfirmed) }
 }
 
-/// Shows how the queue empties while `removal` is under way.
+/// Shows a progress bar while `removal` empties the queue.
 async fn watched<T>(
     handfast: &Handfast,
     queue: &QueueName,
@@ -268,16 +277,15 @@ async fn create(
         }
         Err(error) => return Err(error.into()),
     };
-    let sentence =
-        if created { format!("queue {queue} is created") } else { format!("queue {queue} is there already") };
+    let sentence = if created { format!("queue {queue} created") } else { format!("queue {queue} already exists") };
     Ok(print_done(output, &QueueCreated { queue, created }, &sentence)?)
 }
 
-/// A note for each setting that was asked for, but that the existing queue does not have.
+/// Returns a note for each requested setting that differs from the existing queue's.
 fn not_taken(asked: &Settings, queue: &QueueView) -> Vec<String> {
     let others = asked.changes().map(|(row, asked)| (row.name, asked, row.text(&queue.settings)));
     let others = others.filter(|(_, asked, kept)| asked != kept);
-    let note = |(name, asked, kept)| format!("queue {} keeps --{name} {kept}; {asked} is not taken", queue.name);
+    let note = |(name, asked, kept)| format!("queue {} keeps --{name} {kept}; {asked} was ignored", queue.name);
     others.map(note).collect()
 }
 

@@ -1,5 +1,7 @@
-//! `handfast receive`: messages leave their queue only when they have been printed and flushed. If it is interrupted,
-//! it may print a message again the next time, but it never loses one.
+//! `handfast receive`: prints messages and removes them from their queue.
+//!
+//! The transaction commits only after the output is flushed. An interrupted run may therefore print a message again
+//! next time, but never loses one.
 
 use std::time::Duration;
 
@@ -11,7 +13,7 @@ use super::messages::MessagePrinter;
 use super::queue::queue_to_read;
 use super::{CommandError, Ended, Options, parse_duration};
 
-/// Messages that one transaction takes: they share its flush to disk.
+/// Messages per transaction. They share one fsync.
 const MESSAGES_PER_TRANSACTION: u64 = 100;
 
 /// A transaction takes no further message once it holds this many bytes.
@@ -22,22 +24,24 @@ const WAIT_PER_TRANSACTION: Duration = Duration::from_secs(20);
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Prints the bodies, one a line; with --output json one array of messages. Exit code 0 with at least one message, 3 with none.
+Prints one message body per line, or a JSON array of messages with --output json. Exits with code 0 if at least one \
+message was received, and 3 otherwise.
 
 Examples:
   handfast receive orders
   handfast receive orders --count 10 --wait 5s --output json
   handfast receive orders --at 3.17")]
 pub struct Args {
+    /// Name of the queue
     #[arg(value_parser = queue_to_read)]
     queue: QueueName,
-    /// Receive at most this many messages
+    /// Maximum number of messages to receive
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     count: u64,
-    /// Wait up to this time for each message, such as 5s
+    /// How long to wait for each message, such as 5s
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = parse_duration)]
     wait: Duration,
-    /// Receive the message at this place and no other, as peek --places shows it
+    /// Receive only the message at this queue position, as shown by `handfast peek --places`
     #[arg(long, value_name = "PLACE", conflicts_with_all = ["count", "wait"])]
     at: Option<QueuePosition>,
 }
@@ -45,9 +49,10 @@ pub struct Args {
 impl Args {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let handfast = options.connect().await?;
-        // This fails for an unknown queue, before anything is printed. Not all who may receive may look at the queue.
+        // Fail for an unknown queue before printing anything. A user may be allowed to receive from a queue but not to
+        // inspect it.
         match handfast.queue(self.queue.as_str()).await {
-            // Nobody can wait for the first message of a part.
+            // A receive cannot wait for the first message of a subqueue.
             Ok(view) if view.messages == 0 && self.queue.part().is_some() => return Ok(Ended::NoMessage),
             Err(error) if error.code() != Some(RefusalCode::AccessDenied) => return Err(error.into()),
             _ => {}

@@ -1,4 +1,4 @@
-//! `handfast remote`: other queue managers, to which this server delivers messages.
+//! `handfast remote`: manages the queue managers that this server forwards messages to.
 
 use handfast_client::{Fate, Handfast, RemoteChange, RemoteView};
 use handfast_json::{RemoteChanged, RemoteRecord};
@@ -10,15 +10,16 @@ use handfast_server::{check_remote_address, wall_clock};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A message for the queue shipments of the remote berlin is sent to shipments@berlin. It waits here until berlin has taken it.
+To send to the queue `shipments` on the remote `berlin`, use the name shipments@berlin. This server stores the \
+message until the remote has accepted it.
+
+If the remote has users, this server authenticates with a key. It reads the key from HANDFAST_PASSWORD_<NAME> (only \
+for a remote on the same host) or from ~/.pgpass, which must have mode 0600.
 
 Examples:
   handfast remote add berlin http://127.0.0.1:1811
   handfast send shipments@berlin 'ship it'
-  handfast remote show berlin
-
-If the remote has users, this server enters it with a key. The server looks for the key in HANDFAST_PASSWORD_<NAME>, if the \
-remote is on this machine, and in ~/.pgpass, which must have mode 0600.")]
+  handfast remote show berlin")]
 pub struct Args {
     #[command(subcommand)]
     action: Action,
@@ -26,56 +27,64 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Name another queue manager; it need not run yet
+    /// Add a remote queue manager; it does not have to be running
     Add {
+        /// Name of the remote
         #[arg(value_parser = remote_name)]
         name: RemoteName,
-        /// Its address, such as http://127.0.0.1:1811
+        /// URL of the remote, such as http://127.0.0.1:1811
         #[arg(value_parser = url)]
         url: String,
     },
     /// List all remotes
     List,
-    /// Show a remote with its queues and its last events
+    /// Show a remote's state, queues and recent events
     Show {
+        /// Name of the remote
         #[arg(value_parser = remote_name)]
         name: RemoteName,
     },
-    /// Deliver nothing to a remote for now; messages for it are still taken
+    /// Pause forwarding to a remote; messages for it are still accepted
     Pause {
+        /// Name of the remote
         #[arg(value_parser = remote_name)]
         name: RemoteName,
     },
-    /// Go on after a pause
+    /// Resume forwarding to a paused remote
     Resume {
+        /// Name of the remote
         #[arg(value_parser = remote_name)]
         name: RemoteName,
     },
-    /// Connect to a remote now
+    /// Reconnect to a remote immediately
     Retry {
+        /// Name of the remote
         #[arg(value_parser = remote_name)]
         name: RemoteName,
     },
-    /// Go on after this server was copied or set back, or after the remote has lost messages
+    /// Restart forwarding after this server was copied or restored, or after the remote lost messages
     Adopt {
+        /// Name of the remote
         #[arg(value_parser = remote_name, required_unless_present = "all")]
         name: Option<RemoteName>,
-        /// All remotes that are stopped
+        /// Adopt all stopped remotes
         #[arg(long, conflicts_with = "name")]
         all: bool,
     },
-    /// End what is on its way to a remote that is gone for good
+    /// Discard or dead-letter the messages for a permanently lost remote, including those in flight
     Resolve {
+        /// Name of the remote
         #[arg(value_parser = remote_name)]
         name: RemoteName,
-        /// The fate of the messages
+        /// What to do with the messages
         fate: ResolveFate,
     },
-    /// Remove a remote; refused while messages wait for it
+    /// Remove a remote; fails if messages are waiting for it
     Remove {
+        /// Name of the remote
         #[arg(value_parser = remote_name)]
         name: RemoteName,
-        /// Move the messages that wait for it to the dead letters
+        /// Dead-letter the waiting messages first
         #[arg(long)]
         dead_letter: bool,
     },
@@ -100,7 +109,7 @@ impl Args {
         let (handfast, output) = (options.connect().await?, options.output);
         let done = |name: &RemoteName, action: &'static str| {
             let changed = RemoteChanged { remote: name.as_str(), action };
-            print_done(output, &changed, &format!("remote {name} is {action}"))
+            print_done(output, &changed, &format!("remote {name} {action}"))
         };
         let change = async |name: &RemoteName, change, action| {
             handfast.change_remote(name.as_str(), change).await?;
@@ -132,7 +141,7 @@ impl Args {
             }
             Action::Resolve { name, fate } => {
                 let on_the_way = view(&handfast, &name).await?.on_the_way();
-                eprintln!("{on_the_way} messages may have arrived at {name}");
+                eprintln!("{on_the_way} in-flight messages may already have arrived at {name}");
                 handfast.change_remote(name.as_str(), RemoteChange::TakeBack).await?;
                 let fate = if fate == ResolveFate::Discard { Fate::Discard } else { Fate::DeadLetter };
                 purge(&handfast, &name, fate).await?;
@@ -156,7 +165,7 @@ async fn view(handfast: &Handfast, name: &RemoteName) -> Result<RemoteView, Comm
     found.ok_or_else(|| CommandError::NoRemote { name: name.clone() })
 }
 
-/// Ends the messages that wait for the remote, but for those that are on their way.
+/// Discards or dead-letters the messages that wait for the remote, except those in flight.
 async fn purge(handfast: &Handfast, name: &RemoteName, fate: Fate) -> Result<(), CommandError> {
     for queue in view(handfast, name).await?.queues.iter().filter(|queue| queue.waiting > 0) {
         handfast.purge(&format!("{}@{name}", queue.name), fate).await?;

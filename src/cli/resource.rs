@@ -1,4 +1,4 @@
-//! `handfast resource`: the databases and services that take part in transactions.
+//! `handfast resource`: manages the databases and services that participate in transactions.
 
 use std::path::Path;
 
@@ -12,13 +12,13 @@ use super::{CommandError, Ended, Options, terminal};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
+Do not put a password in the URL. The server and its clients read it from HANDFAST_PASSWORD_<NAME> or PGPASSWORD \
+(only for a database on the same host), or from ~/.pgpass.
+
 Examples:
   handfast resource add ledger --sqlite ledger.db
   handfast resource add ledger --postgres postgres://app@127.0.0.1/shop
-  handfast resource test ledger
-
-A password is never part of the address. Server and clients look for it in HANDFAST_PASSWORD_<NAME> and PGPASSWORD, if the \
-database is on this machine, and in ~/.pgpass.")]
+  handfast resource test ledger")]
 pub struct Args {
     #[command(subcommand)]
     action: Action,
@@ -26,36 +26,42 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Register a resource; a database gets the tables that Handfast needs there
+    /// Register a database or service, and create Handfast's tables in a database
     Add {
+        /// Name of the resource
         #[arg(value_parser = resource_name)]
         name: ResourceName,
         #[command(flatten)]
         database: DatabaseArgs,
-        /// A gRPC service ResourceManager, such as http://127.0.0.1:7000
+        /// URL of a gRPC service that implements ResourceManager, such as http://127.0.0.1:7000
         #[arg(long, value_name = "URL", conflicts_with = "database_args", required_unless_present = "database_args")]
         service: Option<String>,
-        /// Take part with PREPARE TRANSACTION, in place of a marker row (needs max_prepared_transactions above 0)
+        /// Use two-phase commit (PREPARE TRANSACTION) instead of a marker row; PostgreSQL requires
+        /// max_prepared_transactions above 0
         #[arg(long, conflicts_with_all = ["sqlite", "service"])]
         two_phase: bool,
-        /// Enforce foreign keys in a SQLite database; SQLite itself does not, unless it is told to
+        /// Enforce foreign keys in a SQLite database; SQLite does not enforce them by default
         #[arg(long, conflicts_with_all = ["postgres", "service"])]
         foreign_keys: bool,
     },
     /// List all resources
     List,
-    /// Check a resource, and tell what is missing there
+    /// Check a resource's connection and configuration, and report any problems
     Test {
+        /// Name of the resource
         #[arg(value_parser = resource_name)]
         name: ResourceName,
     },
-    /// Remove a resource; refused while anything is in doubt there
+    /// Remove a resource; fails if it has in-doubt transactions
     Remove {
+        /// Name of the resource
         #[arg(value_parser = resource_name)]
         name: ResourceName,
     },
-    /// Confirm that no other server uses the resource under the name of this one, which may then recover its transactions there
+    /// Let this server recover transactions in a resource, confirming that no other server uses the resource under this
+    /// server's identity
     Adopt {
+        /// Name of the resource
         #[arg(value_parser = resource_name)]
         name: ResourceName,
     },
@@ -70,7 +76,7 @@ impl Args {
         let (handfast, output) = (options.connect().await?, options.output);
         let done = |name: &ResourceName, action: &'static str| {
             let changed = ResourceChanged { resource: name.as_str(), action };
-            print_done(output, &changed, &format!("resource {name} is {action}"))
+            print_done(output, &changed, &format!("resource {name} {action}"))
         };
         match self.action {
             Action::Add { name, database, service, two_phase, foreign_keys } => {
@@ -118,12 +124,12 @@ async fn confirm(
         let taken = format!("resource {name} is registered as {}", old.address);
         match terminal::is_there() {
             true => ask(name, &format!("{taken}. Replace it with {address}?"))?,
-            false => replaced = Some(format!("{taken}; it is replaced with {address}")),
+            false => replaced = Some(format!("{taken}; replacing it with {address}")),
         }
     }
     let is_missing = is_file && !Path::new(address).exists();
     if is_missing {
-        ask(name, &format!("{address} is not there. Make an empty database?"))?;
+        ask(name, &format!("{address} does not exist. Create an empty database?"))?;
     }
     Ok(replaced)
 }

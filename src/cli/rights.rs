@@ -1,4 +1,4 @@
-//! The rights on queues, and on the queue manager. `handfast queue` and `handfast user` have these commands.
+//! The permission subcommands shared by `handfast queue` and `handfast user`.
 
 use handfast_client::{Handfast, Rights, RightsOn, UnknownRight};
 use handfast_json::{RightsChanged, RightsRecord};
@@ -8,34 +8,43 @@ use super::output::{print_done, print_list, print_one, print_pairs};
 use super::queue::queue_name;
 use super::{CommandError, OutputFormat};
 
-/// The part of `handfast queue` that is about rights.
+/// The permission subcommands of `handfast queue`.
 #[derive(Debug, clap::Subcommand)]
 pub enum RightsAction {
-    /// Give a user or group rights on a queue, such as ReceiveMessage or FullControl
+    /// Grant a user or group permissions on a queue, such as ReceiveMessage or FullControl
     Grant {
+        /// Name of the queue
         #[arg(value_parser = queue_name)]
         queue: QueueName,
+        /// Name of the user or group
         user: String,
+        /// One or more permission names
         #[arg(required = true, value_name = "RIGHT", value_parser = on_queue)]
         rights: Vec<Rights>,
     },
-    /// Take rights on a queue away
+    /// Revoke a user's or group's permissions on a queue
     Revoke {
+        /// Name of the queue
         #[arg(value_parser = queue_name)]
         queue: QueueName,
+        /// Name of the user or group
         user: String,
+        /// One or more permission names
         #[arg(required = true, value_name = "RIGHT", value_parser = on_queue)]
         rights: Vec<Rights>,
     },
-    /// Show who may do what with a queue
+    /// List the permissions on a queue
     Rights {
+        /// Name of the queue
         #[arg(value_parser = queue_name)]
         queue: QueueName,
     },
-    /// Give a queue another owner
+    /// Change the owner of a queue
     Owner {
+        /// Name of the queue
         #[arg(value_parser = queue_name)]
         queue: QueueName,
+        /// Name of the user or group
         user: String,
     },
 }
@@ -66,13 +75,13 @@ impl RightsAction {
                     given: vec!["FullControl"],
                     taken: vec![],
                 };
-                Ok(print_done(output, &changed, &format!("queue {queue} belongs to {user}"))?)
+                Ok(print_done(output, &changed, &format!("queue {queue} is now owned by {user}"))?)
             }
         }
     }
 }
 
-/// Adds and takes away. `queue`: `None` for the queue manager. People see no answer: the command has done as it says.
+/// Grants and revokes permissions on `queue`, or on the queue manager if it is `None`. Prints nothing in text format.
 pub async fn change(
     handfast: &Handfast,
     output: OutputFormat,

@@ -1,4 +1,4 @@
-//! `handfast send`.
+//! `handfast send`: sends one message, or imports many from standard input.
 
 use std::io::Read;
 use std::time::Duration;
@@ -22,12 +22,15 @@ const PREVIEW_MESSAGES: usize = 5;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Without BODY the body is all of standard input. With --lines, --csv or --messages, standard input is many messages. A field \
-of CSV that is a JSON number stays a number in its own digits, an empty one is null, every other is a string. Files may be saved \
-by a spreadsheet: in UTF-16, with semicolons or tabs between the columns, and with empty rows.
+If BODY is omitted, the body is read from standard input. With --lines, --csv or --messages, standard input contains \
+many messages.
 
-With --producer each line or row is sent once, however often the command is run with the same input: it goes on behind what \
-is there already, and rides over a restart of the server.
+In CSV input, a field that is a valid JSON number stays a number with its original digits, an empty field becomes \
+null, and any other field becomes a string. Spreadsheet exports are supported, including UTF-16, semicolon or tab \
+delimiters, and empty rows.
+
+With --producer, each line or row is sent exactly once, however often you run the command with the same input. The \
+command resumes after the last stored message and continues across a server restart.
 
 Examples:
   handfast send orders '{\"id\": 1}' --label new
@@ -38,36 +41,37 @@ Examples:
   handfast send orders --csv --decimal-comma --dry-run < orders.csv
   handfast receive orders --count 100 --output json | handfast send others --messages")]
 pub struct Args {
+    /// Name of the queue
     #[arg(value_parser = queue_name)]
     queue: QueueName,
-    /// The body of one message
+    /// Message body [default: standard input]
     #[arg(conflicts_with_all = ["lines", "csv", "messages"])]
     body: Option<String>,
     #[command(flatten)]
     input: InputArgs,
-    /// Send nothing; show the first messages, and the form that was recognised
+    /// Show the detected format and the first messages without sending anything
     #[arg(long, conflicts_with = "body")]
     dry_run: bool,
-    /// The most messages in one transaction; it has fewer if they reach 1 MiB
+    /// Maximum number of messages per transaction; a batch also ends when it reaches 1 MiB
     #[arg(long, value_name = "N", default_value_t = BATCH_MESSAGES_DEFAULT as u64)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=BATCH_MESSAGES_MAX as u64))]
     batch: u64,
-    /// Send under this name, so that nothing is sent twice
+    /// Producer name, used to deduplicate messages and resume an import
     #[arg(long, value_name = "NAME", group = "repeatable")]
     producer: Option<String>,
-    /// Send one message under an id of your own: run again, the command prints the first id and sends nothing
+    /// Idempotency key for a single message; repeating the command sends nothing and prints the original message ID
     #[arg(long, value_name = "ID", group = "repeatable", conflicts_with_all = ["lines", "csv", "messages"])]
     once: Option<String>,
-    /// With --producer or --once, the longest wait for a server that is away
+    /// With --producer or --once, how long to retry while the server is unavailable
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration, requires = "repeatable")]
     retry_for: Duration,
-    /// Let nobody receive the messages before this time has passed; until then `handfast cancel` takes one back
+    /// Delay delivery by this duration; `handfast cancel` can cancel the message until then
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     after: Option<Duration>,
-    /// The same until a point in time, such as 2027-01-01T08:00:00Z
+    /// Delay delivery until this time, such as 2027-01-01T08:00:00Z
     #[arg(long, value_name = "WHEN", conflicts_with = "after")]
     at: Option<Timestamp>,
-    /// The longest wait for room, if the queue is full; a batch that is larger than its quota is then sent in parts
+    /// How long to wait for capacity if the queue is full; also splits a batch that exceeds the queue's quota
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = parse_duration)]
     wait: Duration,
     #[command(flatten)]
@@ -78,25 +82,25 @@ pub struct Args {
 #[derive(Debug, clap::Args)]
 #[group(id = "properties", multiple = true, conflicts_with = "messages")]
 struct Properties {
-    /// A text for people
+    /// Human-readable label of the message
     #[arg(long, default_value = "", hide_default_value = true)]
     label: String,
-    /// 0 (lowest) to 7 (highest) [default: 3]
+    /// Priority, from 0 (lowest) to 7 (highest) [default: 3]
     #[arg(long, value_name = "0-7", value_parser = clap::value_parser!(u8).range(0..=7))]
     priority: Option<u8>,
-    /// The longest time until it is received; then it becomes a dead letter
+    /// Time to be received; a message that is not received within this time is dead-lettered
     #[arg(long, visible_alias = "time-to-be-received", value_name = "TIME", value_parser = parse_duration)]
     ttbr: Option<Duration>,
-    /// Drop it after that time, without a dead letter
+    /// Discard an expired message instead of dead-lettering it
     #[arg(long, requires = "ttbr")]
     drop_expired: bool,
-    /// By custom the id of the message that this one answers
+    /// Correlation ID, by convention the ID of the message that this one replies to
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     correlation_id: String,
-    /// The queue for the receiver's answer
+    /// Queue to which the receiver should send its response
     #[arg(long, value_name = "QUEUE", value_parser = queue_name)]
     response_queue: Option<QueueName>,
-    /// A header of your own; may be repeated
+    /// Custom header; can be repeated
     #[arg(long = "header", value_name = "NAME=VALUE", value_parser = header)]
     headers: Vec<(String, Bytes)>,
 }
@@ -137,7 +141,7 @@ impl Args {
         }
     }
 
-    /// Reads all of the input, so that a mistake in its last line is found before anything is sent.
+    /// Reads the whole input, so that an error in the last line is found before anything is sent.
     fn preview(&self, options: &Options) -> Result<Ended, CommandError> {
         let input = stdin_file().map_err(CommandError::Input)?;
         let (records, recognised) = self.input.open(input, Edition::LATEST).map_err(ImportFailed::refused)?;
@@ -150,13 +154,13 @@ impl Args {
             messages += 1;
         }
         let bodies: String = first.iter().map(|record| format!("{}\n", record.body())).collect();
-        let sentence = format!("{bodies}{messages} messages, and nothing is sent. Recognised: {recognised}");
+        let sentence = format!("{bodies}{messages} messages (dry run, nothing sent). Detected format: {recognised}");
         let record = ImportPreview { queue: self.queue.as_str(), messages, recognised, first };
         print_report(options.output, &record, &sentence)?;
         Ok(Ended::Done)
     }
 
-    /// Connects to the server. With a producer, waits for a server that is away.
+    /// Connects to the server. For an idempotent send, retries while the server is unavailable.
     async fn connect(&self, options: &Options) -> Result<Handfast, CommandError> {
         match self.producer.is_some() || self.once.is_some() {
             true => options.patiently(self.retry_for, || options.connect()).await,
@@ -195,7 +199,7 @@ impl Args {
         tell_if_away(&handfast, &self.queue).await;
         let ids: Vec<String> = sent.ids.iter().map(MessageId::to_string).collect();
         let sentence = ids.first().cloned().unwrap_or_default();
-        // A producer's repetition has always counted as sent.
+        // For compatibility, a producer's duplicate counts as sent.
         let skipped = u64::from(sent.repeated && self.once.is_some());
         print_done(options.output, &MessageSent { queue, sent: 1 - skipped, skipped, ids }, &sentence)?;
         Ok(Ended::Done)
@@ -219,7 +223,7 @@ impl Args {
 
     async fn send_many(&self, options: &Options) -> Result<Ended, CommandError> {
         let handfast = self.connect(options).await?;
-        tell_how_to_end(if self.input.csv { "CSV, with a header" } else { "one message a line" });
+        tell_how_to_end(if self.input.csv { "CSV, with a header" } else { "one message per line" });
         let input = stdin_file().map_err(CommandError::Input)?;
         let input_bytes = input.metadata().ok().filter(std::fs::Metadata::is_file).map(|file| file.len());
         let import = send_many::Import {
@@ -238,7 +242,7 @@ impl Args {
         let Totals { sent, skipped } = totals;
         let sentence = match skipped {
             0 => format!("{sent} messages sent"),
-            _ => format!("{sent} messages sent; {skipped} were there already"),
+            _ => format!("{sent} messages sent; {skipped} skipped as already sent"),
         };
         let record = MessagesImported { queue: self.queue.as_str(), sent, skipped };
         print_done(options.output, &record, &sentence)?;
@@ -246,22 +250,22 @@ impl Args {
     }
 }
 
-/// Says so if the messages are for a remote that takes none now. They are safe all the same, so nothing fails here.
+/// Warns if the destination remote is not accepting messages. They are stored locally, so this is not an error.
 async fn tell_if_away(handfast: &Handfast, queue: &QueueName) {
     let Some((_, remote)) = queue.at_remote() else { return };
-    // Not everybody may look at the remotes.
+    // The user may lack permission to list remotes.
     let remotes = handfast.remotes().await.unwrap_or_default();
     let is_away = |view: &&RemoteView| matches!(view.state.as_str(), "away" | "paused" | "stopped");
     if let Some(view) = remotes.iter().find(|view| view.name == remote.as_str()).filter(is_away) {
-        let since = view.last_answer.map_or_else(String::new, |at| format!(" (last heard of at {at})"));
-        eprintln!("{remote} is {}{since}; what was sent waits here", view.state);
+        let since = view.last_answer.map_or_else(String::new, |at| format!(" (last response at {at})"));
+        eprintln!("{remote} is {}{since}; the messages are stored here until they can be forwarded", view.state);
     }
 }
 
-/// Tells a person at the terminal that the command waits for input.
+/// On a terminal, tells the user that the command is waiting for input.
 fn tell_how_to_end(what: &str) {
     if terminal::is_there() {
-        eprintln!("type {what}; end it with Ctrl-D on a line of its own, or give up with Ctrl-C");
+        eprintln!("enter {what}; press Ctrl-D on an empty line to finish, or Ctrl-C to cancel");
     }
 }
 

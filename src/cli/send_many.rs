@@ -1,8 +1,8 @@
-//! Sends many messages from one input. A thread reads them, and each batch is sent in one transaction.
+//! Bulk import for `handfast send`. A thread reads the input, and each batch is sent in one transaction.
 //!
-//! - With a producer, several batches are under way, in order. Each record's number is its sequence. So nothing is sent
-//!   twice or left out, even if this process or the server is killed (P24).
-//! - Without a producer, a batch is sent only when the one before it has arrived. So an error can name the lines that
+//! - With a producer, several batches are in flight, in order. A record's index is its sequence number, so nothing is
+//!   duplicated or skipped even if this process or the server is killed (P24).
+//! - Without a producer, each batch waits for the previous one to be acknowledged, so an error can name the lines that
 //!   may have been sent.
 
 use std::ops::Range;
@@ -20,28 +20,28 @@ use super::progress::Progress;
 use super::stop_signal::stop_signal;
 use super::{CommandError, Options};
 
-/// Batches that are read ahead of those under way.
+/// Batches read ahead of those in flight.
 const BATCHES_READ_AHEAD: usize = 4;
 
-/// Batches under way at a time: while one is flushed to the disk the next are on the wire.
+/// Maximum batches in flight, so that the next ones are transmitted while the server fsyncs one.
 const BATCHES_UNDER_WAY: usize = 8;
 
-/// Messages under way at a time. The server remembers the results of this many sequences of a producer. So it still
-/// knows a batch that is sent again after a lost connection (P24).
+/// Maximum messages in flight. The server remembers this many results per producer, so it can deduplicate a batch that
+/// is resent after a lost connection (P24).
 const MESSAGES_UNDER_WAY: usize = BATCH_MESSAGES_MAX;
 
 /// The settings of an import.
 #[derive(Debug)]
 pub struct Import<'a> {
     pub queue: &'a QueueName,
-    /// Every message, without its body.
+    /// The properties shared by all messages.
     pub template: Message,
     /// Messages of one transaction.
     pub batch: usize,
     pub producer: Option<&'a str>,
-    /// The longest wait for a server that is away.
+    /// How long to retry while the server is unavailable.
     pub retry_for: Duration,
-    /// The longest wait of each batch for room in the queue.
+    /// How long each batch waits for capacity in the queue.
     pub wait: Duration,
     /// A delivery time for all messages, and no other option. `None`: each has the one that the input gives it.
     pub when: Option<SendOptions>,
@@ -61,7 +61,7 @@ pub struct Totals {
 #[error("{cause}; {}", what_was_sent(totals, maybe))]
 pub struct ImportFailed {
     pub totals: Totals,
-    /// The lines of the batch whose answer was lost.
+    /// The lines of the batch whose response was lost.
     pub maybe: Option<(u64, u64)>,
     pub cause: ImportCause,
 }
@@ -73,21 +73,22 @@ pub enum ImportCause {
     Input(#[from] ImportError),
     #[error("lines {} to {}: {cause}{}", lines.0, lines.1, smaller_batches(lines, cause))]
     Send { lines: (u64, u64), cause: SendError },
-    #[error("no answer from {server} for {within:?}; run the same command again to go on")]
+    #[error("no response from {server} for {within:?}; run the same command again to resume")]
     Away { server: String, within: Duration },
     #[error(
-        "producer {producer} has sent {known} messages already, and this input has {found}: it is not the input that was sent under this name; choose another --producer"
+        "producer {producer} has already sent {known} messages, but this input has {found}: it differs from the \
+         input sent under this name; choose another --producer"
     )]
     OtherInput { producer: String, known: u64, found: u64 },
     #[error("interrupted")]
     Interrupted,
-    #[error("the thread that reads the input cannot be started: {0}")]
+    #[error("cannot start the input thread: {0}")]
     Thread(std::io::Error),
-    #[error("the thread that reads the input ended early")]
+    #[error("the input thread exited unexpectedly")]
     ReaderEnded,
 }
 
-/// The remedy for several lines that are too much for one send.
+/// Suggests `--batch` if a batch of several lines was too large.
 fn smaller_batches(lines: &(u64, u64), cause: &SendError) -> &'static str {
     if lines.0 < lines.1 && is_too_large(cause) { " (--batch N sends fewer messages at a time)" } else { "" }
 }
@@ -100,10 +101,10 @@ fn what_was_sent(totals: &Totals, maybe: &Option<(u64, u64)>) -> String {
     let Totals { sent, skipped } = totals;
     let mut text = match skipped {
         0 => format!("{sent} messages were sent"),
-        _ => format!("{sent} messages were sent, and {skipped} before"),
+        _ => format!("{sent} messages were sent, and {skipped} in an earlier run"),
     };
     if let Some((first, last)) = maybe {
-        text.push_str(&format!(", and perhaps those of lines {first} to {last}"));
+        text.push_str(&format!(", and lines {first} to {last} may have been sent"));
     }
     text
 }
@@ -231,7 +232,7 @@ impl Import<'_> {
         self.when.clone().unwrap_or_else(|| SendOptions::new().each_at(&batch.deliver_at[part]))
     }
 
-    /// The part waits for room.
+    /// The send options for a part of a batch that waits for queue capacity.
     fn patient(&self, batch: &Batch, part: Range<usize>) -> SendOptions {
         self.scheduled(batch, part).when_full(WhenFull::Wait(self.wait))
     }
@@ -244,8 +245,8 @@ impl Import<'_> {
 
 /// Sends a producer's batches, several at a time and in order.
 ///
-/// A batch that overtakes another one is refused with a gap, and has no effect. It is sent again when all batches
-/// before it are answered. So is a batch that finds its queue full, or is too large for it.
+/// A batch that overtakes another is refused with a sequence gap and has no effect. It is resent once all earlier
+/// batches are acknowledged. So is a batch that finds its queue full or is too large for it.
 struct Pipeline<'a> {
     import: &'a Import<'a>,
     producer: &'a Producer,
@@ -309,7 +310,7 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    /// Takes the answer to a batch. All batches before it have been answered.
+    /// Handles the response to a batch. All earlier batches have completed.
     async fn finish(&mut self, batch: &Batch, result: Result<Sent, SendError>) -> Result<(), ImportFailed> {
         let (import, producer, server, lines) = (self.import, self.producer, self.server, batch.lines);
         match result {
@@ -332,14 +333,15 @@ impl<'a> Pipeline<'a> {
     }
 }
 
-/// Whether a refused batch is sent again once all before it are answered. A new producer is unknown until its first batch has arrived.
+/// Whether a refused batch should be resent once all earlier batches have completed. A new producer is unknown until
+/// its first batch arrives.
 fn may_succeed_in_turn(code: RefusalCode) -> bool {
     use RefusalCode::{ProducerGap, ProducerUnknown, QueueFull, TooLarge};
     matches!(code, ProducerGap | ProducerUnknown | QueueFull | TooLarge)
 }
 
-/// Checks that nobody else sent another input under the same name at the same time. Those messages may have been taken
-/// for ours. Then the server knows more messages under this name than we have (P24).
+/// Checks that no other process sent a different input under the same producer name concurrently, in which case our
+/// messages may have been dropped as duplicates. The server would then count more messages than we have (P24).
 fn nobody_sent_more(totals: Totals, producer: &Producer) -> Result<Totals, ImportFailed> {
     let (known, found) = (producer.next(), totals.skipped + totals.sent);
     if known <= found {
@@ -352,7 +354,7 @@ fn failed(totals: Totals, cause: impl Into<ImportCause>) -> ImportFailed {
     ImportFailed { totals, maybe: None, cause: cause.into() }
 }
 
-/// The next answer in order; an error if none comes in time.
+/// Returns the next response in order, or an error on timeout.
 async fn next_within<F: Future>(under_way: &mut FuturesOrdered<F>, within: Duration) -> Option<Result<F::Output, ()>> {
     match timeout(within, under_way.next()).await {
         Ok(answered) => answered.map(Ok),

@@ -1,4 +1,4 @@
-//! `handfast serve`: a server in this process, until it is told to stop. `handfast-coordinator serve` runs one as well.
+//! `handfast serve`: runs a server until it receives a stop signal. `handfast-coordinator serve` shares this code.
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -19,12 +19,15 @@ use crate::server::{HostName, PublicAddress, RESERVE_BYTES_MIN, Role, ServeOptio
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-When it is ready it prints \"listening on http://HOST:PORT\" on standard output; its log goes to standard error, filtered \
-by RUST_LOG. SIGTERM and SIGINT stop it cleanly. /health and /metrics are on the same port.
+When the server is ready, it prints \"listening on http://HOST:PORT\" to standard output. Logs go to standard error \
+and are filtered by RUST_LOG. SIGTERM and SIGINT trigger a graceful shutdown. /health and /metrics are served on the \
+same port.
 
-On an address beyond loopback it speaks TLS, and lets nobody in until there is a user: handfast user add NAME.
+On a non-loopback address the server uses TLS and rejects clients until you create a user with `handfast user add \
+NAME`.
 
-A flag can also come from the environment, by the name that stands behind it. The flag wins. An empty variable counts as not set.
+Each flag can also be set with the environment variable shown next to it. Flags take precedence, and empty variables \
+are ignored.
 
 Examples:
   handfast serve
@@ -32,20 +35,20 @@ Examples:
   handfast serve --data /var/lib/handfast --listen 127.0.0.1:1801 --log-format json
   HANDFAST_DATA=/var/lib/handfast handfast serve")]
 pub struct Args {
-    /// The directory for all data; created if it does not exist [default: $XDG_DATA_HOME/handfast or
-    /// ~/.local/share/handfast]
+    /// Data directory, created if missing [default: $XDG_DATA_HOME/handfast or ~/.local/share/handfast]
     #[arg(long, env = "HANDFAST_DATA", value_name = "DIR")]
     data: Option<PathBuf>,
-    /// The address to listen on; port 0 means any free port
+    /// Address to listen on; port 0 selects a free port
     #[arg(long, env = "HANDFAST_LISTEN", value_name = "ADDRESS", default_value = "127.0.0.1:1801")]
     listen: SocketAddr,
-    /// The largest body of a message, up to 64MiB
+    /// Maximum size of a message body, up to 64MiB
     #[arg(long, env = "HANDFAST_MAX_BODY", value_name = "SIZE", default_value = "4MiB", value_parser = body_bytes)]
     max_body: u64,
-    /// Refuse messages when those of all queues together have this size; what is there can be received [default: no limit]
+    /// Maximum total size of the messages in all queues; at the limit, sends are rejected but receives continue
+    /// [default: no limit]
     #[arg(long, env = "HANDFAST_MAX_STORED", value_name = "SIZE", value_parser = stored_bytes)]
     max_stored: Option<u64>,
-    /// The name of this queue manager for others; it is kept [default: the name of this machine]
+    /// Name that identifies this queue manager to remotes; persists across restarts [default: the host name]
     #[arg(long, env = "HANDFAST_NAME", value_name = "NAME", value_parser = remote_name)]
     name: Option<RemoteName>,
     #[command(flatten)]
@@ -56,38 +59,41 @@ fn remote_name(text: &str) -> Result<RemoteName, RemoteNameError> {
     RemoteName::new(text)
 }
 
-/// The options that `handfast-coordinator serve` has too.
+/// The options shared with `handfast-coordinator serve`.
 #[derive(Debug, clap::Args)]
 pub struct Common {
-    /// Free disk space below which nothing new is taken; what is there can be received and ended
+    /// Minimum free disk space; below it, new work is rejected, but messages can still be received and transactions
+    /// completed
     #[arg(long, env = "HANDFAST_RESERVE", value_name = "SIZE", default_value = "512MiB", value_parser = reserve_bytes)]
     pub reserve: u64,
-    /// Another name by which clients may address this server, such as that of a tunnel; once for each name, or with commas
-    /// between them. Localhost, this machine's name and all IP addresses are known
+    /// Additional host name that clients may use for this server, such as a tunnel's; repeat the flag or separate names
+    /// with commas. localhost, the host's own name and all IP addresses are always accepted
     #[arg(long = "host-name", env = "HANDFAST_HOST_NAME", value_name = "NAME", value_delimiter = ',')]
     pub host_names: Vec<HostName>,
-    /// The name or IP address by which clients on other machines reach this server, with a port if it is another one
+    /// Host name or IP address at which remote clients reach this server, with the port if it differs from the
+    /// listening port
     #[arg(long, env = "HANDFAST_ADVERTISE", value_name = "HOST[:PORT]")]
     pub advertise: Option<PublicAddress>,
-    /// A certificate in PEM or DER, with those between it and its authority; the server makes its own otherwise
+    /// TLS certificate and its intermediate certificates, in PEM or DER [default: a certificate issued by the built-in
+    /// CA]
     #[arg(long, env = "HANDFAST_CERTIFICATE", value_name = "FILE", requires = "certificate_key")]
     pub certificate: Option<PathBuf>,
-    /// The key of that certificate, without a passphrase; both files are read again when they change
+    /// Unencrypted private key for --certificate; both files are reloaded when they change
     #[arg(long, env = "HANDFAST_CERTIFICATE_KEY", value_name = "FILE", requires = "certificate")]
     pub certificate_key: Option<PathBuf>,
-    /// The authorities that sign the certificates of clients, in PEM or DER; see: handfast user certificate
+    /// CA certificates for verifying client certificates, in PEM or DER; see `handfast user certificate`
     #[arg(long, env = "HANDFAST_CLIENT_CA", value_name = "FILE")]
     pub client_ca: Option<PathBuf>,
-    /// The administrator to add if there is no user yet; the key is printed once
+    /// Create this administrator if there are no users yet, and print its key once
     #[arg(long, env = "HANDFAST_FIRST_USER", value_name = "NAME", value_parser = UserName::new)]
     pub first_user: Option<UserName>,
-    /// A file with the key of that administrator, such as a secret of Docker; nothing is printed then
+    /// Read the key for --first-user from this file, such as a Docker secret, instead of printing a new key
     #[arg(long, env = "HANDFAST_FIRST_USER_KEY", value_name = "FILE", requires = "first_user")]
     pub first_user_key: Option<PathBuf>,
-    /// One more local socket; everybody who may open this file is an administrator
+    /// Additional Unix socket to listen on; anyone who can open it is an administrator
     #[arg(long, env = "HANDFAST_SOCKET", value_name = "FILE")]
     pub socket: Option<PathBuf>,
-    /// The format of the log
+    /// Log format
     #[arg(long, env = "HANDFAST_LOG_FORMAT", value_enum, value_name = "FORMAT", default_value_t = LogFormat::Text)]
     pub log_format: LogFormat,
 }
@@ -95,26 +101,29 @@ pub struct Common {
 fn body_bytes(text: &str) -> Result<u64, String> {
     let bytes = parse_byte_count(text).map_err(|error| error.to_string())?;
     if bytes == 0 {
-        return Err("at least one byte".to_owned());
+        return Err("must be at least one byte".to_owned());
     }
     if bytes > BODY_BYTES_MAX as u64 {
-        return Err(format!("at most {}MiB", BODY_BYTES_MAX >> 20));
+        return Err(format!("must be at most {}MiB", BODY_BYTES_MAX >> 20));
     }
     Ok(bytes)
 }
 
 fn stored_bytes(text: &str) -> Result<u64, String> {
     match parse_byte_count(text).map_err(|error| error.to_string())? {
-        0 => Err("at least one byte".to_owned()),
+        0 => Err("must be at least one byte".to_owned()),
         bytes => Ok(bytes),
     }
 }
 
-/// The reserve. It must be at least as much as the log and a flush of the store may still need (P18).
+/// Parses `--reserve`, which must cover what the log and a store flush may still write (P18).
 fn reserve_bytes(text: &str) -> Result<u64, String> {
     let bytes = parse_byte_count(text).map_err(|error| error.to_string())?;
     if bytes < RESERVE_BYTES_MIN {
-        return Err(format!("at least {}MiB: the log and the store need them to go on", RESERVE_BYTES_MIN >> 20));
+        return Err(format!(
+            "must be at least {}MiB, which the log and the store need to keep working",
+            RESERVE_BYTES_MIN >> 20
+        ));
     }
     Ok(bytes)
 }
@@ -156,7 +165,7 @@ impl Args {
 pub fn serve(builder: ServerBuilder, options: ServeOptions, common: Common) -> Result<Ended, CommandError> {
     log::start(Level::INFO, common.log_format);
     for name in environment::names_without_effect()? {
-        tracing::warn!("{name} is unknown and has no effect");
+        tracing::warn!("ignoring unknown environment variable {name}");
     }
     raise_open_files();
     let stopped = stop_signal().map_err(CommandError::Process)?;
@@ -164,8 +173,8 @@ pub fn serve(builder: ServerBuilder, options: ServeOptions, common: Common) -> R
     runtime.map_err(CommandError::Process)?.block_on(serve_until(stopped, common.onto(builder), options))
 }
 
-/// Half of the processors carry sessions. The core thread, the log's thread and the store's have the others; with as
-/// many workers as processors, every message would pass through more threads than can run at a time.
+/// Uses half of the processors for sessions, and leaves the rest to the core, log and store threads. With one worker
+/// per processor, each message would pass through more threads than can run at once.
 fn workers() -> usize {
     std::thread::available_parallelism().map_or(1, |processors| processors.get().div_ceil(2))
 }
@@ -178,7 +187,7 @@ async fn serve_until(
     tokio::pin!(stopped);
     let mut server = tokio::select! {
         started = builder.start(options) => started?,
-        // Nobody has been served yet, and the data on disk is as after any other stop.
+        // No client has been served yet, and the data on disk is consistent.
         () = &mut stopped => return Ok(Ended::Done),
     };
     announce(&mut server);
@@ -190,14 +199,14 @@ async fn serve_until(
     Ok(Ended::Done)
 }
 
-/// Prints that the server is ready, and how the first user enters. If standard output is gone, the server runs all the same.
+/// Prints the listening address and the first user's key. The server keeps running if standard output is closed.
 fn announce(server: &mut Server) {
     let lines = announcement(server);
     tell_systemd(&[NotifyState::Ready, NotifyState::Status(&lines[0])]);
     let mut out = std::io::stdout();
     let told = lines.iter().try_for_each(|line| writeln!(out, "{line}")).and_then(|()| out.flush());
     if let Err(error) = told {
-        tracing::warn!(address = %server.address(), %error, "listening; standard output cannot be written");
+        tracing::warn!(address = %server.address(), %error, "listening, but cannot write to standard output");
     }
 }
 
@@ -206,14 +215,14 @@ fn announcement(server: &mut Server) -> Vec<String> {
     let is_near = address.ip().is_loopback();
     let mut lines = vec![match server.url().split_once('#') {
         _ if is_near => format!("listening on http://{address}"),
-        Some((url, fingerprint)) => format!("listening on {url}  (its own authority, {fingerprint})"),
+        Some((url, fingerprint)) => format!("listening on {url}  (built-in CA, {fingerprint})"),
         None => format!("listening on {}", server.url()),
     }];
     match server.take_first_key() {
-        // The form of an environment, so that it can be copied as it is.
+        // Printed as a variable assignment, so that it can be pasted into a shell.
         Some(key) => lines.push(format!("HANDFAST_KEY={key}")),
         None if !is_near && !server.has_users() => {
-            lines.push("nobody may enter yet: handfast user add NAME".to_owned());
+            lines.push("no users yet; create one with: handfast user add NAME".to_owned());
         }
         None => {}
     }
@@ -223,7 +232,7 @@ fn announcement(server: &mut Server) -> Vec<String> {
 /// Does nothing if the server was not started by systemd, or not with `Type=notify`.
 fn tell_systemd(states: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(states) {
-        tracing::warn!(%error, "systemd cannot be told how the server is");
+        tracing::warn!(%error, "cannot notify systemd");
     }
 }
 
@@ -234,15 +243,15 @@ fn raise_open_files() {
     if current != maximum
         && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })
     {
-        tracing::warn!(%error, "the limit of open files stays as it is");
+        tracing::warn!(%error, "cannot raise the open file limit");
     }
 }
 
-/// The given directory, or that of `program` in the user's data directory.
-pub fn data_directory(given: Option<PathBuf>, program: &str) -> Result<PathBuf, CommandError> {
+/// Returns the given directory, or the directory `name` in the user's data directory.
+pub fn data_directory(given: Option<PathBuf>, name: &str) -> Result<PathBuf, CommandError> {
     match given {
         Some(data) => Ok(data),
-        None => Ok(users_data().ok_or(CommandError::NoDataDirectory)?.join(program)),
+        None => Ok(users_data().ok_or(CommandError::NoDataDirectory)?.join(name)),
     }
 }
 

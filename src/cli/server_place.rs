@@ -1,7 +1,7 @@
-//! A server's data directory and process, if it runs on this machine.
+//! Locates the data directory and process of a server on this host.
 //!
-//! A server tells both to clients on its own machine. Through a tunnel, a remote client seems to be one of those. So
-//! the directory counts only if it holds the server's id, and the process only if it runs our own program.
+//! A server reports both to local clients, but a remote client behind a tunnel also appears local. The directory is
+//! therefore trusted only if it contains the server's ID, and the process only if its name matches ours.
 
 use std::fs;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use crate::server::Identity;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ServerPlace {
-    /// `None` if it is on another machine, or we may not read it.
+    /// `None` if the directory is on another host or is not readable.
     pub data_directory: Option<PathBuf>,
     process_id: Option<u32>,
 }

@@ -1,4 +1,4 @@
-//! The flags of a queue's settings. They are made from the table of settings, so a new row is a new flag.
+//! Generates the queue setting flags from the settings table, so that a new setting automatically gets a flag.
 
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, Command, Error, FromArgMatches};

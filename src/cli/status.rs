@@ -10,7 +10,7 @@ use super::{CommandError, Ended, Options};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The same figures are on the server's page /metrics, as handfast_NAME and handfast_NAME_limit.
+The same values are exported at /metrics as handfast_NAME and handfast_NAME_limit.
 
 Examples:
   handfast status
@@ -18,7 +18,7 @@ Examples:
   handfast --server http://127.0.0.1:1802 status")]
 pub struct Args {}
 
-/// A figure as people read it.
+/// A gauge formatted for the text table.
 #[derive(Serialize)]
 struct Row {
     figure: String,

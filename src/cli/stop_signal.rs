@@ -1,4 +1,4 @@
-//! SIGTERM and Ctrl-C, for commands that finish what they have in hand.
+//! Handles SIGTERM and Ctrl-C for commands that shut down gracefully.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! Questions and hints for a person at a terminal. Without a terminal nothing is asked, and the command goes on.
+//! Interactive prompts and hints. Without a terminal, commands never prompt and simply proceed.
 
 use std::io::{self, IsTerminal, Read, Write};
 
@@ -9,7 +9,7 @@ pub fn is_there() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
-/// Asks the person at the terminal. Without a terminal, the answer is yes.
+/// Asks for confirmation. Returns `true` without asking if there is no terminal.
 pub fn confirm(question: &str) -> io::Result<bool> {
     if !is_there() {
         return Ok(true);
@@ -22,7 +22,7 @@ pub fn confirm(question: &str) -> io::Result<bool> {
     Ok(is_yes(&answer))
 }
 
-/// Input that stays at its end. A terminal would go on after a Ctrl-D.
+/// A reader that stays at end of file once it gets there. A terminal would deliver more input after Ctrl-D.
 #[derive(Debug)]
 pub struct UntilEnd<R> {
     input: R,

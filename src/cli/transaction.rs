@@ -1,4 +1,4 @@
-//! `handfast transaction`: see what is under way and what is in doubt, and resolve it without guessing.
+//! `handfast transaction`: inspects transactions and resolves those in doubt.
 
 use std::fmt;
 use std::str::FromStr;
@@ -23,29 +23,30 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// List the transactions that have not ended
+    /// List unfinished transactions
     List {
-        /// Only those that wait for a resource or for you
+        /// Only list transactions that are waiting for a resource or an operator
         #[arg(long)]
         in_doubt: bool,
     },
-    /// Show one transaction: its branches, which side knows what, and what you can do
+    /// Show a transaction, the state of each branch, and the suggested action
     Show {
-        /// As `list` shows it
+        /// Transaction ID, as shown by `handfast transaction list`
         #[arg(value_name = "GTRID")]
         name: TransactionName,
     },
-    /// End a transaction that cannot end by itself
+    /// Resolve a transaction that cannot finish on its own
     ///
-    /// If a database decides the transaction, it is asked first, and the opposite of its answer is refused. `forget`
-    /// drops a heuristic outcome that you have seen.
+    /// If a database determines the outcome, the server queries it first and refuses a decision that contradicts it.
+    /// `forget` removes the record of a heuristic outcome after you have reviewed it.
     Resolve {
-        /// As `list` shows it
+        /// Transaction ID, as shown by `handfast transaction list`
         #[arg(value_name = "GTRID")]
         name: TransactionName,
+        /// Outcome to apply
         #[arg(value_enum)]
         decision: Decision,
-        /// Do not ask the resource, because it is gone for good; the outcome is recorded as heuristic
+        /// Do not query the resource, because it is permanently lost; the outcome is recorded as heuristic
         #[arg(long)]
         force: bool,
     },
@@ -92,7 +93,7 @@ enum Decision {
     Forget,
 }
 
-/// `untold` are the branches that have not heard the decision.
+/// `untold` are the branches that have not been notified of the decision.
 fn sentence(resolved: &TransactionResolved, untold: &[BranchView]) -> String {
     let TransactionResolved { gtrid, outcome, reason, .. } = resolved;
     if untold.is_empty() {
@@ -105,13 +106,13 @@ fn sentence(resolved: &TransactionResolved, untold: &[BranchView]) -> String {
     let names = names.join(", ");
     if untold.iter().any(|branch| branch.heuristic.is_some()) {
         return format!(
-            "transaction {gtrid} is decided: {outcome}. Not told, and given up: {names}. Compare the data there by hand; see: \
-             handfast transaction show {gtrid}"
+            "transaction {gtrid} is decided: {outcome}. Abandoned without notification: {names}. Reconcile their \
+             data manually; see: handfast transaction show {gtrid}"
         );
     }
     format!(
-        "transaction {gtrid} is decided: {outcome}. Not told yet: {names}. The server goes on trying; see: handfast transaction \
-         show {gtrid}"
+        "transaction {gtrid} is decided: {outcome}. Not yet notified: {names}. The server keeps retrying; see: \
+         handfast transaction show {gtrid}"
     )
 }
 
@@ -194,10 +195,10 @@ async fn find(handfast: &Handfast, name: &TransactionName) -> Result<Transaction
     foreign(handfast, name).await?.ok_or(unknown)
 }
 
-/// Transactions of one page, as many as a server gives.
+/// Transactions per page: the server's maximum.
 const PAGE: u32 = 1_000;
 
-/// Carries out the decision. Returns the record to print, and its sentence for people.
+/// Applies the decision. Returns the JSON record and the text to print.
 async fn resolve(
     handfast: &Handfast,
     id: GlobalId,

@@ -1,4 +1,4 @@
-//! `handfast trigger`: handles each message of a queue as a trigger file says.
+//! `handfast trigger`: processes a queue's messages as a trigger file specifies.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -19,34 +19,40 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// For each message, in one transaction: run SQL statements, send the message on, commit
+    /// Run a trigger: for each message, execute SQL statements and send the message on in one transaction
     #[command(after_help = "\
-The file, in which every part but the queue may be left out:
+A trigger file is TOML. Only `queue` is required:
+
   queue = \"orders\"
   timeout = \"10m\"
+
   [database]
   resource = \"ledger\"
   statements = [\"insert into orders(id, amount) values (:id, :amount)\"]
+
   [send]
   queue = \"shipments\"
 
-:name is the member of the message's JSON object, :customer.city a member of a member, :\"Order No.\" any name. In SQLite a \
-number that is no integer arrives as its text, for the column to convert.
+:name refers to a field of the message's JSON object, :customer.city to a nested field, and :\"Order No.\" to a field \
+with any name. SQLite receives a non-integer number as text, which the column converts.
 
-A message that the database refuses has failed an attempt; when it has used up its attempts, it is a dead letter. A statement that \
-no message passes (a missing table, wrong SQL) stops the trigger. The statements of one message may take as long as timeout \
-says (60s). One worker keeps strict order. SIGTERM and Ctrl-C finish the message in hand.")]
+If the database rejects a message, the attempt fails; after its last attempt the message is dead-lettered. A \
+statement that cannot succeed for any message, such as invalid SQL or a missing table, stops the trigger. `timeout` \
+limits how long one message's statements may run (default: 60s).
+
+A single worker preserves message order. On SIGTERM or Ctrl-C, the trigger finishes the current message and exits.")]
     Run {
-        /// The trigger file
+        /// Path of the trigger file
         file: PathBuf,
-        /// End when the queue has no message, locked ones included, and nothing is in doubt, here or at the database
+        /// Exit when the queue is empty, including locked messages, and nothing is in doubt on the server or in the
+        /// database
         #[arg(long)]
         until_empty: bool,
-        /// Messages at a time; with more than one, their order is not kept
+        /// Number of messages to process concurrently; more than one does not preserve order
         #[arg(long, value_name = "N", default_value_t = 1)]
         #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(WORKERS_MAX)))]
         workers: u16,
-        /// The longest wait for a server that is away at the start; later the trigger waits without a limit
+        /// How long to retry if the server is unavailable at startup; once running, the trigger retries indefinitely
         #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
         retry_for: Duration,
         #[command(flatten)]

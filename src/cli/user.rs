@@ -1,4 +1,4 @@
-//! `handfast user`: users, groups, their keys, and their rights on the queue manager.
+//! `handfast user`: manages users, groups, keys and queue manager permissions.
 
 use std::io::Write;
 use std::time::Duration;
@@ -13,7 +13,8 @@ use super::{CommandError, Ended, Options, OutputFormat, parse_duration, rights};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A server asks for a key as soon as it has a user. On the server's own machine, its own user and root need none.
+Once a server has a user, clients must authenticate. On the server's host, root and the OS user that runs the server \
+need no key.
 
 Examples:
   handfast user add shop
@@ -27,61 +28,87 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Add a user, and print its key once
+    /// Create a user and print its key; the key is shown only once
     Add {
+        /// Name of the user
         name: String,
-        /// Let the user do everything
+        /// Give the user all permissions
         #[arg(long)]
         administrator: bool,
-        /// A group that the user belongs to; once for each group
+        /// Add the user to this group; can be repeated
         #[arg(long = "group", value_name = "GROUP")]
         groups: Vec<String>,
         #[command(flatten)]
         key: KeyArgs,
     },
-    /// Add a group; it can have rights as a user can
-    AddGroup { name: String },
-    /// Remove a user or a group; its sessions end
-    Remove {
+    /// Create a group, which can be granted permissions like a user
+    AddGroup {
+        /// Name of the group
         name: String,
-        /// The user or group that gets its queues
+    },
+    /// Remove a user or group and close its sessions
+    Remove {
+        /// Name of the user or group
+        name: String,
+        /// User or group that takes over ownership of its queues
         #[arg(long, value_name = "NAME")]
         heir: Option<String>,
     },
     /// List all users and groups
     List,
-    /// Make one more key for a user, and print it once
+    /// Create an additional key for a user; the key is shown only once
     Key {
+        /// Name of the user
         name: String,
         #[command(flatten)]
         key: KeyArgs,
     },
-    /// Take a key away; see: handfast user list
-    DropKey { name: String, key: String },
-    /// Put a user into a group; the group administrators may do everything
-    Join { name: String, group: String },
-    /// Take a user out of a group
-    Leave { name: String, group: String },
-    /// Give a user or group rights on the queue manager, such as CreateQueue or Resolve
+    /// Revoke one of a user's keys
+    DropKey {
+        /// Name of the user
+        name: String,
+        /// ID of the key, as shown by `handfast user list`
+        key: String,
+    },
+    /// Add a user to a group; members of `administrators` have all permissions
+    Join {
+        /// Name of the user
+        name: String,
+        /// Name of the group
+        group: String,
+    },
+    /// Remove a user from a group
+    Leave {
+        /// Name of the user
+        name: String,
+        /// Name of the group
+        group: String,
+    },
+    /// Grant a user or group permissions on the queue manager, such as CreateQueue or Resolve
     Grant {
+        /// Name of the user or group
         name: String,
+        /// One or more permission names
         #[arg(required = true, value_name = "RIGHT", value_parser = rights::on_manager)]
         rights: Vec<Rights>,
     },
-    /// Take rights on the queue manager away
+    /// Revoke a user's or group's permissions on the queue manager
     Revoke {
+        /// Name of the user or group
         name: String,
+        /// One or more permission names
         #[arg(required = true, value_name = "RIGHT", value_parser = rights::on_manager)]
         rights: Vec<Rights>,
     },
-    /// Show who has rights on the queue manager
+    /// List the permissions on the queue manager
     Rights,
-    /// Let a user enter with a client certificate; see --client-ca of: handfast serve
+    /// Let a user authenticate with a client certificate; see `handfast serve --client-ca`
     Certificate {
+        /// Name of the user
         name: String,
-        /// The subject of the certificate, such as CN=till,O=Shop, or as openssl x509 -noout -subject prints it
+        /// Certificate subject, such as CN=till,O=Shop, or the output of `openssl x509 -noout -subject`
         subject: String,
-        /// Take the certificate away from its user
+        /// Remove the mapping from this subject to its user
         #[arg(long)]
         remove: bool,
     },
@@ -89,10 +116,10 @@ enum Action {
 
 #[derive(Debug, clap::Args)]
 struct KeyArgs {
-    /// The time after which the key opens nothing any more
+    /// Duration after which the key expires
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     expires: Option<Duration>,
-    /// The program or machine that gets the key
+    /// Description of the key, such as the application or host that uses it
     #[arg(long, value_name = "TEXT", default_value = "")]
     label: String,
 }
@@ -135,32 +162,32 @@ impl Args {
     }
 }
 
-/// A change without an answer.
+/// Applies a change that returns no data.
 async fn change(handfast: &Handfast, output: OutputFormat, action: Action) -> Result<(), CommandError> {
     let (name, action, sentence) = match action {
         Action::AddGroup { name } => {
             handfast.add_group(&name).await?;
-            let sentence = format!("group {name} is added");
+            let sentence = format!("group {name} added");
             (name, "added", sentence)
         }
         Action::Remove { name, heir } => {
             handfast.remove_user(&name, heir.as_deref()).await?;
-            let sentence = format!("{name} is removed");
+            let sentence = format!("{name} removed");
             (name, "removed", sentence)
         }
         Action::DropKey { name, key } => {
             handfast.remove_key(&name, &key).await?;
-            let sentence = format!("key {key} of {name} opens nothing any more");
+            let sentence = format!("key {key} of {name} revoked");
             (name, "key dropped", sentence)
         }
         Action::Join { name, group } => {
             handfast.join_group(&name, &group).await?;
-            let sentence = format!("{name} belongs to {group}");
+            let sentence = format!("{name} added to group {group}");
             (name, "joined", sentence)
         }
         Action::Leave { name, group } => {
             handfast.leave_group(&name, &group).await?;
-            let sentence = format!("{name} belongs to {group} no more");
+            let sentence = format!("{name} removed from group {group}");
             (name, "left", sentence)
         }
         Action::Certificate { name, subject, remove } => {
@@ -170,8 +197,8 @@ async fn change(handfast: &Handfast, output: OutputFormat, action: Action) -> Re
             let subject = if is_verbatim { subject } else { canonical_subject(&subject)? };
             handfast.bind_certificate(&subject, (!remove).then_some(name.as_str())).await?;
             let sentence = match remove {
-                true => format!("the certificate {subject} belongs to nobody"),
-                false => format!("the certificate {subject} stands for {name}"),
+                true => format!("certificate {subject} is no longer mapped to a user"),
+                false => format!("certificate {subject} mapped to user {name}"),
             };
             (name, "certificate changed", sentence)
         }
@@ -185,7 +212,7 @@ async fn change(handfast: &Handfast, output: OutputFormat, action: Action) -> Re
     Ok(print_done(output, &UserChanged { user: &name, action }, &sentence)?)
 }
 
-/// Prints the key in the form that a shell takes, because a program of the user will need both variables.
+/// Prints the server URL and the key as shell `export` lines, because a client needs both.
 fn show_key(output: OutputFormat, name: &str, made: &MadeKey) -> Result<(), CommandError> {
     match output {
         OutputFormat::Json => print_one(output, &KeyRecord::new(name, made))?,

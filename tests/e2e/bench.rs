@@ -1,4 +1,4 @@
-//! `handfast bench` against a real server: every kind prints what its contract says, and leaves nothing behind.
+//! `handfast bench` against a real server: every benchmark prints its documented fields and cleans up.
 
 use std::time::{Duration, Instant};
 
@@ -148,7 +148,7 @@ fn a_pair_with_postgres_leaves_no_table_of_its_own() {
 const POSTGRES: &str = "fsync on, synchronous_commit on";
 const SQLITE: &str = "journal_mode WAL, synchronous FULL";
 
-/// Runs a comparison, one second for each rival. Returns the rivals' names.
+/// Runs a comparison with one second per baseline. Returns the names of the baselines.
 #[track_caller]
 fn compare(server: &Server, arguments: &[&str], database: &str) -> Vec<String> {
     let tail = ["--runs", "1", "--concurrency", "4", "--size", "200", "--seconds", "1", "--output", "json"];

@@ -1,4 +1,4 @@
-//! A queue manager as a part of an application: the same client, without a network.
+//! A queue manager embedded in an application, used through the same client without a network.
 
 use std::path::Path;
 use std::task::Poll;
@@ -32,7 +32,7 @@ async fn what_is_sent_in_the_process_is_seen_from_outside_and_is_there_after_a_r
     for body in ["one", "two"] {
         inside.send("orders", Message::text(body)).await.unwrap();
     }
-    // Larger than what a frame takes, and than what rests inline.
+    // Larger than a frame, and too large to be stored inline.
     let large = vec![b'x'; 1 << 20];
     inside.send("orders", Message::bytes(large.clone())).await.unwrap();
 
@@ -41,7 +41,7 @@ async fn what_is_sent_in_the_process_is_seen_from_outside_and_is_there_after_a_r
     transaction.commit().await.into_result().unwrap();
     assert_eq!(outside.receive("shipments", Duration::ZERO).await.unwrap().unwrap().text().unwrap(), "one");
 
-    // Its locks go with a client that goes without a word.
+    // A client's locks are released when it disappears without rolling back.
     let (forgotten, two) = inside.begin_receive("orders", Duration::ZERO).await.unwrap().unwrap();
     assert_eq!(two.text().unwrap(), "two");
     std::mem::forget(forgotten);

@@ -1,4 +1,5 @@
-//! Back-pressure on real servers: a client that asks for more than the server can take has to wait, and nobody else does.
+//! Backpressure on real servers: a client that exceeds the server's capacity has to wait, and other clients are
+//! unaffected.
 
 #![cfg(target_os = "linux")]
 
@@ -19,13 +20,13 @@ use tokio::sync::Mutex;
 /// Each test holds this lock, so that it measures alone.
 static ALONE: Mutex<()> = Mutex::const_new(());
 
-/// The delay of each forced write on the slow disk.
+/// The delay of each fsync on the slow disk.
 const SLOW: Duration = Duration::from_millis(20);
 
-/// The program on a disk whose forced writes take long.
+/// Runs the binary with a delay injected into every fsync.
 fn handfast_on_a_slow_disk(args: &[&str]) -> Command {
     let mut command = Command::new("strace");
-    // The program stays our child: the tracer is a process beside it.
+    // With -D the server stays our direct child, and the tracer runs beside it.
     command.args(["-D", "-f", "--seccomp-bpf", "-qq", "-o", "/dev/null", "-e", "trace=fdatasync", "-e"]);
     command.arg(format!("inject=fdatasync:delay_enter={}", SLOW.as_micros()));
     command.arg(env!("CARGO_BIN_EXE_handfast")).args(args);
@@ -87,8 +88,8 @@ async fn clients_that_are_faster_than_the_disk_are_slowed() {
     assert!(peak < 300 << 20, "{} MiB", peak >> 20);
 }
 
-/// The server answers the sends of a transaction before it writes them. Large bodies are stored apart and written ahead all the
-/// same, so the server's memory stays small.
+/// The server acknowledges a transaction's sends before it writes them. Large bodies are still stored separately and
+/// written ahead, so memory use stays low.
 #[tokio::test(flavor = "multi_thread")]
 async fn transactions_that_are_faster_than_the_disk_are_slowed() {
     const SENDS: usize = 300;
@@ -111,7 +112,7 @@ async fn transactions_that_are_faster_than_the_disk_are_slowed() {
     assert!(peak < 300 << 20, "{} MiB", peak >> 20);
 }
 
-/// A server whose data lies in memory: the speed of a disk changes by itself, so rates on it say little about the server.
+/// A server whose data is on tmpfs. Disk speed varies too much for throughput comparisons.
 fn server_without_a_disk() -> Server {
     Server::start_on(crate::harness::handfast, tempfile::tempdir_in("/dev/shm").unwrap())
 }
@@ -151,7 +152,7 @@ async fn assert_undisturbed(lowest_before: u64, handfast: &Handfast) {
     panic!("at least {lowest_before} a second before, {meanwhile:?} meanwhile");
 }
 
-/// Asks for lists of 4 MiB, takes none, and goes on until the server no longer reads.
+/// Requests 4 MiB responses without reading any, until the server stops reading requests.
 async fn clog(session: &mut Session) {
     for _ in 0..64 {
         let peek = v1::Peek { queue: "orders".to_owned(), after: None, limit: 64, body_bytes: 64 << 10, held: false };

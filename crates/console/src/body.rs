@@ -1,4 +1,4 @@
-//! A message's body as people read it: JSON, text, or bytes.
+//! Formats a message body for display as JSON, text or a hex dump.
 
 use serde_json::Value;
 
@@ -10,13 +10,13 @@ pub struct ShownBody {
     /// `JSON`, `Text` or `Bytes`; empty without a body.
     pub kind: &'static str,
     pub text: String,
-    /// The end is missing.
+    /// Whether the text is truncated.
     pub is_cut: bool,
     pub length: String,
 }
 
 impl ShownBody {
-    /// `begin` is the whole body, or a part of it that is at least as long as a page shows.
+    /// `prefix` is the whole body, or at least as much of it as a page shows.
     pub fn new(begin: &[u8], length: u64) -> ShownBody {
         let (shown, is_cut) = (&begin[..begin.len().min(BODY_SHOWN_BYTES)], length > BODY_SHOWN_BYTES as u64);
         let (kind, text, is_cut) = match (json(shown), text(shown, is_cut)) {
@@ -32,28 +32,28 @@ impl ShownBody {
     }
 }
 
-/// The begin of a body in one line.
+/// Returns the start of a body as a single line.
 pub fn preview(begin: &[u8], length: u64) -> String {
     match text(begin, true) {
         _ if length == 0 => "(empty)".to_owned(),
-        // The body is kept apart from its message.
+        // The body is stored separately from its message.
         _ if begin.is_empty() => format!("({} bytes)", grouped(length)),
         Some(text) => {
             let line: Vec<&str> = text.split_whitespace().collect();
             let more = if (begin.len() as u64) < length { "…" } else { "" };
             format!("{}{more}", visible(&line.join(" ")))
         }
-        None => format!("({} bytes that are no text)", grouped(length)),
+        None => format!("({} bytes of binary data)", grouped(length)),
     }
 }
 
-/// Laid out anew, if it is an object or an array. JSON that is nested too deeply for the parser stays text.
+/// Pretty-prints an object or an array. JSON that is nested too deeply for the parser is shown as text.
 fn json(body: &[u8]) -> Option<String> {
     let value: Value = serde_json::from_slice(body).ok()?;
     if value.is_object() || value.is_array() { serde_json::to_string_pretty(&value).ok() } else { None }
 }
 
-/// `is_cut`: the last character may lack its end.
+/// Decodes UTF-8. If `is_cut`, an incomplete last character is dropped.
 fn text(body: &[u8], is_cut: bool) -> Option<&str> {
     match std::str::from_utf8(body) {
         Ok(text) => Some(text),
@@ -62,7 +62,7 @@ fn text(body: &[u8], is_cut: bool) -> Option<&str> {
     }
 }
 
-/// Sixteen bytes a line: the place of the first, all of them in hexadecimal digits, and the letters among them.
+/// Formats a hex dump with 16 bytes per line: offset, hex digits and printable characters.
 fn hex(bytes: &[u8]) -> String {
     let line = |(at, line): (usize, &[u8])| {
         let digits: Vec<String> = line.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -94,7 +94,7 @@ mod tests {
     fn a_hostile_body_is_cut_and_harmless() {
         let deep = [b"[".repeat(10_000), b"]".repeat(10_000)].concat();
         assert_eq!(shown(&deep), ("Text", String::from_utf8(deep.clone()).unwrap(), false));
-        // The last letter that fits is cut in two.
+        // The limit falls in the middle of a character.
         let long = [b"a".as_slice(), "ö".repeat(BODY_SHOWN_BYTES).as_bytes()].concat();
         let (kind, text, is_cut) = shown(&long);
         assert_eq!((kind, text.len(), is_cut), ("Text", BODY_SHOWN_BYTES - 1, true));

@@ -1,4 +1,4 @@
-//! Curves as SVG. They need no script and no styles of their own.
+//! Renders line charts as SVG, without scripts or inline styles.
 
 use std::fmt;
 use std::fmt::Write;
@@ -16,7 +16,7 @@ pub struct Curve {
     pub title: &'static str,
     pub now: String,
     pub most: String,
-    /// The time that the curve shows, such as `hour`.
+    /// The period that the chart covers, such as `hour`.
     pub span: String,
     drawing: Drawing,
 }
@@ -28,7 +28,8 @@ struct Drawing {
 }
 
 impl Curve {
-    /// `values` end now. `length` is the number of values of the whole width, of which the first may be missing.
+    /// The last of `values` is the current one. `length` is the number of values that fill the width; older ones may be
+    /// missing.
     pub fn new(title: &'static str, values: &[f32], length: usize, span: String) -> Curve {
         let most = values.iter().copied().fold(0.0, f32::max);
         let now = values.last().copied().unwrap_or_default();
@@ -42,7 +43,7 @@ impl Curve {
     }
 }
 
-/// The corners of the line. Of neighbours that fall together, the greatest is drawn, so that no peak is lost.
+/// Returns the points of the polyline. Values that share a point are drawn as their maximum, so that no peak is lost.
 fn line(values: &[f32], length: usize, most: f32) -> String {
     let together = length.div_ceil(POINTS_MAX).max(1);
     let (mut corners, first) = (String::new(), length.saturating_sub(values.len()));
@@ -50,7 +51,7 @@ fn line(values: &[f32], length: usize, most: f32) -> String {
         let value = values.iter().copied().fold(0.0, f32::max);
         let x = (first + at * together) as f32 / length.saturating_sub(together).max(1) as f32 * WIDTH;
         let y = HEIGHT - 2.0 - if most > 0.0 { value / most * (HEIGHT - 6.0) } else { 0.0 };
-        write!(corners, "{:.1},{y:.1} ", x.min(WIDTH)).expect("a string takes everything");
+        write!(corners, "{:.1},{y:.1} ", x.min(WIDTH)).expect("writing to a String cannot fail");
     }
     corners
 }
@@ -67,7 +68,7 @@ impl fmt::Display for Drawing {
     }
 }
 
-/// It consists of our own words and of numbers.
+/// The markup contains only fixed text and numbers.
 impl askama::filters::HtmlSafe for Drawing {}
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Dead letters by their cause. A group, or a choice of its letters, goes back or is destroyed.
+//! The dead-letter pages: dead letters grouped by cause, with actions to return or discard a group or a selection.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ use super::visitor::{Visitor, if_allowed};
 use super::words::{Moment, counted, grouped};
 use super::{Console, page};
 
-/// Letters that one look at the queue brings.
+/// Dead letters read per peek request.
 const LOOK: u32 = 1000;
 
 #[derive(Debug, Template)]
@@ -28,9 +28,9 @@ const LOOK: u32 = 1000;
 struct GroupsPage {
     frame: Frame,
     groups: Vec<Cause>,
-    /// Letters that are in no group; empty if there are none.
+    /// The number of ungrouped dead letters, as text; empty if there are none.
     older: String,
-    /// All letters of the groups.
+    /// The total number of dead letters in the groups.
     count: String,
 }
 
@@ -38,13 +38,13 @@ struct GroupsPage {
 #[template(path = "dead_letter_group.html")]
 struct GroupPage {
     frame: Frame,
-    /// `None`: the page has all letters that the visitor may see.
+    /// `None` if the page lists all dead letters that the user may see.
     cause: Option<Cause>,
     lines: Vec<LetterLine>,
-    /// The queue that has these letters.
+    /// The dead-letter queue that holds these messages.
     rests_in: String,
     after: String,
-    /// The visitor may not see all dead letters.
+    /// Whether some dead letters are hidden from the user.
     is_partial: bool,
 }
 
@@ -67,13 +67,13 @@ struct LetterLine {
     died: Moment,
 }
 
-/// Why a message died.
+/// Describes a dead-letter reason for display.
 pub fn in_words(reason: DeadLetterReason) -> &'static str {
     match reason {
         DeadLetterReason::ReceiveTimeout => "not received in time",
-        DeadLetterReason::MaxAttempts => "failed too often",
-        DeadLetterReason::MaxAbandoned => "its consumers failed, timed out or disconnected too often",
-        DeadLetterReason::QueueDeleted => "its queue was deleted",
+        DeadLetterReason::MaxAttempts => "too many failed attempts",
+        DeadLetterReason::MaxAbandoned => "too many deliveries ended in a consumer crash, timeout or disconnect",
+        DeadLetterReason::QueueDeleted => "queue deleted",
         DeadLetterReason::Rejected => "rejected by a consumer",
         other => other.as_str(),
     }
@@ -95,7 +95,7 @@ impl Cause {
 
 pub async fn groups(State(console): State<Console>, visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
     let Some(found) = if_allowed(visitor.client.dead_letter_groups().await)? else {
-        // Such a visitor sees the letters of its own queues.
+        // Without permission to list groups, the user sees the dead letters of their own queues.
         return group(State(console), visitor, fields).await;
     };
     let mut groups = found.groups;
@@ -131,7 +131,7 @@ pub async fn group(State(console): State<Console>, visitor: Visitor, fields: Fie
     let (letters, last) = letters(&visitor, &queue, fields.text("after"), is_wanted).await?;
     let cause = groups.iter().find(|group| group.group == id).map(Cause::new);
     let title =
-        cause.as_ref().map_or_else(|| "Dead letters".to_owned(), |cause| format!("Dead letters of {}", cause.queue));
+        cause.as_ref().map_or_else(|| "Dead letters".to_owned(), |cause| format!("Dead letters from {}", cause.queue));
     Ok(page(&GroupPage {
         frame: Frame::new(&console, &visitor, &fields, At::DeadLetters, title).await?,
         cause,
@@ -147,7 +147,7 @@ fn causes(letter: &DeadLetter) -> [GroupId; 2] {
     [Grouping::Numbers, Grouping::Values].map(|grouping| GroupId::of(letter, grouping, QueueId::DEAD_LETTER))
 }
 
-/// A client is not told a letter's grouping. If it makes a difference, the letter's time tells it.
+/// The client API does not report how a dead letter was grouped. Where that matters, its timestamp decides.
 fn belongs_to(group: &DeadLetterGroup, letter: &DeadLetter) -> bool {
     let ([by_numbers, by_values], cause) = (causes(letter), cause_of_group(group));
     (by_numbers == cause && (by_values == cause || letter.dead_at <= group.last_at))
@@ -160,7 +160,7 @@ fn cause_of_group(group: &DeadLetterGroup) -> GroupId {
     GroupId::of(&letter, Grouping::Numbers, QueueId::DEAD_LETTER)
 }
 
-/// The next letters that are wanted. If there may be more, also the place to go on from.
+/// Returns the next page of matching dead letters, and the position to continue from if there may be more.
 async fn letters(
     visitor: &Visitor,
     queue: &QueueName,
@@ -201,7 +201,7 @@ fn line(letter: &PeekedMessage) -> Option<LetterLine> {
     })
 }
 
-/// The letters that a form has chosen: the id and the place of each.
+/// Returns the ID and position of each dead letter selected in the form.
 fn chosen(fields: &Fields) -> Result<Vec<(MessageId, QueuePosition)>, Trouble> {
     let read = |text: &str| {
         let (id, place) = text.split_once(' ')?;
@@ -210,11 +210,11 @@ fn chosen(fields: &Fields) -> Result<Vec<(MessageId, QueuePosition)>, Trouble> {
     let chosen: Option<Vec<_>> = fields.all("letter").map(read).collect();
     match chosen {
         Some(chosen) if !chosen.is_empty() => Ok(chosen),
-        _ => Err(Trouble::malformed("no dead letter is chosen: go back, and mark some first")),
+        _ => Err(Trouble::malformed("no dead letters selected; go back and select at least one")),
     }
 }
 
-/// `to`: another queue than the one that the letters came from.
+/// Returns dead letters to their source queues, or to the queue in the field `to`.
 pub async fn send_back(visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
     let to = match fields.text("to").trim() {
         "" => None,
@@ -230,7 +230,7 @@ pub async fn send_back(visitor: Visitor, fields: Fields) -> Result<Response, Tro
     Ok(redirect("/dead-letters", &[("done", "returned"), ("number", &ids.len().to_string())]))
 }
 
-/// Destroys a group, or all chosen letters or none.
+/// Discards a group, or the selected dead letters atomically.
 pub async fn drop_for_good(visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
     let group = fields.text("group");
     if !group.is_empty() {
@@ -243,7 +243,7 @@ pub async fn drop_for_good(visitor: Visitor, fields: Fields) -> Result<Response,
         let received = transaction.receive_at(queue.as_str(), *place).await;
         if !matches!(&received, Ok(received) if received.id == *id) {
             transaction.rollback(Blame::None).await?;
-            let text = "nothing is destroyed: one of these letters is not there any more, or a transaction holds it";
+            let text = "nothing was discarded: a selected dead letter no longer exists or is locked by a transaction";
             return Err(Trouble::not_found(text));
         }
     }
@@ -251,7 +251,7 @@ pub async fn drop_for_good(visitor: Visitor, fields: Fields) -> Result<Response,
         CommitOutcome::Committed => {
             Ok(redirect("/dead-letters", &[("done", "dropped"), ("number", &chosen.len().to_string())]))
         }
-        other => Err(Trouble::malformed(format!("nothing is certain: {other:?}"))),
+        other => Err(Trouble::malformed(format!("the dead letters may not have been discarded: {other:?}"))),
     }
 }
 

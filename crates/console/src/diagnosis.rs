@@ -1,4 +1,4 @@
-//! Says why a transaction has not ended, and what ends it rightly.
+//! Explains why a transaction is unfinished, and how to resolve it safely.
 
 use handfast_client::{BranchView, ResourceView, TransactionView};
 use handfast_drivers::Sighting;
@@ -6,24 +6,25 @@ use handfast_protocol::{CallFailed, Outcome};
 
 use super::words::visible;
 
-/// The reason, and the way out.
+/// The cause of an unfinished transaction and the action that resolves it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Diagnosis {
     pub title: String,
-    /// The meaning, and the consequence.
+    /// What the cause means, and its consequences.
     pub text: String,
     pub way: WayOut,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum WayOut {
-    /// It ends by itself, or somebody else ends it.
+    /// No action is needed here: the transaction finishes on its own or is decided elsewhere.
     Wait,
-    /// The resource has to come back. Then a question ends the transaction, which the server also asks by itself.
+    /// The resource must become reachable again. Querying it then resolves the transaction, which the server also does
+    /// automatically.
     BringBack { resource: String, address: String, decided: Option<Outcome> },
-    /// The operator has to say that no other server uses the resource.
+    /// The operator must confirm that no other server uses the resource.
     Adopt { resource: String },
-    /// The data has to be compared by hand.
+    /// The data must be reconciled manually.
     Forget,
 }
 
@@ -48,8 +49,9 @@ impl Diagnosis {
         if let Some(BranchView { resource, .. }) = view.branches.iter().find(is_barred) {
             let title = format!("Another server has used {resource}");
             let text = format!(
-                "So this server asks and changes nothing there, and this transaction waits. If another server goes on using {resource} \
-                 with a copy of this one's data, stop one of the two first."
+                "This server does not query or modify {resource}, so the transaction cannot finish. If another \
+                 server is still using {resource} with a copy of this server's data, stop one of the two servers \
+                 first."
             );
             return Diagnosis::new(title, text, WayOut::Adopt { resource: resource.clone() });
         }
@@ -60,30 +62,33 @@ impl Diagnosis {
                 let resource = branch.resource.clone();
                 let text = match decided {
                     None => format!(
-                        "The last step of this transaction was a commit in {resource}. Only {resource} knows whether that took effect. \
-                         Until it answers, the messages of the transaction stay locked. Nothing is lost."
+                        "The last step of this transaction was a commit in {resource}, and only {resource} knows \
+                         whether it succeeded. The transaction's messages stay locked until {resource} responds. No \
+                         data is lost."
                     ),
                     Some(outcome) => format!(
-                        "The transaction is {outcome}, and {resource} has not heard it. Until then its rows stay locked there. \
-                         Nothing is lost."
+                        "The transaction is {outcome}, but {resource} has not been notified. Its rows stay locked \
+                         until then. No data is lost."
                     ),
                 };
                 let address = of_branch(branch).map_or_else(String::new, |found| found.resource.address.clone());
-                let title = format!("{resource} does not answer");
+                let title = format!("{resource} is not responding");
                 Diagnosis::new(title, text, WayOut::BringBack { resource, address, decided })
             }
             ("forced", _) => {
-                let text = "Somebody ended a part of it by hand, or by force. Compare the messages and rows, and put them right.";
-                Diagnosis::new("This transaction did not end everywhere as decided", text, WayOut::Forget)
+                let text = "Part of the transaction was resolved manually or by force. Compare the messages and rows, and \
+                     correct any differences.";
+                Diagnosis::new("This transaction has a heuristic outcome", text, WayOut::Forget)
             }
             ("ended", _) => {
-                Diagnosis::new(format!("This transaction is {}", view.outcome), "Nothing is left to do.", WayOut::Wait)
+                Diagnosis::new(format!("This transaction is {}", view.outcome), "No action is needed.", WayOut::Wait)
             }
             ("active" | "preparing", _) => {
-                let text = "Its client is at work. If the client is lost, or its time is up, the server rolls it back by itself.";
-                Diagnosis::new("This transaction is at work", text, WayOut::Wait)
+                let text = "The client is still using it. The server rolls it back if the client disconnects or the \
+                     transaction times out.";
+                Diagnosis::new("This transaction is active", text, WayOut::Wait)
             }
-            _ => Diagnosis::new("This transaction is about to end", sentence_of(&view.suggestion), WayOut::Wait),
+            _ => Diagnosis::new("This transaction is finishing", sentence_of(&view.suggestion), WayOut::Wait),
         }
     }
 }
@@ -97,22 +102,22 @@ fn sentence_of(suggestion: &str) -> String {
     if text.is_empty() || text.ends_with('.') { text } else { format!("{text}.") }
 }
 
-/// The words of a database about a transaction. The second part is its meaning.
+/// Describes a database's status for a transaction, as a headline and an explanation.
 pub fn said(seen: &Result<Sighting, CallFailed>) -> (String, &'static str) {
     match seen {
         Ok(Sighting { marker: Some(Outcome::Committed), .. }) => {
-            ("It has committed".to_owned(), "The row of this transaction is there.")
+            ("Committed".to_owned(), "The transaction's marker row is present.")
         }
         Ok(Sighting { marker: Some(Outcome::RolledBack), .. }) => {
-            ("It has rolled back".to_owned(), "A row says so, and keeps a late commit out.")
+            ("Rolled back".to_owned(), "A marker row records the rollback and prevents a late commit.")
         }
         Ok(Sighting { is_prepared: true, .. }) => {
-            ("It is prepared".to_owned(), "It waits for the decision, and keeps its locks.")
+            ("Prepared".to_owned(), "The branch holds its locks and is waiting for the decision.")
         }
-        Ok(Sighting { .. }) => ("It has not committed".to_owned(), "There is no row of this transaction."),
+        Ok(Sighting { .. }) => ("Not committed".to_owned(), "There is no marker row for this transaction."),
         Err(failed) => (
-            "No answer".to_owned(),
-            if matches!(failed, CallFailed::TimedOut { .. }) { "It took too long." } else { "" },
+            "No response".to_owned(),
+            if matches!(failed, CallFailed::TimedOut { .. }) { "The request timed out." } else { "" },
         ),
     }
 }

@@ -1,4 +1,4 @@
-//! The fields of a form, or the parameters of a link.
+//! Reads form fields and query parameters, and builds console URLs.
 
 use axum::extract::{FromRequest, RawForm, Request};
 use axum::http::StatusCode;
@@ -30,7 +30,7 @@ impl Fields {
     }
 }
 
-/// An address of the console with its parameters. Those that are empty are left out.
+/// Builds a console URL with a query string, omitting empty parameters.
 pub fn address(path: &str, parameters: &[(&str, &str)]) -> String {
     let begin = format!("{path}?");
     let length = begin.len();
@@ -44,7 +44,7 @@ impl<S: Send + Sync> FromRequest<S> for Fields {
     async fn from_request(request: Request, state: &S) -> Result<Fields, Trouble> {
         let form = RawForm::from_request(request, state).await.map_err(|rejection| match rejection.status() {
             StatusCode::PAYLOAD_TOO_LARGE => {
-                let text = "this is too large for a form; send it with: handfast send QUEUE --file FILE";
+                let text = "the message is too large for a form; send it with: handfast send QUEUE < FILE";
                 Trouble::new(StatusCode::PAYLOAD_TOO_LARGE, text)
             }
             status => Trouble::new(status, rejection.body_text()),

@@ -1,4 +1,4 @@
-//! The head that all pages have: the way to the other pages, with the numbers that call for a look.
+//! The layout shared by all pages: the navigation with its badges, the current user, and the result of the last form.
 
 use handfast_client::TransactionFilter;
 use handfast_protocol::QueueName;
@@ -10,7 +10,7 @@ use super::visitor::{Visitor, if_allowed};
 use super::words::{counted, grouped};
 use handfast_server::Role;
 
-/// The page in the navigation that somebody is at.
+/// The active navigation item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum At {
     Now,
@@ -19,14 +19,14 @@ pub enum At {
     InDoubt,
 }
 
-/// Transactions in doubt that the head counts. Above it says "99+".
+/// The maximum number of in-doubt transactions counted for the badge, which then shows "99+".
 const COUNTED_MAX: u32 = 100;
 
 #[derive(Debug)]
 pub struct PageLink {
     pub link: &'static str,
     pub name: &'static str,
-    /// The number of things there that call for a look; empty without any, and if the visitor may not know.
+    /// The badge text. Empty if there is nothing to report or the user lacks permission.
     pub count: String,
     pub is_here: bool,
 }
@@ -36,7 +36,7 @@ pub struct Frame {
     pub title: String,
     pub pages: Vec<PageLink>,
     pub server: String,
-    /// `None`: no sign-in was needed.
+    /// `None` if the server requires no login.
     pub user: Option<String>,
     /// The result of the form that led here.
     pub notice: String,
@@ -67,7 +67,7 @@ impl Frame {
             few => few.to_string(),
         };
         let page = |of: At, link, name, count| PageLink { link, name, count, is_here: of == at };
-        let mut pages = vec![page(At::Now, "/", "Now", String::new())];
+        let mut pages = vec![page(At::Now, "/", "Overview", String::new())];
         if has_queues {
             pages.push(page(At::Queues, "/queues", "Queues", String::new()));
             pages.push(page(At::DeadLetters, "/dead-letters", "Dead letters", dead_letters));
@@ -84,27 +84,27 @@ impl Frame {
     }
 }
 
-/// The result of a form. The page that follows it has these fields in its address, and nobody else's words.
+/// Describes the result of a form. The URL carries only a keyword and numbers, so a crafted link cannot inject text.
 fn notice(fields: &Fields) -> String {
     let number = fields.number("number");
     let held = match fields.number("held") {
         0 => String::new(),
-        held => format!(" {} stayed, because a transaction holds them or they have just come.", grouped(held)),
+        held => format!(" {} skipped (locked by a transaction or just arrived).", grouped(held)),
     };
     match fields.text("done") {
-        "created" => "The queue is there.".to_owned(),
-        "sent" => "The message is sent.".to_owned(),
-        "copied" => "A copy is sent. The message itself stays where it is.".to_owned(),
-        "purged" => format!("{} destroyed.", counted(number, "message is", "messages are")),
-        "returned" => format!("{} back in the queue.{held}", counted(number, "message is", "messages are")),
-        "dropped" => format!("{} destroyed.{held}", counted(number, "dead letter is", "dead letters are")),
-        "ended" => "The transaction is decided.".to_owned(),
+        "created" => "Queue created.".to_owned(),
+        "sent" => "Message sent.".to_owned(),
+        "copied" => "Copy sent. The original message is unchanged.".to_owned(),
+        "purged" => format!("{} deleted.", counted(number, "message", "messages")),
+        "returned" => format!("{} returned.{held}", counted(number, "dead letter", "dead letters")),
+        "dropped" => format!("{} discarded.{held}", counted(number, "dead letter", "dead letters")),
+        "ended" => "Transaction resolved.".to_owned(),
         "untold" => {
-            "The transaction is decided. A database has not heard it yet, and the server goes on telling it.".to_owned()
+            "The transaction is decided. A database has not been notified yet; the server keeps retrying.".to_owned()
         }
-        "forgotten" => "The notice is removed.".to_owned(),
-        "adopted" => "The server uses the database again, and asks it now.".to_owned(),
-        "silent" => "There is still no answer. Start the database first, or repair the connection to it.".to_owned(),
+        "forgotten" => "Heuristic outcome forgotten.".to_owned(),
+        "adopted" => "Database adopted. The server is querying it now.".to_owned(),
+        "silent" => "The database is still not responding. Start it or restore the connection first.".to_owned(),
         _ => String::new(),
     }
 }

@@ -1,5 +1,5 @@
-//! Figures of the last hour, every five seconds, and of the last day, every minute. All of them are in memory, below 1 MiB. More is
-//! the work of Prometheus.
+//! In-memory metrics history for the charts: the last hour at five-second intervals, and the last day at one-minute
+//! intervals. It takes less than 1 MiB; use Prometheus for anything longer.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,7 +14,7 @@ use super::limits::{MINUTES_MAX, QUEUES_DRAWN, RATES_MAX, SAMPLE_EVERY, SAMPLES_
 use super::words::rough;
 use handfast_server::{Role, Sessions};
 
-/// A sample takes at most this part of the core's time. With very many queues, samples are fewer.
+/// Sampling takes at most 1/200 of the core thread's time, so a server with very many queues is sampled less often.
 const SHARE_OF_CORE: u32 = 200;
 
 #[derive(Debug, Default)]
@@ -25,7 +25,7 @@ struct Rings {
     /// By queue; `None` for the whole server.
     rings: BTreeMap<Option<QueueName>, BTreeMap<Measure, Ring>>,
     rates: BTreeMap<QueueName, QueueCount>,
-    /// Of the whole server.
+    /// The number of finished transactions at the previous sample, and the time of that sample.
     ended: Option<(u64, Instant)>,
     counted_at: Option<Instant>,
 }
@@ -39,7 +39,7 @@ pub enum Measure {
     Ended,
 }
 
-/// Messages a second.
+/// Messages per second.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Rates {
     pub sent: f32,
@@ -53,7 +53,7 @@ struct QueueCount {
     rates: Rates,
 }
 
-/// The times that a curve can show.
+/// The period that a chart covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Past {
     Hour,
@@ -100,7 +100,7 @@ impl Measure {
 }
 
 impl History {
-    /// The curves of a queue, or with `None` of the whole server. There are none for a queue that is not among the busiest.
+    /// Returns the charts of a queue, or of the whole server for `None`. Only the busiest queues have charts.
     pub fn curves(&self, of: Option<&QueueName>, past: Past) -> Vec<Curve> {
         let rings = self.lock();
         let found = rings.rings.get(&of.cloned());
@@ -110,7 +110,7 @@ impl History {
                 Past::Day => (&ring.minutes, MINUTES_MAX, Duration::from_secs(60), "day"),
             };
             let values: Vec<f32> = values.iter().copied().collect();
-            // A young server fills the width with the little that it knows.
+            // A recently started server stretches its short history to the full width.
             let length = values.len().clamp(SAMPLES_PER_MINUTE, whole);
             let known = u32::try_from(length).unwrap_or(u32::MAX);
             let span = if length == whole { span.to_owned() } else { rough(step * known) };
@@ -119,7 +119,7 @@ impl History {
         found.into_iter().flatten().map(curve).collect()
     }
 
-    /// A rate of all queues in thousandths. Smaller ones do not count.
+    /// Returns each queue's rate in thousandths, omitting rates that round to zero.
     pub fn thousandths(&self, of: impl Fn(Rates) -> f32) -> BTreeMap<QueueName, u64> {
         let rings = self.lock();
         let rates = rings.rates.iter().map(|(queue, counted)| (queue, (of(counted.rates) * 1000.0) as u64));
@@ -160,7 +160,7 @@ impl Rings {
             if sent + received == 0 {
                 break;
             }
-            // A queue that was not counted before has begun since.
+            // A queue missing from the previous sample has only become active since then.
             let then = before.get(&queue.name).copied().unwrap_or_default();
             let rate = |now: u64, then: u64| seconds.map_or(0.0, |seconds| now.saturating_sub(then) as f32 / seconds);
             let rates = Rates { sent: rate(sent, then.sent), received: rate(received, then.received) };
@@ -187,7 +187,7 @@ impl Rings {
     }
 }
 
-/// Takes the samples until the server stops.
+/// Records samples until the server stops.
 pub async fn keep(history: Arc<History>, sessions: Sessions, role: Role) {
     let mut stopping = sessions.stopping.clone();
     let mut pause = SAMPLE_EVERY;

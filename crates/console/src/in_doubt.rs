@@ -1,4 +1,5 @@
-//! Transactions in doubt: our log beside the databases as they are now, the steps so far, and the button that ends it rightly.
+//! The in-doubt pages. They compare the coordinator's log with each database's current status, list the steps so far,
+//! and offer the action that resolves the transaction.
 
 use askama::Template;
 use axum::extract::State;
@@ -17,7 +18,7 @@ use super::visitor::Visitor;
 use super::words::{Moment, grouped, rough, visible};
 use super::{Console, page};
 
-/// Transactions of one reason that are shown one by one.
+/// Transactions listed individually per cause.
 const SHOWN_OF_REASON: usize = 20;
 
 #[derive(Debug, Template)]
@@ -41,7 +42,7 @@ struct Reason {
 struct WaitingTransaction {
     id: String,
     age: String,
-    /// Another coordinator decides, so there is no page with a button.
+    /// Whether another coordinator decides the transaction, in which case it has no detail page.
     is_foreign: bool,
 }
 
@@ -55,18 +56,18 @@ struct TransactionPage {
     ours: Ours,
     theirs: Vec<Theirs>,
     steps: Vec<(Moment, String)>,
-    /// The step that is still missing; empty at the end.
+    /// The pending step; empty once the transaction has finished.
     next: String,
 }
 
-/// The transaction as our log has it.
+/// The transaction according to the coordinator's log.
 #[derive(Debug)]
 struct Ours {
     says: String,
     branches: Vec<(String, String)>,
 }
 
-/// The transaction as a database has it now.
+/// The transaction according to a database, queried just now.
 #[derive(Debug)]
 struct Theirs {
     resource: String,
@@ -135,10 +136,10 @@ pub async fn show(State(console): State<Console>, visitor: Visitor, fields: Fiel
         branches: branches.collect(),
     };
     let next = match &diagnosis.way {
-        WayOut::BringBack { resource, .. } | WayOut::Adopt { resource } => format!("Waiting for {resource} to answer"),
-        WayOut::Forget => "Somebody has to compare the data".to_owned(),
+        WayOut::BringBack { resource, .. } | WayOut::Adopt { resource } => format!("Waiting for {resource} to respond"),
+        WayOut::Forget => "Waiting for manual reconciliation".to_owned(),
         WayOut::Wait if view.state == "ended" => String::new(),
-        WayOut::Wait => "Waiting for its end".to_owned(),
+        WayOut::Wait => "Waiting for the transaction to finish".to_owned(),
     };
     Ok(page(&TransactionPage {
         frame: Frame::new(&console, &visitor, &fields, At::InDoubt, diagnosis.title.clone()).await?,
@@ -152,7 +153,7 @@ pub async fn show(State(console): State<Console>, visitor: Visitor, fields: Fiel
     }))
 }
 
-/// Asks each database of the transaction at the same time, and changes nothing there.
+/// Queries all databases of the transaction concurrently, without modifying them.
 async fn look(console: &Console, id: GlobalId, view: &TransactionView, resources: &[ResourceView]) -> Vec<Theirs> {
     let of_view =
         |found: &&ResourceView| view.branches.iter().any(|branch| branch.resource == found.resource.name.as_str());
@@ -165,7 +166,8 @@ async fn look(console: &Console, id: GlobalId, view: &TransactionView, resources
     join_all(looks).await.into_iter().flatten().collect()
 }
 
-/// The buttons of a transaction's page. `ask`: the database is asked again, and its answer stands (P16).
+/// Handles the buttons of a transaction's page. The `ask` actions query the database again, and its response is final
+/// (P16).
 pub async fn resolve(visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
     let (client, id) = (&visitor.client, id_of(&fields)?);
     let result = match fields.text("do") {
@@ -175,13 +177,13 @@ pub async fn resolve(visitor: Visitor, fields: Fields) -> Result<Response, Troub
         "force-rollback" => ended(client.resolve(id, Outcome::RolledBack, Force::ResourceIsGone).await),
         "forget" => client.forget_transaction(id).await.map(|()| "forgotten"),
         "adopt" => client.adopt_resource(fields.text("resource")).await.map(|()| "adopted"),
-        other => return Err(Trouble::malformed(format!("{other:?} is no button of this page"))),
+        other => return Err(Trouble::malformed(format!("unknown action {other:?}"))),
     };
     let id = id.to_string();
     match result {
         Ok("forgotten") => Ok(redirect("/in-doubt", &[("done", "forgotten")])),
         Ok(done) => Ok(redirect("/transaction", &[("id", &id), ("done", done)])),
-        // It does not answer still. The page says what to do.
+        // The resource is still unreachable. The transaction's page explains what to do.
         Err(error) if error.code() == Some(RefusalCode::Resource) => {
             Ok(redirect("/transaction", &[("id", &id), ("done", "silent")]))
         }
@@ -189,7 +191,7 @@ pub async fn resolve(visitor: Visitor, fields: Fields) -> Result<Response, Troub
     }
 }
 
-/// An answer of the database that nobody expected is as good as any other.
+/// Maps a resolution to its notice. A database that reports the opposite outcome still resolves the transaction.
 fn ended(result: Result<handfast_client::Resolution, RequestError>) -> Result<&'static str, RequestError> {
     match result {
         Ok(resolution) if !resolution.untold().is_empty() => Ok("untold"),

@@ -1,20 +1,17 @@
-//! The console: pages for people at `/`. They say what needs somebody now, and offer the cure. The server makes each page, and all
-//! of them work by links and forms alone. `script.js` only exchanges the parts of a page that have changed.
+//! The web console, served at `/`. It shows what needs an operator's attention and offers the remedy.
 //!
-//! ```text
-//! now           the first page; needs.rs judges what is worth a look
-//! queues, queue, message, body        queues, and the messages in them; looking never takes one
-//! dead_letters  dead letters by their cause
-//! in_doubt      both sides of a transaction, and the button that ends it; diagnosis.rs finds the reason
-//! sign_in       a key, or a link that works once, in exchange for a cookie
+//! Pages are rendered on the server and work with plain links and forms. `script.js` only refreshes the parts of a page
+//! that have changed.
 //!
-//! frame         the head of every page
-//! visitor       somebody who asks, with a client that has this user's rights
-//! fields        the fields of a form or a link
-//! history       figures of the last hour and day; curve.rs draws them
-//! words         numbers, spans and times as people read them
-//! trouble       refusals, for people
-//! ```
+//! | Module | Purpose |
+//! |---|---|
+//! | `overview`, `alerts` | the start page and the alerts on it |
+//! | `queues`, `queue`, `message`, `body` | queues and their messages; browsing never removes a message |
+//! | `dead_letters` | dead letters grouped by cause |
+//! | `in_doubt`, `diagnosis` | in-doubt transactions and how to resolve them |
+//! | `login`, `user` | console sessions, and a client with the user's permissions |
+//! | `history`, `chart` | recent metrics and their charts |
+//! | `layout`, `fields`, `format`, `error` | navigation, form fields, formatting and error pages |
 
 mod body;
 mod curve;
@@ -51,7 +48,7 @@ use handfast_server::{Role, Sessions};
 
 pub use self::trouble::not_entered;
 
-/// The begins of all paths here.
+/// The first segments of all console paths.
 const FOLDERS: [&str; 12] = [
     "",
     "queues",
@@ -69,21 +66,21 @@ const FOLDERS: [&str; 12] = [
 
 const OPEN_TO_ALL: [&str; 4] = ["/sign-in", "/style.css", "/script.js", "/icon.svg"];
 
-/// A page may load our style sheet, our script and our icon, and send forms to this server. Nothing else.
+/// Pages may load only the console's own style sheet, script and icon, and submit forms only to this server.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; \
      connect-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'";
 
-/// Whether requests for this path are answered here.
+/// Whether the console serves this path.
 pub fn has(path: &str) -> bool {
     path.strip_prefix('/').is_some_and(|path| FOLDERS.contains(&path.split('/').next().unwrap_or_default()))
 }
 
-/// Whether the path needs no sign-in.
+/// Whether the path is served without a login.
 pub fn is_open_to_all(path: &str) -> bool {
     OPEN_TO_ALL.contains(&path)
 }
 
-/// The part of the server that all pages share.
+/// The state shared by all console handlers.
 #[derive(Debug, Clone)]
 pub struct Console {
     sessions: Sessions,
@@ -134,10 +131,12 @@ fn page(page: &impl Template) -> Response {
     }
 }
 
-/// Browsers name the origin of each form. The door has refused all others than ours, so a form without one is no page's (S2).
+/// Rejects a POST without an `Origin` header. Browsers send one with every form, and the middleware has already
+/// rejected foreign origins (S2).
 async fn only_own_forms(request: Request, next: Next) -> Response {
     if request.method() == Method::POST && !request.headers().contains_key(header::ORIGIN) {
-        let text = "this server takes forms of its own pages only; programs use /v1, see docs/guides/http.md";
+        let text = "console forms are accepted only from console pages; applications should use the REST API at /v1 (see \
+             docs/guides/http.md)";
         return Trouble::new(StatusCode::FORBIDDEN, text).into_response();
     }
     next.run(request).await
@@ -153,7 +152,7 @@ fn set_protection(headers: &mut HeaderMap) {
     let values = [
         (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        // A stricter policy would keep the origin from our own forms as well.
+        // A stricter policy would also strip the `Origin` header from the console's own forms.
         (header::REFERRER_POLICY, "same-origin"),
         (header::CACHE_CONTROL, "no-store"),
     ];

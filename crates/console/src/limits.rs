@@ -1,4 +1,4 @@
-//! The bounds of the console, each with its reason.
+//! The console's limits, with the reason for each.
 
 use std::time::Duration;
 
@@ -8,26 +8,26 @@ pub const QUEUES_SHOWN: usize = 100;
 /// Messages or dead letters on one page.
 pub const MESSAGES_SHOWN: u32 = 50;
 
-/// The begin of each body in a list, in bytes.
+/// Bytes of each body shown in a list.
 pub const PREVIEW_BYTES: u32 = 240;
 
-/// The begin of a body on its own page, in bytes: as much as somebody reads. JSON is laid out anew, which makes it longer.
+/// Bytes of a body shown on the message page. Pretty-printing makes JSON longer, so it has a higher limit.
 pub const BODY_SHOWN_BYTES: usize = 64 << 10;
 pub const JSON_SHOWN_BYTES: usize = 256 << 10;
 
-/// The same for bytes that are no text.
+/// Bytes of a binary body shown as a hex dump.
 pub const HEX_SHOWN_BYTES: usize = 4 << 10;
 
 /// Dead letters that one request reads to find those of a group.
 pub const LETTERS_READ_MAX: usize = 20_000;
 
-/// Transactions in doubt that a page looks at: as many as the server gives at once.
+/// In-doubt transactions that a page examines: the most that the server returns in one response.
 pub const IN_DOUBT_MAX: u32 = 1_000;
 
-/// Queues that the first page asks for the age of their oldest message.
+/// Queues for which the overview looks up the age of the oldest message.
 pub const OLDEST_ASKED_MAX: usize = 20;
 
-/// The pause between two samples of the history.
+/// The sampling interval of the history.
 pub const SAMPLE_EVERY: Duration = Duration::from_secs(5);
 
 /// Samples of the last hour, and averages of a minute each of the last day.
@@ -35,7 +35,7 @@ pub const SAMPLES_MAX: usize = 720;
 pub const SAMPLES_PER_MINUTE: usize = 12;
 pub const MINUTES_MAX: usize = 1440;
 
-/// Queues with curves of their own: the busiest ones. With those of the whole server there are 29 curves, which take 250 KiB.
+/// Only the busiest queues have their own charts. Together with the server-wide ones that makes 29 charts, or 250 KiB.
 pub const QUEUES_DRAWN: usize = 8;
 
 /// Queues whose rates are known.

@@ -1,4 +1,4 @@
-//! One message, with its whole properties and the begin of its body.
+//! The message page: all properties of one message and the start of its body.
 
 use askama::Template;
 use axum::extract::State;
@@ -32,7 +32,7 @@ struct MessagePage {
     death: Option<Death>,
 }
 
-/// The end of a dead letter.
+/// Why and when a message was dead-lettered.
 #[derive(Debug)]
 struct Death {
     queue: String,
@@ -41,7 +41,7 @@ struct Death {
     died: Moment,
 }
 
-/// Everything about a message but its body.
+/// A message's properties, formatted for display.
 #[derive(Debug)]
 pub struct Facts {
     pub id: String,
@@ -61,12 +61,11 @@ impl Facts {
             ("Abandoned deliveries".to_owned(), message.abandoned.to_string()),
         ];
         let sender = received.sender().map(|sender| ("Sender".to_owned(), visible(sender)));
-        let reply = properties.response_queue.as_ref().map(|queue| ("Answer to".to_owned(), queue.to_string()));
-        let lives =
-            properties.time_to_be_received.map(|span| ("To be received within".to_owned(), duration_text(span)));
+        let reply = properties.response_queue.as_ref().map(|queue| ("Response queue".to_owned(), queue.to_string()));
+        let lives = properties.time_to_be_received.map(|span| ("Time to be received".to_owned(), duration_text(span)));
         others.extend([sender, reply, lives].into_iter().flatten());
         if !properties.correlation_id.is_empty() {
-            others.push(("Correlation id".to_owned(), text_of(&properties.correlation_id)));
+            others.push(("Correlation ID".to_owned(), text_of(&properties.correlation_id)));
         }
         let headers = properties.extension.iter().filter(|(name, _)| name != SENDER_HEADER);
         others.extend(headers.map(|(name, value)| (format!("Header {}", visible(name)), text_of(value))));
@@ -84,7 +83,7 @@ fn text_of(bytes: &[u8]) -> String {
     ShownBody::new(bytes, bytes.len() as u64).text
 }
 
-/// The message at a place, with its body unless that is kept apart.
+/// Returns the message at a queue position, including its body unless that is stored separately.
 pub async fn at_place(client: &Handfast, queue: &QueueName, place: &str) -> Result<PeekedMessage, Trouble> {
     place.parse::<QueuePosition>().map_err(|error| Trouble::malformed(error.to_string()))?;
     let bytes = u32::try_from(CHUNK_BYTES_MAX).unwrap_or(u32::MAX);
@@ -92,19 +91,18 @@ pub async fn at_place(client: &Handfast, queue: &QueueName, place: &str) -> Resu
     let found =
         client.peek(queue.as_str(), before, 1, bytes).await?.pop().filter(|peeked| peeked.place.to_string() == place);
     found.ok_or_else(|| {
-        let text =
-            format!("there is no message at place {place} of {queue} now: it was received, or a transaction holds it");
+        let text = format!("no message at position {place} in {queue}: it was received or is locked by a transaction");
         Trouble::not_found(text)
     })
 }
 
-/// The last place before this one, whether or not a message is there. `None` before the first.
+/// Returns the position just before this one, whether or not it holds a message, or `None` for the first position.
 fn place_before(place: &str) -> Option<String> {
     let (priority, number) = place.split_once('.')?;
     let (priority, number): (u8, u64) = (priority.parse().ok()?, number.parse().ok()?);
     match number.checked_sub(1) {
         Some(before) => Some(format!("{priority}.{before}")),
-        // No message has so great a number.
+        // No message has a sequence number this high.
         None if priority < Priority::HIGHEST.get() => Some(format!("{}.{}", priority + 1, u64::MAX - 1)),
         None => None,
     }
@@ -140,7 +138,7 @@ pub async fn copy(visitor: Visitor, fields: Fields) -> Result<Response, Trouble>
     let peeked = at_place(client, &queue, fields.text("place")).await?;
     let body = client.peeked_body(&peeked).await?;
     let mut properties = peeked.message.message.properties.clone();
-    // The server names the sender itself.
+    // The server sets the sender header itself.
     properties.extension.retain(|(name, _)| name != SENDER_HEADER);
     client.send(queue.as_str(), Message { properties, body }).await?;
     Ok(redirect("/queue", &[("name", queue.as_str()), ("done", "copied")]))

@@ -1,4 +1,5 @@
-//! Judges what needs somebody now. The most urgent comes first, and each need says what follows if nobody acts.
+//! Derives the overview's alerts from the server's state. Alerts are ordered by urgency, and each one states the
+//! consequence of ignoring it.
 
 use std::time::Duration;
 
@@ -8,46 +9,47 @@ use handfast_queue::manager::limits::space_margin;
 
 use super::words::{counted, grouped, rough, visible};
 
-/// A transaction in doubt is news after this time. Most of them end by themselves before.
+/// An in-doubt transaction raises an alert after this time. Most resolve on their own sooner.
 const IN_DOUBT_FOR: Duration = Duration::from_secs(60);
 
-/// A dead letter is news for a day.
+/// A dead letter raises an alert for one day.
 const DIED_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
-/// A queue without a reader is news when its oldest message has waited so long.
+/// A queue without consumers raises an alert once its oldest message is this old.
 const UNREAD_FOR: Duration = Duration::from_secs(600);
 
-/// Messages that a pause or a remote's backpressure holds back are news after this time.
+/// Messages held back by a pause or by a remote's backpressure raise an alert after this time.
 const HELD_FOR: Duration = Duration::from_secs(45);
 
-/// A certificate or a key is news so long before its end. The server renews a certificate of its own earlier.
+/// A certificate or key raises an alert this long before it expires. Certificates from the built-in CA are renewed
+/// earlier.
 const ENDS_WITHIN: Duration = Duration::from_secs(20 * 24 * 3600);
 
-/// Causes of dead letters that are told one by one.
+/// Dead-letter groups that get an alert of their own.
 const GROUPS_TOLD: usize = 3;
 
-/// The things that a visitor may know.
+/// The part of the server's state that the user may see.
 #[derive(Debug, Default)]
 pub struct Observed {
     pub now: Timestamp,
-    /// In doubt, also those that another coordinator decides.
+    /// In-doubt transactions, including those that another coordinator decides.
     pub in_doubt: Vec<TransactionView>,
     pub resources: Vec<ResourceView>,
     pub remotes: Vec<RemoteView>,
     pub groups: Vec<DeadLetterGroup>,
-    /// Queues from which nobody receives, with the age of the oldest message.
+    /// Queues without consumers, each with its message count and the age of its oldest message.
     pub unread: Vec<(QueueName, u64, Duration)>,
     pub full: Vec<QueueName>,
     pub gauges: Vec<GaugeView>,
     pub certificate_ends: Option<Timestamp>,
     pub key_ends: Option<Timestamp>,
-    /// The things that the visitor lacks the permission to see. The page claims nothing about them.
+    /// What the user lacks permission to see. The page makes no claims about these.
     pub hidden: Vec<&'static str>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
-    /// Something stands still, or soon will.
+    /// Work is blocked, or soon will be.
     Now,
     Soon,
 }
@@ -56,14 +58,14 @@ pub enum Urgency {
 pub struct Need {
     pub urgency: Urgency,
     pub title: String,
-    /// The reason, and what follows.
+    /// The cause and its consequence.
     pub text: String,
     pub cure: Cure,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Cure {
-    /// A page of the console. `named` is the last part of its address, which has to be encoded.
+    /// A link to a console page. `named` is the last part of the URL and must be percent-encoded.
     Page {
         to: &'static str,
         named: String,
@@ -90,15 +92,15 @@ pub fn needs(seen: &Observed) -> Vec<Need> {
     needs.extend(seen.full.iter().map(|queue| Need {
         urgency: Urgency::Now,
         title: format!("{queue} is full"),
-        text: "Its senders are refused until somebody receives, or until you raise its quota.".to_owned(),
-        cure: page("/queue?name=", queue.as_str(), "See the queue"),
+        text: "Sends are rejected until messages are received or the quota is raised.".to_owned(),
+        cure: page("/queue?name=", queue.as_str(), "View queue"),
     }));
     needs.extend(dead_letters(seen));
     needs.extend(seen.unread.iter().filter(|(_, _, age)| *age >= UNREAD_FOR).map(|(queue, messages, age)| Need {
         urgency: Urgency::Soon,
-        title: format!("Nobody reads {queue}"),
-        text: format!("{} wait there, the oldest for {}.", counted(*messages, "message", "messages"), rough(*age)),
-        cure: page("/queue?name=", queue.as_str(), "See the queue"),
+        title: format!("{queue} has no consumers"),
+        text: format!("{} waiting, the oldest for {}.", counted(*messages, "message", "messages"), rough(*age)),
+        cure: page("/queue?name=", queue.as_str(), "View queue"),
     }));
     needs.extend(ends(seen));
     needs.sort_by_key(|need| need.urgency);
@@ -114,11 +116,11 @@ fn in_doubt(seen: &Observed) -> Option<Need> {
         many => format!("{} transactions are in doubt, the oldest for {}", grouped(many as u64), rough(oldest)),
     };
     let silent = long.iter().flat_map(|found| &found.branches).find(|branch| !branch.error.is_empty());
-    let reason = silent.map_or_else(String::new, |branch| format!("{} does not answer. ", branch.resource));
-    let text = format!("{reason}Nothing is lost, but the messages and rows of such a transaction stay locked.");
+    let reason = silent.map_or_else(String::new, |branch| format!("{} is not responding. ", branch.resource));
+    let text = format!("{reason}No data is lost, but the messages and rows of an in-doubt transaction stay locked.");
     let cure = match long.as_slice() {
-        [only] if only.foreign.is_none() => page("/transaction?id=", only.gtrid.as_str(), "See why, and what to do"),
-        _ => page("/in-doubt", "", "See why, and what to do"),
+        [only] if only.foreign.is_none() => page("/transaction?id=", only.gtrid.as_str(), "Investigate"),
+        _ => page("/in-doubt", "", "Investigate"),
     };
     Some(Need { urgency: Urgency::Now, title, text, cure })
 }
@@ -127,13 +129,13 @@ fn resources(seen: &Observed) -> impl Iterator<Item = Need> {
     seen.resources.iter().filter(|view| !view.is_attached || !view.problem.is_empty()).map(|view| {
         let name = &view.resource.name;
         let problem =
-            if view.problem.is_empty() { "It has not answered yet.".to_owned() } else { sentence(&view.problem) };
+            if view.problem.is_empty() { "It has not responded yet.".to_owned() } else { sentence(&view.problem) };
         let cure = Cure::Command(format!("handfast resource test {name}"));
         if view.is_attached {
             return Need { urgency: Urgency::Soon, title: format!("{name} has a problem"), text: problem, cure };
         }
-        let text = format!("{problem} Until it is back, no transaction can use it.");
-        Need { urgency: Urgency::Now, title: format!("{name} cannot be used"), text, cure }
+        let text = format!("{problem} Transactions cannot use it until it is available again.");
+        Need { urgency: Urgency::Now, title: format!("{name} is unavailable"), text, cure }
     })
 }
 
@@ -144,7 +146,7 @@ fn remote(view: &RemoteView) -> Option<Need> {
         Some(age) => {
             format!("Waiting here: {}, the oldest for {}.", counted(waiting, "message", "messages"), rough(age))
         }
-        None => "No message waits for it now.".to_owned(),
+        None => "No messages are waiting for it.".to_owned(),
     };
     let is_held =
         |queue: &&RemoteQueueView| !queue.reason.is_empty() && queue.oldest.is_some_and(|age| age >= HELD_FOR);
@@ -170,19 +172,19 @@ fn disk(gauges: &[GaugeView]) -> Option<Need> {
     let (free, reserve) = (value("disk_free_bytes")?, value("disk_reserve_bytes")?);
     let refuses = |messages: &str, mark: u64| {
         let needed = show_byte_count(mark.saturating_add(space_margin(reserve)));
-        format!("The server refuses {messages} until more than {needed} are free")
+        format!("The server rejects {messages} until more than {needed} are free")
     };
     let (urgency, title, follows) = if value("disk_refuses_messages") == Some(1) {
         (Urgency::Now, "The disk is full", refuses("new messages", reserve))
     } else if value("disk_refuses_remote_messages") == Some(1) {
         (Urgency::Soon, "The disk is nearly full", refuses("new messages for remotes", reserve.saturating_mul(2)))
     } else if free <= reserve.saturating_mul(3) {
-        let follows = format!("Below {} the server takes no new messages", show_byte_count(reserve));
+        let follows = format!("Below {} the server rejects new messages", show_byte_count(reserve));
         (Urgency::Soon, "The disk is nearly full", follows)
     } else {
         return None;
     };
-    let text = format!("{} are free. {follows}; those that it has can still be received.", show_byte_count(free));
+    let text = format!("{} are free. {follows}; stored messages can still be received.", show_byte_count(free));
     Some(Need { urgency, title: title.to_owned(), text, cure: Cure::Command("handfast status".to_owned()) })
 }
 
@@ -192,16 +194,20 @@ fn dead_letters(seen: &Observed) -> Vec<Need> {
     recent.sort_by_key(|group| std::cmp::Reverse(group.messages));
     let need = |group: &&DeadLetterGroup| Need {
         urgency: Urgency::Soon,
-        title: format!("{} of {} died", counted(group.messages, "message", "messages"), group.queue),
+        title: format!(
+            "{} from {} {} dead-lettered",
+            counted(group.messages, "message", "messages"),
+            group.queue,
+            were(group.messages)
+        ),
         text: format!(
-            "{} {} {} ago. You can send {} back, or destroy {}.",
+            "{} {} {} ago. You can return or discard {}.",
             sentence(&group.error),
-            if group.messages == 1 { "That was" } else { "The last one died" },
+            if group.messages == 1 { "That was" } else { "The most recent was" },
             rough(seen.now.since(group.last_at)),
             if group.messages == 1 { "it" } else { "them" },
-            if group.messages == 1 { "it" } else { "them" },
         ),
-        cure: page("/dead-letters/group?id=", group.group.as_str(), "See them"),
+        cure: page("/dead-letters/group?id=", group.group.as_str(), "View dead letters"),
     };
     let mut needs: Vec<Need> = recent.iter().take(GROUPS_TOLD).map(need).collect();
     let others = recent.iter().skip(GROUPS_TOLD);
@@ -209,36 +215,48 @@ fn dead_letters(seen: &Observed) -> Vec<Need> {
     if causes > 0 {
         needs.push(Need {
             urgency: Urgency::Soon,
-            title: format!("{} more died", counted(messages, "message", "messages")),
-            text: format!("There are {}.", counted(causes, "other cause", "other causes")),
-            cure: page("/dead-letters", "", "See all causes"),
+            title: format!(
+                "{} with other causes {} dead-lettered",
+                counted(messages, "message", "messages"),
+                were(messages)
+            ),
+            text: format!(
+                "There {} {}.",
+                if causes == 1 { "is" } else { "are" },
+                counted(causes, "other cause", "other causes")
+            ),
+            cure: page("/dead-letters", "", "View all causes"),
         });
     }
     needs
 }
 
+fn were(messages: u64) -> &'static str {
+    if messages == 1 { "was" } else { "were" }
+}
+
 fn ends(seen: &Observed) -> impl Iterator<Item = Need> {
     let certificate =
-        ("The server's certificate", "Afterwards no client can connect from another machine.", "handfast serve --help");
-    let key = ("The key of a user", "Afterwards the programs with this key are refused.", "handfast user list");
+        ("The server's certificate", "Remote clients cannot connect once it has expired.", "handfast serve --help");
+    let key = ("A user's key", "Clients that use this key are rejected once it has expired.", "handfast user list");
     let ends = [(seen.certificate_ends, certificate), (seen.key_ends, key)];
     let now = seen.now;
     ends.into_iter().filter_map(move |(ends, (thing, follows, command))| {
         let left = ends?.since(now);
         let title = match left {
-            Duration::ZERO => format!("{thing} has ended"),
-            left if left < ENDS_WITHIN => format!("{thing} ends in {}", rough(left)),
+            Duration::ZERO => format!("{thing} has expired"),
+            left if left < ENDS_WITHIN => format!("{thing} expires in {}", rough(left)),
             _ => return None,
         };
         Some(Need { urgency: Urgency::Soon, title, text: follows.to_owned(), cure: Cure::Command(command.to_owned()) })
     })
 }
 
-/// An error text of somebody else as a sentence of its own.
+/// Formats an external error text as a sentence.
 pub fn sentence(error: &str) -> String {
     let error = visible(error);
     match error.trim_end().chars().last() {
-        None => "There is no error text.".to_owned(),
+        None => "No error message.".to_owned(),
         Some('.' | '!' | '?') => error,
         Some(_) => format!("{error}."),
     }
@@ -267,7 +285,7 @@ mod tests {
         };
         let titles: Vec<String> = needs(&seen).into_iter().map(|need| need.title).collect();
         let expected =
-            ["orders is full", "The disk is nearly full", "Nobody reads old", "The key of a user ends in 2 days"];
+            ["orders is full", "The disk is nearly full", "old has no consumers", "A user's key expires in 2 days"];
         assert_eq!(titles, expected);
         assert_eq!(needs(&Observed { now, ..Observed::default() }), []);
     }

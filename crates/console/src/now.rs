@@ -1,4 +1,4 @@
-//! The first page: what needs somebody now?
+//! The overview page: current alerts and server-wide charts.
 
 use askama::Template;
 use axum::extract::State;
@@ -27,9 +27,9 @@ struct NowPage {
     shows_day: bool,
     /// There is no queue yet.
     is_new: bool,
-    /// The things that the visitor may not see, as a list in words; empty if there are none.
+    /// A comma-separated list of what the user may not see; empty if nothing is hidden.
     hidden: String,
-    /// Some transactions are in doubt, though not for long enough to need anybody.
+    /// Whether some transactions are in doubt, even if not for long enough to raise an alert.
     has_doubt: bool,
 }
 
@@ -41,12 +41,12 @@ pub async fn show(State(console): State<Console>, visitor: Visitor, fields: Fiel
     let is_new =
         console.role == Role::QueueManager && queues.iter().all(|queue| queue.name == QueueName::dead_letter());
     let seen = observe(&console, &visitor, queues, gauges).await?;
-    let frame = Frame::new(&console, &visitor, &fields, At::Now, "Now").await?;
+    let frame = Frame::new(&console, &visitor, &fields, At::Now, "Overview").await?;
     let (hidden, has_doubt) = (seen.hidden.join(", "), !seen.in_doubt.is_empty());
     Ok(page(&NowPage { frame, needs: needs(&seen), curves, shows_day: past == Past::Day, is_new, hidden, has_doubt }))
 }
 
-/// The number of all queues, that of those which fit a search, and one page of these.
+/// A search result: the total number of queues, the number of matches, and one page of matches.
 #[derive(Debug, Default)]
 pub struct Found {
     pub all: usize,
@@ -55,19 +55,20 @@ pub struct Found {
 }
 
 impl Console {
-    /// The queues that the visitor may look at; none at a coordinator.
+    /// Returns the queues that the user may inspect. A standalone coordinator has none.
     pub async fn queues(&self, visitor: &Visitor) -> Result<Vec<QueueView>, Trouble> {
         if self.role == Role::Coordinator {
             return Ok(Vec::new());
         }
-        // The core's own answer also has the tallies, and with very many queues it takes half the time of the client's.
+        // Query the core directly: its response includes the counters, and with very many queues it is twice as fast as
+        // the client.
         match self.sessions.core.ask_for(visitor.user, Request::Queue(AskQueues::ListQueues), None).await {
             Ok(Ok(Answer::Queue(Queued::Queues(queues)))) => Ok(queues),
             _ => Err(Trouble::stopping()),
         }
     }
 
-    /// One page of the queues that the visitor may look at; none at a coordinator.
+    /// Returns one page of the queues that the user may inspect. A standalone coordinator has none.
     pub async fn find_queues(&self, visitor: &Visitor, search: QueueSearch) -> Result<Found, Trouble> {
         if self.role == Role::Coordinator {
             return Ok(Found::default());
@@ -105,11 +106,11 @@ async fn observe(
     ];
     let remotes = remotes.unwrap_or_default();
     let full = queues.iter().filter(|queue| queue.full).map(|queue| queue.name.clone()).collect();
-    // Nobody receives from an outgoing queue. Its remote has the reason why it waits.
+    // Outgoing queues have no consumers. The remote's alert explains why their messages wait.
     queues.retain(|queue| {
         queue.name.at_remote().is_none_or(|(_, name)| remotes.iter().all(|remote| remote.name != name.as_str()))
     });
-    // Only those who may see the server's figures learn of its certificate and of the keys.
+    // Only users who may see the server's status learn when its certificate and keys expire.
     let ends = |ends: Option<Timestamp>| ends.filter(|_| gauges.is_some());
     let certificate = accounts.certificates.as_ref().map(|shown| {
         let since = shown.ends().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
@@ -130,7 +131,7 @@ async fn observe(
     })
 }
 
-/// The fullest of the queues from which nobody receives now, with the age of their oldest messages.
+/// Returns the fullest queues that have no consumers, with the age of their oldest messages.
 async fn unread(
     console: &Console,
     mut queues: Vec<QueueView>,

@@ -1,4 +1,4 @@
-//! One queue: its figures, settings and rights, and its messages. Looking at them takes none.
+//! The queue page: counts, settings, permissions and messages. Viewing messages does not remove them.
 
 use askama::Template;
 use axum::extract::State;
@@ -29,7 +29,7 @@ struct QueuePage {
     is_full: bool,
     has_scheduled: bool,
     curves: Vec<Curve>,
-    /// `None`: the visitor may not look at the messages.
+    /// `None` if the user may not peek at the messages.
     messages: Option<Vec<MessageLine>>,
     after: String,
     is_later_page: bool,
@@ -54,7 +54,7 @@ pub struct MessageLine {
     pub label: String,
     pub preview: String,
     pub arrived: Moment,
-    /// Failures and vanished consumers.
+    /// Failed attempts plus abandoned deliveries.
     pub attempts: u32,
 }
 
@@ -72,7 +72,7 @@ impl MessageLine {
     }
 }
 
-/// The message that the form for sending begins with.
+/// The initial contents of the send form.
 #[derive(Debug, Default)]
 struct Draft {
     label: String,
@@ -117,9 +117,9 @@ fn figures(queue: &QueueView) -> Vec<Figure> {
         ("Size", show_byte_count(queue.bytes)),
         ("Scheduled", grouped(queue.scheduled)),
         ("Journaled", grouped(queue.journaled)),
-        ("Being received", grouped(queue.locked)),
+        ("Locked", grouped(queue.locked)),
         ("In doubt", grouped(queue.in_doubt)),
-        ("Waiting readers", grouped(readers)),
+        ("Waiting consumers", grouped(readers)),
     ];
     all.map(|(name, value)| Figure { name, value }).into()
 }
@@ -129,31 +129,33 @@ fn rights_line(line: &RightsView) -> (String, String) {
     (line.name.clone(), format!("{}{owner}", line.rights.to_names(RightsOn::Queue).join(", ")))
 }
 
-/// A copy of a message that somebody wants to change and send. Only a text that fits into the form can be changed there.
+/// Prefills the send form with a copy of a message. Only a text body that fits into the form can be edited.
 async fn draft(visitor: &Visitor, queue: &QueueName, place: &str) -> Result<Draft, Trouble> {
     if place.is_empty() {
         return Ok(Draft::default());
     }
     let peeked = at_place(&visitor.client, queue, place).await?;
     let body = std::str::from_utf8(&peeked.message.body).ok().filter(|_| peeked.body_length <= BODY_SHOWN_BYTES as u64);
-    let body =
-        body.ok_or_else(|| Trouble::malformed("this body cannot be changed in a form; send a copy of it as it is"))?;
+    let body = body
+        .ok_or_else(|| Trouble::malformed("this body cannot be edited in a form; send an unmodified copy instead"))?;
     Ok(Draft { label: peeked.message.properties.label.clone(), body: body.to_owned() })
 }
 
 pub async fn send(visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
     let name = fields.queue("name")?;
-    // A form writes each line's end as two characters. People mean one.
+    // Browsers submit line breaks as CRLF.
     let body = fields.text("body").replace("\r\n", "\n");
     visitor.client.send(name.as_str(), Message::text(body).label(fields.text("label"))).await?;
     Ok(redirect("/queue", &[("name", name.as_str()), ("done", "sent")]))
 }
 
-/// Destroys the messages that are in the queue now. Somebody has to type the queue's name first.
+/// Deletes the queue's current messages. The user must confirm by typing the queue's name.
 pub async fn purge(visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
     let name = fields.queue("name")?;
     if QueueName::new(fields.text("typed").trim()).ok().as_ref() != Some(&name) {
-        return Err(Trouble::malformed(format!("nothing is destroyed: type the queue's name, {name}, to purge it")));
+        return Err(Trouble::malformed(format!(
+            "nothing was deleted: type the queue's name, {name}, to confirm the purge"
+        )));
     }
     let removed = visitor.client.purge_queue(name.as_str(), Fate::Discard).await?;
     Ok(redirect("/queue", &[("name", name.as_str()), ("done", "purged"), ("number", &removed.to_string())]))

@@ -1,4 +1,4 @@
-//! The list of queues. The server searches, sorts and cuts it, so that it is quick with 100,000 of them.
+//! The queue list. The core searches, sorts and paginates it, so that it stays fast with 100,000 queues.
 
 use askama::Template;
 use axum::extract::State;
@@ -55,14 +55,14 @@ struct QueueLine {
     in_doubt: String,
 }
 
-/// The columns by which the list can be sorted: their names in addresses, and their heads. The age of the oldest message is known
-/// only for the queues of one page.
+/// The sortable columns: query value, heading, and whether the column is hidden on narrow screens. The age of the
+/// oldest message is not sortable, because it is only known for one page of queues.
 const COLUMNS: [(&str, &str, bool); 6] = [
     ("", "Queue", false),
     ("messages", "Messages", false),
     ("sent", "In per second", true),
     ("received", "Out per second", true),
-    ("readers", "Readers", true),
+    ("readers", "Consumers", true),
     ("in-doubt", "In doubt", true),
 ];
 
@@ -137,7 +137,7 @@ pub async fn create(visitor: Visitor, fields: Fields) -> Result<Response, Troubl
     Ok(redirect("/queue", &[("name", name.as_str()), ("done", "created")]))
 }
 
-/// The page that follows a form.
+/// Redirects to the page that follows a form submission.
 pub fn redirect(path: &str, fields: &[(&str, &str)]) -> Response {
     Redirect::to(&address(path, fields)).into_response()
 }

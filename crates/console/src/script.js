@@ -1,19 +1,19 @@
-// Exchanges the parts of a page that have changed, every few seconds. Without this script a page is as old as its last loading.
+// Refreshes the changed parts of a page every few seconds. Pages work without this script, but do not update.
 "use strict";
 
 const EVERY = 5000;
 
-// A link that works once needs no click.
+// Submit a one-time login link automatically.
 document.querySelector("form[data-at-once]")?.requestSubmit();
 
-// The result of a form is told once, not again when somebody loads the page anew.
+// Show a form's result once, not again on reload.
 const here = new URL(location.href);
 if (here.searchParams.has("done")) {
   for (const name of ["done", "number", "held"]) here.searchParams.delete(name);
   history.replaceState(null, "", here);
 }
 
-// Somebody works in this part: it keeps its content until that is over.
+// A part that the user is interacting with is not replaced.
 const inUse = (part) => {
   const selection = getSelection();
   return part.contains(document.activeElement)
@@ -25,7 +25,7 @@ const refresh = async () => {
   const parts = [...document.querySelectorAll("[data-live]")];
   if (document.hidden || parts.length === 0) return;
   const answer = await fetch(here, { redirect: "manual" });
-  // The sign-in has ended.
+  // The console session has expired.
   if (answer.type === "opaqueredirect") return location.reload();
   if (!answer.ok) return;
   const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");

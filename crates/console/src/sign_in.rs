@@ -1,4 +1,5 @@
-//! Somebody signs in with a key, or with the link of `handfast console`. The browser then has a cookie for twelve hours.
+//! Login and logout. A user exchanges a key, or a link from `handfast console`, for a session cookie that lasts twelve
+//! hours.
 
 use askama::Template;
 use axum::extract::{Extension, State};
@@ -26,7 +27,7 @@ pub async fn show(
     fields: Fields,
 ) -> Response {
     let entrance = &console.sessions.resources.accounts.entrance;
-    // A link may be for another user than the one who is signed in.
+    // A link may belong to a different user than the current session.
     if fields.text("link").is_empty() && entrance.admit_person(&arrival, &headers).is_ok() {
         return Redirect::to("/").into_response();
     }
@@ -45,7 +46,8 @@ pub async fn enter(
         "" => with_key(fields.text("key").trim())
             .and_then(|shown| entrance.admit(&arrival, &shown).map_err(|refused| refused.to_string())),
         link => entrance.sign_ins.open_link(link).ok_or_else(|| {
-            "this link has been used, or is older than 10 minutes; make another with: handfast console".to_owned()
+            "this link has already been used or is older than 10 minutes; create a new one with: handfast console"
+                .to_owned()
         }),
     };
     let entered = match entered {
@@ -55,16 +57,16 @@ pub async fn enter(
             return Ok((StatusCode::UNAUTHORIZED, shown).into_response());
         }
     };
-    // The browser would go on showing an older sign-in first.
+    // End any previous session, because the browser would keep sending its cookie first.
     entrance.sign_ins.sign_out(&headers);
     let cookie = entrance.sign_ins.sign_in(entered, arrival.door == Door::Network);
     let cookie = cookie.map_err(|error| Trouble::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
     Ok(([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response())
 }
 
-/// The head of a request that shows this key.
+/// Builds request headers that present this key.
 fn with_key(key: &str) -> Result<HeaderMap, String> {
-    let value = HeaderValue::try_from(format!("Bearer {key}")).map_err(|_| "this is no key".to_owned())?;
+    let value = HeaderValue::try_from(format!("Bearer {key}")).map_err(|_| "invalid key".to_owned())?;
     Ok(HeaderMap::from_iter([(header::AUTHORIZATION, value)]))
 }
 

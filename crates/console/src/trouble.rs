@@ -1,4 +1,4 @@
-//! Refusals, for people.
+//! Error pages.
 
 use std::fmt::Display;
 
@@ -34,7 +34,7 @@ impl Trouble {
     }
 
     pub fn stopping() -> Trouble {
-        Trouble::new(StatusCode::SERVICE_UNAVAILABLE, "the server is starting or stopping; try again in a moment")
+        Trouble::new(StatusCode::SERVICE_UNAVAILABLE, "the server is starting or stopping; retry shortly")
     }
 
     pub fn not_found(text: impl Into<String>) -> Trouble {
@@ -63,13 +63,13 @@ impl From<SendError> for Trouble {
 impl IntoResponse for Trouble {
     fn into_response(self) -> Response {
         let title = match self.status {
-            StatusCode::NOT_FOUND => "It is not here",
-            StatusCode::FORBIDDEN => "You may not do this",
-            StatusCode::SERVICE_UNAVAILABLE => "The server cannot do this now",
-            _ => "This did not work",
+            StatusCode::NOT_FOUND => "Not found",
+            StatusCode::FORBIDDEN => "Permission denied",
+            StatusCode::SERVICE_UNAVAILABLE => "Service unavailable",
+            _ => "Request failed",
         };
         let mut text = self.text;
-        // Texts of refusals are made for the command line, where they follow a colon.
+        // Error texts start in lower case because the command line prints them after a colon.
         if let Some(first) = text.get(..1).map(str::to_ascii_uppercase) {
             text.replace_range(..1, &first);
         }
@@ -80,7 +80,7 @@ impl IntoResponse for Trouble {
     }
 }
 
-/// The answer to a request that the door refuses. Somebody who has not signed in is shown where to do that.
+/// Responds to a request that the middleware rejected. Unauthenticated users are redirected to the login page.
 pub fn not_entered(status: StatusCode, reason: &dyn Display) -> Response {
     let mut response = match status {
         StatusCode::UNAUTHORIZED => (StatusCode::SEE_OTHER, [(header::LOCATION, "/sign-in")]).into_response(),

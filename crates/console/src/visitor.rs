@@ -1,4 +1,4 @@
-//! Somebody who looks at a page, or sends a form.
+//! The authenticated user of a console request.
 
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
@@ -11,7 +11,7 @@ use super::trouble::Trouble;
 use handfast_http::Caller;
 use handfast_server::Entered;
 
-/// The client has this user's rights, and a session that ends with the request.
+/// A user, with a client that has the user's permissions. The client's session ends with the request.
 #[derive(Debug)]
 pub struct Visitor {
     pub user: UserId,
@@ -28,16 +28,16 @@ impl FromRequestParts<Console> for Visitor {
     type Rejection = Trouble;
 
     async fn from_request_parts(parts: &mut Parts, console: &Console) -> Result<Visitor, Trouble> {
-        // The door puts it there.
+        // The authentication middleware inserts the principal.
         let entered = parts.extensions.get::<Entered>().cloned();
-        let entered = entered.ok_or_else(|| Trouble::new(StatusCode::UNAUTHORIZED, "please sign in"))?;
+        let entered = entered.ok_or_else(|| Trouble::new(StatusCode::UNAUTHORIZED, "login required"))?;
         let user = entered.user;
         let client = Caller::new(console.sessions.clone(), entered).client().await?;
         Ok(Visitor { user, client })
     }
 }
 
-/// `None` if the visitor has no right to know, or if this kind of server has no such thing.
+/// Returns `None` if the user lacks permission, or if this kind of server does not have the object.
 pub fn if_allowed<T>(answer: Result<T, RequestError>) -> Result<Option<T>, Trouble> {
     match answer {
         Ok(found) => Ok(Some(found)),

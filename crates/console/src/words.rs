@@ -1,4 +1,4 @@
-//! Numbers, spans and times as people read them.
+//! Formats numbers, durations and timestamps for display.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use handfast_protocol::Timestamp;
 
 use handfast_server::wall_clock;
 
-/// With a comma at each thousand.
+/// Formats a number with thousands separators.
 pub fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
@@ -25,7 +25,7 @@ pub fn counted(number: u64, one: &str, many: &str) -> String {
     format!("{} {}", grouped(number), if number == 1 { one } else { many })
 }
 
-/// One unit is exact enough: `12 min`.
+/// Formats a duration rounded to a single unit, such as `12 min`.
 pub fn rough(span: Duration) -> String {
     let seconds = span.as_secs();
     match seconds {
@@ -36,7 +36,7 @@ pub fn rough(span: Duration) -> String {
     }
 }
 
-/// A number of things a second.
+/// Formats a per-second rate.
 pub fn rate(a_second: f32) -> String {
     match a_second {
         none if none < 0.05 => "0".to_owned(),
@@ -46,7 +46,7 @@ pub fn rate(a_second: f32) -> String {
     }
 }
 
-/// A point in time, written as the time since. A mouse over it shows the exact time.
+/// A timestamp displayed relative to now, with the exact time as a tooltip.
 #[derive(Debug, Clone, Copy)]
 pub struct Moment(pub Timestamp);
 
@@ -64,10 +64,10 @@ impl fmt::Display for Moment {
     }
 }
 
-/// It consists of digits and our own words.
+/// The markup contains only fixed text and digits.
 impl askama::filters::HtmlSafe for Moment {}
 
-/// Text that somebody else wrote. Characters that nobody sees, or that turn the text around, are shown by a sign.
+/// Replaces control and bidirectional formatting characters in untrusted text with visible symbols.
 pub fn visible(text: &str) -> String {
     let sign = |character: char| match character {
         '\n' | '\t' => character,

@@ -1,5 +1,7 @@
-//! Refuses the options that a route does not understand: query parameters, `Handfast-*` headers, `Idempotency-Key`, and a body. The
-//! OpenAPI description says what each route accepts, so a new route is checked without further code.
+//! Rejects request options that a route does not support: query parameters, `Handfast-*` headers, `Idempotency-Key` and
+//! bodies.
+//!
+//! The supported options are read from the OpenAPI description, so a new route is validated without further code.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,23 +72,26 @@ impl Accepted {
         for (name, _) in form_urlencoded::parse(request.uri.query().unwrap_or_default().as_bytes()) {
             if !self.parameters.iter().any(|known| *known == name) {
                 let known = listed(&self.parameters);
-                return Err(Problem::malformed(format!("this request has no parameter {name:?}; it takes {known}")));
+                return Err(Problem::malformed(format!(
+                    "unknown query parameter {name:?}; supported parameters: {known}"
+                )));
             }
             if let Some(name) = seen.replace(name) {
-                return Err(Problem::malformed(format!("the parameter {name} is repeated; give it once")));
+                return Err(Problem::malformed(format!("query parameter {name} must not be repeated")));
             }
         }
         self.check_headers(request)
     }
 
-    /// A form takes no option. Its address may have parameters of others, such as those of a campaign.
+    /// Validates a form submission, which supports no options. Unrelated query parameters, such as campaign tags, are
+    /// allowed.
     pub fn check_form(request: &Parts) -> Result<(), Problem> {
         let mut names =
             form_urlencoded::parse(request.uri.query().unwrap_or_default().as_bytes()).map(|(name, _)| name);
         match names.find(|name| SEND_PARAMETERS.contains(&name.as_ref())) {
-            Some(name) => {
-                Err(Problem::malformed(format!("a form has no parameter {name:?}; leave it out of its action")))
-            }
+            Some(name) => Err(Problem::malformed(format!(
+                "forms do not support the parameter {name:?}; remove it from the form's action"
+            ))),
             None => Accepted::default().check_headers(request),
         }
     }
@@ -98,7 +103,7 @@ impl Accepted {
                 return Err(self.unknown_header(name));
             }
             if *name != HEADER && request.headers.get_all(name).iter().count() > 1 {
-                return Err(Problem::malformed(format!("the header {name} is repeated; give it once")));
+                return Err(Problem::malformed(format!("header {name} must not be repeated")));
             }
         }
         Ok(())
@@ -110,8 +115,8 @@ impl Accepted {
         }
         let as_parameter = self.parameters.iter().find(|known| name.as_str().strip_prefix(OWN) == Some(known.as_str()));
         Problem::malformed(match as_parameter {
-            Some(parameter) => format!("this request has no header {name}; use the query parameter ?{parameter}="),
-            None => format!("this request has no header {name}; it takes {}", listed(&self.headers)),
+            Some(parameter) => format!("unsupported header {name}; use the query parameter ?{parameter}="),
+            None => format!("unsupported header {name}; supported headers: {}", listed(&self.headers)),
         })
     }
 }
@@ -132,7 +137,7 @@ pub async fn refuse_others(State(gateway): State<Gateway>, request: Request, nex
             if !matches!(taken.bytes.trim_ascii(), b"" | b"{}" | b"null") {
                 let known = listed(&accepted.parameters);
                 return Err(Problem::malformed(format!(
-                    "this request takes no body; its query parameters are: {known}"
+                    "this request does not accept a body; supported query parameters: {known}"
                 )));
             }
             body = Body::empty();

@@ -1,4 +1,4 @@
-//! The bodies of requests, read within bounds.
+//! Reads request bodies within size and memory limits.
 
 use axum::body::Body;
 use axum::http::{HeaderMap, header};
@@ -13,7 +13,7 @@ use super::content_encoding::Compression;
 use super::limits::{BATCH_BYTES_MAX, BODIES_KIB_MAX, BODY_PAUSE_MAX, SMALL_BODY_BYTES_MAX};
 use super::room::{Room, RoomTaken};
 
-/// The room for bodies, which all requests share.
+/// Reads request bodies, using a memory budget that all requests share.
 #[derive(Debug)]
 pub struct Intake {
     /// In KiB.
@@ -21,16 +21,16 @@ pub struct Intake {
     message_bytes_max: usize,
 }
 
-/// The kind of a body decides its largest size.
+/// The kind of a body, which determines its size limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Content {
     Message,
     Messages,
-    /// Everything that is no message.
+    /// Any body that is not a message, such as queue settings.
     Order,
 }
 
-/// A body that was read. It keeps its room until it is dropped.
+/// A body that has been read. It holds its memory reservation until it is dropped.
 #[derive(Debug)]
 pub struct Taken {
     pub bytes: Bytes,
@@ -60,15 +60,16 @@ impl Intake {
         let limit = self.bytes_max(content);
         Problem::too_large(match content {
             Content::Message => format!(
-                "the body has more than {limit} bytes, the most that this server takes; it takes larger ones with: handfast serve \
+                "the body exceeds this server's limit of {limit} bytes; raise the limit with: handfast serve \
                  --max-body SIZE"
             ),
-            Content::Messages => format!("the messages have more than {limit} bytes together; send fewer at a time"),
-            Content::Order => format!("the body has more than {limit} bytes, the most that this request takes"),
+            Content::Messages => format!("the messages exceed {limit} bytes in total; send fewer at a time"),
+            Content::Order => format!("the body exceeds this request's limit of {limit} bytes"),
         })
     }
 
-    /// Waits for room, reads the body, and decompresses it. A body that says that it is too large is refused before it is read.
+    /// Reserves memory, then reads and decompresses the body. A body whose `Content-Length` is too large is rejected
+    /// without being read.
     pub async fn take(
         &self,
         user: UserId,
@@ -99,9 +100,9 @@ impl Intake {
         let (mut parts, mut bytes) = (body.into_data_stream(), BytesMut::new());
         loop {
             let part = timeout(BODY_PAUSE_MAX, parts.next()).await;
-            let part = part.map_err(|_| Problem::malformed("the rest of the body did not come"))?;
+            let part = part.map_err(|_| Problem::malformed("timed out waiting for the rest of the body"))?;
             let Some(part) = part else { return Ok(bytes.freeze()) };
-            let part = part.map_err(|error| Problem::malformed(format!("the body did not come whole: {error}")))?;
+            let part = part.map_err(|error| Problem::malformed(format!("incomplete body: {error}")))?;
             if bytes.len() + part.len() > self.bytes_max(content) {
                 return Err(self.too_large(content));
             }
@@ -113,7 +114,8 @@ impl Intake {
         Ok(self.take(user, Content::Order, headers, body).await?.bytes.is_empty())
     }
 
-    /// Reads JSON, whatever the request calls it: curl names a form if nobody says otherwise. An empty body has the defaults.
+    /// Reads a JSON body regardless of its content type, because curl sends a form type by default. An empty body
+    /// yields the default value.
     pub async fn order<T: Default + DeserializeOwned>(
         &self,
         user: UserId,
@@ -126,9 +128,8 @@ impl Intake {
             return Ok(T::default());
         }
         let json = taken.bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&taken.bytes);
-        serde_json::from_slice(json).map_err(|error| {
-            Problem::malformed(format!("the body is not understood: {error}; it looks like {example}"))
-        })
+        serde_json::from_slice(json)
+            .map_err(|error| Problem::malformed(format!("invalid body: {error}; expected JSON such as {example}")))
     }
 }
 
@@ -148,6 +149,6 @@ mod tests {
         let mut of_ann: Vec<_> = (0..4).map(|_| Box::pin(slow(UserId(1)))).collect();
         assert!(of_ann.iter_mut().all(|slow| slow.now_or_never().is_none()));
         let quick = intake.take(UserId(2), Content::Message, &headers, Body::from("1")).now_or_never();
-        assert_eq!(quick.expect("there is room for others").unwrap().bytes, "1");
+        assert_eq!(quick.expect("other users still have capacity").unwrap().bytes, "1");
     }
 }

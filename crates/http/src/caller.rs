@@ -1,4 +1,4 @@
-//! The user of a request, and a client in this process that works for that user alone.
+//! The authenticated user of a request, and an in-process client that acts as that user.
 
 use std::sync::Arc;
 
@@ -32,19 +32,19 @@ impl Caller {
         self.entered.user
     }
 
-    /// Explains a failure by its cause if the caller's key has been dropped or has expired meanwhile, which ends the caller's sessions.
+    /// Replaces `problem` with a 401 if the caller's key has since been revoked or has expired, which closes the
+    /// caller's sessions.
     pub fn or_unauthenticated(&self, problem: Problem) -> Problem {
         let expelled = self.sessions.resources.accounts.entrance.clone().expelled(self.entered.clone());
         if expelled.now_or_never().is_none() {
             return problem;
         }
-        let text =
-            "the credentials of this request are no longer valid, and its transaction is rolled back; use a valid key";
+        let text = "the credentials are no longer valid, and the transaction was rolled back; use a valid key";
         Problem::new(StatusCode::UNAUTHORIZED, RefusalCode::AccessDenied, text)
     }
 
-    /// A client with a session of its own. The session ends with the client, and with it everything that still waits. So a caller
-    /// that hangs up leaves no receive behind.
+    /// Opens a client with its own session. Dropping the client closes the session and cancels pending requests, so a
+    /// caller that disconnects leaves no receive waiting.
     pub async fn client(&self) -> Result<Handfast, Problem> {
         Ok(Handfast::in_process(Arc::new(self.clone()), "this server").await?)
     }
@@ -60,7 +60,7 @@ impl FromRequestParts<Gateway> for Caller {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Caller, Problem> {
-        // The door puts it there.
+        // The authentication middleware inserts the principal.
         let entered = parts.extensions.get::<Entered>().cloned().ok_or_else(|| {
             Problem::new(StatusCode::UNAUTHORIZED, RefusalCode::AccessDenied, NotEntered::Nameless.to_string())
         })?;

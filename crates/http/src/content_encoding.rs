@@ -1,4 +1,4 @@
-//! Request bodies that the client has compressed.
+//! Decompresses request bodies according to `Content-Encoding`.
 
 use std::io::Read;
 
@@ -8,7 +8,7 @@ use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
 
 use super::Problem;
 
-/// These say that the bytes are the message. Some libraries name the character set here.
+/// Values that mean "not compressed". Some libraries put the character set in this header.
 const PLAIN: [&str; 8] = ["", "identity", "none", "binary", "utf-8", "utf8", "us-ascii", "iso-8859-1"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,13 +29,15 @@ impl Compression {
             ["gzip" | "x-gzip"] => Ok(Some(Compression::Gzip)),
             ["deflate"] => Ok(Some(Compression::Deflate)),
             _ => Err(Problem::unsupported(format!(
-                "Content-Encoding {:?} cannot be decoded; use gzip or deflate, or leave the header out to store the bytes as they are",
+                "unsupported Content-Encoding {:?}; use gzip or deflate, or omit the header to store the bytes \
+                 unchanged",
                 codings.join(", ")
             ))),
         }
     }
 
-    /// Returns at most `bytes_max` bytes. It works on a thread of its own, because requests may share theirs with the state machine.
+    /// Decompresses at most `bytes_max` bytes. Runs on a blocking thread, because requests may share a thread with the
+    /// state machine.
     pub async fn decompress(self, compressed: Bytes, bytes_max: usize) -> Result<Bytes, Problem> {
         let decompress = move || {
             let (mut rest, mut plain) = (&compressed[..], Vec::new());
@@ -44,13 +46,11 @@ impl Compression {
                 Compression::Deflate => ZlibDecoder::new(&mut rest).take(bytes_max as u64).read_to_end(&mut plain)?,
             };
             if plain.len() < bytes_max && !rest.is_empty() {
-                return Err(std::io::Error::other("more bytes follow its end"));
+                return Err(std::io::Error::other("trailing data after the compressed stream"));
             }
             Ok(Bytes::from(plain))
         };
         let plain = tokio::task::spawn_blocking(decompress).await.unwrap_or_else(|error| Err(error.into()));
-        plain.map_err(|error| {
-            Problem::malformed(format!("the body is not compressed as Content-Encoding says: {error}"))
-        })
+        plain.map_err(|error| Problem::malformed(format!("the body does not match its Content-Encoding: {error}")))
     }
 }

@@ -1,4 +1,4 @@
-//! Dead letters: list, show, count by cause, return, discard.
+//! The dead-letter routes: list, show, group by cause, return and discard.
 
 use std::collections::BTreeSet;
 
@@ -20,30 +20,30 @@ use super::pages::{Section, page};
 use super::parameters::{MessageInPath, Parameters, message_id};
 use super::{Gateway, Problem};
 
-/// The wanted part of the list.
+/// The filter and pagination parameters of the dead-letter list.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct LettersWanted {
-    /// The queue that they came from.
+    /// Only list dead letters from this source queue.
     queue: Option<String>,
-    /// The queue that has them, if it is another one than dead-letter.
+    /// The dead-letter queue to read. Defaults to `dead-letter`.
     #[serde(rename = "in")]
     rests_in: Option<String>,
-    /// The place behind which it begins, as the header `Link` names it.
+    /// Pagination cursor, taken from the `Link` header of the previous page.
     after: Option<String>,
-    /// The most elements of the page.
+    /// Maximum number of items per page.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
     limit: Option<String>,
 }
 
-/// Lists dead letters, the oldest first.
+/// Lists dead letters, oldest first.
 #[utoipa::path(
     get, path = "/dead-letters", tag = "dead letters", operation_id = "listDeadLetters",
     params(LettersWanted),
     responses(
-        (status = OK, description = "Dead letters, the oldest first", body = Vec<MessageRecord>,
-            headers(("Link" = String, description = "The next page, if there may be one"))),
+        (status = OK, description = "Dead letters, oldest first", body = Vec<MessageRecord>,
+            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
         Refusals,
     ),
 )]
@@ -83,11 +83,11 @@ pub async fn show(caller: Caller, MessageInPath(id): MessageInPath) -> Result<Js
     Ok(Json(MessageRecord::from(&letter)))
 }
 
-/// Counts the dead letters by their cause.
+/// Counts dead letters by cause.
 #[utoipa::path(
     get, path = "/dead-letters/groups", tag = "dead letters", operation_id = "listDeadLetterGroups",
     responses(
-        (status = OK, description = "One group for each cause, the largest first", body = Vec<DeadLetterGroupRecord>),
+        (status = OK, description = "One group per cause, largest first", body = Vec<DeadLetterGroupRecord>),
         Refusals,
     ),
 )]
@@ -97,22 +97,22 @@ pub async fn groups(caller: Caller) -> Result<Json<Vec<DeadLetterGroupRecord>>, 
     Ok(Json(groups.into_iter().map(DeadLetterGroupRecord::from).collect()))
 }
 
-/// The dead letters to return: some by their ids, or a whole group.
+/// The dead letters to return, selected either by ID or by group.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Return {
     ids: Vec<String>,
     group: Option<String>,
-    /// Without it, each goes back to the queue that it came from.
+    /// The destination queue. Defaults to each dead letter's source queue.
     to: Option<String>,
 }
 
-/// Sends dead letters back, some by their ids or a whole group.
+/// Returns dead letters to a queue, by ID or by group.
 #[utoipa::path(
     post, path = "/dead-letters/return", tag = "dead letters", operation_id = "returnDeadLetters",
     request_body = Return,
     responses(
-        (status = OK, description = "They are back", body = DeadLettersReturned),
+        (status = OK, description = "The dead letters were returned", body = DeadLettersReturned),
         Refusals,
     ),
 )]
@@ -135,7 +135,7 @@ pub async fn send_back(
             client.return_dead_letters(&ids, to.as_deref()).await?;
             ids.len() as u64
         }
-        _ => return Err(Problem::malformed(format!("name either ids or a group, as in {EXAMPLE}"))),
+        _ => return Err(Problem::malformed(format!("specify either ids or group, as in {EXAMPLE}"))),
     };
     Ok(Json(DeadLettersReturned { returned }))
 }
@@ -146,12 +146,12 @@ pub struct Discard {
     group: String,
 }
 
-/// Removes the dead letters of a group for good.
+/// Permanently deletes a group of dead letters.
 #[utoipa::path(
     post, path = "/dead-letters/discard", tag = "dead letters", operation_id = "discardDeadLetters",
     request_body = Discard,
     responses(
-        (status = OK, description = "They are gone for good", body = DeadLettersDiscarded),
+        (status = OK, description = "The dead letters were deleted", body = DeadLettersDiscarded),
         Refusals,
     ),
 )]
@@ -164,7 +164,7 @@ pub async fn discard(
     const EXAMPLE: &str = r#"{"group": "7c1e0a92b3"}"#;
     let Discard { group } = gateway.intake.order(caller.user(), &headers, body, EXAMPLE).await?;
     if group.is_empty() {
-        return Err(Problem::malformed(format!("name the group, as in {EXAMPLE}")));
+        return Err(Problem::malformed(format!("specify the group, as in {EXAMPLE}")));
     }
     let discarded = caller.client().await?.discard_dead_letter_group(&group).await?.moved;
     Ok(Json(DeadLettersDiscarded { discarded }))

@@ -1,5 +1,5 @@
-//! The description of all requests (OpenAPI). The requests and answers in JSON describe themselves by their types. This file has the
-//! rest: headers, refusals, and messages.
+//! The OpenAPI description. JSON bodies are described by their types; this module adds authentication, headers, error
+//! responses and message bodies.
 
 use std::collections::BTreeMap;
 
@@ -18,14 +18,14 @@ use super::problem::ProblemRecord;
 
 #[derive(Debug, OpenApi)]
 #[openapi(
-    info(title = "Handfast", description = "Transactional message queues. docs/guides/http.md has examples."),
+    info(title = "Handfast", description = "REST API for transactional message queues. See docs/guides/http.md for examples."),
     servers((url = "/v1")),
     components(schemas(ProblemRecord)),
     modifiers(&Keys)
 )]
 pub struct OpenApiHead;
 
-/// A key, if the server has users.
+/// Adds the authentication schemes, which apply once the server has users.
 struct Keys;
 
 impl Modify for Keys {
@@ -41,7 +41,7 @@ impl Modify for Keys {
 
 /// The finished description. It corrects what the types of the routes cannot tell utoipa.
 pub fn to_json(description: &Description) -> Value {
-    let mut json = serde_json::to_value(description).expect("its keys are texts");
+    let mut json = serde_json::to_value(description).expect("all map keys are strings");
     json["paths"]["/transactions/{id}/commit"]["post"]["requestBody"]["required"] = false.into();
     let parameters = json["paths"]["/transactions/{id}/messages"]["post"]["parameters"].as_array_mut();
     for parameter in parameters.into_iter().flatten().filter(|parameter| parameter["name"] == "queue") {
@@ -50,35 +50,32 @@ pub fn to_json(description: &Description) -> Value {
     json
 }
 
-/// Describes all requests.
+/// Returns the OpenAPI description of this API.
 #[utoipa::path(
     get, path = "/openapi.json", tag = "operation", operation_id = "describe",
-    responses((status = OK, description = "This description", body = Object), Refusals),
+    responses((status = OK, description = "The OpenAPI description", body = Object), Refusals),
 )]
 pub async fn show(State(gateway): State<Gateway>) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], gateway.description.as_ref().to_owned()).into_response()
 }
 
-/// The refusals that every request may get.
+/// The error responses that any request may return.
 #[derive(Debug)]
 pub enum Refusals {}
 
 impl IntoResponses for Refusals {
     fn responses() -> BTreeMap<String, RefOr<utoipa::openapi::Response>> {
         let statuses = [
-            ("400", "The request is not understood"),
-            ("401", "There is no valid key"),
-            ("403", "A right is missing, or another web page asks"),
-            ("404", "There is no such thing"),
-            ("409", "Its state does not allow the request, such as a transaction that was rolled back"),
+            ("400", "The request is malformed"),
+            ("401", "The credentials are missing or invalid"),
+            ("403", "Permission denied, or the request is cross-origin"),
+            ("404", "The object does not exist"),
+            ("409", "The request conflicts with the current state, such as a transaction that was rolled back"),
             ("413", "The body is too large"),
-            ("415", "The body has an encoding that the server cannot read"),
-            ("422", "The key of an earlier request came with another message"),
-            ("429", "You have taken your share"),
-            (
-                "503",
-                "The server starts, stops or has too much to do, or the queue is full; try again after Retry-After",
-            ),
+            ("415", "The body's format or encoding is not supported"),
+            ("422", "The idempotency key was already used with a different message"),
+            ("429", "A per-user or per-address limit was exceeded"),
+            ("503", "The server is starting, stopping or overloaded, or the queue is full; retry after Retry-After"),
             ("507", "The disk is full"),
         ];
         let content = || ContentBuilder::new().schema(Some(Ref::from_schema_name("ProblemRecord"))).build();
@@ -94,30 +91,27 @@ pub enum MessageHeaders {}
 impl IntoParams for MessageHeaders {
     fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
         let headers = [
-            ("Handfast-Label", "A text for people"),
-            ("Handfast-Priority", "0 (lowest) to 7 (highest); 3 without it"),
-            ("Handfast-Ttbr", "The time to be received, such as 5m"),
-            ("Handfast-Drop-Expired", "`true`: after that time it is dropped, without a dead letter"),
-            ("Handfast-Correlation-Id", "The message that it answers"),
-            ("Handfast-Response-Queue", "The queue for answers"),
-            ("Handfast-Header", "A header of your own, as NAME=VALUE; may come several times"),
+            ("Handfast-Label", "A human-readable label"),
+            ("Handfast-Priority", "Priority from 0 (lowest) to 7 (highest); defaults to 3"),
+            ("Handfast-Ttbr", "Time to be received, such as 5m; the message expires after this time"),
+            ("Handfast-Drop-Expired", "If `true`, an expired message is discarded instead of dead-lettered"),
+            ("Handfast-Correlation-Id", "Correlation ID, by convention the ID of the message being replied to"),
+            ("Handfast-Response-Queue", "The queue for responses"),
+            ("Handfast-Header", "A custom header as NAME=VALUE; can be repeated"),
         ];
         headers.into_iter().map(optional_header).collect()
     }
 }
 
-/// The headers of a transaction, which a client may hand back as it got them.
+/// The transaction headers, which a client may echo back unchanged.
 #[derive(Debug)]
 pub enum TransactionHeaders {}
 
 impl IntoParams for TransactionHeaders {
     fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
         let headers = [
-            ("Handfast-Transaction", "Work in this transaction. If the path names one, it must be the same"),
-            (
-                "Handfast-Deadline",
-                "The deadline of that transaction, as the server has returned it. It cannot be changed",
-            ),
+            ("Handfast-Transaction", "The transaction to run in. Must match the transaction in the path, if any"),
+            ("Handfast-Deadline", "The transaction's deadline, as returned by the server. It cannot be changed"),
         ];
         headers.into_iter().map(optional_header).collect()
     }
@@ -129,7 +123,7 @@ fn optional_header((name, what): (&str, &str)) -> Parameter {
     parameter.parameter_in(ParameterIn::Header).required(Required::False).build()
 }
 
-/// A body that is one message, byte for byte.
+/// The raw bytes of a single message.
 #[derive(Debug)]
 pub enum RawBody {}
 
@@ -144,7 +138,7 @@ impl PartialSchema for RawBody {
     }
 }
 
-/// A message in a body with several, as `receive --output json` writes it.
+/// A message in a batch, in the format of `handfast receive --output json`.
 #[derive(Debug)]
 pub enum MessageToSend {}
 
@@ -156,26 +150,26 @@ impl PartialSchema for MessageToSend {
         let text = |what| field(Type::String.into(), what);
         let or_null = |kind, what| field(SchemaType::from_iter([kind, Type::Null]), what);
         let header = ObjectBuilder::new()
-            .property("name", text("The name, which may be repeated"))
-            .property("value", text("The text, or base64 of the bytes"))
-            .property("value_encoding", text("`base64`, if the value is in base64"))
+            .property("name", text("The header name; names need not be unique"))
+            .property("value", text("The value, as text or base64"))
+            .property("value_encoding", text("`base64` if the value is base64-encoded"))
             .required("name")
             .required("value");
         ObjectBuilder::new()
-            .property("body", text("The text, or base64 of the bytes"))
-            .property("body_encoding", text("`base64`, if the body is in base64"))
-            .property("label", text("A text for people"))
+            .property("body", text("The body, as text or base64"))
+            .property("body_encoding", text("`base64` if the body is base64-encoded"))
+            .property("label", text("A human-readable label"))
             .property("priority", field(Type::Integer.into(), "0 (lowest) to 7 (highest)"))
-            .property("correlation_id", text("The message that it answers"))
-            .property("correlation_id_encoding", text("`base64`, if the correlation id is in base64"))
-            .property("response_queue", or_null(Type::String, "The queue for answers"))
-            .property("time_to_be_received_ms", or_null(Type::Integer, "In milliseconds"))
+            .property("correlation_id", text("Correlation ID, by convention the ID of the message being replied to"))
+            .property("correlation_id_encoding", text("`base64` if the correlation ID is base64-encoded"))
+            .property("response_queue", or_null(Type::String, "The queue for responses"))
+            .property("time_to_be_received_ms", or_null(Type::Integer, "Time to be received, in milliseconds"))
             .property(
                 "drop_expired",
-                field(Type::Boolean.into(), "After that time it is dropped, without a dead letter"),
+                field(Type::Boolean.into(), "Discard the message when it expires instead of dead-lettering it"),
             )
             .property("headers", ArrayBuilder::new().items(header))
-            .property("deliver_at", text("Nobody receives it before this time, unless the request has `after` or `at`"))
+            .property("deliver_at", text("Scheduled delivery time; overridden by the `after` and `at` parameters"))
             .required("body")
             .into()
     }

@@ -1,5 +1,6 @@
-//! `GET /v1/events`: the counts of each queue, and what is in doubt, as soon as they change (server-sent events). They never carry
-//! messages: such a stream cannot say that the work on a message is done.
+//! `GET /v1/events`: streams changes to queue counts and in-doubt transactions as server-sent events.
+//!
+//! The stream never carries messages, because a client could not acknowledge them over it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
@@ -32,7 +33,7 @@ struct EventStream {
     _share: Share,
 }
 
-/// The last values that the client was told.
+/// The values most recently sent to the client.
 #[derive(Debug, Default)]
 struct Told {
     /// A digest of each queue's record, by the queue's name.
@@ -40,7 +41,7 @@ struct Told {
     in_doubt: Option<Vec<TransactionView>>,
 }
 
-/// Tells changes as they happen. The first events tell everything.
+/// Streams changes as server-sent events, starting with the full current state.
 #[utoipa::path(
     get, path = "/events", tag = "operation", operation_id = "watch",
     responses(
@@ -66,7 +67,8 @@ pub async fn events(State(gateway): State<Gateway>, caller: Caller) -> Result<Re
 }
 
 impl EventStream {
-    /// `None` when the server stops, or the user has to leave. Browsers then ask again by themselves.
+    /// Returns the next event, or `None` when the server stops or the user loses access. Browsers then reconnect
+    /// automatically.
     async fn next(mut self) -> Option<(Result<Event, Infallible>, EventStream)> {
         loop {
             if let Some(event) = self.pending.pop_front() {
@@ -122,7 +124,7 @@ impl Told {
         events
     }
 
-    /// A transaction that only grows older is no change.
+    /// Returns an event if the in-doubt transactions have changed in anything but their age.
     fn of_doubts(&mut self, views: Vec<TransactionView>) -> Option<Event> {
         let ageless: Vec<TransactionView> =
             views.iter().map(|view| TransactionView { age: None, ..view.clone() }).collect();
@@ -136,5 +138,5 @@ impl Told {
 }
 
 fn json<T: Serialize>(record: &T) -> String {
-    serde_json::to_string(record).expect("records have names for keys, and no numbers without a form")
+    serde_json::to_string(record).expect("records have string keys and finite numbers")
 }

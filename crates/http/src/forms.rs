@@ -1,5 +1,7 @@
-//! Forms of other web pages. A queue may take the form of one page: see `handfast queue form`. The fields of the form become a
-//! message. Then the browser goes on to the address that the queue names, and to no other.
+//! Cross-origin HTML forms. A queue can accept forms from one origin, configured with `handfast queue form`.
+//!
+//! The form's fields become a message, and the browser is redirected to the URL stored in the queue's settings, never
+//! to one from the request.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -31,19 +33,19 @@ use handfast_server::net::refusals::Refused;
 /// The content type of a plain HTML form.
 const FORM: &[u8] = b"application/x-www-form-urlencoded";
 
-/// The content type of a form that can have files. It is recognised only to be refused with its cause.
+/// The content type of a form with file uploads. It is recognised only to return a specific error.
 const MULTIPART: &[u8] = b"multipart/form-data";
 
-/// A proxy adds the address from which it was asked.
+/// A proxy appends its client's address to this header.
 const FORWARDED_FOR: &str = "x-forwarded-for";
 
-/// The origin of another web page that seems to send a form. The door lets its request in without a user, and [`take`] alone
-/// answers it.
+/// The origin of a request that looks like a cross-origin form. The middleware passes such a request without
+/// authentication, and only [`take`] handles it.
 #[derive(Debug, Clone)]
 pub struct ForeignPage(String);
 
 impl ForeignPage {
-    /// `None` for a request that is no form for a queue.
+    /// Returns `None` unless the request is a form submission to a queue.
     pub fn of(request: &Request) -> Option<ForeignPage> {
         let path = request.uri().path().strip_prefix(ROOT)?;
         let is_send = path.starts_with("/queues/") && path.ends_with("/messages") && request.method() == Method::POST;
@@ -56,7 +58,7 @@ impl ForeignPage {
     }
 }
 
-/// Answers forms of other pages, and lets everything else pass.
+/// Middleware that handles cross-origin forms and passes all other requests on.
 pub async fn take(State(gateway): State<Gateway>, request: Request, next: Next) -> Response {
     let Some(page) = request.extensions().get::<ForeignPage>().cloned() else { return next.run(request).await };
     let (parts, body) = request.into_parts();
@@ -66,34 +68,35 @@ pub async fn take(State(gateway): State<Gateway>, request: Request, next: Next) 
     }
 }
 
-/// Sends the message. Returns the address that the browser goes on to.
+/// Sends the message and returns the redirect URL.
 async fn send(gateway: &Gateway, page: ForeignPage, mut parts: Parts, body: Body) -> Result<String, Problem> {
     let arrival = parts.extensions.get::<Arrival>().cloned().ok_or_else(foreign)?;
     gateway.forms.count(sender(&arrival, &parts.headers), Instant::now())?;
     let QueueInPath(queue) = QueueInPath::from_request_parts(&mut parts, &()).await?;
     if page.0 == "null" {
-        let cause = "the browser has hidden this one (Origin: null), as it does for a page with the Referrer-Policy no-referrer or \
-                     same-origin, in a sandbox, or from a file; give the page <meta name=\"referrer\" content=\"strict-origin\">";
-        return Err(forbidden(format!("{}, except for the form of a named page; {cause}", Refused::Origin)));
+        let cause = "the browser hid the origin (Origin: null), as it does for sandboxed pages, local files and pages with \
+             Referrer-Policy no-referrer or same-origin; add <meta name=\"referrer\" content=\"strict-origin\"> to \
+             the page";
+        return Err(forbidden(format!("{}, except for forms from a configured origin; {cause}", Refused::Origin)));
     }
-    // Another page, another queue, and a queue that does not exist get the same answer (S7).
+    // A wrong origin, a queue without a form and a missing queue all get the same response (S7).
     let (form, values) =
         form_of(gateway, &queue).await?.filter(|(form, _)| form.origin() == page.0).ok_or_else(foreign)?;
     Accepted::check_form(&parts)?;
     if !has_content_type(&parts.headers, FORM) {
         return Err(Problem::unsupported(
-            "a queue takes no multipart forms and no files; leave enctype out of the form",
+            "multipart forms and file uploads are not supported; remove enctype from the form",
         ));
     }
     let entrance = &gateway.sessions.resources.accounts.entrance;
     let entered = entrance.admit_form(&arrival, &queue).ok_or_else(|| {
         forbidden(format!(
-            "the form has no permission to send to {queue} yet; an administrator grants it with: handfast queue form"
+            "the form has no permission to send to {queue}; an administrator can grant it with: handfast queue form"
         ))
     })?;
     let caller = Caller::new(gateway.sessions.clone(), entered);
     let taken = gateway.intake.take(caller.user(), Content::Order, &parts.headers, body).await?;
-    // A whole form has come, so this is no silent stranger.
+    // A complete form has arrived, so stop treating this as an idle unauthenticated connection.
     if let Some(stranger) = &arrival.stranger {
         stranger.has_entered();
     }
@@ -108,7 +111,7 @@ async fn send(gateway: &Gateway, page: ForeignPage, mut parts: Parts, body: Body
     Ok(form.then().to_owned())
 }
 
-/// The address of the visitor. A proxy on this machine names it last.
+/// Returns the client's IP address. Behind a local proxy, that is the last address in `X-Forwarded-For`.
 fn sender(arrival: &Arrival, headers: &HeaderMap) -> Option<IpAddr> {
     let named =
         || headers.get_all(FORWARDED_FOR).iter().next_back()?.to_str().ok()?.rsplit(',').next()?.trim().parse().ok();
@@ -134,13 +137,13 @@ async fn form_of(gateway: &Gateway, queue: &QueueName) -> Result<Option<(WebForm
         }
         Ok(_) => Ok(None),
         Err(_) => {
-            let text = "the server is stopping; try again in a moment";
+            let text = "the server is stopping; retry shortly";
             Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, RefusalCode::Stopping, text))
         }
     }
 }
 
-/// Counts the forms of each address in a second.
+/// Rate-limits form submissions per IP address.
 #[derive(Debug, Default)]
 pub struct FormCounter(Mutex<BTreeMap<IpAddr, (Instant, u32)>>);
 
@@ -152,7 +155,7 @@ impl FormCounter {
         counts.retain(|_, (begun, _)| now - *begun < Duration::from_secs(1));
         let (begun, count) = counts.get(&from).copied().unwrap_or((now, 0));
         if count >= FORMS_A_SECOND_MAX || count == 0 && counts.len() >= FORM_ADDRESSES_MAX {
-            let text = "too many forms come from your address; go back, and send it again in a moment";
+            let text = "too many form submissions from your address; go back and retry shortly";
             return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, RefusalCode::TooMuch, text));
         }
         counts.insert(from, (begun, count + 1));

@@ -1,5 +1,7 @@
-//! Queues over plain HTTP and JSON, for programs in any language. A request works through the client library, in a session of its
-//! caller. So rights are judged as for every other session. The JSON is that of `handfast-records`.
+//! The REST API under `/v1`: queues and transactions over HTTP and JSON, for applications in any language.
+//!
+//! Each request runs through the client library in a session of the calling user, so it is authorized like any other
+//! session. The JSON records are defined in `handfast-json`.
 
 mod accepted;
 mod body;
@@ -46,20 +48,20 @@ use self::forms::FormCounter;
 use self::transactions::TransactionTable;
 use handfast_server::rpc::session::Sessions;
 
-/// The begin of all paths here.
+/// The prefix of all REST API paths.
 pub const ROOT: &str = "/v1";
 
-/// Whether requests for this path are answered here.
+/// Whether the REST API serves this path.
 pub fn has(path: &str) -> bool {
     path.strip_prefix(ROOT).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// The answer to a request that the door refuses.
+/// Responds to a request that the middleware rejected.
 pub fn not_entered(status: StatusCode, reason: &dyn Display) -> Response {
     Problem::new(status, RefusalCode::AccessDenied, reason.to_string()).into_response()
 }
 
-/// The part of the server that all requests share.
+/// The state shared by all request handlers.
 #[derive(Debug, Clone)]
 pub struct Gateway {
     sessions: Sessions,
@@ -67,7 +69,7 @@ pub struct Gateway {
     transactions: Arc<TransactionTable>,
     forms: Arc<FormCounter>,
     accepted: Arc<AcceptedByRoute>,
-    /// In JSON.
+    /// The OpenAPI description as JSON.
     description: Arc<str>,
 }
 
@@ -93,7 +95,7 @@ pub fn routes(sessions: Sessions, body_bytes_max: usize) -> Router {
         .with_state(gateway)
 }
 
-/// All routes, each with its description. Paths and methods stand before the functions.
+/// Returns all routes with their OpenAPI descriptions. Each handler declares its own path and method.
 fn described_routes() -> OpenApiRouter<Gateway> {
     OpenApiRouter::with_openapi(description::OpenApiHead::openapi())
         .routes(routes!(queues::list))
@@ -119,10 +121,10 @@ fn described_routes() -> OpenApiRouter<Gateway> {
 }
 
 pub async fn no_such_path() -> Problem {
-    Problem::new(StatusCode::NOT_FOUND, RefusalCode::NotFound, "there is nothing at this path; see docs/guides/http.md")
+    Problem::new(StatusCode::NOT_FOUND, RefusalCode::NotFound, "no such endpoint; see docs/guides/http.md")
 }
 
 async fn no_such_method() -> Problem {
-    let text = "this path does not take this method; the header Allow names those that it takes";
+    let text = "method not allowed for this path; the Allow header lists the supported methods";
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, RefusalCode::Invalid, text)
 }

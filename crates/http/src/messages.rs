@@ -1,4 +1,4 @@
-//! Messages: send, peek.
+//! The routes that send and peek at messages.
 
 use axum::Json;
 use axum::body::Body;
@@ -28,7 +28,7 @@ const MANY: &[u8] = b"application/vnd.handfast+json";
 
 pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
-/// Messages that a request brings. Their bodies keep their room until this is dropped.
+/// The messages in a request body. They hold their memory reservation until this is dropped.
 #[derive(Debug)]
 pub struct Brought {
     pub messages: Vec<Message>,
@@ -41,9 +41,9 @@ pub struct Brought {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct Scheduling {
-    /// Nobody receives the messages before this time has passed, such as 15m.
+    /// Delays delivery by this duration, such as 15m.
     after: Option<String>,
-    /// The same until a point in time, such as 2027-01-01T08:00Z.
+    /// Delays delivery until this time, such as 2027-01-01T08:00Z.
     at: Option<String>,
 }
 
@@ -63,12 +63,12 @@ impl Scheduling {
                 let time = at.parse::<Timestamp>().or_else(|error| with_plus().ok_or(error));
                 Ok(Some(SendOptions::new().at(time.map_err(|error| Problem::malformed(format!("at: {error}")))?)))
             }
-            (Some(_), Some(_)) => Err(Problem::malformed("after and at both name the delivery time; give one of them")),
+            (Some(_), Some(_)) => Err(Problem::malformed("after and at are mutually exclusive")),
         }
     }
 }
 
-/// Reads the messages of a request: its body is one, or has several.
+/// Reads a request body as a single message or as a batch.
 pub async fn brought(
     intake: &Intake,
     user: UserId,
@@ -83,10 +83,7 @@ pub async fn brought(
         let message = Message { properties, body: taken.bytes.clone() };
         return Ok(Brought { messages: vec![message], options: for_all.unwrap_or_default(), room: taken });
     }
-    refuse_properties(
-        headers,
-        "messages in JSON have their properties there, such as \"label\"; leave the header out",
-    )?;
+    refuse_properties(headers, "a JSON batch carries properties as fields, such as \"label\"; omit the header")?;
     let taken = intake.take(user, Content::Messages, headers, body).await?;
     let read = |records: Messages<_>| records.take(RECORDS_MAX + 1).collect::<Result<Vec<_>, _>>();
     let records = Messages::new(&taken.bytes[..], Edition::LATEST).and_then(read);
@@ -103,14 +100,14 @@ pub async fn brought(
     Ok(Brought { messages: records.into_iter().map(message).collect(), options, room: taken })
 }
 
-/// The answer to a send of so many messages.
+/// Builds the response to a successful send.
 pub fn sent(queue: &QueueName, count: usize, ids: &[MessageId]) -> Response {
     let ids = ids.iter().map(MessageId::to_string).collect();
     let record = MessageSent { queue: queue.as_str(), sent: count as u64, skipped: 0, ids };
     (StatusCode::CREATED, Json(record)).into_response()
 }
 
-/// The id under which a client may repeat the same send. It is that of `handfast send --once`.
+/// Returns the idempotency key, which is equivalent to `handfast send --once`.
 fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
     let Some(key) = headers.get(IDEMPOTENCY_KEY) else { return Ok(None) };
     let text = header_text(key).map_err(|reason| Problem::malformed(format!("Idempotency-Key: {reason}")))?;
@@ -118,18 +115,18 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
     // The IETF's draft puts the key into quotes.
     let key = text.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or(text);
     if key.is_empty() {
-        let text = "Idempotency-Key: one text that belongs to this message alone, as in Idempotency-Key: order-17";
+        let text = "Idempotency-Key: must be a non-empty value unique to this message, as in Idempotency-Key: order-17";
         return Err(Problem::malformed(text));
     }
     Ok(Some(key.to_owned()))
 }
 
-/// Sends all messages of the request or none. The body is the message.
+/// Sends the request body as a message, or a batch of messages atomically.
 #[utoipa::path(
     post, path = "/queues/{queue}/messages", tag = "messages", operation_id = "send",
     params(
         QueueInPath, Scheduling, MessageHeaders, TransactionHeaders,
-        ("Idempotency-Key" = Option<String>, Header, description = "The same key twice is one message. Not in a transaction"),
+        ("Idempotency-Key" = Option<String>, Header, description = "Deduplicates retries of this request. Not allowed in a transaction"),
     ),
     request_body(content(
         (RawBody = "application/octet-stream"),
@@ -157,7 +154,7 @@ pub async fn send(
         return send_in(&gateway.transactions, id, caller.user(), &queue, brought).await;
     }
     let count = brought.messages.len();
-    // A repetition gets the first answer.
+    // A retry with the same key gets the original response.
     let options = match key {
         Some(key) => brought.options.once(key),
         None => brought.options,
@@ -166,14 +163,14 @@ pub async fn send(
     Ok(sent(&queue, count, &done.ids))
 }
 
-/// Looks at messages, and takes none.
+/// Lists messages without removing them.
 #[utoipa::path(
     get, path = "/queues/{queue}/messages", tag = "messages", operation_id = "peek",
     params(QueueToRead, Section),
     responses(
-        (status = OK, description = "Messages that nobody holds, in the order in which they will be received",
+        (status = OK, description = "Unlocked messages, in delivery order",
             body = Vec<MessageRecord>,
-            headers(("Link" = String, description = "The next page, if there may be one"))),
+            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
         Refusals,
     ),
 )]
@@ -186,15 +183,15 @@ pub async fn peek(
     Ok(page(&seen.records, seen.next.map(|next| section.next(next.to_string()))))
 }
 
-/// Messages that were looked at.
+/// One page of peeked messages.
 #[derive(Debug)]
 pub struct MessageSection {
     pub records: Vec<MessageRecord>,
-    /// The place behind which there may be more.
+    /// The position to continue from, if there may be more.
     pub next: Option<QueuePosition>,
 }
 
-/// Looks at a section of a queue, and at the wanted messages alone. It takes none.
+/// Peeks at one page of the messages that match `is_wanted`.
 pub async fn look(
     client: &Handfast,
     queue: &QueueName,
@@ -203,8 +200,9 @@ pub async fn look(
 ) -> Result<MessageSection, Problem> {
     let limit = section.limit()?;
     let after = section.after.as_deref().map(str::parse::<QueuePosition>).transpose();
-    let mut next =
-        after.map_err(|error| Problem::malformed(format!("after: {error}; the header Link has the next page")))?;
+    let mut next = after.map_err(|error| {
+        Problem::malformed(format!("after: {error}; use the URL in the Link header for the next page"))
+    })?;
     let body_bytes = u32::try_from(CHUNK_BYTES_MAX).expect("a chunk is far below 4 GiB");
     let (mut records, mut bytes, mut passed) = (Vec::new(), 0, 0);
     loop {
@@ -230,7 +228,7 @@ pub async fn look(
     }
 }
 
-/// `None` if somebody has received the message meanwhile, and the body was stored apart.
+/// Returns `None` if the body was stored separately and the message has since been received.
 async fn whole_body(client: &Handfast, peeked: &PeekedMessage) -> Result<Option<Bytes>, Problem> {
     match client.peeked_body(peeked).await {
         Ok(body) => Ok(Some(body)),

@@ -1,15 +1,17 @@
-//! The transactions that programs have open over HTTP. One request works in a transaction at a time: it takes the work out of this
-//! table, and puts it back when it is done.
+//! Tracks the transactions that are open over HTTP.
+//!
+//! One request uses a transaction at a time: it takes the transaction out of the table and puts it back when it is
+//! done.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use handfast_protocol::{GlobalId, Timestamp, UserId};
 
-/// `W` is the work of a transaction. To drop it rolls the transaction back.
+/// `W` is the transaction handle. Dropping it rolls the transaction back.
 #[derive(Debug)]
 pub struct OpenTransactions<W> {
     entries: BTreeMap<GlobalId, Entry<W>>,
-    /// The latest ones that nobody has ended in time, the oldest first.
+    /// The most recently timed-out transactions, oldest first.
     timed_out: VecDeque<(GlobalId, Timestamp)>,
     remembered_max: usize,
 }
@@ -25,7 +27,7 @@ struct Entry<W> {
 /// The reason why a request cannot work in a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NotOpen {
-    /// Another request works in it.
+    /// Another request is using the transaction.
     Busy,
     TimedOut {
         at: Timestamp,
@@ -59,7 +61,7 @@ impl<W> OpenTransactions<W> {
         }
     }
 
-    /// Returns the work if the transaction's time was up meanwhile.
+    /// Puts the handle back, or returns it if the transaction has timed out in the meantime.
     pub fn put_back(&mut self, id: GlobalId, work: W) -> Option<W> {
         match self.entries.get_mut(&id) {
             Some(entry) => {
@@ -74,7 +76,7 @@ impl<W> OpenTransactions<W> {
         self.entries.remove(&id);
     }
 
-    /// Removes the transactions whose time is up. The queue manager rolls them back by itself (D6).
+    /// Removes the timed-out transactions. The queue manager rolls them back on its own (D6).
     pub fn expire(&mut self, now: Timestamp) -> Vec<W> {
         let is_over = |_: &GlobalId, entry: &mut Entry<W>| entry.ends <= now;
         let mut over: Vec<(GlobalId, Entry<W>)> = self.entries.extract_if(.., is_over).collect();
@@ -119,7 +121,7 @@ mod tests {
             open.add(id(sequence), ANN, Timestamp(ends), sequence);
         }
         assert_eq!(open.take(id(1), ANN), Ok(1));
-        assert_eq!(open.expire(Timestamp(13)), [2, 3], "the first one is at work");
+        assert_eq!(open.expire(Timestamp(13)), [2, 3], "the first transaction is in use");
         assert_eq!(open.put_back(id(1), 1), Some(1));
         let taken = [1, 2, 3, 4].map(|sequence| open.take(id(sequence), ANN));
         let timed_out = |at| Err(NotOpen::TimedOut { at: Timestamp(at) });

@@ -1,4 +1,4 @@
-//! The requests of operators: status, resources, and transactions that wait for a resource or for somebody.
+//! The routes for operators: server status, resources, and listing and resolving transactions.
 
 use axum::Json;
 use axum::body::Body;
@@ -17,11 +17,11 @@ use super::pages::{Section, page};
 use super::parameters::{Parameters, TransactionInPath, flag};
 use super::{Gateway, Problem};
 
-/// Shows the server's use of memory and disk, with the limits.
+/// Shows the server's memory and disk usage and their limits.
 #[utoipa::path(
     get, path = "/status", tag = "operation", operation_id = "showStatus",
     responses(
-        (status = OK, description = "The use of memory and disk, with the limits", body = StatusRecord),
+        (status = OK, description = "Memory and disk usage, with limits", body = StatusRecord),
         Refusals,
     ),
 )]
@@ -44,28 +44,28 @@ pub async fn resources(caller: Caller) -> Result<Json<Vec<ResourceRecord>>, Prob
     Ok(Json(views.into_iter().map(ResourceRecord::from).collect()))
 }
 
-/// The wanted part of the list.
+/// The filter and pagination parameters of the transaction list.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct TransactionsWanted {
-    /// Only those that wait for a resource or for somebody.
+    /// Only list transactions that are waiting for a resource or an operator.
     #[param(value_type = Option<bool>)]
     in_doubt: Option<String>,
-    /// The place behind which it begins, as the header `Link` names it.
+    /// Pagination cursor, taken from the `Link` header of the previous page.
     after: Option<String>,
-    /// The most elements of the page.
+    /// Maximum number of items per page.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
     limit: Option<String>,
 }
 
-/// Lists transactions that have not ended, or those that wait for a resource or for you.
+/// Lists unfinished transactions, optionally only those in doubt.
 #[utoipa::path(
     get, path = "/transactions", tag = "operation", operation_id = "listTransactions",
     params(TransactionsWanted),
     responses(
-        (status = OK, description = "Transactions that have not ended", body = Vec<TransactionRecord>,
-            headers(("Link" = String, description = "The next page, if there may be one"))),
+        (status = OK, description = "Unfinished transactions", body = Vec<TransactionRecord>,
+            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
         Refusals,
     ),
 )]
@@ -89,7 +89,8 @@ pub async fn transactions(
     Ok(page(&records, next))
 }
 
-/// A place in the list of transactions. Those of this server's coordinator come first, then the branches of others.
+/// A cursor in the transaction list. This coordinator's transactions come first, then the branches of other
+/// coordinators.
 #[derive(Debug)]
 pub enum ListPlace {
     Own(GlobalId),
@@ -100,11 +101,13 @@ fn place(text: &str) -> Result<ListPlace, Problem> {
     match (text.parse(), text.parse()) {
         (Ok(id), _) => Ok(ListPlace::Own(id)),
         (_, Ok(xid)) => Ok(ListPlace::Foreign(xid)),
-        _ => Err(Problem::malformed(format!("after: {text:?} is no transaction; the header Link has the next page"))),
+        _ => Err(Problem::malformed(format!(
+            "after: {text:?} is not a transaction ID; use the URL in the Link header for the next page"
+        ))),
     }
 }
 
-/// A section of the transactions that have not ended.
+/// Returns one page of unfinished transactions.
 pub async fn transactions_after(
     client: &Handfast,
     in_doubt: bool,
@@ -127,12 +130,12 @@ pub async fn transactions_after(
     Ok(found)
 }
 
-/// An operator's decision about a transaction that cannot end by itself (P16).
+/// An operator's decision about a transaction that cannot finish on its own.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Resolution {
     decision: Option<DecisionWord>,
-    /// Do not ask the resource, because it is gone for good.
+    /// Do not query the resource, because it is permanently lost.
     force: bool,
 }
 
@@ -141,11 +144,11 @@ pub struct Resolution {
 pub enum DecisionWord {
     Commit,
     Rollback,
-    /// Drops a heuristic outcome that somebody has seen.
+    /// Removes the record of a heuristic outcome that has been reviewed.
     Forget,
 }
 
-/// Ends a transaction that cannot end by itself (P16).
+/// Resolves a transaction that cannot finish on its own.
 #[utoipa::path(
     post, path = "/transactions/{id}/resolve", tag = "operation", operation_id = "resolve",
     params(TransactionInPath, TransactionHeaders),
@@ -170,13 +173,15 @@ pub async fn resolve(
         Some(DecisionWord::Commit) => Outcome::Committed,
         Some(DecisionWord::Rollback) => Outcome::RolledBack,
         Some(DecisionWord::Forget) if force => {
-            return Err(Problem::malformed("force is for commit and rollback; leave it out"));
+            return Err(Problem::malformed("force applies only to commit and rollback; omit it"));
         }
         Some(DecisionWord::Forget) => {
             client.forget_transaction(id).await?;
             return Ok(Json(TransactionResolved::forgotten(id)));
         }
-        None => return Err(Problem::malformed(format!("decision: commit, rollback or forget, as in {EXAMPLE}"))),
+        None => {
+            return Err(Problem::malformed(format!("decision: must be commit, rollback or forget, as in {EXAMPLE}")));
+        }
     };
     let force = if force { Force::ResourceIsGone } else { Force::No };
     let resolution = client.resolve(id, outcome, force).await?;

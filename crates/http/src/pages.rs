@@ -1,4 +1,4 @@
-//! Long lists come in pages. The header `Link` has the address of the next page, relative to that of this one (RFC 8288).
+//! Pagination. The `Link` header carries the relative URL of the next page (RFC 8288).
 
 use axum::Json;
 use axum::http::{HeaderValue, header};
@@ -10,14 +10,14 @@ use utoipa::IntoParams;
 use super::Problem;
 use super::limits::{PAGE_DEFAULT, PAGE_MAX};
 
-/// The part of a list that a request wants.
+/// The pagination parameters of a list request.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct Section {
-    /// The place behind which it begins, as the header `Link` names it.
+    /// Pagination cursor, taken from the `Link` header of the previous page.
     pub after: Option<String>,
-    /// The most elements of the page.
+    /// Maximum number of items per page.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
     pub limit: Option<String>,
 }
@@ -26,10 +26,11 @@ impl Section {
     pub fn limit(&self) -> Result<u32, Problem> {
         let Some(text) = &self.limit else { return Ok(PAGE_DEFAULT) };
         let limit = text.parse().ok().filter(|limit| (1..=PAGE_MAX).contains(limit));
-        limit.ok_or_else(|| Problem::malformed(format!("limit: a number from 1 to {PAGE_MAX}, as in limit=100")))
+        limit
+            .ok_or_else(|| Problem::malformed(format!("limit: must be a number from 1 to {PAGE_MAX}, as in limit=100")))
     }
 
-    /// The parameters of the page behind `last`.
+    /// Returns the query parameters of the page after `last`.
     pub fn next(&self, last: String) -> Vec<(&'static str, String)> {
         let limit = self.limit.clone().map(|limit| ("limit", limit));
         std::iter::once(("after", last)).chain(limit).collect()

@@ -1,4 +1,4 @@
-//! The parts of a path and of a query.
+//! Extractors and parsers for path and query parameters.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,7 +27,7 @@ impl<S: Send + Sync> FromRequestParts<S> for QueueInPath {
     }
 }
 
-/// The same for a request that only reads. It may name a part of a queue, such as `orders+later`.
+/// Like [`QueueInPath`], for requests that only read: also accepts a subqueue such as `orders+later`.
 #[derive(Debug)]
 pub struct QueueToRead(pub QueueName);
 
@@ -83,19 +83,19 @@ macro_rules! described {
 
 described! {
     QueueInPath: "queue", "The name of the queue, percent-encoded";
-    QueueToRead: "queue", "The name of the queue, percent-encoded, or of its part QUEUE+later or QUEUE+journal";
-    TransactionInPath: "id", "The id of the transaction";
-    MessageInPath: "id", "The id of the message";
+    QueueToRead: "queue", "The name of the queue, or of its subqueue QUEUE+later or QUEUE+journal, percent-encoded";
+    TransactionInPath: "id", "The ID of the transaction";
+    MessageInPath: "id", "The ID of the message";
 }
 
 /// The part of the path that its pattern calls `name`, decoded.
 async fn text_in_path<S: Send + Sync>(parts: &mut Parts, state: &S, name: &str) -> Result<String, Problem> {
     let texts = Path::<BTreeMap<String, String>>::from_request_parts(parts, state).await;
     let Path(mut texts) = texts.map_err(|rejection| Problem::malformed(rejection.body_text()))?;
-    texts.remove(name).ok_or_else(|| Problem::malformed(format!("the path names no {name}")))
+    texts.remove(name).ok_or_else(|| Problem::malformed(format!("missing path parameter {name}")))
 }
 
-/// The parameters behind the `?`. A route may read them in several parts: `accepted` has refused those that none of them has.
+/// The query parameters. A route may extract several sets; `accepted` has already rejected unknown names.
 #[derive(Debug)]
 pub struct Parameters<T>(pub T);
 
@@ -109,7 +109,7 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Parameters<T> 
     }
 }
 
-/// A span of time of at most `longest`; `None` if the parameter is not there.
+/// Parses an optional duration parameter of at most `longest`.
 pub fn span(name: &str, text: Option<&str>, longest: Duration) -> Result<Option<Duration>, Problem> {
     let Some(text) = text else { return Ok(None) };
     let span = parse_duration(text).map_err(|error| Problem::malformed(format!("{name}: {error}")))?;
@@ -120,7 +120,7 @@ pub fn span(name: &str, text: Option<&str>, longest: Duration) -> Result<Option<
     Ok(Some(span))
 }
 
-/// A word that is `true` or `false`; false if the parameter is not there.
+/// Parses a boolean parameter, which defaults to `false`.
 pub fn flag(name: &str, text: Option<&str>) -> Result<bool, Problem> {
     match text {
         None | Some("false" | "0") => Ok(false),

@@ -1,4 +1,4 @@
-//! Refusals as problem JSON (RFC 9457). `code` is the code of the wire, and `detail` its text.
+//! Error responses as problem details (RFC 9457). `code` is the protocol's refusal code, and `detail` is its message.
 
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
@@ -7,7 +7,7 @@ use handfast_client::{MessageInvalid, ReceiveError, RefusalCode, Refused, Reques
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// The time after which a client may ask again, in seconds.
+/// How long a client should wait before retrying, in seconds.
 const RETRY_AFTER: HeaderValue = HeaderValue::from_static("1");
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,15 +17,15 @@ pub struct Problem {
     detail: String,
 }
 
-/// A refusal (RFC 9457).
+/// An error response (RFC 9457).
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ProblemRecord {
-    /// The status in words.
+    /// The reason phrase of the HTTP status.
     title: &'static str,
     status: u16,
-    /// The refusal of the wire, such as `QUEUE_NOT_FOUND`.
+    /// The machine-readable error code, such as `QUEUE_NOT_FOUND`.
     code: &'static str,
-    /// The reason, with the remedy.
+    /// A human-readable description of the error and how to fix it.
     detail: String,
 }
 
@@ -38,7 +38,7 @@ impl Problem {
         self.status
     }
 
-    /// The reason, with the remedy.
+    /// A human-readable description of the error and how to fix it.
     pub fn detail(&self) -> &str {
         &self.detail
     }
@@ -57,10 +57,11 @@ impl Problem {
         Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, RefusalCode::Invalid, detail)
     }
 
-    /// A client that sends such a key relies on it, and would repeat the request.
+    /// Rejects an idempotency key that would be ignored, because the client would rely on it and retry.
     pub fn idempotency_key_without_effect() -> Problem {
         Problem::malformed(
-            "Idempotency-Key is for a send outside a transaction, and this request would take effect again; leave the header out",
+            "Idempotency-Key applies only to a send outside a transaction, and would not deduplicate this request; \
+             omit the header",
         )
     }
 
@@ -107,7 +108,7 @@ impl From<RequestError> for Problem {
             RequestError::Refused(Refused { code, text, .. }) => Problem::refused(code, text),
             // The session ended with the server, its leadership or its user (S6).
             RequestError::Unreachable { .. } => {
-                Problem::refused(RefusalCode::Stopping, "the server is starting or stopping; try again in a moment")
+                Problem::refused(RefusalCode::Stopping, "the server is starting or stopping; retry shortly")
             }
             RequestError::Lost { .. } => {
                 Problem::refused(RefusalCode::Unknown, "the server is stopping; the request may have taken effect")
@@ -148,7 +149,7 @@ impl IntoResponse for Problem {
         let mut response = (status, Json(record)).into_response();
         let headers = response.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
-        // A second try could be one too many if the first took effect.
+        // Do not invite a retry if the first attempt may have taken effect.
         if status == StatusCode::SERVICE_UNAVAILABLE && code != RefusalCode::Unknown {
             headers.insert(header::RETRY_AFTER, RETRY_AFTER);
         }

@@ -1,4 +1,4 @@
-//! The properties of a message in the headers of a request. They have the names that the flags of `handfast send` have.
+//! Parses message properties from request headers, which are named after the flags of `handfast send`.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use bytes::Bytes;
@@ -9,13 +9,13 @@ use super::Problem;
 /// The header that names a transaction. It says nothing about the message.
 pub const TRANSACTION: HeaderName = HeaderName::from_static("handfast-transaction");
 
-/// The time at which the server rolls the transaction back, unless its commit was asked for.
+/// The time at which the server rolls the transaction back, unless a commit has been requested.
 pub const DEADLINE: HeaderName = HeaderName::from_static("handfast-deadline");
 
 /// The only header of ours that may be repeated.
 pub const HEADER: HeaderName = HeaderName::from_static("handfast-header");
 
-/// The begin of all headers that this server reads.
+/// The prefix of Handfast's own headers.
 pub const OWN: &str = "handfast-";
 
 /// The remedy for a property that a header cannot express.
@@ -27,7 +27,7 @@ fn property_headers(headers: &HeaderMap) -> impl Iterator<Item = (&HeaderName, &
     others.filter_map(|(name, value)| Some((name, name.as_str().strip_prefix(OWN)?, value)))
 }
 
-/// Reads the properties. A header of ours that is none is refused, because it may be misspelt.
+/// Reads the properties. An unknown `Handfast-*` header is rejected, because it may be a typo.
 pub fn properties(headers: &HeaderMap) -> Result<Properties, Problem> {
     let mut properties = Properties::default();
     for (name, property, value) in property_headers(headers) {
@@ -48,15 +48,17 @@ pub fn header_text(value: &HeaderValue) -> Result<String, String> {
         Ok(text) => Ok(text.to_owned()),
         // Latin-1 has no printable characters there.
         Err(_) if bytes.iter().any(|byte| (0x80..0xA0).contains(byte)) => {
-            Err("it is neither UTF-8 nor Latin-1; encode it in UTF-8".to_owned())
+            Err("the value is neither UTF-8 nor Latin-1; encode it as UTF-8".to_owned())
         }
         Err(_) => Ok(bytes.iter().copied().map(char::from).collect()),
     }
 }
 
-/// The `NAME=VALUE` pairs of one line. Clients and proxies may join repeated lines with commas (RFC 9110, 5.3), and write
-/// a space behind each. So `, NAME=` outside quotes starts the next pair, and is refused in a value that has a `=` itself. A comma
-/// without a space belongs to the value, as in `tracestate=a=1,b=2` or a signature such as `v1,g0hM=`.
+/// Splits a header line into `NAME=VALUE` pairs.
+///
+/// Clients and proxies may join repeated headers with a comma and a space (RFC 9110, 5.3). `, NAME=` outside quotes
+/// therefore starts a new pair, and is rejected as ambiguous in a value that itself contains `=`. A comma without a
+/// space belongs to the value, as in `tracestate=a=1,b=2` or a signature such as `v1,g0hM=`.
 fn pairs(line: &str) -> Result<Vec<(&str, &str)>, String> {
     let starts_pair = |text: &str| {
         let is_token = |character: char| character.is_alphanumeric() || "!#$%&'*+-.^_`|~:/".contains(character);
@@ -80,7 +82,7 @@ fn pairs(line: &str) -> Result<Vec<(&str, &str)>, String> {
     }
     pairs.push(line[start..].trim_ascii());
     let split = pairs.into_iter().map(|pair| pair.split_once('=').filter(|(name, _)| !name.is_empty()));
-    split.collect::<Option<_>>().ok_or_else(|| "it is not of the form NAME=VALUE".to_owned())
+    split.collect::<Option<_>>().ok_or_else(|| "expected NAME=VALUE".to_owned())
 }
 
 fn take(properties: &mut Properties, property: &str, value: &HeaderValue) -> Result<(), String> {
@@ -89,7 +91,7 @@ fn take(properties: &mut Properties, property: &str, value: &HeaderValue) -> Res
         "label" => properties.label = text()?,
         "priority" => {
             let priority = text()?.parse().ok().and_then(Priority::new);
-            properties.priority = priority.ok_or("a number from 0 (lowest) to 7 (highest), such as 3")?;
+            properties.priority = priority.ok_or("must be a number from 0 (lowest) to 7 (highest), such as 3")?;
         }
         "correlation-id" => properties.correlation_id = Bytes::copy_from_slice(value.as_bytes()),
         "response-queue" => {
@@ -111,8 +113,8 @@ fn take(properties: &mut Properties, property: &str, value: &HeaderValue) -> Res
             }
         }
         _ => {
-            return Err("no property of a message; there are Handfast-Label, -Priority, -Ttbr, -Drop-Expired, -Correlation-Id, \
-                        -Response-Queue and -Header"
+            return Err("unknown message property; expected Handfast-Label, -Priority, -Ttbr, -Drop-Expired, \
+                 -Correlation-Id, -Response-Queue or -Header"
                 .to_owned());
         }
     }

@@ -1,4 +1,4 @@
-//! The settings of a queue in JSON, by the fields that `queue show` has.
+//! Parses queue settings from JSON, using the field names of `handfast queue show`.
 
 use std::fmt;
 
@@ -46,14 +46,18 @@ pub fn settings(fields: &SettingMembers) -> Result<Settings, Problem> {
         let row = SETTINGS.iter().find(|row| row.field() == *field);
         let row = row.ok_or_else(|| {
             let known: Vec<String> = SETTINGS.iter().map(|row| row.field()).collect();
-            Problem::malformed(format!("{field:?} is no setting of a queue; there are: {}", known.join(", ")))
+            Problem::malformed(format!("unknown queue setting {field:?}; expected one of: {}", known.join(", ")))
         })?;
         let text = match value {
             Value::Null if !matches!(row.figure(&SettingsInForce::default()), Figure::Text(_)) => "none".to_owned(),
             Value::String(text) => text.clone(),
             Value::Number(number) if field.ends_with("_ms") => format!("{number}ms"),
             Value::Number(number) => number.to_string(),
-            other => return Err(Problem::malformed(format!("{field}: {other} is no value; write it as in {EXAMPLE}"))),
+            other => {
+                return Err(Problem::malformed(format!(
+                    "{field}: invalid value {other}; expected JSON such as {EXAMPLE}"
+                )));
+            }
         };
         settings = settings.set(row.name, &text).map_err(|error| Problem::malformed(error.to_string()))?;
     }

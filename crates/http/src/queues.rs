@@ -1,4 +1,4 @@
-//! Queues: list, show, create, delete.
+//! The queue routes: list, show, create and delete.
 
 use axum::Json;
 use axum::body::Body;
@@ -18,13 +18,13 @@ use super::parameters::{Parameters, QueueInPath, QueueToRead, flag};
 use super::queue_settings::{self, SettingMembers, settings};
 use super::{Gateway, Problem};
 
-/// Lists the queues that you may look at, by name.
+/// Lists the queues that the caller may inspect, sorted by name.
 #[utoipa::path(
     get, path = "/queues", tag = "queues", operation_id = "listQueues",
     params(Section),
     responses(
-        (status = OK, description = "The queues that you may look at, by name", body = Vec<QueueRecord>,
-            headers(("Link" = String, description = "The next page, if there may be one"))),
+        (status = OK, description = "The queues that the caller may inspect, sorted by name", body = Vec<QueueRecord>,
+            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
         Refusals,
     ),
 )]
@@ -60,9 +60,9 @@ pub async fn show(caller: Caller, QueueToRead(queue): QueueToRead) -> Result<Jso
 #[utoipa::path(
     put, path = "/queues/{queue}", tag = "queues", operation_id = "createQueue",
     params(QueueInPath),
-    request_body(content = Option<SettingFields>, description = "Settings. Those that are not named have their defaults"),
+    request_body(content = Option<SettingFields>, description = "Queue settings. Omitted settings take their defaults"),
     responses(
-        (status = CREATED, description = "It was created", body = QueueCreated),
+        (status = CREATED, description = "The queue was created", body = QueueCreated),
         Refusals,
     ),
 )]
@@ -79,22 +79,22 @@ pub async fn create(
     Ok((StatusCode::CREATED, Json(QueueCreated { queue: queue.as_str(), created: true })).into_response())
 }
 
-/// The fate of the messages in a queue that is deleted.
+/// What happens to the messages of a deleted queue.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct Deletion {
-    /// Removes them for good.
+    /// Permanently delete the messages instead of dead-lettering them.
     #[param(value_type = Option<bool>)]
     discard: Option<String>,
 }
 
-/// Deletes a queue. Its messages become dead letters, unless they are discarded.
+/// Deletes a queue and dead-letters or discards its messages.
 #[utoipa::path(
     delete, path = "/queues/{queue}", tag = "queues", operation_id = "deleteQueue",
     params(QueueInPath, Deletion),
     responses(
-        (status = OK, description = "It was deleted", body = QueueDeleted),
+        (status = OK, description = "The queue was deleted", body = QueueDeleted),
         Refusals,
     ),
 )]

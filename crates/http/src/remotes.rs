@@ -1,4 +1,4 @@
-//! The queue managers to which this server delivers.
+//! The route that lists remote queue managers.
 
 use axum::Json;
 use handfast_json::RemoteRecord;
@@ -12,7 +12,7 @@ use handfast_server::wall_clock;
 #[utoipa::path(
     get, path = "/remotes", tag = "operation", operation_id = "listRemotes",
     responses(
-        (status = OK, description = "The queue managers to which this server delivers", body = Vec<RemoteRecord>),
+        (status = OK, description = "The queue managers that this server forwards messages to", body = Vec<RemoteRecord>),
         Refusals,
     ),
 )]

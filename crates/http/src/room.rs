@@ -1,4 +1,4 @@
-//! Room that all users share. One user takes at most half of it (S16).
+//! A memory budget shared by all users. One user can reserve at most half of it (S16).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -10,11 +10,11 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 pub struct Room {
     all: Arc<Semaphore>,
     of_user_max: usize,
-    /// The half of each user who has a place or waits for one.
+    /// The semaphore of each user who holds or awaits a reservation.
     halves: Mutex<BTreeMap<UserId, Weak<Semaphore>>>,
 }
 
-/// A part of the room. Dropping it frees the part.
+/// A reserved part of the budget, released on drop.
 #[derive(Debug)]
 pub struct RoomTaken {
     _of_user: OwnedSemaphorePermit,
@@ -26,12 +26,13 @@ impl Room {
         Room { all: Arc::new(Semaphore::new(units)), of_user_max: units / 2, halves: Mutex::default() }
     }
 
-    /// Waits for a place. One that is larger than a user's half gets all of that half. A user's own requests wait for each other
-    /// first, so that they do not stand before those of others.
+    /// Waits for a reservation. A request for more than a user's half gets exactly that half.
+    ///
+    /// A user's requests wait on the user's own semaphore first, so that they do not queue ahead of other users.
     pub async fn take(&self, user: UserId, units: usize) -> RoomTaken {
         let units = u32::try_from(units.min(self.of_user_max)).unwrap_or(u32::MAX);
-        let of_user = self.half(user).acquire_many_owned(units).await.expect("nobody closes it");
-        let of_all = Arc::clone(&self.all).acquire_many_owned(units).await.expect("nobody closes it");
+        let of_user = self.half(user).acquire_many_owned(units).await.expect("the semaphore is never closed");
+        let of_all = Arc::clone(&self.all).acquire_many_owned(units).await.expect("the semaphore is never closed");
         RoomTaken { _of_user: of_user, _of_all: of_all }
     }
 
@@ -59,12 +60,12 @@ mod tests {
         let take = |user, units| room.take(UserId(user), units).now_or_never();
         let (large, small) = (take(1, 3).unwrap(), take(1, 1).unwrap());
         assert!(take(1, 1).is_none());
-        let other = take(2, 100).expect("more than a half is a half");
-        assert!(take(3, 1).is_none(), "the room is full");
+        let other = take(2, 100).expect("a larger request is capped at half");
+        assert!(take(3, 1).is_none(), "the budget is exhausted");
         drop(large);
         assert!(take(1, 2).is_some() && take(3, 3).is_some());
         drop((small, other));
         assert!(take(4, 4).is_some());
-        assert_eq!(room.halves.lock().unwrap().len(), 1, "those who have left are forgotten");
+        assert_eq!(room.halves.lock().unwrap().len(), 1, "users without reservations are removed");
     }
 }

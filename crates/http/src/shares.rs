@@ -1,5 +1,5 @@
-//! The number of transactions that each user may have open over HTTP, waiting receives and streams of events included. Each has a
-//! session of its own.
+//! Limits how many sessions each user holds open over HTTP. Each transaction, waiting receive and event stream takes
+//! one session.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,7 +14,7 @@ use super::limits::{TRANSACTIONS_MAX, TRANSACTIONS_OF_USER_MAX};
 #[derive(Debug, Default)]
 pub struct Shares(Mutex<BTreeMap<UserId, usize>>);
 
-/// The place of one transaction. Dropping it frees the place.
+/// The permit for one session, released on drop.
 #[derive(Debug)]
 pub struct Share {
     of: Arc<Shares>,
@@ -26,13 +26,13 @@ impl Shares {
         let mut taken = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if taken.get(&user).is_some_and(|own| *own >= TRANSACTIONS_OF_USER_MAX) {
             let text = format!(
-                "you have {TRANSACTIONS_OF_USER_MAX} transactions, waiting receives and streams of events open over HTTP, and more \
-                 are not allowed; commit or roll back some"
+                "limit of {TRANSACTIONS_OF_USER_MAX} open HTTP transactions, waiting receives and event streams per \
+                 user reached; commit or roll back some transactions"
             );
             return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, RefusalCode::TooMuch, text));
         }
         if taken.values().sum::<usize>() >= TRANSACTIONS_MAX {
-            let text = "too many transactions are open over HTTP; try again in a moment";
+            let text = "too many transactions are open over HTTP; retry shortly";
             return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, RefusalCode::TooMuch, text));
         }
         *taken.entry(user).or_default() += 1;

@@ -1,4 +1,4 @@
-//! Transactions: begin, receive, send, commit, roll back, and the outcome when an answer was lost.
+//! The transaction routes: begin, receive, send, commit, roll back, and look up the outcome after a lost response.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -32,15 +32,15 @@ struct Held {
     _share: Share,
 }
 
-/// The table of open transactions. Its lock is never held while something waits, or is dropped.
+/// The table of open transactions. Its lock is never held across an await or while a transaction is dropped.
 #[derive(Debug)]
 pub struct TransactionTable {
     open: Mutex<OpenTransactions<Held>>,
     shares: Arc<Shares>,
 }
 
-/// A transaction in which a request works. If the request ends before it is done, for example because its client hangs up, the
-/// transaction rolls back: nobody knows which part of the request took effect.
+/// A transaction in use by a request. If the request is cancelled, for example because the client disconnects, the
+/// transaction rolls back, since it is unknown how much of the request took effect.
 #[derive(Debug)]
 struct Working<'a> {
     table: &'a TransactionTable,
@@ -55,7 +55,7 @@ impl Default for TransactionTable {
 }
 
 impl TransactionTable {
-    /// A table that also ends transactions while nobody asks.
+    /// Creates a table with a background task that expires transactions even when no requests arrive.
     pub fn watched() -> Arc<TransactionTable> {
         let table = Arc::new(TransactionTable::default());
         let watched = Arc::downgrade(&table);
@@ -69,12 +69,12 @@ impl TransactionTable {
         table
     }
 
-    /// The place of one more session of this user.
+    /// Takes a permit for another session of this user.
     pub fn share(&self, user: UserId) -> Result<Share, Problem> {
         self.shares.take(user)
     }
 
-    /// The table without the transactions whose time is up.
+    /// Removes the timed-out transactions and locks the table.
     fn open(&self) -> MutexGuard<'_, OpenTransactions<Held>> {
         let lock = || self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let expired = lock().expire(wall_clock());
@@ -82,7 +82,7 @@ impl TransactionTable {
         lock()
     }
 
-    /// Keeps a transaction that has begun. Returns the headers that tell its client of it.
+    /// Stores a new transaction, and returns the response headers that identify it.
     fn keep(&self, user: UserId, transaction: Transaction, share: Share) -> [(HeaderName, HeaderValue); 2] {
         let (id, ends) = (transaction.id(), wall_clock().after(transaction.time_left()));
         self.open().add(id, user, ends, Held { transaction, _share: share });
@@ -106,12 +106,12 @@ impl TransactionTable {
             return Err(Problem::malformed(format!("{TRANSACTION} and the path name different transactions")));
         }
         let Some(deadline) = text(DEADLINE) else { return Ok(id) };
-        // A transaction that has ended gets the answer of its route.
+        // For a finished transaction, let the route produce the response.
         if id.is_some_and(|id| self.open().deadline(id, user).is_none_or(|ends| deadline.parse() == Ok(ends))) {
             return Ok(id);
         }
-        let remedy = "for more time, begin the transaction with: POST /v1/transactions?timeout=5m";
-        Err(Problem::malformed(format!("{DEADLINE} is set by the server, and belongs to its transaction; {remedy}")))
+        let remedy = "for a longer timeout, begin the transaction with: POST /v1/transactions?timeout=5m";
+        Err(Problem::malformed(format!("{DEADLINE} is set by the server and must match its transaction; {remedy}")))
     }
 
     fn take(&self, id: GlobalId, user: UserId) -> Result<Working<'_>, NotOpen> {
@@ -122,7 +122,7 @@ impl TransactionTable {
 
 impl Working<'_> {
     fn transaction(&mut self) -> &mut Transaction {
-        &mut self.held.as_mut().expect("it is there until the end").transaction
+        &mut self.held.as_mut().expect("the transaction is held until the request ends").transaction
     }
 
     /// The request is done, and the transaction stays open.
@@ -134,7 +134,7 @@ impl Working<'_> {
     /// The transaction ends with this request.
     fn end(mut self) -> Transaction {
         self.table.open().remove(self.id);
-        self.held.take().expect("it is there until the end").transaction
+        self.held.take().expect("the transaction is held until the request ends").transaction
     }
 }
 
@@ -146,20 +146,19 @@ impl Drop for Working<'_> {
     }
 }
 
-/// The refusal of a request that wants to work in a transaction.
+/// Builds the error for a request whose transaction is not available.
 fn not_open(id: GlobalId, reason: NotOpen) -> Problem {
     let (code, detail) = match reason {
         NotOpen::Busy => (
             RefusalCode::TransactionNotActive,
-            format!("another request works in transaction {id}; wait for its answer"),
+            format!("transaction {id} is in use by another request; wait for its response"),
         ),
         NotOpen::TimedOut { at } => (
             RefusalCode::RolledBack,
-            format!("transaction {id} was rolled back at {at}, because its time was up; begin again"),
+            format!("transaction {id} timed out and was rolled back at {at}; begin a new transaction"),
         ),
         NotOpen::Unknown => {
-            let text =
-                "is not open here: it has ended, the server has started again, or you did not begin it over HTTP";
+            let text = "is not open here: it has ended, the server has restarted, or you did not begin it over HTTP";
             (RefusalCode::TransactionNotActive, format!("transaction {id} {text}"))
         }
     };
@@ -170,19 +169,19 @@ fn not_open(id: GlobalId, reason: NotOpen) -> Problem {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct Beginning {
-    /// The time after which it rolls back by itself, such as 5m.
+    /// The duration after which the transaction is rolled back automatically, such as 5m.
     timeout: Option<String>,
 }
 
-/// Begins a transaction without a message.
+/// Begins an empty transaction.
 #[utoipa::path(
     post, path = "/transactions", tag = "transactions", operation_id = "begin",
     params(Beginning),
     responses(
-        (status = CREATED, description = "It has begun", body = TransactionOutcome,
+        (status = CREATED, description = "The transaction has begun", body = TransactionOutcome,
             headers(
-                ("Handfast-Transaction" = String, description = "The id of the transaction"),
-                ("Handfast-Deadline" = String, description = "The time at which it is rolled back"),
+                ("Handfast-Transaction" = String, description = "The ID of the transaction"),
+                ("Handfast-Deadline" = String, description = "The time at which the transaction times out"),
             )),
         Refusals,
     ),
@@ -196,7 +195,7 @@ pub async fn begin(
     let share = gateway.transactions.share(caller.user())?;
     let client = caller.client().await?;
     let transaction = match timeout {
-        Some(Duration::ZERO) => return Err(Problem::malformed("timeout: more than 0s, as in timeout=5m")),
+        Some(Duration::ZERO) => return Err(Problem::malformed("timeout: must be more than 0s, as in timeout=5m")),
         Some(timeout) => client.begin_within(timeout).await?,
         None => client.begin().await?,
     };
@@ -213,21 +212,21 @@ fn active() -> KnownOutcome {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct Waiting {
-    /// The longest wait for a message, such as 20s, and at most 60s.
+    /// How long to wait for a message, such as 20s; at most 60s.
     wait: Option<String>,
 }
 
-/// Begins a transaction with a message, or receives in the one that a header names.
+/// Receives a message in a new transaction, or in the one given by `Handfast-Transaction`.
 #[utoipa::path(
     post, path = "/queues/{queue}/receive", tag = "messages", operation_id = "receive",
     params(QueueToRead, Waiting, TransactionHeaders),
     responses(
         (status = OK, description = "The message. It stays locked until the transaction ends", body = MessageRecord,
             headers(
-                ("Handfast-Transaction" = String, description = "The id of the transaction"),
-                ("Handfast-Deadline" = String, description = "The time at which it is rolled back"),
+                ("Handfast-Transaction" = String, description = "The ID of the transaction"),
+                ("Handfast-Deadline" = String, description = "The time at which the transaction times out"),
             )),
-        (status = NO_CONTENT, description = "There was no message"),
+        (status = NO_CONTENT, description = "No message was available"),
         Refusals,
     ),
 )]
@@ -257,12 +256,12 @@ pub async fn receive(
     Ok((headers, Json(MessageRecord::from(&received))).into_response())
 }
 
-/// Takes back a scheduled message: at once, or with the commit of the transaction that a header names.
+/// Cancels a scheduled message, immediately or when the transaction given by `Handfast-Transaction` commits.
 #[utoipa::path(
     delete, path = "/queues/{queue}/messages/{id}", tag = "messages", operation_id = "cancel",
     params(QueueInPath, MessageInPath, TransactionHeaders),
     responses(
-        (status = OK, description = "It is cancelled, or will be when the transaction commits", body = MessageCancelled),
+        (status = OK, description = "The message is cancelled, or will be when the transaction commits", body = MessageCancelled),
         Refusals,
     ),
 )]
@@ -285,7 +284,7 @@ pub async fn cancel(
     Ok(Json(MessageCancelled { queue: queue.as_str(), cancelled: 1, id: message.to_string() }).into_response())
 }
 
-/// The queue for the messages that a request brings.
+/// The destination of the messages in a request body.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct Target {
@@ -323,7 +322,7 @@ pub async fn send(
     body: Body,
 ) -> Result<Response, Problem> {
     gateway.transactions.named(&headers, Some(id), caller.user())?;
-    let queue = target.queue()?.ok_or_else(|| Problem::malformed("name the queue, as in ?queue=orders"))?;
+    let queue = target.queue()?.ok_or_else(|| Problem::malformed("specify the queue, as in ?queue=orders"))?;
     let brought = brought(&gateway.intake, caller.user(), &scheduling, &headers, body).await?;
     send_in(&gateway.transactions, id, caller.user(), &queue, brought).await
 }
@@ -342,7 +341,7 @@ pub async fn send_in(
     Ok(sent(queue, count, &ids?))
 }
 
-/// Commits, and may bring the last messages. A repeated commit answers the outcome, and sends nothing (P5).
+/// Commits a transaction, optionally sending final messages. A repeated commit returns the outcome and sends nothing.
 #[utoipa::path(
     post, path = "/transactions/{id}/commit", tag = "transactions", operation_id = "commit",
     params(TransactionInPath, Target, Scheduling, MessageHeaders, TransactionHeaders),
@@ -351,7 +350,7 @@ pub async fn send_in(
         (Vec<MessageToSend> = "application/vnd.handfast+json"),
     )),
     responses(
-        (status = OK, description = "It has committed", body = TransactionOutcome),
+        (status = OK, description = "The transaction has committed", body = TransactionOutcome),
         Refusals,
     ),
 )]
@@ -364,7 +363,7 @@ pub async fn commit(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    const NO_QUEUE: &str = "name the queue of the last messages, as in ?queue=orders";
+    const NO_QUEUE: &str = "specify the queue for the messages, as in ?queue=orders";
     gateway.transactions.named(&headers, Some(id), caller.user())?;
     let last = match target.queue()? {
         Some(queue) => Some((queue, brought(&gateway.intake, caller.user(), &scheduling, &headers, body).await?)),
@@ -387,7 +386,8 @@ pub async fn commit(
     }
 }
 
-/// Commits with the last messages, whose bodies keep their room until the commit is answered. If they are refused, it rolls back.
+/// Sends the final messages and commits, or rolls back if they are refused. The bodies hold their memory reservation
+/// until the commit completes.
 async fn commit_with(
     mut transaction: Transaction,
     last: Option<(QueueName, Brought)>,
@@ -431,7 +431,7 @@ fn not_committed(id: GlobalId, known: &KnownOutcome) -> Problem {
     }
 }
 
-/// The thing that made a transaction fail (P22).
+/// The cause of a rollback, which determines what happens to the received messages.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Failure {
@@ -449,13 +449,13 @@ pub enum BlameWord {
     Unknown,
 }
 
-/// Rolls back. The body may say that the messages caused the failure.
+/// Rolls back a transaction. The body can attribute the failure to the received messages.
 #[utoipa::path(
     delete, path = "/transactions/{id}", tag = "transactions", operation_id = "rollBack",
     params(TransactionInPath, TransactionHeaders),
     request_body(content = Option<Failure>),
     responses(
-        (status = OK, description = "It was rolled back", body = TransactionOutcome),
+        (status = OK, description = "The transaction was rolled back", body = TransactionOutcome),
         Refusals,
     ),
 )]
@@ -490,7 +490,7 @@ pub async fn roll_back(
     }
 }
 
-/// Tells the outcome, if an answer was lost.
+/// Returns a transaction's outcome, for example after a lost response.
 #[utoipa::path(
     get, path = "/transactions/{id}", tag = "transactions", operation_id = "showOutcome",
     params(TransactionInPath, TransactionHeaders),

@@ -33,7 +33,7 @@ async fn bodies(handfast: &Handfast, queue: &str) -> Vec<String> {
     }
 }
 
-/// Messages whose send, and whose transfer to the next queue, was answered.
+/// The messages whose send, and whose transfer to the next queue, were acknowledged.
 #[derive(Default)]
 struct Answered {
     sent: Mutex<BTreeSet<String>>,
@@ -105,7 +105,7 @@ async fn a_backup_has_everything_that_was_answered_before_once() {
         assert_eq!(found.len(), orders.len() + shipments.len(), "nothing is there twice");
         assert!(sent.is_subset(&found), "{:?} are lost", sent.difference(&found));
         assert!(moved.is_subset(&shipments.into_iter().collect()));
-        // It goes on.
+        // The restored server accepts new messages.
         handfast.send("orders", Message::text("new")).await.unwrap();
     }
 }
@@ -147,7 +147,7 @@ fn a_coordinator_is_backed_up_as_well() {
     });
 }
 
-/// Another disk takes no links: the files are copied, if there is room for them.
+/// Hard links do not cross file systems, so the files are copied if there is enough free space.
 #[test]
 fn another_disk_gets_a_copy_if_it_has_room() {
     let disk = match LoopDisk::with_bytes(FileSystem::Ext4, 24 << 20) {

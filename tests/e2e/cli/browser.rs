@@ -1,4 +1,5 @@
-//! A page of another origin in a real browser (S2). `door.rs` sends by hand the requests that such a page can make.
+//! Cross-origin protection (S2) against a page in a real browser. `origin_checks.rs` sends the same requests without
+//! one.
 
 use std::process::Command;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use tokio::sync::mpsc;
 
 use crate::harness::{Run, Running, Server};
 
-/// Chromium with a profile of its own. It asks no other host for anything.
+/// Chromium with a fresh profile and no access to other hosts.
 fn chromium(server: &Server, url: &str) -> Command {
     let mut command = Command::new("chromium");
     command.args(["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-sync"]);
@@ -56,7 +57,7 @@ async fn nightly_s2_a_foreign_page_in_a_browser_cannot_use_the_server() {
     server.run(&["queue", "create", "orders"]).ok();
 }
 
-/// The page's own name now means this machine, so to the browser the server is a part of the page (S2).
+/// DNS rebinding: the page's host name now resolves to this host, so the browser treats the server as same-origin (S2).
 #[test]
 #[ignore = "nightly: it starts Chromium"]
 fn nightly_s2_a_rebound_name_reads_nothing() {

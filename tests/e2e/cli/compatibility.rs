@@ -1,4 +1,4 @@
-//! The script and the trigger file that were written against commit 61d1deb do what they did.
+//! Checks that a script and a trigger file written against commit 61d1deb still work.
 
 use std::path::PathBuf;
 use std::process::Command;

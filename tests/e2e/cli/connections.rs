@@ -1,4 +1,4 @@
-//! More connections than a server has file descriptors for, and pools that connect all at once (S17).
+//! Connection limits (S17): more connections than file descriptors, and pools that connect all at once.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -7,7 +7,7 @@ use std::process::Command;
 
 use crate::harness::{Server, http_get, until};
 
-/// The program under a limit of 256 open files, with a local socket beside its data.
+/// Runs the binary with a limit of 256 open files and a Unix socket next to its data directory.
 fn limited(program: &str, args: &[&str]) -> Command {
     let mut command = Command::new("bash");
     command.args(["-c", r#"ulimit -n 256 && exec "$0" "$@" --socket "${!#}.socket""#, program]).args(args);
@@ -25,7 +25,7 @@ fn start_limited() -> [Server; 2] {
     ]
 }
 
-/// The first line of the answer to a request, on a connection that stays open.
+/// Returns the status line of a response, leaving the connection open.
 fn status_line(mut stream: impl Read + Write) -> String {
     stream.write_all(b"GET /metrics HTTP/1.1\r\nhost: localhost\r\n\r\n").ok();
     let mut line = String::new();
@@ -41,7 +41,7 @@ fn fill<S: Read + Write>(connect: impl Fn() -> S) -> Vec<S> {
         match status_line(&mut stream).trim() {
             "HTTP/1.1 200 OK" => kept.push(stream),
             "HTTP/1.1 503 Service Unavailable" => return kept,
-            // A refusal has little time, and this machine may be busy.
+            // The server spends little time on a refusal, which may be lost on a busy host.
             other => assert_eq!(other, ""),
         }
     }

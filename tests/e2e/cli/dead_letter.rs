@@ -67,7 +67,7 @@ fn dead_letters_go_back_one_by_one_and_all_together() {
     assert_eq!(server.run(&["dead-letter", "return", "--all"]).ok(), "0 dead letters returned\n");
 }
 
-/// More than one page, of which every other goes.
+/// Covers several pages, with matching and non-matching dead letters interleaved.
 #[test]
 fn return_all_passes_over_what_came_from_elsewhere() {
     let server = Server::start();
@@ -155,7 +155,7 @@ fn a_queue_has_a_queue_of_its_own_for_dead_letters() {
         groups.as_array().unwrap().iter().map(|group| (&group["rests_in"], &group["messages"])).collect();
     assert!(places.contains(&(&json!("bad"), &json!(2))) && places.contains(&(&json!("dead-letter"), &json!(2))));
 
-    // A letter is found by its id, and the others by their queue.
+    // A dead letter can be found by its ID alone; `--all` needs the dead-letter queue.
     let id = letters[1]["id"].as_str().unwrap();
     assert_eq!(server.run(&["dead-letter", "show", id, "--output", "json"]).json()["queue"], "orders");
     server.run(&["dead-letter", "return", id]).ok();

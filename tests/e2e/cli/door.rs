@@ -1,4 +1,4 @@
-//! Which requests a server takes (S2). The requests are real ones, as a page or a tool sends them.
+//! The `Origin` and `Host` checks (S2), tested with raw requests as browsers and tools send them.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

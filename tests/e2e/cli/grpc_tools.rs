@@ -1,4 +1,4 @@
-//! Kubernetes' probe and tools such as grpcurl, by the clients that belong to the same services.
+//! gRPC health checking and reflection, as used by Kubernetes probes and grpcurl.
 
 use tonic::transport::Endpoint;
 use tonic_health::pb::HealthCheckRequest;

@@ -1,4 +1,4 @@
-//! Imports of CSV files and of lines. Nothing is sent twice or left out, whoever is killed meanwhile (P24).
+//! Imports of CSV files and lines. No message is duplicated or skipped, whichever process is killed (P24).
 
 use std::time::Duration;
 
@@ -60,7 +60,8 @@ fn a_spreadsheet_is_read_with_what_its_refusals_propose() {
     let dry = server.run_with(&[&args[..], &["--dry-run"]].concat(), &file);
     let bodies = ["{\"id\":1,\"name\":\"Zo\u{eb}\",\"amount\":9.90}", "{\"id\":2,\"name\":\"Ada\",\"amount\":1234.50}"];
     let recognised = "UTF-16; 3 columns, separated by semicolons; their names are in line 3; decimal commas";
-    let expected = format!("{}\n2 messages, and nothing is sent. Recognised: {recognised}\n", bodies.join("\n"));
+    let expected =
+        format!("{}\n2 messages (dry run, nothing sent). Detected format: {recognised}\n", bodies.join("\n"));
     assert_eq!((dry.ok(), messages(&server)), (expected.as_str(), 0));
     server.run_with(&args, &file).ok();
     assert_eq!(server.bodies("orders"), bodies);
@@ -97,7 +98,7 @@ fn an_import_goes_on_by_the_rules_that_it_began_with() {
     };
     tokio::runtime::Runtime::new().unwrap().block_on(sending);
     let import = server.run_with(&["send", "orders", "--csv", "--producer", "p"], b"a,b\n1, x\n,\n2,y\n");
-    assert_eq!(import.ok(), "2 messages sent; 1 were there already\n");
+    assert_eq!(import.ok(), "2 messages sent; 1 skipped as already sent\n");
     assert_eq!(server.bodies("orders"), bodies);
 }
 
@@ -190,7 +191,7 @@ fn an_import_that_may_wait_fits_into_a_quota_below_its_batch() {
             assert_eq!(consumer.join().unwrap(), input);
         });
     }
-    assert_eq!(send(&["--producer", "p"]).ok(), "0 messages sent; 45 were there already\n");
+    assert_eq!(send(&["--producer", "p"]).ok(), "0 messages sent; 45 skipped as already sent\n");
 }
 
 #[test]
@@ -241,8 +242,8 @@ fn p24_an_import_that_is_run_again_sends_only_what_is_missing() {
     assert_eq!(run("1\n2\n3\n").json(), json!({"queue": "orders", "sent": 0, "skipped": 3}));
     assert_eq!(server.bodies("orders"), ["1", "2", "3"]);
     let other = run("x\n");
-    let expected = "error: producer p has sent 3 messages already, and this input has 1: it is not the input that was sent \
-                    under this name; choose another --producer; 0 messages were sent\n";
+    let expected = "error: producer p has already sent 3 messages, but this input has 1: it differs from the input sent under \
+         this name; choose another --producer; 0 messages were sent\n";
     assert_eq!(other.refused(1), expected);
 }
 
@@ -263,7 +264,7 @@ fn p24_an_import_whose_client_is_killed_is_run_again_without_duplicates() {
     let input = lines.join("\n") + "\n";
     let run = server.run_with(&[&args[..], &["--output", "json"]].concat(), input.as_bytes()).json();
     let [sent, skipped] = ["sent", "skipped"].map(|count| run[count].as_u64().unwrap());
-    // A batch that was on its way when its client died may have come later.
+    // A batch that was in flight when the client was killed may have arrived later.
     assert!(skipped >= known && sent + skipped == ROWS as u64, "{known} of {run}");
     assert_eq!(server.bodies("orders"), lines);
 }
@@ -295,16 +296,17 @@ fn a_server_that_stays_away_ends_the_import_with_what_was_sent() {
     server.kill();
     import.feed(b"3\n4\n");
     let url = server.url();
-    let expected =
-        format!("error: no answer from {url} for 300ms; run the same command again to go on; 2 messages were sent\n");
+    let expected = format!(
+        "error: no response from {url} for 300ms; run the same command again to resume; 2 messages were sent\n"
+    );
     assert_eq!(import.finish().refused(1), expected);
     server.start_again();
     let again = server.run_with(&args, b"1\n2\n3\n4\n");
-    assert_eq!(again.ok(), "2 messages sent; 2 were there already\n");
+    assert_eq!(again.ok(), "2 messages sent; 2 skipped as already sent\n");
     assert_eq!(server.bodies("orders"), ["1", "2", "3", "4"]);
 }
 
-/// Ctrl-C ends it at once, also while the answer to a batch is still to come.
+/// Ctrl-C stops an import immediately, even while a batch is awaiting its response.
 #[test]
 fn an_import_is_interrupted_while_the_server_stands_still() {
     let server = with_queue();
@@ -321,7 +323,7 @@ fn an_import_is_interrupted_while_the_server_stands_still() {
     let interrupted = import.end();
     let (sent, perhaps) = interrupted.refused(1).split_at("error: interrupted; 2 messages were sent".len());
     assert_eq!(sent, "error: interrupted; 2 messages were sent");
-    assert!(["\n", ", and perhaps those of lines 3 to 4\n"].contains(&perhaps), "{perhaps}");
+    assert!(["\n", ", and lines 3 to 4 may have been sent\n"].contains(&perhaps), "{perhaps}");
 }
 
 #[test]
@@ -356,7 +358,7 @@ fn one_message_of_a_producer_goes_on_with_its_sequence() {
         server.run(&["send", "orders", body, "--producer", "p"]).ok();
     }
     let import = server.run_with(&["send", "orders", "--lines", "--producer", "p"], b"1\n2\n3\n");
-    assert_eq!(import.ok(), "1 messages sent; 2 were there already\n");
+    assert_eq!(import.ok(), "1 messages sent; 2 skipped as already sent\n");
     assert_eq!(server.bodies("orders"), ["1", "2", "3"]);
 }
 
@@ -371,8 +373,8 @@ fn p24_another_input_at_the_same_time_is_told_apart() {
         ),
         (
             "2",
-            "error: producer p has sent 3 messages already, and this input has 2: it is not the input that was sent under this \
-             name; choose another --producer; 2 messages were sent\n",
+            "error: producer p has already sent 3 messages, but this input has 2: it differs from the input sent \
+             under this name; choose another --producer; 2 messages were sent\n",
         ),
     ];
     for (batch, error) in others_batches_and_error {
@@ -381,7 +383,7 @@ fn p24_another_input_at_the_same_time_is_told_apart() {
         let mut import = Running::start(&mut server.command(&args("1")));
         import.feed(b"a\n");
         until("its first line was sent", || messages(&server) == 1);
-        assert_eq!(server.run_with(&args(batch), b"a\nb\nc\n").ok(), "2 messages sent; 1 were there already\n");
+        assert_eq!(server.run_with(&args(batch), b"a\nb\nc\n").ok(), "2 messages sent; 1 skipped as already sent\n");
         import.feed(b"B\n");
         assert_eq!(import.finish().refused(1), error);
         assert_eq!(server.bodies("orders"), ["a", "b", "c"]);
@@ -400,7 +402,7 @@ fn p24_another_input_under_the_same_name_is_refused_and_nothing_of_it_is_sent() 
     };
     assert_eq!(send("orders", "a\nb\nc\n").code, Some(0));
     let expected = "error: its first 3 records are not those that were sent before under this producer's name, to this \
-         queue; choose another --producer; 0 messages were sent, and 3 before\n";
+         queue; choose another --producer; 0 messages were sent, and 3 in an earlier run\n";
     for (queue, input) in [("others", "a\nb\nc\nd\n"), ("orders", "a\nB\nc\nd\n")] {
         assert_eq!(send(queue, input).refused(1), expected, "{queue} {input}");
     }

@@ -1,4 +1,4 @@
-//! Messages for later, and sends with an id of the sender's own.
+//! Scheduled messages and idempotent sends.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
@@ -27,7 +27,7 @@ fn a_message_comes_at_its_time_and_never_before() {
     server.run(&["send", "r", "x", "--after", "2s"]).ok();
     assert_eq!(server.run(&["receive", "r", "--wait", "30s"]).ok(), "x\n");
     assert!(begun.elapsed() >= Duration::from_secs(2), "it came after {:?}", begun.elapsed());
-    // A time that is over is no time.
+    // A delivery time in the past means immediate delivery.
     server.run(&["send", "r", "y", "--at", "2026-01-01T00:00Z"]).ok();
     assert_eq!(server.run(&["receive", "r"]).ok(), "y\n");
 }
@@ -41,7 +41,7 @@ fn a_message_is_cancelled_until_it_arrives() {
     let waiting = server.run(&["peek", "r+later", "--output", "json"]).json();
     assert_eq!((&waiting[0]["id"], &waiting[0]["deliver_at"]), (&json!(id), &json!(format!("{day}T07:00:00.000Z"))));
     assert_eq!(server.run(&["receive", "r"]).code, Some(3));
-    assert_eq!(server.run(&["cancel", "r", id]).ok(), format!("message {id} is cancelled\n"));
+    assert_eq!(server.run(&["cancel", "r", id]).ok(), format!("message {id} cancelled\n"));
     let too_late = format!("error: {id} does not wait in r+later: it has arrived, or never was there\n");
     assert_eq!(server.run(&["cancel", "r", id]).refused(1), too_late);
     assert_eq!(server.run(&["peek", "r+later"]).ok(), "");

@@ -114,7 +114,7 @@ fn many_messages_keep_their_order_over_pages_and_transactions() {
     assert_eq!(server.run(&["receive", "orders"]).code, Some(3));
 }
 
-/// Printed, flushed, then committed: what nobody read stays.
+/// `receive` commits only after flushing its output, so a message that could not be printed stays in the queue.
 #[test]
 fn a_reader_that_has_gone_leaves_the_message_in_its_queue() {
     let server = with_queue();
@@ -174,7 +174,7 @@ fn bodies_have_a_limit_that_the_operator_sets() {
     assert!(wrong.refused(2).contains("at most 64MiB"), "{}", wrong.stderr);
 }
 
-/// P18: what is received gives its space back while no send is taken, without a restart.
+/// P18: receiving frees disk space while sends are rejected, without a restart.
 #[test]
 fn p18_what_is_received_from_a_full_disk_makes_room() {
     const BODIES: u64 = 24;
@@ -197,7 +197,7 @@ fn p18_what_is_received_from_a_full_disk_makes_room() {
     until("the store has given the space back", || bytes() < 4 << 20);
 }
 
-/// P18: a full disk refuses sends by its name; what is there can be received.
+/// P18: with a full disk, sends fail with a specific error and stored messages can still be received.
 #[test]
 fn p18_without_disk_space_nothing_new_is_taken_and_the_rest_goes_on() {
     let server = with_queue();
@@ -223,7 +223,7 @@ fn a_peek_goes_on_from_a_place_in_both_directions() {
     server.run(&["send", "orders", "urgent", "--priority", "7"]).ok();
     let lines: String = (0..250).map(|line| format!("{line}\n")).collect();
     server.run_with(&["send", "orders", "--lines"], lines.as_bytes()).ok();
-    // Gaps, at the begin and among the others.
+    // Leaves gaps at the head of the queue.
     server.run(&["receive", "orders", "--count", "101"]).ok();
     assert_eq!(server.run(&["peek", "orders", "--count", "2", "--places"]).ok(), "3.100  100\n3.101  101\n");
     assert_eq!(server.run(&["peek", "orders", "--after", "3.117", "--count", "2"]).ok(), "118\n119\n");

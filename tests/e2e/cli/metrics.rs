@@ -1,4 +1,4 @@
-//! The page `/metrics`, as Prometheus scrapes it.
+//! The Prometheus endpoint `/metrics`.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use rustix::process::Signal;
 
 use crate::harness::{Server, http_get, until};
 
-/// The names of the first release: dashboards ask for them.
+/// The metric names of the first release, which dashboards rely on.
 const FIRST: [&str; 56] = [
     "handfast_active_bytes",
     "handfast_active_bytes_limit",
@@ -125,7 +125,7 @@ fn what_happens_is_counted_since_the_start() {
         page.contains("\nhandfast_start_time_seconds 1") && !page.contains("handfast_forced_write_seconds_count 0")
     );
 
-    // A start does not count again what it reads from its log.
+    // Replaying the log at startup does not increment the counters.
     server.kill();
     server.start_again();
     let page = http_get(server.address(), "/metrics");
@@ -151,7 +151,7 @@ fn scheduled_and_journaled_messages_are_counted_apart() {
     );
     let page = http_get(server.address(), "/queue?name=orders");
     assert!(page.contains("<dt>Scheduled</dt><dd>2<") && page.contains("<dt>Journaled</dt><dd>1<"), "{page}");
-    assert!(page.contains("No message can be received yet"), "{page}");
+    assert!(page.contains("No messages are available yet"), "{page}");
 }
 
 /// Waits until metrics, console and log agree on whether these resources are available.
@@ -161,7 +161,7 @@ fn await_resources(server: &Server, names: &[&str], is_up: bool) {
         until(&series, || http_get(server.address(), "/metrics").contains(&series));
         let line = format!("resource {name} is {}", if is_up { "available again" } else { "unavailable: " });
         until(&line, || server.log().contains(&line));
-        assert_eq!(http_get(server.address(), "/").contains(&format!("{name} cannot be used")), !is_up);
+        assert_eq!(http_get(server.address(), "/").contains(&format!("{name} is unavailable")), !is_up);
     }
 }
 
@@ -196,7 +196,7 @@ fn nightly_each_outage_and_each_return_shows_while_the_server_is_idle() {
     postgres.kill();
     two_phase.kill();
     mariadb.kill();
-    // Its connections stay open, and nothing answers.
+    // Its connections stay open but stop responding.
     other.signal(Signal::STOP);
     await_resources(&server, &names, false);
     connected(0);
@@ -210,9 +210,9 @@ fn nightly_each_outage_and_each_return_shows_while_the_server_is_idle() {
     await_resources(&server, &names, true);
     connected(1);
     until("its return is in the log", || server.log().contains("remote berlin is available again"));
-    assert!(!http_get(server.address(), "/").contains("needs\">"), "nothing is left to report");
+    assert!(!http_get(server.address(), "/").contains("alerts\">"), "nothing is left to report");
 
-    // The open sessions go on answering.
+    // The open sessions keep responding.
     postgres.psql("ALTER SYSTEM SET default_transaction_read_only = on").unwrap();
     postgres.psql("SELECT pg_reload_conf()").unwrap();
     mariadb.sql("SET GLOBAL read_only = 1").unwrap();

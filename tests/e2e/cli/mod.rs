@@ -1,4 +1,4 @@
-//! The command line as its users meet it: the real program, a real server, whole outputs.
+//! Tests of the command line: the real binary against a real server, with assertions on complete outputs.
 
 mod backup;
 mod browser;

@@ -1,5 +1,6 @@
-//! A server on an address beyond loopback: TLS from the first start, users and rights. The address that a server listens on decides, so
-//! these tests reach it on their own machine.
+//! A server on a non-loopback address: TLS from the first start, authentication and permissions.
+//!
+//! Only the listening address matters, so these tests connect from the same host.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -38,7 +39,7 @@ impl Open {
         line
     }
 
-    /// The server's own user comes by the local socket.
+    /// Runs a command as the local administrator, over the Unix socket.
     fn own(&self, args: &[&str]) -> Run {
         Run::of(handfast(args).env("HANDFAST_SERVER", format!("http://127.0.0.1:{}", self.port)))
     }
@@ -53,7 +54,7 @@ impl Open {
         Entry { server: server.to_owned(), key: key.to_owned() }
     }
 
-    /// Any request in clear.
+    /// Sends a plaintext HTTP request.
     fn plain(&self, path: &str) -> String {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
         write!(stream, "GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").unwrap();
@@ -81,9 +82,9 @@ fn the_first_minutes_on_a_network() {
     let mut server = Open::start(&[]);
     let ready = server.line();
     let url = format!("https://127.0.0.1:{}", server.port);
-    let pin = ready.strip_prefix(&format!("listening on {url}  (its own authority, ")).unwrap();
+    let pin = ready.strip_prefix(&format!("listening on {url}  (built-in CA, ")).unwrap();
     let pin = pin.strip_suffix(")\n").unwrap().to_owned();
-    assert_eq!(server.line(), "nobody may enter yet: handfast user add NAME\n");
+    assert_eq!(server.line(), "no users yet; create one with: handfast user add NAME\n");
     let (shop, ann) = (server.add(&["shop"]), server.add(&["ann"]));
     assert_eq!(shop.server, format!("{url}#{pin}"));
     ann.run(&["queue", "create", "orders"]).ok();
@@ -198,10 +199,10 @@ fn a_container_makes_its_first_user_itself() {
     assert!(ann.run(&["user", "list"]).ok().starts_with("ann    user, in administrators, key "));
 }
 
-/// The variable with the server that leads the transactions of [`sends_far_away`].
+/// The variable that holds the URL of the server that coordinates the transactions of [`sends_far_away`].
 const NEAR: &str = "HANDFAST_TEST_NEAR";
 
-/// Server and client under a coordinator find the key of another queue manager beside the passwords of databases.
+/// A coordinator and its clients look up another queue manager's key in the same places as database passwords.
 #[test]
 fn s9_a_coordinator_enters_another_queue_manager_as_a_user() {
     let mut far = Open::start(&[]);
@@ -239,7 +240,7 @@ async fn sends_far_away() {
         let mut transaction = handfast.begin().await.unwrap();
         match transaction.queues("far").await {
             Ok(far) => far.send("shipments", handfast_client::Message::text("from the north")).await.unwrap(),
-            // The coordinator has only just heard of the resource, and attaches.
+            // The resource was only just added, and the coordinator is still attaching to it.
             Err(error) if error.is_retryable() => continue,
             Err(error) => panic!("{error}"),
         };

@@ -1,4 +1,4 @@
-//! A server behind nginx, configured with the block of docs/operating.md.
+//! A server behind nginx, configured with the snippet from `docs/operations/deployment.md`.
 
 use std::process::Command;
 

@@ -19,13 +19,13 @@ fn queue(name: &str, messages: u64, bytes: u64, max_attempts: Option<u32>) -> se
 #[test]
 fn queues_are_created_listed_and_shown() {
     let server = Server::start();
-    assert_eq!(server.run(&["queue", "create", "Orders", "--max-attempts", "3"]).ok(), "queue Orders is created\n");
+    assert_eq!(server.run(&["queue", "create", "Orders", "--max-attempts", "3"]).ok(), "queue Orders created\n");
     let again = server.run(&["queue", "create", "orders", "--output", "json", "--if-not-exists"]);
     assert_eq!(again.json(), json!({"queue": "orders", "created": false}));
     let other = ["queue", "create", "orders", "--if-not-exists", "--max-attempts", "7", "--max-abandoned", "20"];
     let other = server.run(&other);
-    assert_eq!((other.code, other.text()), (Some(0), "queue orders is there already\n"));
-    assert_eq!(other.stderr, "queue Orders keeps --max-attempts 3; 7 is not taken\n");
+    assert_eq!((other.code, other.text()), (Some(0), "queue orders already exists\n"));
+    assert_eq!(other.stderr, "queue Orders keeps --max-attempts 3; 7 was ignored\n");
     let refused = server.run(&["queue", "create", "ORDERS"]);
     assert_eq!(refused.refused(1), "error: a queue named ORDERS exists already\n");
     server.run(&["send", "orders", "12345"]).ok();
@@ -115,10 +115,7 @@ fn purge_and_delete_discard_or_make_dead_letters() {
     let purged = server.run(&["queue", "purge", "orders", "--to-dead-letter"]);
     assert_eq!((purged.ok(), dead()), ("2 messages removed from queue orders\n", 2));
     fill("orders");
-    assert_eq!(
-        (server.run(&["queue", "delete", "orders", "--discard"]).ok(), dead()),
-        ("queue orders is deleted\n", 2)
-    );
+    assert_eq!((server.run(&["queue", "delete", "orders", "--discard"]).ok(), dead()), ("queue orders deleted\n", 2));
     fill("orders");
     let deleted = server.run(&["queue", "delete", "orders", "--output", "json"]);
     assert_eq!(deleted.json(), json!({"queue": "orders", "deleted": true}));

@@ -1,4 +1,4 @@
-//! `handfast remote`, with two servers: `plant` sends to `berlin`.
+//! `handfast remote`, with two servers: `plant` forwards to `berlin`.
 
 use std::os::unix::fs::PermissionsExt;
 use std::sync::OnceLock;
@@ -32,7 +32,7 @@ fn wait_until(plant: &Server, is_it: impl Fn(&Value) -> bool) -> Value {
 fn a_message_arrives_also_if_its_remote_was_away() {
     let (plant, mut berlin) = (Server::start(), Server::start());
     berlin.run(&["queue", "create", "shipments"]).done();
-    assert_eq!(plant.run(&["remote", "add", "berlin", &berlin.url()]).done(), "remote berlin is added\n");
+    assert_eq!(plant.run(&["remote", "add", "berlin", &berlin.url()]).done(), "remote berlin added\n");
     plant.run_with(&["send", "shipments@berlin", "--lines"], b"1\n2\n3\n").done();
     wait_until(&plant, |remote| remote["waiting"] == 0);
     assert_eq!(berlin.bodies("shipments"), ["1", "2", "3"]);
@@ -186,7 +186,7 @@ fn s7_a_missing_permission_is_named_and_reads_like_a_missing_queue() {
         command
     };
     let plant = Server::start_on(with_key, tempfile::tempdir().unwrap());
-    // That it is full would tell that it exists.
+    // Reporting that the queue is full would reveal that it exists.
     berlin.run(&["queue", "create", "hidden", "--quota-messages", "1"]).done();
     berlin.run(&["send", "hidden", "it is full"]).done();
     plant.run(&["remote", "add", "berlin", &berlin.url()]).done();
@@ -211,7 +211,7 @@ async fn a_missing_key_is_explained() {
     assert!(text.contains("chmod 600"), "{text}");
 }
 
-/// The steps of a delivery, and whether berlin dies there, or plant.
+/// The crash points of a delivery, each with whether berlin crashes there rather than plant.
 const STEPS: [(&str, bool); 8] = [
     ("proposing/clear", false),
     ("applied/clear", false),
@@ -232,7 +232,7 @@ fn a_crash_at_any_step_of_a_delivery_changes_nothing() {
         let victim = if is_berlin { &mut berlin } else { &mut plant };
         victim.kill();
         victim.start_again_to_crash(step);
-        // If plant dies, its sender tries again.
+        // If plant crashes, the sender retries.
         let sending = Running::start(&mut plant.command(&["send", "shipments@berlin", "ship it", "--once", "order-1"]));
         let victim = if is_berlin { &mut berlin } else { &mut plant };
         victim.wait_for_crash(step);

@@ -1,4 +1,4 @@
-//! `handfast resource`, with the database that is always there: SQLite.
+//! `handfast resource`, tested with SQLite because it needs no database server.
 
 use serde_json::json;
 
@@ -14,10 +14,7 @@ fn with_database() -> Server {
 fn a_database_is_added_by_its_absolute_path_and_tested_and_removed() {
     let server = with_database();
     // The command's directory is not the server's.
-    assert_eq!(
-        server.run(&["resource", "add", "ledger", "--sqlite", "ledger.db"]).done(),
-        "resource ledger is added\n"
-    );
+    assert_eq!(server.run(&["resource", "add", "ledger", "--sqlite", "ledger.db"]).done(), "resource ledger added\n");
     let mut listed = server.run(&["resource", "list", "--output", "json"]).json();
     let id = listed[0]["resource_id"].take();
     assert_eq!(id.as_str().unwrap().len(), 36);
@@ -41,12 +38,12 @@ fn a_database_is_added_by_its_absolute_path_and_tested_and_removed() {
 fn a_file_that_is_made_and_a_name_that_moves_are_told() {
     let server = with_database();
     let made = server.run(&["resource", "add", "ledger", "--sqlite", "new.db"]);
-    assert_eq!(made.done(), "resource ledger is added\n");
+    assert_eq!(made.done(), "resource ledger added\n");
     let new = server.path("new.db");
     assert!(made.stderr.contains(&format!("{} was not there and was created\n", new.display())), "{}", made.stderr);
     let moved = server.run(&["resource", "add", "ledger", "--sqlite", "ledger.db"]);
-    assert_eq!(moved.done(), "resource ledger is added\n");
-    let old = format!("resource ledger is registered as {}; it is replaced with ", new.display());
+    assert_eq!(moved.done(), "resource ledger added\n");
+    let old = format!("resource ledger is registered as {}; replacing it with ", new.display());
     assert!(moved.stderr.starts_with(&old), "{}", moved.stderr);
 }
 

@@ -1,4 +1,5 @@
-//! `handfast resource add` asks a person at a terminal before it makes a file or moves a name. script(1) makes the terminal.
+//! On a terminal, `handfast resource add` asks before it creates a file or replaces a resource. script(1) provides the
+//! terminal.
 
 use std::process::Command;
 
@@ -19,7 +20,7 @@ fn add(server: &Server, file: &str, typed: &str) -> Run {
 #[test]
 fn a_file_is_made_and_a_name_moves_only_after_a_yes() {
     let server = Server::start();
-    let question = "cash.db is not there. Make an empty database? [y/N]";
+    let question = "cash.db does not exist. Create an empty database? [y/N]";
     let no = add(&server, "cash.db", "\n");
     assert!(no.text().contains(question) && no.code == Some(1), "{}", no.text());
     assert!(!server.path("cash.db").exists());

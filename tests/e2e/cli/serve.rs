@@ -1,4 +1,4 @@
-//! Starting, stopping, and what a server refuses.
+//! Server startup and shutdown, startup errors, and robustness against bad clients.
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -106,7 +106,7 @@ fn without_options_the_data_is_where_a_users_data_is() {
     }
     let nowhere = Run::of(handfast(&["serve"]).env_remove("XDG_DATA_HOME").env_remove("HOME"));
     let expected =
-        "error: there is no place for data: neither XDG_DATA_HOME nor HOME is set; name one with --data DIR\n";
+        "error: no default data directory: neither XDG_DATA_HOME nor HOME is set; specify one with --data DIR\n";
     assert_eq!(nowhere.refused(1), expected);
 }
 
@@ -223,7 +223,7 @@ fn a_directory_of_somebody_else_is_left_alone() {
     assert_eq!(refused.refused(1), expected);
 }
 
-/// The limit of open files is raised to what the machine's owner allows.
+/// The soft limit on open files is raised to the hard limit.
 #[test]
 fn open_files_are_not_limited_to_the_usual_number() {
     let server = Server::start();
@@ -237,7 +237,7 @@ fn open_files_are_not_limited_to_the_usual_number() {
     assert_eq!(numbers[0], numbers[1], "{line}");
 }
 
-/// Asks for gigabytes and takes none of them.
+/// The client requests gigabytes of responses and reads none of them.
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn g7_a_client_that_takes_no_answers_costs_a_bounded_memory() {

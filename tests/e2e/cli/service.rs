@@ -1,4 +1,4 @@
-//! The server as a service: its settings come from the environment, and systemd learns how it is.
+//! The server as a systemd service: configuration from the environment, and readiness notifications.
 
 use std::os::unix::net::UnixDatagram;
 use std::process::Stdio;
@@ -49,14 +49,20 @@ fn systemd_learns_that_the_server_is_ready_and_that_it_stops() {
     assert_eq!(heard(), "STOPPING=1\n");
     assert_eq!(wait(&mut server).code(), Some(0));
     let log = std::io::read_to_string(server.stderr.take().unwrap()).unwrap();
-    let unknown: Vec<&str> = log.lines().filter(|line| line.contains("is unknown")).collect();
-    assert!(matches!(unknown[..], [line] if line.ends_with("HANDFAST_COLOUR is unknown and has no effect")), "{log}");
+    let unknown: Vec<&str> = log.lines().filter(|line| line.contains("unknown environment variable")).collect();
+    assert!(
+        matches!(unknown[..], [line] if line.ends_with("ignoring unknown environment variable HANDFAST_COLOUR")),
+        "{log}"
+    );
 }
 
 #[test]
 fn a_misspelt_setting_stops_the_start() {
     for mut program in [handfast(&["serve"]), handfast_coordinator(&["serve"])] {
         let run = Run::of(program.env("HANDFAST_LISTN", "127.0.0.1:0"));
-        assert_eq!(run.refused(2), "error: HANDFAST_LISTN is unknown; did you mean HANDFAST_LISTEN?\n");
+        assert_eq!(
+            run.refused(2),
+            "error: unknown environment variable HANDFAST_LISTN; did you mean HANDFAST_LISTEN?\n"
+        );
     }
 }

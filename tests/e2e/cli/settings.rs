@@ -1,8 +1,8 @@
-//! Settings of queues, and the quotas among them.
+//! Queue settings, including quotas.
 
 use crate::harness::{Running, Server, handfast, http_get, until};
 
-/// Waits until a sender waits for room.
+/// Waits until a sender is blocked on queue capacity.
 fn until_somebody_waits(server: &Server) {
     until("a sender waits", || http_get(server.address(), "/metrics").contains("\nhandfast_waiting_senders 1\n"));
 }
@@ -40,7 +40,7 @@ fn a_sender_waits_until_there_is_room() {
     assert_eq!(server.bodies("orders"), ["next", "next"]);
 }
 
-/// Several batches are under way at a time. They keep their order although some are refused.
+/// Several batches are in flight. They keep their order although some are refused.
 #[test]
 fn an_import_waits_and_keeps_its_order() {
     let server = Server::start();
@@ -85,7 +85,7 @@ fn a_setting_that_makes_no_sense_is_refused() {
     let table: [(&[&str], i32, &str); 5] = [
         (&["orders", "--quota", "0"], 2, "to stop sends: --closed sends"),
         (&["orders", "--retry", "5x"], 2, "not a list of times, such as 1s,10s,30s"),
-        (&["orders"], 2, "name a setting of queue orders, such as --quota 1GiB"),
+        (&["orders"], 2, "specify at least one setting for queue orders, such as --quota 1GiB"),
         (&["dead-letter", "--quota", "1GiB"], 1, "the dead-letter queue takes every dead letter and has no quota"),
         (&["none", "--quota", "1GiB"], 1, "queue none does not exist; see: handfast queue list"),
     ];

@@ -1,4 +1,4 @@
-//! Signals that come at an awkward moment.
+//! Signals that arrive while a server is starting.
 
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, Stdio};
@@ -26,8 +26,8 @@ impl Drop for Group {
     }
 }
 
-/// Whenever it comes, SIGTERM ends a server: at first as the system does it, later cleanly. The moments are those at which the
-/// server says how it takes signals.
+/// SIGTERM always stops a starting server: by the default action at first, and gracefully once the handlers are
+/// installed. The signal is injected at each `rt_sigaction` call.
 #[test]
 fn no_signal_is_lost_while_a_server_starts() {
     if let Err(reason) = Strace::find() {

@@ -1,4 +1,4 @@
-//! Promises that hold from the moment at which a server says "listening".
+//! Guarantees that hold as soon as a server prints "listening".
 
 use handfast_client::Handfast;
 use handfast_temp_postgres::{Options, PostgresServer};
@@ -15,7 +15,7 @@ fn the_start_is_in_the_log_with_address_data_and_version() {
     assert!(log.lines().any(|line| line.contains("queue manager started") && is_told(line)), "{log}");
 }
 
-/// A transaction in the first milliseconds is not told that a database does not answer, which nobody has asked yet.
+/// The server attaches its databases before it listens, so that an early transaction does not find them unavailable.
 #[test]
 fn a_server_that_listens_has_its_databases() {
     let database = PostgresServer::start(Options::default()).unwrap();

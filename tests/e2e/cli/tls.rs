@@ -1,4 +1,4 @@
-//! Certificates and keys as openssl makes them and as editors save them, with curl as the client.
+//! TLS certificates and keys as openssl creates them and editors save them, with curl as the client.
 
 use std::fs::{self, File};
 use std::process::{Child, Command, Stdio};
@@ -9,7 +9,7 @@ use crate::harness::{Run, handfast, ready_line, until};
 
 const NEW_KEY: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
 
-/// A directory with an authority (`ca`), and a server that may run there.
+/// A directory with a CA (`ca`), and optionally a server that runs in it.
 pub struct Site {
     pub directory: TempDir,
     server: Option<(Child, String)>,

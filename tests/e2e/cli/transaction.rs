@@ -1,4 +1,4 @@
-//! `handfast transaction`: what is under way, and what an operator may do about it.
+//! `handfast transaction`: inspecting transactions and resolving those in doubt.
 
 use handfast_client::{Blame, CommitOutcome, Handfast, Message};
 use handfast_temp_postgres::{Options, PostgresServer};
@@ -64,7 +64,8 @@ async fn what_is_under_way_is_listed_shown_and_rolled_back() {
     assert_eq!(server.bodies("orders"), ["first"]);
 }
 
-/// P11: whoever knows a transaction's name can neither commit it nor say how it ended. The database's row tells.
+/// P11: knowing a transaction's ID does not let another session commit it or report its outcome. The marker row
+/// decides.
 #[tokio::test(flavor = "multi_thread")]
 async fn p11_what_another_session_says_decides_nothing() {
     let server = with_queue_and_database();
@@ -80,7 +81,7 @@ async fn p11_what_another_session_says_decides_nothing() {
     assert_eq!(server.bodies("orders"), ["first"]);
 }
 
-/// It is decided, and its database is down.
+/// The transaction is decided, but its database is down.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_decision_that_a_database_has_not_heard_is_called_so() {
     let (server, mut postgres) = (Server::start(), PostgresServer::start(Options::default()).unwrap());
@@ -98,7 +99,8 @@ async fn a_decision_that_a_database_has_not_heard_is_called_so() {
     let resolved = server.run(&["transaction", "resolve", &gtrid, "commit", "--output", "json"]);
     assert_eq!(resolved.json(), json!({"gtrid": gtrid, "outcome": "committed", "reason": "", "told": false}));
     let resolved = server.run(&["transaction", "resolve", &gtrid, "commit"]);
-    let begin = format!("transaction {gtrid} is decided: committed. Not told yet: ledger (ledger cannot be reached: ");
+    let begin =
+        format!("transaction {gtrid} is decided: committed. Not yet notified: ledger (ledger cannot be reached: ");
     assert!(resolved.ok().starts_with(&begin), "{resolved:?}");
     let listed = server.run(&["transaction", "list", "--in-doubt"]);
     assert!(listed.ok().contains("Bring ledger back (ledger cannot be reached: "), "{listed:?}");
@@ -106,7 +108,7 @@ async fn a_decision_that_a_database_has_not_heard_is_called_so() {
     assert_eq!(log.matches("transactions in doubt at ledger: 1. ledger cannot be reached").count(), 1, "{log}");
 }
 
-/// G6: nothing in doubt is hidden. P16: the database is asked first.
+/// G6: every in-doubt transaction is visible. P16: the database is queried first.
 #[tokio::test(flavor = "multi_thread")]
 async fn p16_what_is_in_doubt_is_shown_and_only_its_database_decides() {
     let server = with_queue_and_database();
@@ -173,7 +175,7 @@ async fn p16_force_is_for_a_database_that_is_gone_and_is_recorded() {
     assert_eq!(server.run(&["transaction", "list", "--output", "json"]).json(), json!([]));
 }
 
-/// Of what has ended nothing is told that is not remembered.
+/// Only the outcome of a finished transaction is kept, so nothing else is shown.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_has_ended_is_shown_by_its_outcome_alone() {
     let server = with_queue_and_database();

@@ -1,4 +1,4 @@
-//! Commands that need no server, and the errors of the others if there is none.
+//! Commands that need no server, and the errors of other commands when no server is running.
 
 use crate::harness::{Run, handfast, handfast_coordinator};
 
@@ -98,7 +98,7 @@ fn each_command_has_a_man_page() {
         assert!(text.contains(said), "{page}: {text}");
     }
     let refused = run(&["man-pages", "/nowhere"]);
-    assert!(refused.refused(1).starts_with("error: nothing can be written into /nowhere: "), "{}", refused.stderr);
+    assert!(refused.refused(1).starts_with("error: cannot write to /nowhere: "), "{}", refused.stderr);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! P3: a copied directory is a coordinator that nobody knows, until its operator says otherwise.
+//! P3: resources refuse a coordinator that runs on a copied data directory until an operator adopts them.
 
 use crate::coordinator::world::World;
 use crate::harness::{Server, handfast_coordinator, until};
@@ -29,7 +29,7 @@ async fn p3_a_second_coordinator_on_a_copied_directory_is_refused() {
     let refused = handfast.begin().await.unwrap().queues("north").await.unwrap_err().to_string();
     assert!(refused.contains("handfast resource adopt north"), "{refused}");
 
-    // The original goes on as if nothing had been.
+    // The original coordinator is unaffected.
     world.coordinator.start_again();
     let handfast = world.client().await;
     until("north is attached", || {

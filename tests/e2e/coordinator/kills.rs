@@ -1,6 +1,8 @@
-//! Transfers between two queue managers while the coordinator, and now and then a queue manager or PostgreSQL, is killed at
-//! random moments: those between prepare and commit are among them. Some transfers take databases along: one whose commit
-//! decides, one that is prepared, or both. The checker judges every transaction.
+//! Transfers between two queue managers under random kills of the coordinator and, less often, of a queue manager or
+//! PostgreSQL. Some kills fall between prepare and commit.
+//!
+//! Some transfers also write to a last-resource database, a two-phase database, or both. The checker validates every
+//! transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -56,7 +58,7 @@ impl Worker {
             let (mut way, databases) = (MANAGERS, WAYS[random.usize(..WAYS.len())]);
             random.shuffle(&mut way);
             let Ok(mut tx) = self.handfast.begin_within(Duration::from_secs(10)).await else {
-                // The coordinator is away. There is nothing to wait for but it.
+                // The coordinator is down, so back off and retry.
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 continue;
             };
@@ -107,7 +109,7 @@ impl Worker {
 /// The other databases are PostgreSQL's.
 const SQLITE: &str = "ledger";
 
-/// Makes the tables of the databases and tells the coordinator of those that it does not know.
+/// Creates the tables and registers the databases that the coordinator does not know yet.
 async fn add_databases(world: &World, postgres: &PostgresServer) -> Databases {
     let sqlite = Named::sqlite(world.ledger().display().to_string());
     let server = || Named::postgres(postgres.url());
@@ -212,7 +214,8 @@ async fn g1_g3_kills_at_random_moments_lose_and_double_nothing() {
     }
     until("nothing is in doubt", || world.is_quiet());
     let quiet = restarted.elapsed();
-    // If a coordinator died before it wrote anything, nobody knows its prepared branches. The sweep ends them (P8).
+    // A coordinator that crashed before logging anything has no record of its prepared branches. The sweep rolls them
+    // back (P8).
     until("nothing stays prepared", || postgres.psql("select count(*) from pg_prepared_xacts").unwrap() == "0");
 
     let history = history(&world, &databases, chronicle, witnesses.path()).await;

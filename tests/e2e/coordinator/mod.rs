@@ -1,4 +1,5 @@
-//! A coordinator alone, with queue managers and databases as its participants: the real programs, killed by their ids.
+//! Tests of the standalone coordinator, with queue managers and databases as participants. All of them are real
+//! processes.
 
 mod copies;
 mod kills;

@@ -1,4 +1,5 @@
-//! The queue manager as the participant of a coordinator that the test plays: the service ResourceManager, call by call.
+//! The queue manager as a participant: the test acts as the coordinator and calls the `ResourceManager` service
+//! directly.
 
 use handfast_protocol::{Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, Xid};
 use handfast_wire::v1;
@@ -185,7 +186,7 @@ async fn g6_what_is_in_doubt_for_another_coordinator_is_shown() {
     assert_eq!(listed, expected);
     assert_eq!(server.run(&["transaction", "show", &gtrid, "--output", "json"]).json()["state"], "in-doubt");
     let refused = server.run(&["transaction", "resolve", &gtrid, "rollback"]);
-    assert!(refused.refused(1).contains("is another coordinator's, which decides it; resolve it there"), "{refused:?}");
+    assert!(refused.refused(1).contains("belongs to another coordinator; resolve it there"), "{refused:?}");
     let refused = server.run(&["queue", "delete", "orders", "--discard"]);
     let expected = format!("error: transaction {gtrid} is in doubt on queue orders; resolve it first\n");
     assert_eq!(refused.refused(1), expected);
@@ -208,12 +209,11 @@ async fn g6_p1_what_is_in_doubt_for_a_stranger_is_shown_and_its_xid_may_come_aga
     let shown = server.run(&["transaction", "show", name, "--output", "json"]).json();
     assert_eq!((&shown["gtrid"], &shown["state"]), (&json!(name), &json!("in-doubt")));
     let refused = server.run(&["transaction", "resolve", name, "rollback"]);
-    let expected =
-        format!("error: transaction {name} is decided by the coordinator that prepared it; resolve it there\n");
+    let expected = format!("error: transaction {name} belongs to the coordinator that prepared it; resolve it there\n");
     assert_eq!(refused.refused(1), expected);
     roll_back(&mut manager, wire.clone()).await;
     let refused = server.run(&["transaction", "show", name]);
-    assert!(refused.refused(1).contains("is unknown here"), "{refused:?}");
+    assert!(refused.refused(1).contains("not found; see: handfast transaction list"), "{refused:?}");
     assert_eq!(server.bodies("orders"), ["one"]);
     // The branch has left nothing behind, so its XID can come again.
     work(&mut session, &wire).await;

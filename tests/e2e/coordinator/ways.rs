@@ -1,4 +1,4 @@
-//! Commit, rollback and a client that goes away, over two queue managers and a database.
+//! Commit, rollback and client disconnection in transactions across two queue managers and a database.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ async fn all_of_it_commits() {
     let tx = ship(&handfast).await;
     assert_eq!((world.north.queue("orders")["locked"].as_u64(), world.south.bodies("shipments").len()), (Some(1), 0));
     assert!(matches!(tx.commit().await, CommitOutcome::Committed));
-    // P19: whoever was told sees it.
+    // P19: once the commit is acknowledged, its effects are visible.
     assert_eq!(world.south.bodies("shipments"), ["one"]);
     assert_eq!((world.north.bodies("orders"), world.rows()), (Vec::new(), vec!["one".to_owned()]));
     until("it is over", || world.is_quiet());
@@ -53,7 +53,7 @@ async fn without_a_last_resource_the_coordinator_decides() {
     until("it is over", || world.is_quiet());
 }
 
-/// P22: the blame goes to where the message is.
+/// P22: the failed attempt is counted at the queue manager that holds the message.
 #[tokio::test(flavor = "multi_thread")]
 async fn p22_all_of_it_rolls_back_and_the_message_has_its_attempt() {
     let world = World::start();
@@ -79,7 +79,7 @@ async fn p21_dropping_it_rolls_back_everywhere() {
     assert_eq!((world.south.bodies("shipments").len(), world.rows().len()), (0, 0));
 }
 
-/// A queue manager that restarts takes the work of active transactions along: they can only roll back.
+/// A queue manager that restarts loses the work of active transactions, which can then only roll back.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_participant_that_restarted_before_the_commit_rolls_all_of_it_back() {
     let mut world = World::start();
@@ -105,7 +105,7 @@ async fn what_is_no_registered_queue_manager_is_named() {
     let kind = tx.queues("ledger").await.unwrap_err().to_string();
     assert_eq!(kind, "ledger is registered as sqlite-marker, which queues is not for");
 
-    // P3: another queue manager stands at the address.
+    // P3: a different queue manager now listens at the address.
     let address = world.south.address().to_owned();
     world.south.kill();
     let other = Server::start_at(&address);
@@ -135,7 +135,7 @@ fn a_coordinator_keeps_no_queues_and_says_so() {
     assert!(refused.refused(1).contains("takes part in its own coordinator's transactions by itself"), "{refused:?}");
 }
 
-/// A data directory says whose it is.
+/// A data directory records which kind of server owns it.
 #[test]
 fn a_directory_of_the_other_kind_is_refused_by_name() {
     let mut coordinator = Server::start_coordinator();

@@ -1,4 +1,4 @@
-//! Two queue managers, a database, and the coordinator at which all three are registered.
+//! The test fixture: two queue managers, a database, and a coordinator at which all three are registered.
 
 use std::path::PathBuf;
 

@@ -1,5 +1,5 @@
-//! The application: receives an order, writes its row, sends a shipment, commits once, and says what it was told. It is a
-//! process of its own, so that it can die.
+//! The client application of a trial. It receives an order, inserts a row, sends a shipment, commits once, and prints
+//! the outcome. It runs in a separate process so that it can crash.
 
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -23,10 +23,10 @@ const TOLD: &str = "told: ";
 pub enum Told {
     Committed,
     RolledBack,
-    /// It could not even begin, or could not work: nothing was asked to be committed.
+    /// The transaction failed before a commit was requested.
     Failed,
     Unknown,
-    /// A branch has ended otherwise than the rest.
+    /// A branch ended differently from the rest.
     Heuristic,
 }
 
@@ -49,7 +49,7 @@ pub fn start(world: &World, row: &Row, at: Option<&str>, seconds: u64) -> Runnin
     Running::start(&mut command)
 }
 
-/// The outcome that the client printed; `None` if it died at its crash point, as the row wants.
+/// Returns the outcome that the client printed, or `None` if it crashed at its crash point as the row specifies.
 pub fn told(client: Running, row: &Row) -> Option<Told> {
     if let Some(at) = row.at(Who::Client).filter(|at| !at.ends_with("=stop")) {
         client.wait_for_crash(at);

@@ -1,4 +1,4 @@
-//! Damage that a disk does to the log of a process that has ended.
+//! Simulates disk damage to the log of a crashed process.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;

@@ -1,4 +1,4 @@
-//! Events that happen while a process stands still at a crash point.
+//! Events injected while a process is suspended at a crash point.
 
 use std::process::{Command, Stdio};
 use std::thread::sleep;
@@ -12,7 +12,8 @@ use crate::crash_points::trial::SHORT_SECONDS;
 use crate::crash_points::world::World;
 use crate::harness::{Running, Server, until, wait_for_stop};
 
-/// Time for the coordinator to sweep. It looks for branches every 2 s, and ends those that nobody leads once they are 5 s old.
+/// Long enough for the coordinator's sweep, which runs every 2 s and rolls back orphaned branches once they are 5 s
+/// old.
 const SWEEPS: Duration = Duration::from_secs(9);
 
 /// At this crash point the coordinator has cleared marker rows, 30 s after its start, and has not noted it.
@@ -101,7 +102,7 @@ fn happen(world: &mut World, meanwhile: Meanwhile, client: &Running, postgres: &
     }
 }
 
-/// Starts strace, and waits until it has hold of all threads of the process.
+/// Starts strace and waits until it has attached to all threads of the process.
 fn fail_next_sync(pid: u32) -> std::process::Child {
     let mut command = Command::new("strace");
     command.args(["-f", "-o", "/dev/null", "-e", "trace=fdatasync", "-e", "inject=fdatasync:error=EIO:when=1", "-p"]);
@@ -147,7 +148,7 @@ pub fn die_inside(world: &World, dies: Dies, client: Running, postgres: &mut Pos
     client
 }
 
-/// The server that rows share, or one of the row's own, which may die.
+/// The PostgreSQL server shared by all rows, or a dedicated one that the row may kill.
 pub enum Postgres<'a> {
     Shared(&'a PostgresServer),
     Own(Box<PostgresServer>),

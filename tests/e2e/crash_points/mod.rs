@@ -1,7 +1,7 @@
-//! The tables of crash points (docs/crash-points.md) with the real programs and a real PostgreSQL: a process ends between two steps
-//! of a commit, comes back, and everything has ended as it must, for everybody.
+//! Runs the crash point tables of `docs/internals/crash-points.md` with real processes and databases. A process crashes
+//! between two steps of a commit and restarts, and every participant must reach the expected outcome.
 //!
-//! `HANDFAST_ROWS=13,M16` runs the rows that stand for these numbers alone.
+//! `HANDFAST_ROWS=13,M16` runs only the rows that cover these numbers.
 
 mod client;
 mod damage;
@@ -25,7 +25,7 @@ use crate::crash_points::row::Meanwhile;
 use crate::crash_points::table::{ELSEWHERE, SIMULATED, TABLE};
 use crate::crash_points::trial::try_row;
 
-/// Most of a row is waiting.
+/// Rows spend most of their time waiting, so several run concurrently.
 const AT_A_TIME: usize = 9;
 
 #[test]
@@ -42,7 +42,7 @@ fn every_crash_ends_as_it_must() {
         lacks.inspect(|reason| skipped(&row.to_string(), reason)).is_none()
     };
     let mut rows: Vec<_> = TABLE.iter().enumerate().filter(|(_, row)| is_wanted(row) && can_be(row)).collect();
-    // So that nobody waits for these at the end.
+    // Start the slowest rows first.
     rows.sort_by_key(|(_, row)| !row.takes_patience());
     let count = rows.len();
     let rows = Mutex::new(rows.into_iter());
@@ -66,7 +66,7 @@ fn every_crash_ends_as_it_must() {
 
 #[test]
 fn every_crash_point_is_in_the_table() {
-    // This one is of no commit: tests/cli/backup shows it.
+    // This point is not part of a commit. `tests/e2e/cli/backup.rs` covers it.
     let met: BTreeSet<&str> = TABLE.iter().flat_map(row::Row::points).chain(["backup-copied"]).collect();
     let missing: Vec<&str> =
         CrashPoint::ALL.iter().map(|point| point.name()).filter(|name| !met.contains(name)).collect();

@@ -1,10 +1,10 @@
-//! A row of the table: who dies where, what happens meanwhile, and how the transaction must have ended.
+//! One row of the crash point table: which process crashes where, what happens meanwhile, and the expected outcome.
 
 use std::fmt;
 
 use crate::harness::crash_point;
 
-/// How the transaction commits (docs/protocol.md).
+/// How the transaction commits (see `docs/internals/protocol.md`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Way {
     Local,
@@ -16,7 +16,8 @@ pub enum Way {
     Mariadb,
     /// PostgreSQL prepares.
     TwoPhase,
-    /// A coordinator alone, a queue manager to receive from, another to send to, and PostgreSQL as last resource.
+    /// A standalone coordinator, one queue manager to receive from and another to send to, and PostgreSQL as last
+    /// resource.
     StandaloneMarker,
     /// The same, and PostgreSQL prepares.
     StandaloneTwoPhase,
@@ -26,11 +27,11 @@ pub enum Way {
 pub enum Who {
     /// The application.
     Client,
-    /// The process that coordinates: the queue manager, or the coordinator alone.
+    /// The coordinating process: the queue manager or the standalone coordinator.
     Coordinator,
-    /// The queue manager that has the order, beside a coordinator alone.
+    /// With a standalone coordinator, the queue manager that holds the order.
     North,
-    /// The queue manager that gets the shipment, beside a coordinator alone.
+    /// With a standalone coordinator, the queue manager that receives the shipment.
     South,
 }
 
@@ -45,7 +46,8 @@ pub enum Scene {
     Refused,
     /// A statement fails, and the client commits all the same: the database would answer ROLLBACK (P6).
     StatementFails,
-    /// The client or the database dies while the database has flushed PREPARE or COMMIT and waits for a standby.
+    /// The client or the database is killed after the database has flushed PREPARE or COMMIT, while it waits for a
+    /// standby.
     Inside(Dies),
     /// The client gives the order up, and the order's queue allows one attempt.
     GivesUp,
@@ -59,7 +61,7 @@ pub enum Dies {
     Postgres,
 }
 
-/// Damage to the log of a process that died, before it is started again.
+/// Damage to the log of a crashed process, applied before it restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Damage {
     /// The last write, which was never synced, is there in part.
@@ -72,10 +74,10 @@ pub enum Damage {
     PowerLostLater,
 }
 
-/// An event while a process stands still at a crash point (`=stop`), before it goes on.
+/// An event that happens while a process is suspended at a crash point (`=stop`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Meanwhile {
-    /// PostgreSQL, or MariaDB in its way.
+    /// PostgreSQL or MariaDB, depending on the commit mode, crashes and restarts.
     DatabaseDies,
     /// The queue manager that has the order is killed and comes back.
     NorthDies,
@@ -85,7 +87,7 @@ pub enum Meanwhile {
     CoordinatorAway,
     /// The coordinator is killed and comes back, and the client's open transaction keeps it out of SQLite.
     CoordinatorWaits,
-    /// The coordinator has waited long enough for the client, and ends the transaction.
+    /// The coordinator times out waiting for the client and ends the transaction.
     PatienceEnds,
     /// The transaction's time runs out.
     TimeRunsOut,
@@ -93,9 +95,10 @@ pub enum Meanwhile {
     OrderExpires,
     /// An operator purges the queue of the orders.
     QueuePurged,
-    /// The sweep looks for branches that nobody leads, more than once.
+    /// The sweep for orphaned branches runs more than once.
     SweepsPass,
-    /// The coordinator dies, comes back, ends the transaction, clears the marker rows up to it, and dies before it has noted that.
+    /// The coordinator crashes, restarts, ends the transaction, clears the marker rows up to it, and crashes again
+    /// before recording that.
     RowsCleared,
     /// The next sync of the log fails; the process ends by itself.
     SyncFails,
@@ -111,7 +114,8 @@ pub enum Meanwhile {
 pub enum Ends {
     Committed,
     RolledBack,
-    /// Committed but for the database's branch, which somebody else has ended: it is reported, if the client was told already.
+    /// Committed, except for the database's branch, which was ended externally. It is reported as heuristic if the
+    /// client already had its outcome.
     Heuristic,
     /// The order is a dead letter, and nothing else has happened.
     DeadLetter,
@@ -123,16 +127,16 @@ pub struct Row {
     pub numbers: &'static str,
     pub way: Way,
     pub scene: Scene,
-    /// Each process that comes to a crash point, and that point. Those that die there are started again, except the client.
+    /// Each process that reaches a crash point, with that point. Crashed processes are restarted, except the client.
     pub crashes: &'static [(Who, &'static str)],
-    /// Crash points at which the coordinator dies again, one start after the other.
+    /// Crash points at which the coordinator crashes again, on successive restarts.
     pub again: &'static [&'static str],
-    /// The event while the process stands still.
+    /// The event that happens while the process is suspended.
     pub meanwhile: Option<Meanwhile>,
-    /// The coordinator is stopped cleanly when the client has ended, and dies at this crash point on its way.
+    /// The crash point that the coordinator reaches during a graceful shutdown after the client has finished.
     pub at_stop: Option<&'static str>,
     pub damage: Option<Damage>,
-    /// The dead processes stay away until others have worked for a while.
+    /// Whether crashed processes stay down while other work continues for a while.
     pub long_away: bool,
     pub ends: Ends,
 }
@@ -173,7 +177,7 @@ impl Row {
         matches!(self.damage, Some(Damage::PowerLost | Damage::PowerLostLater))
     }
 
-    /// Whether the coordinator has to lose its patience with a silent client, which takes half a minute.
+    /// Whether the coordinator must time out on a silent client, which takes half a minute.
     pub fn takes_patience(&self) -> bool {
         matches!(self.meanwhile, Some(Meanwhile::PatienceEnds | Meanwhile::RowsCleared))
     }

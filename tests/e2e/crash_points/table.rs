@@ -1,4 +1,4 @@
-//! The rows. Their numbers are those of the tables in docs/crash-points.md.
+//! The rows to test. Their numbers refer to the tables in `docs/internals/crash-points.md`.
 
 use crate::crash_points::row::Damage::{Flip, PowerLost, PowerLostLater, TornEnd};
 use crate::crash_points::row::Dies;
@@ -135,7 +135,7 @@ pub const TABLE: &[Row] = &[
     Row::new("M9", Mariadb, &[(Client, "client-decided=stop")], Committed).while_stopped(DatabaseDies),
     Row::new("M10", Mariadb, &[(Coordinator, "proposing/conclude")], Committed),
     Row::new("M12", Mariadb, &[], RolledBack).with(StatementFails),
-    // A coordinator alone, and two queue managers that prepare.
+    // A standalone coordinator, and two queue managers that prepare.
     Row::new("2", StandaloneTwoPhase, &[(Client, "client-worked")], RolledBack),
     Row::new("15", StandaloneTwoPhase, &[(Coordinator, "asking/prepare")], RolledBack),
     Row::new("15", StandaloneTwoPhase, &[(Coordinator, "asked/prepare")], RolledBack),
@@ -161,7 +161,7 @@ pub const TABLE: &[Row] = &[
     Row::new("5", StandaloneTwoPhase, &[(North, "log-written/prepare")], RolledBack),
     Row::new("7", StandaloneTwoPhase, &[(North, "log-written/prepare=stop")], RolledBack).while_stopped(SyncFails),
     Row::new("8, 10", StandaloneTwoPhase, &[(South, "log-synced/prepare")], RolledBack),
-    // The vote has arrived, so the death of the queue manager changes nothing.
+    // The vote has arrived, so the queue manager's crash changes nothing.
     Row::new("10", StandaloneTwoPhase, &[(Coordinator, "asked/prepare#2=stop")], Committed).while_stopped(NorthDies),
     Row::new("24", StandaloneTwoPhase, &[(North, "proposing/commit-prepared")], Committed),
     Row::new("25", StandaloneTwoPhase, &[(South, "log-written/commit-prepared")], Committed),
@@ -190,6 +190,6 @@ pub const ELSEWHERE: &[(&str, &str, &str)] = &[
 
 /// Crash points that real processes cannot be brought to, and why.
 pub const SIMULATED: &[(&str, &str)] = &[
-    ("26", "a mistake: the mutants make it, and no program that ships can"),
-    ("46", "one member has nobody to lead after it; the simulation and the model end leaderships at each step"),
+    ("26", "an implementation bug: the mutants inject it, and no shipped binary can reach it"),
+    ("46", "a single member has no successor as leader; the simulation and the model end leaderships at each step"),
 ];

@@ -1,4 +1,4 @@
-//! One row, from its beginning to what is found.
+//! Runs one row of the table and checks its outcome.
 
 use handfast_temp_postgres::{Options, PostgresServer};
 use rustix::process::Signal;
@@ -55,7 +55,7 @@ pub fn try_row(number: usize, row: &Row, shared: &PostgresServer) -> Ends {
     judge(row, told, world.found(postgres.server()))
 }
 
-/// Waits until each server of the row has died at its crash point, and starts it again.
+/// Waits until each server of the row has crashed at its crash point, and restarts it.
 fn die(world: &mut World, row: &Row, postgres: &PostgresServer) {
     for who in [Who::Coordinator, Who::North, Who::South] {
         let Some(at) = row.at(who) else { continue };
@@ -86,8 +86,8 @@ fn die(world: &mut World, row: &Row, postgres: &PostgresServer) {
     }
 }
 
-/// Starts clients until one brings somebody to the crash point. The first may fail: the coordinator notices that a queue manager
-/// was away only when it asks it for something, and then rolls back.
+/// Starts clients until one drives a process to its crash point. The first may fail, because the coordinator notices a
+/// queue manager's restart only on its next request, and then rolls back.
 fn start_client(world: &mut World, row: &Row) -> Running {
     let seconds = if row.meanwhile == Some(Meanwhile::TimeRunsOut) { SHORT_SECONDS } else { LONG_SECONDS };
     let is_manager = |(who, _): &(Who, &str)| matches!(who, Who::North | Who::South);
@@ -96,7 +96,7 @@ fn start_client(world: &mut World, row: &Row) -> Running {
         if !row.crashes.iter().any(is_manager) {
             return client;
         }
-        // The client may hear of a death before the dying process is gone. So look at the log, too.
+        // The client may see the crash before the process has exited, so check the log too.
         let has_come = |world: &mut World| {
             world.victims(row).any(|(server, _)| server.has_ended() || server.log().contains("crash point"))
         };
@@ -107,7 +107,7 @@ fn start_client(world: &mut World, row: &Row) -> Running {
         let told = client::told(client, row);
         assert!(
             matches!(told, Some(Told::RolledBack | Told::Failed)),
-            "{row}: nobody died, and the client was told {told:?}"
+            "{row}: no process crashed, and the client was told {told:?}"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! The servers and the database of one row.
+//! The test fixture of one row: its servers and its database.
 
 use handfast_temp_mariadb::MariadbServer;
 use handfast_temp_postgres::PostgresServer;
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::crash_points::row::{Meanwhile, Row, Scene, Way, Who};
 use crate::harness::{Server, handfast, handfast_coordinator, until};
 
-/// Room for a server that takes messages.
+/// Enough space for a server to accept messages.
 const DISK_BYTES: u64 = 2 << 30;
 
 pub struct World {

@@ -1,5 +1,5 @@
-//! A thread that crashes a database for `--crash-database`. The command makes a file, and waits until the thread has crashed the
-//! database and removed the file.
+//! A thread that crashes a database for `--crash-database`. The command creates a file and waits until the thread has
+//! crashed the database and removed the file.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! `handfast crash-test`, as a user runs it: it kills processes under load, hundreds of times, and finds mistakes that are made
-//! on purpose.
+//! `handfast crash-test` as a user runs it. It must pass under hundreds of kills, and must detect deliberately injected
+//! faults.
 //!
-//! `HANDFAST_KILLS` (default 60) is how often somebody is killed in each of the four runs, `HANDFAST_SEED` (default 1) chooses whom.
+//! `HANDFAST_KILLS` (default 60) sets the number of kills per run, and `HANDFAST_SEED` (default 1) selects the victims.
 
 mod accomplice;
 
@@ -69,7 +69,7 @@ fn all_is_well(args: &[&str]) {
     let killed = |who: &str| report["kills"][who].as_u64().unwrap();
     assert!(killed("server") + killed("trigger") + killed("database") >= kills.parse().unwrap());
     assert!(report["recovered"]["in_doubt"].as_u64().unwrap() > 0, "some kills leave something in doubt");
-    assert!(report["dead_letters"].as_u64().unwrap() > 0, "some orders are made to die");
+    assert!(report["dead_letters"].as_u64().unwrap() > 0, "some orders are dead-lettered on purpose");
     let mut left: Vec<_> =
         std::fs::read_dir(dir.path().join("report")).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     left.sort();
@@ -168,7 +168,7 @@ fn a_server_that_does_not_start_again_is_found() {
     assert!(page.contains("the server does not start"));
 }
 
-/// A table of the user's own, which refuses three of his rows.
+/// A user's table, whose constraint rejects three of the rows.
 const SALE: &str = "create table sale (id integer primary key, amount text check (amount <> '13'))";
 
 /// The user's own trigger and rows.

@@ -1,4 +1,4 @@
-//! A queue that fills for a long time before anybody receives from it.
+//! A large backlog: a queue that fills for a long time before it is consumed.
 
 use std::time::{Duration, Instant};
 
@@ -23,8 +23,8 @@ pub const BATCH: usize = 500;
 
 struct Backlog {
     messages: usize,
-    /// The number of times that each rate is measured. A server with an empty queue takes turns with this one, so that both have
-    /// the machine in the same mood.
+    /// How often each rate is measured. Measurements alternate with a server whose queue is empty, so that both see the
+    /// same load on the host.
     turns: u32,
     /// The duration of each measurement.
     span: Duration,
@@ -100,7 +100,7 @@ async fn run(backlog: Backlog) {
     let peak = memory(&server).1;
     println!(
         "{:<24} {a_second:>8.0} a second, in batches; {} MiB at most",
-        format!("{} laid in", backlog.messages),
+        format!("{} enqueued", backlog.messages),
         peak / MIB
     );
     let beside = Server::start();

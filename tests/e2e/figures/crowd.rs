@@ -1,4 +1,4 @@
-//! Many queues, many connections, many who wait.
+//! Scale: many queues, connections and waiting receives.
 
 use std::time::{Duration, Instant};
 

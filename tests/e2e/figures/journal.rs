@@ -1,4 +1,4 @@
-//! A journal that more messages go through than it may keep.
+//! A journal that receives more messages than its quota can hold.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

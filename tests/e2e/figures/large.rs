@@ -1,4 +1,4 @@
-//! The largest messages there are, many at once.
+//! Many concurrent messages of the maximum size.
 
 use std::time::Instant;
 
@@ -9,7 +9,7 @@ use handfast_protocol::limits::BODY_BYTES_MAX;
 use super::{MIB, in_parallel, memory};
 use crate::harness::{Server, handfast};
 
-/// The bound of the server's memory. It does not depend on the number of messages under way.
+/// The server's memory limit, independent of the number of messages in flight.
 const MEMORY_MAX: u64 = 300 * MIB;
 
 #[tokio::test]

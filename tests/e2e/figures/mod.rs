@@ -1,8 +1,10 @@
-//! Heavy loads, and the memory, disk and time that they cost: crowds of queues, connections and waiting receives, a long backlog,
-//! large bodies. CI runs small loads. The figures of docs/performance.md come from the ignored tests, run one at a time:
+//! Measures memory, disk and time under heavy load: many queues, connections and waiting receives, a long backlog, and
+//! large bodies.
+//!
+//! CI runs small loads. The figures in `docs/concepts/performance.md` come from the ignored tests, run one at a time:
 //!
 //! ```sh
-//! cargo test --profile ci --test figures -- --ignored --nocapture crowd
+//! cargo test --profile ci --test e2e -- --ignored --nocapture figures::crowd
 //! ```
 
 #![cfg(target_os = "linux")]

@@ -1,5 +1,6 @@
-//! A real server on a directory of its own, and the real command line against it. Dropping a [`Server`] or a [`Running`] ends its
-//! process.
+//! The test harness: runs real servers in temporary directories, and real CLI commands against them.
+//!
+//! Dropping a [`Server`] or a [`Running`] kills its process.
 
 pub mod session;
 
@@ -17,13 +18,14 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// Longer than anything takes on a machine that does much else.
+/// The timeout of a wait, generous enough for a busy host.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Longer than any command takes.
 const HANGS_AFTER: Duration = Duration::from_secs(900);
 
-/// Kills the process if it hangs, so that its test fails and the others need not wait. Dropping the answer calls this off.
+/// Kills the process if it hangs, so that its test fails without blocking the others. Dropping the returned sender
+/// cancels the watchdog.
 fn watch(process: &Child) -> mpsc::Sender<()> {
     let pid = Pid::from_child(process);
     let (watch, dropped) = mpsc::channel();
@@ -36,12 +38,12 @@ fn watch(process: &Child) -> mpsc::Sender<()> {
     watch
 }
 
-/// The program, with an environment of its own.
+/// The `handfast` binary, with the caller's Handfast variables removed.
 pub fn handfast(args: &[&str]) -> Command {
     program(env!("CARGO_BIN_EXE_handfast"), args)
 }
 
-/// The program that is a coordinator alone.
+/// The `handfast-coordinator` binary.
 pub fn handfast_coordinator(args: &[&str]) -> Command {
     program(env!("CARGO_BIN_EXE_handfast-coordinator"), args)
 }
@@ -61,7 +63,7 @@ fn program(path: &str, args: &[&str]) -> Command {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Run {
     pub code: Option<i32>,
-    /// The signal that it died of.
+    /// The signal that terminated the process.
     pub signal: Option<i32>,
     pub stdout: Vec<u8>,
     pub stderr: String,
@@ -167,7 +169,7 @@ impl Server {
         self.process.id()
     }
 
-    /// SIGKILL; it stays away until [`Self::start_again`].
+    /// Sends SIGKILL. The server stays down until [`Self::start_again`].
     pub fn kill(&mut self) {
         self.process.kill().expect("it is our child");
         self.process.wait().expect("it was killed");
@@ -196,7 +198,7 @@ impl Server {
         self.wait_for_crash(at);
     }
 
-    /// Starts it, which must fail. Returns what it logs.
+    /// Starts the server and expects it to fail. Returns its log output.
     pub fn start_in_vain(&mut self) -> String {
         let before = self.log().len();
         self.process = spawn(self.program, None, &self.directory, &self.address);
@@ -282,7 +284,7 @@ impl Drop for Server {
     }
 }
 
-/// A port that nobody listens on, below those that the system gives to clients: nobody takes it while its server is down.
+/// Returns an unused port below the ephemeral range, so that no client takes it while its server is down.
 pub fn free_port() -> u16 {
     const PORTS: u16 = 400;
     static ASKED: AtomicU16 = AtomicU16::new(0);
@@ -327,7 +329,7 @@ fn spawn(program: Program, crash_at: Option<&str>, directory: &TempDir, listen: 
     started.expect("the program can be started")
 }
 
-/// Starts a server and waits for the line that says that it is ready.
+/// Starts a server and waits for its "listening on" line.
 fn serve(program: Program, crash_at: Option<&str>, directory: &TempDir, listen: &str) -> (Child, String) {
     let mut process = spawn(program, crash_at, directory, listen);
     let address = ready_line(&mut process);
@@ -435,8 +437,8 @@ pub fn wait(process: &mut Child) -> ExitStatus {
     status.expect("it was waited for")
 }
 
-/// Waits until `holds` is true. It pauses twice as long as each look takes: a look can be a command, and the work that it waits
-/// for needs the processor.
+/// Polls until `holds` returns true. Sleeps twice as long as each poll takes, because a poll may run a command and the
+/// awaited work needs the processor.
 #[track_caller]
 pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let since = Instant::now();
@@ -445,12 +447,12 @@ pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
         if holds() {
             return;
         }
-        assert!(since.elapsed() < PATIENCE, "in vain: {what}");
+        assert!(since.elapsed() < PATIENCE, "timed out waiting until {what}");
         std::thread::sleep((2 * look.elapsed()).max(Duration::from_millis(5)));
     }
 }
 
-/// Puts a word in the place of each value that differs from run to run, after a check of the value's form.
+/// Replaces values that differ between runs with placeholders, after checking their format.
 pub fn plain(mut value: Value) -> Value {
     smooth(&mut value);
     value
@@ -477,7 +479,7 @@ fn smooth(value: &mut Value) {
     }
 }
 
-/// An HTTP/1.1 request as simple as can be; the whole answer.
+/// Sends a minimal HTTP/1.1 request and returns the whole response.
 pub fn http_get(address: &str, path: &str) -> String {
     let mut stream = TcpStream::connect(address).expect("the server listens");
     let request = format!("GET {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n");

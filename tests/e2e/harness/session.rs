@@ -1,7 +1,7 @@
-//! A session without our client library, so that a test can stop at points where no client would. It runs over gRPC, or on a
-//! connection of its own.
+//! A raw protocol session, so that a test can stop at points where the client library would not. It runs over gRPC or
+//! over an upgraded HTTP connection.
 
-#![allow(dead_code, reason = "each test program uses its part of it")]
+#![allow(dead_code, reason = "not every test uses every method")]
 
 use std::pin::Pin;
 
@@ -91,13 +91,13 @@ impl Session {
         self.answer().await
     }
 
-    /// Sends a request, and does not take the answer.
+    /// Sends a request without reading the response.
     pub async fn leave(&mut self, ask: Ask) {
         self.frames.send(frame(self.next_id, ask)).await.expect("the stream is held");
         self.next_id += 1;
     }
 
-    /// The next answer that comes.
+    /// Reads the next response.
     pub async fn answer(&mut self) -> Answer {
         let message = self.answers.next().await.expect("it is answered");
         let frame = message.frames.into_iter().next().expect("a message has frames");

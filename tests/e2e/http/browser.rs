@@ -1,4 +1,4 @@
-//! The web console in Debian's Chromium, with data as a shop has it, and a database that is down.
+//! The web console in Debian's Chromium, with realistic shop data and a database that is down.
 
 use std::process::Command;
 use std::time::Duration;
@@ -23,7 +23,7 @@ const QUEUES: [(&str, u32, &str); 6] = [
     ("shipments", 57, r#"{"order": 6998, "parcel": "JD0146", "weight": 2.4}"#),
 ];
 
-/// Messages that died: their queue, their number, and the error of the consumer.
+/// The messages to dead-letter: source queue, count, and the consumer's error.
 const DEAD: [(&str, u32, &str); 3] = [
     ("orders", 9, "customer 4711 does not exist"),
     ("payments", 4, "the bank refused the IBAN DE02120300000000202051"),
@@ -63,10 +63,10 @@ async fn nightly_people_can_use_the_console_in_a_browser() {
     postgres.kill();
     drop(session);
     until("it is in doubt", || {
-        ask(&server, &format!("GET /transaction?id={doubt}"), "").body.contains("does not answer")
+        ask(&server, &format!("GET /transaction?id={doubt}"), "").body.contains("is not responding")
     });
 
-    // It is news after a minute.
+    // An in-doubt transaction raises an alert after a minute.
     tokio::time::sleep(Duration::from_secs(60)).await;
     until("the first page tells it", || ask(&server, "GET /", "").body.contains("A transaction has been in doubt"));
     // Nothing is built inside the checkout.

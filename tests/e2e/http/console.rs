@@ -1,11 +1,11 @@
-//! The web console without a browser: its pages, and the forms that they have.
+//! The web console's pages and forms, tested without a browser.
 
 use std::time::{Duration, Instant};
 
 use crate::harness::{Server, until};
 use crate::http::{Answer, ask, ask_with, receive};
 
-/// Sends a form as a browser does that shows a page of this origin.
+/// Submits a form as a browser would from a page of this origin.
 fn submit_from(server: &Server, origin: &str, path: &str, form: &str, cookie: &str) -> Answer {
     let headers = format!("content-type: application/x-www-form-urlencoded\r\n{origin}cookie: {cookie}\r\n");
     ask_with(server, &format!("POST {path}"), &headers, form.as_bytes())
@@ -15,7 +15,7 @@ pub fn submit(server: &Server, path: &str, form: &str) -> Answer {
     submit_from(server, &format!("origin: {}\r\n", server.url()), path, form, "")
 }
 
-/// The place to which a form has led.
+/// Returns the redirect target of a form submission.
 #[track_caller]
 fn led_to(answer: &Answer) -> &str {
     assert_eq!(answer.status, 303, "{}", answer.body);
@@ -36,7 +36,7 @@ pub fn values<'p>(page: &'p str, before: &'p str) -> impl Iterator<Item = &'p st
     page.split(before).skip(1).map(|rest| rest.split('"').next().unwrap())
 }
 
-/// Names and bodies of others are text, and never a part of the page.
+/// Untrusted names and bodies are escaped and never become markup.
 #[test]
 fn hostile_names_and_bodies_are_shown_and_harmless() {
     let server = Server::start();
@@ -122,7 +122,7 @@ fn a_server_with_users_asks_people_to_sign_in() {
     let ann = cookie_of(&submit(&server, "/sign-in", &format!("key={key}")));
     let page = ask_with(&server, "GET /", &format!("cookie: {ann}\r\n"), b"");
     assert!(page.status == 200 && page.body.contains("ann"), "{}", page.body);
-    // Programs show a key. A cookie is no way into the rest of the server.
+    // Applications authenticate with a key. The console cookie gives no access to the REST API.
     assert_eq!(ask_with(&server, "GET /v1/queues", &format!("cookie: {ann}\r\n"), b"").status, 401);
 
     let link = server.run(&["console"]);
@@ -190,17 +190,17 @@ fn nightly_a_hundred_thousand_queues_are_listed_quickly() {
 fn a_user_who_may_not_see_a_problem_is_not_told_that_all_is_well() {
     let server = Server::start();
     server.run(&["queue", "create", "orders"]).ok();
-    assert!(shown(&server, "/").contains("Nothing needs you now"));
+    assert!(shown(&server, "/").contains("No alerts"));
     server.run(&["send", "orders", "x"]).ok();
     server.run(&["queue", "purge", "orders", "--to-dead-letter"]).ok();
     let made = server.run(&["user", "add", "ann", "--output", "json"]).json();
     let header = format!("authorization: Bearer {}\r\n", made["key"].as_str().unwrap());
-    let claims = ["Nothing needs", "is ready", "no queue yet.", "No transaction", "every database", "There are none"];
+    let claims = ["No alerts", "is ready", "no queues yet", "No transaction", "every database", "are no dead letters"];
     for (path, says) in [
-        ("/", "you lack the permission: transactions, databases, remotes, disk space, dead letters"),
-        ("/queues", "none that you may see"),
+        ("/", "you lack permission: transactions, databases, remotes, disk space, dead letters"),
+        ("/queues", "that you have permission to see"),
         ("/dead-letters", "There may be others"),
-        ("/in-doubt", "may not"),
+        ("/in-doubt", "Permission denied"),
     ] {
         let page = ask_with(&server, &format!("GET {path}"), &header, b"").body;
         assert!(page.contains(says) && !claims.iter().any(|claim| page.contains(claim)), "{path}: {page}");

@@ -1,4 +1,4 @@
-//! Forms of other web pages: `handfast queue form`.
+//! Cross-origin HTML forms, as configured with `handfast queue form`.
 
 use serde_json::json;
 

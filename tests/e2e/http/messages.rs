@@ -1,4 +1,4 @@
-//! Queues, messages and transactions.
+//! The REST API's queue, message and transaction routes.
 
 use serde_json::json;
 

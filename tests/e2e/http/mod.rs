@@ -1,4 +1,4 @@
-//! The HTTP gateway as curl uses it: a real server, and requests in clear.
+//! Tests of the REST API and the web console: plaintext HTTP requests against a real server.
 
 mod browser;
 mod console;
@@ -13,7 +13,7 @@ use std::net::TcpStream;
 use crate::harness::Server;
 use serde_json::Value;
 
-/// An answer in its parts.
+/// A parsed HTTP response.
 struct Answer {
     status: u16,
     head: String,
@@ -30,7 +30,7 @@ impl Answer {
         lines.find(|(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, value)| value)
     }
 
-    /// The answer as problem JSON. Returns the code and the detail.
+    /// Parses the response as problem JSON. Returns the code and the detail.
     #[track_caller]
     fn refused(&self, status: u16) -> (String, String) {
         assert_eq!(
@@ -46,7 +46,7 @@ impl Answer {
     }
 }
 
-/// Sends a request, and leaves the connection open for its answer.
+/// Sends a request and leaves the connection open for the response.
 fn start(server: &Server, line: &str, headers: &str, body: &[u8]) -> TcpStream {
     let host = if headers.contains("host:") { String::new() } else { format!("host: {}\r\n", server.address()) };
     let length = body.len();

@@ -1,4 +1,4 @@
-//! Dead letters, status, resources, and what is in doubt.
+//! The REST API's operator routes: dead letters, status, resources and in-doubt transactions.
 
 use std::io::{BufRead, BufReader};
 

@@ -1,4 +1,4 @@
-//! The options of requests: each one is obeyed or refused, never ignored.
+//! Request options of the REST API: each is either applied or rejected, never ignored.
 
 use std::io::{Read, Write};
 
@@ -95,7 +95,7 @@ fn every_route_refuses_what_its_description_does_not_name() {
                 assert!(refusal(&line, "idempotency-key: a\r\n", "").contains("outside a transaction"), "{line}");
             }
             if operation["requestBody"].is_null() {
-                assert!(refusal(&line, "", r#"{"wait": "5s"}"#).contains("no body"), "{line}");
+                assert!(refusal(&line, "", r#"{"wait": "5s"}"#).contains("not accept a body"), "{line}");
             }
             routes += 1;
         }
@@ -111,7 +111,7 @@ fn options_that_repeat_conflict_or_have_no_effect_are_refused() {
     let (send, commit) = (|query: &str| format!("{SEND}{query}"), format!("POST /v1/transactions/{id}/commit"));
     let table = [
         (send("?after=1h&after=2h"), "", "", "repeated"),
-        (send("?after=1h&at=2027-01-01T08:00Z"), "", "", "one of them"),
+        (send("?after=1h&at=2027-01-01T08:00Z"), "", "", "mutually exclusive"),
         (send("?at=2027-01-01T08:00"), "", "", "offset"),
         (send(""), "handfast-after: 1h\r\n", "", "?after="),
         (send(""), "handfast-priority: 1\r\nhandfast-priority: 7\r\n", "", "repeated"),

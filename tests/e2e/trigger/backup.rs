@@ -1,4 +1,4 @@
-//! A server and its database are backed up while the trigger stands still, and both are restored.
+//! Backs up a server and its database while the trigger is stopped, then restores both.
 
 use rustix::process::Signal;
 use serde_json::json;

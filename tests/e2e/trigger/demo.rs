@@ -1,5 +1,7 @@
-//! `handfast demo`: the main job, killed on the way and audited at the end. It runs as for a user who has only the program: from a
-//! directory that nobody can write to, with a temporary folder of its own.
+//! `handfast demo`: the main workflow with random kills and a final audit.
+//!
+//! It runs as it would for a user who has only the binary: from a read-only directory, with its own temporary
+//! directory.
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
@@ -24,7 +26,7 @@ fn demo(temporary: &TempDir, args: &[&str]) -> Command {
     command
 }
 
-/// The cleaner of the private PostgreSQL ends a moment after the program.
+/// The temporary PostgreSQL server is cleaned up shortly after the demo exits.
 #[track_caller]
 fn wait_until_empty(temporary: &TempDir) {
     until("nothing is left in the temporary folder", || temporary.path().read_dir().unwrap().next().is_none());

@@ -1,4 +1,5 @@
-//! A trigger reports its mistakes before the first message, and waits for a server or a database that is away.
+//! A trigger reports configuration errors before it processes a message, and waits for an unavailable server or
+//! database.
 
 use rustix::process::Signal;
 
@@ -58,13 +59,13 @@ fn a_server_that_is_not_there_is_named_at_once_and_waited_for() {
     assert_eq!(run.code, Some(1));
     let lines: Vec<&str> = run.stderr.lines().collect();
     assert!(
-        lines[0].contains("cannot reach http://127.0.0.1:9") && lines[0].contains("trying again for 300ms"),
+        lines[0].contains("cannot reach http://127.0.0.1:9") && lines[0].contains("retrying for 300ms"),
         "{lines:?}"
     );
     assert!(lines[1].starts_with("error: cannot reach http://127.0.0.1:9"), "{lines:?}");
 }
 
-/// The trigger outlives its server, and a signal ends it after the message in hand.
+/// The trigger survives a server restart, and a signal stops it after the current message.
 #[test]
 fn a_server_that_goes_away_is_waited_for_and_a_signal_ends_it_cleanly() {
     let mut server = with_queues("5");
@@ -83,7 +84,8 @@ fn a_server_that_goes_away_is_waited_for_and_a_signal_ends_it_cleanly() {
     assert_eq!(server.bodies("shipments"), ["first", "second"]);
 }
 
-/// The disk of a SQLite file may go away for a while, as a database may be down. A file that was never there is a mistake.
+/// A SQLite file can be temporarily unavailable, like a database server. A file that is missing at startup is a
+/// configuration error.
 #[test]
 fn p22_a_sqlite_file_that_went_away_is_waited_for_and_costs_no_attempt() {
     let server = with_queues("2");

@@ -1,4 +1,4 @@
-//! Tells whose fault it is that a statement fails: the message's or the world's (P22).
+//! Decides whether a failed statement counts against the message or is caused by the environment (P22).
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ fn start(server: &Server, statements: &[&str]) {
     server.run_with(&["send", "orders", "--lines"], b"{\"id\":1}\n{\"id\":2}\n").ok();
 }
 
-/// The first order is the only dead letter, and died of this.
+/// Asserts that the first order is the only dead letter and has this error.
 #[track_caller]
 pub fn assert_first_died(server: &Server, run: &Run, error: &str) {
     assert_eq!(run.code, Some(0), "{}", run.stderr);
@@ -38,7 +38,7 @@ pub fn assert_first_died(server: &Server, run: &Run, error: &str) {
     assert!(why.contains(error), "{why}");
 }
 
-/// Codes that are on no list, and one that two things answer with.
+/// Covers unlisted error codes, and one code with two possible causes.
 #[test]
 fn p22_what_a_function_or_row_security_refuses_is_the_messages_fault() {
     let schema = format!(
@@ -171,7 +171,7 @@ fn p22_many_short_waits_for_locks_never_count() {
     assert_eq!(database.psql("select sum(orders) from total").unwrap(), (3 * PARTS).to_string());
 }
 
-/// PostgreSQL prepares no transaction that has told somebody something.
+/// PostgreSQL cannot prepare a transaction that has executed NOTIFY.
 #[test]
 fn p22_a_transaction_that_the_database_does_not_end_counts_from_the_second_time_on() {
     let (server, database) = with_ledger(MODES[1], SCHEMA);

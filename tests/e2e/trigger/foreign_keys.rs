@@ -1,4 +1,5 @@
-//! Foreign keys in SQLite: off as in SQLite's own program, unless the resource was added with them.
+//! Foreign keys in SQLite are off by default, as in the sqlite3 shell, unless the resource was added with
+//! `--foreign-keys`.
 
 use crate::trigger::run;
 

@@ -1,4 +1,4 @@
-//! The rows of a table are the same, in whatever form people's programs have saved the orders.
+//! Orders produce the same rows whichever file format they were saved in.
 
 use crate::harness::Server;
 use crate::trigger::{postgres, run, sqlite, summary};

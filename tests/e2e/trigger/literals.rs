@@ -1,4 +1,4 @@
-//! In an expression, a value of the message gives the same result as the literal that somebody would type there.
+//! In a SQL expression, a value from the message gives the same result as the equivalent literal.
 
 use fastrand::Rng;
 use serde_json::json;

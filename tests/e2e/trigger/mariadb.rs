@@ -1,4 +1,4 @@
-//! Triggers whose work takes too long at MariaDB: because it waits for locks, or by itself (P22).
+//! MariaDB statements that exceed the trigger's timeout, either waiting for locks or because they are slow (P22).
 
 use handfast_temp_mariadb::MariadbServer;
 use serde_json::json;

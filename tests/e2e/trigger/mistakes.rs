@@ -1,4 +1,4 @@
-//! A mistake in the trigger's file stops the trigger, and no message dies of it (P22).
+//! A statement error in the trigger file stops the trigger without dead-lettering any message (P22).
 
 use handfast_temp_mariadb::MariadbServer;
 use serde_json::{Value, json};
@@ -109,7 +109,7 @@ fn p22_a_statement_that_is_never_prepared_stops_only_a_trigger_with_two_phases()
     }
 }
 
-/// The refusals are those of mistakes, but the second message passes.
+/// The errors look like statement errors, but the second message succeeds.
 #[test]
 fn p22_a_name_or_a_null_that_comes_from_the_message_is_no_mistake() {
     let generated = "create table made (id int, other int not null generated always as (nullif(id, 1)) stored)";

@@ -1,4 +1,4 @@
-//! Triggers as their users meet them: the real program, a real server, real databases.
+//! Tests of triggers: the real binary against a real server and real databases.
 
 mod backup;
 mod demo;

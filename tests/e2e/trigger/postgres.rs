@@ -1,4 +1,4 @@
-//! Triggers with PostgreSQL, by marker and in two phases.
+//! Triggers on PostgreSQL, with a marker row and with two-phase commit.
 
 use handfast_temp_postgres::{Options, PostgresServer};
 use serde_json::json;
@@ -113,7 +113,8 @@ fn p22_a_database_that_is_away_costs_no_attempt() {
     }
 }
 
-/// The row is prepared and its commit decided, and the database lets nobody in who could tell it: that is not the end.
+/// The row is prepared and the commit is decided, but the coordinator cannot log in to complete it. The trigger must
+/// keep waiting.
 #[test]
 fn it_does_not_end_while_what_it_did_is_in_doubt() {
     let schema = "create role shop login; grant all on schema public to shop; create table booking (id int);

@@ -1,4 +1,5 @@
-//! P3: a server on a snapshot of another one's disk. The snapshot keeps the marks by which a copied directory gives itself away.
+//! P3: a server on a snapshot of another server's disk. A snapshot preserves the inode and creation time by which an
+//! ordinary copy is detected.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -11,7 +12,7 @@ use tempfile::TempDir;
 
 use crate::harness::{Running, Server, handfast, until};
 
-/// Room for the log of two servers and their reserves.
+/// Enough space for the logs and reserves of two servers.
 const DISK_BYTES: u64 = 4 << 30;
 
 /// Copies the data, and leaves marks in it that agree with the copy.

@@ -57,8 +57,8 @@ fn every_message_is_booked_and_sent_on() {
     assert_eq!(server.run(&["transaction", "list", "--output", "json"]).json(), json!([]));
 }
 
-/// P22: what a message causes itself counts, and ends as a dead letter with the reason; the others go on. A body that no
-/// statement can use is one at once.
+/// P22: a failure caused by the message counts as an attempt and ends in a dead letter with the reason, while other
+/// messages proceed. A body that no statement can use is dead-lettered immediately.
 #[test]
 fn p22_a_message_that_cannot_be_booked_is_a_dead_letter() {
     let schema = "create table booking (id integer primary key, amount integer check (amount > 0))";

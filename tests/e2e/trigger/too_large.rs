@@ -1,4 +1,4 @@
-//! A message that was taken once and is too large by now.
+//! A stored message that exceeds a body limit that was lowered later.
 
 use crate::harness::{Server, handfast};
 use crate::trigger::{dead_letters, summary, with_queues};

@@ -1,4 +1,4 @@
-//! A column's type decides about a value that is compared with it, and no message's values stop a trigger (P22).
+//! A column's type determines how a value is compared with it, and no value in a message can stop a trigger (P22).
 
 use handfast_temp_mariadb::MariadbServer;
 

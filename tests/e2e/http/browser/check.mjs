@@ -72,7 +72,7 @@ const keyboard = async () => {
   await page.waitForURL("**/dead-letters");
   await tabTo(page, "Return");
   await page.keyboard.press("Enter");
-  await page.getByRole("status").getByText("back in the queue").waitFor();
+  await page.getByRole("status").getByText("returned.").waitFor();
   assert.deepEqual(wrong, []);
   await close();
 };
@@ -86,7 +86,7 @@ const withoutScripts = async () => {
   await page.getByText("Send a message").click();
   await page.getByLabel("Body").fill("by hand");
   await page.getByRole("button", { name: "Send", exact: true }).click();
-  await page.getByText("The message is sent.").waitFor();
+  await page.getByText("Message sent.").waitFor();
   await page.getByText("by hand").first().waitFor();
   await close();
 };
