@@ -1,5 +1,5 @@
-//! The settings that [`ServeOptions`] lack. Programs write `ServeOptions` as literals, so a new field there would break
-//! them.
+//! A builder for the server settings that are not in [`ServeOptions`]. Applications construct `ServeOptions` as a
+//! literal, so adding a field there would break them.
 
 use std::path::PathBuf;
 
@@ -20,72 +20,73 @@ pub struct ServerBuilder {
     pub(super) name: Option<RemoteName>,
 }
 
-/// The administrator whom a server makes by itself if it has no user (S3). In a container no client comes from loopback.
+/// The administrator that the server creates if it has no users (S3). This is needed in a container, where no client
+/// connects from loopback.
 #[derive(Debug, Clone)]
 pub(super) struct FirstUser {
     pub name: UserName,
-    /// A file with the key. Without one, the server draws a key.
+    /// A file that contains the key. If absent, the server generates a key.
     pub key: Option<PathBuf>,
 }
 
 impl ServerBuilder {
-    /// More names by which clients may address the server (S2).
+    /// Adds host names that clients may use to address the server.
     #[must_use]
     pub fn host_names(mut self, names: impl IntoIterator<Item = HostName>) -> ServerBuilder {
         self.host_names.extend(names);
         self
     }
 
-    /// The most bytes of messages in all queues together. Beyond it, senders are refused or wait.
+    /// Limits the total size of the messages in all queues. At the limit, senders wait or are refused.
     #[must_use]
     pub fn max_stored(mut self, bytes: u64) -> ServerBuilder {
         self.max_stored = Some(bytes);
         self
     }
 
-    /// The address by which clients on other machines reach the server.
+    /// Sets the address at which clients on other hosts reach the server.
     #[must_use]
     pub fn advertise(mut self, address: PublicAddress) -> ServerBuilder {
         self.advertised = Some(address);
         self
     }
 
-    /// A certificate and its key, as PEM files, in place of those that the server makes for itself.
+    /// Uses this certificate and private key, as PEM files, instead of a certificate from the built-in CA.
     #[must_use]
     pub fn certificate(mut self, certificate: PathBuf, key: PathBuf) -> ServerBuilder {
         self.certificate = Some((certificate, key));
         self
     }
 
-    /// A PEM file with the authorities that sign the certificates of clients.
+    /// Accepts client certificates that are signed by a CA in this PEM file.
     #[must_use]
     pub fn client_authority(mut self, file: PathBuf) -> ServerBuilder {
         self.client_authority = Some(file);
         self
     }
 
-    /// One more local socket, at this path. Everybody who may open it is an administrator.
+    /// Also listens on a Unix socket at this path. Every user who can open the socket is an administrator.
     #[must_use]
     pub fn socket(mut self, path: PathBuf) -> ServerBuilder {
         self.socket = Some(path);
         self
     }
 
-    /// The administrator to add if the server has no user yet, with the key in this file.
+    /// Creates this administrator if the server has no users yet. The key is read from the file `key`, or generated.
     #[must_use]
     pub fn first_user(mut self, name: UserName, key: Option<PathBuf>) -> ServerBuilder {
         self.first_user = Some(FirstUser { name, key });
         self
     }
 
-    /// The name of this queue manager for people and for others that it delivers to.
+    /// Sets the name by which operators and remotes know this queue manager.
     #[must_use]
     pub fn name(mut self, name: RemoteName) -> ServerBuilder {
         self.name = Some(name);
         self
     }
 
-    /// Starts the server. When this returns, the server has recovered, leads, and listens.
+    /// Starts the server. When this returns, the server has recovered, is the leader, and is listening.
     pub async fn start(self, options: ServeOptions) -> Result<Server, ServeError> {
         Server::start_as(options, self).await
     }

@@ -1,5 +1,6 @@
-//! The door that every request passes. It keeps web pages out (S2), and finds out who asks (S1). Every page that somebody opens
-//! can send requests to servers on the same machine, and can point its own name to 127.0.0.1.
+//! The middleware that every HTTP and gRPC request passes. It authenticates the request (S1) and rejects cross-origin
+//! requests from browsers (S2). Any web page can send requests to servers on the browser's host, and can use DNS
+//! rebinding to point its own name at 127.0.0.1.
 
 use std::sync::Arc;
 
@@ -14,7 +15,8 @@ use handfast_wire::{NO_PAGE_HEADER, SESSION_PATH};
 use handfast_server::auth::authenticator::{Arrival, Entered, Entrance, NotEntered};
 use handfast_server::net::host_names::HostNames;
 
-/// Pages that need no key. Machines that watch a server have none, and clients fetch the authority before they have one.
+/// Paths that need no authentication. Health probes have no key, and clients fetch the CA certificate before they have
+/// one.
 const OPEN_TO_ALL: [&str; 2] = ["/health", "/ca.pem"];
 
 #[derive(Debug)]
@@ -23,7 +25,7 @@ pub struct Gate {
     pub entrance: Entrance,
 }
 
-/// Lets a request pass together with its user, or answers it.
+/// Attaches the authenticated principal to the request and passes it on, or rejects it.
 pub async fn guard(State(gate): State<Arc<Gate>>, mut request: Request, next: Next) -> Response {
     let (is_for_programs, is_for_people) =
         (handfast_http::has(request.uri().path()), handfast_console::has(request.uri().path()));
@@ -36,7 +38,7 @@ pub async fn guard(State(gate): State<Arc<Gate>>, mut request: Request, next: Ne
         if refused == Refused::Origin
             && let Some(page) = handfast_http::ForeignPage::of(&request)
         {
-            // The queue may take the form of this page. Without a user, the request can do nothing else.
+            // The queue may accept web forms from this origin. The request has no principal, so it can do nothing else.
             request.extensions_mut().insert(page);
             return next.run(request).await;
         }
@@ -55,7 +57,7 @@ pub async fn guard(State(gate): State<Arc<Gate>>, mut request: Request, next: Ne
 type AdmitBy = fn(&Entrance, &Arrival, &HeaderMap) -> Result<Entered, NotEntered>;
 
 fn admit(entrance: &Entrance, admit_by: AdmitBy, request: &Request) -> Result<Entered, NotEntered> {
-    // Every connection puts it there.
+    // The listener adds this extension to every request.
     let arrival = request.extensions().get::<Arrival>().ok_or(NotEntered::Nameless)?;
     let entered = admit_by(entrance, arrival, request.headers())?;
     if let Some(stranger) = &arrival.stranger {
@@ -64,9 +66,9 @@ fn admit(entrance: &Entrance, admit_by: AdmitBy, request: &Request) -> Result<En
     Ok(entered)
 }
 
-/// Judges a request by its head.
+/// Checks the host, origin and content type of a request.
 fn judge(names: &HostNames, uri: &Uri, headers: &HeaderMap) -> Result<(), Refused> {
-    // No page can ask for the upgrade that a session begins with, and none can send this header.
+    // A web page can neither request the session upgrade nor send this header.
     if uri.path() == SESSION_PATH || headers.contains_key(NO_PAGE_HEADER) {
         return Ok(());
     }
@@ -83,25 +85,27 @@ fn judge(names: &HostNames, uri: &Uri, headers: &HeaderMap) -> Result<(), Refuse
     Ok(())
 }
 
-/// Every host that the request names: HTTP/2 has it in the URI, HTTP/1 in a header. Browsers always name one, old tools may not.
+/// Returns every host that the request names: in the URI for HTTP/2, and in the `Host` header for HTTP/1. Browsers
+/// always send one, but old tools may not.
 fn hosts(uri: &Uri, headers: &HeaderMap) -> Result<Vec<Authority>, Refused> {
     let in_headers = headers.get_all(header::HOST).iter().map(|host| Authority::try_from(host.as_bytes()));
     let hosts: Result<Vec<Authority>, _> = uri.authority().cloned().map(Ok).into_iter().chain(in_headers).collect();
     hosts.map_err(|_| Refused::UnreadableHost)
 }
 
-/// Whether a page comes from this server itself.
+/// Whether the origin is this server.
 fn is_own(origin: &HeaderValue, hosts: &[Authority]) -> bool {
     let origin = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
     origin.is_some_and(|(_, origin)| hosts.iter().any(|host| host.as_str().eq_ignore_ascii_case(origin)))
 }
 
-/// `/package.Service/Method`.
+/// Whether the path has the form `/package.Service/Method`.
 fn is_grpc_path(path: &str) -> bool {
     path.trim_start_matches('/').split_once('/').is_some_and(|(service, _)| service.contains('.'))
 }
 
-/// `application/grpc`, alone or with what follows it, such as `+proto`. Pages cannot send it to other servers.
+/// Whether the content type is `application/grpc`, optionally with a suffix such as `+proto`. A web page cannot send
+/// this type across origins.
 fn is_grpc(kind: &HeaderValue) -> bool {
     const GRPC: &[u8] = b"application/grpc";
     let kind = kind.as_bytes();

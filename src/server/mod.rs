@@ -1,4 +1,5 @@
-//! Assembles a server from its crates: the runtime of `handfast-server`, the REST API and the web console.
+//! Runs a Handfast server in this process. [`Server`] assembles the runtime of `handfast-server`, the REST API and the
+//! web console behind one port.
 
 mod builder;
 mod middleware;

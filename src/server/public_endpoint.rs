@@ -1,4 +1,4 @@
-//! The server as clients see it from outside: its names, its certificate, and its URL.
+//! The server's public endpoint: its host names, TLS configuration and URL.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -14,12 +14,12 @@ use handfast_server::net::handshakes::Handshakes;
 use handfast_server::net::host_names::HostNames;
 use handfast_server::net::tls_error::TlsError;
 
-/// Names that each certificate of our own authority has, for clients on the server's machine.
+/// Names that every certificate from the built-in CA includes, for clients on the same host.
 const NEAR: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
 pub struct Front {
     pub names: HostNames,
-    /// For clients on other machines. Behind its `#` is the fingerprint of the server's own authority.
+    /// The URL for clients on other hosts. Its fragment is the fingerprint of the built-in CA.
     pub url: String,
     pub tls: Option<Protection>,
 }
@@ -27,14 +27,14 @@ pub struct Front {
 pub struct Protection {
     pub certificates: Arc<Certificates>,
     pub handshakes: Arc<Handshakes>,
-    /// The certificate of the server's own authority as PEM, for clients that have a list of authorities.
+    /// The built-in CA's certificate as PEM, for clients that use a trust store.
     pub authority: Option<Arc<str>>,
     pin: Option<Fingerprint>,
 }
 
 impl Front {
-    /// An address beyond loopback speaks TLS from its first start (S4). One of loopback speaks it beside plain HTTP if the server
-    /// has a certificate, or is to check those of clients.
+    /// A non-loopback address always requires TLS (S4). A loopback address accepts TLS in addition to plain HTTP if the
+    /// server has a certificate or verifies client certificates.
     pub fn open(data: &Path, address: SocketAddr, door: Door, settings: &ServerBuilder) -> Result<Front, TlsError> {
         let advertised = settings.advertised.as_ref();
         let mut names = HostNames::of_machine(settings.host_names.clone());
@@ -51,7 +51,7 @@ impl Front {
         let tls = if speaks_tls { Some(protect(data, &usual, address.ip(), &names, settings)?) } else { None };
         let in_certificate = tls.as_ref().map(|tls| tls.certificates.names()).unwrap_or_default();
         names.add(in_certificate.iter().map(String::as_str));
-        // A certificate from elsewhere says how the server is called.
+        // A certificate supplied by the operator determines the server's name.
         let foreign = in_certificate.into_iter().find(|name| !name.starts_with('*'));
         let host = foreign.filter(|_| advertised.is_none() && settings.certificate.is_some()).unwrap_or(usual);
         let host = if host.parse::<std::net::Ipv6Addr>().is_ok() { format!("[{host}]") } else { host };
@@ -59,7 +59,7 @@ impl Front {
         let url = match (door, &tls) {
             (Door::Network, Some(Protection { pin: Some(pin), .. })) => format!("https://{host}:{port}#{pin}"),
             (Door::Network, _) => format!("https://{host}:{port}"),
-            // A proxy with a certificate of its own stands before this server.
+            // The server is behind a proxy that terminates TLS.
             (Door::Own | Door::Loopback, _) if advertised.is_some() => format!("https://{host}:{port}"),
             (Door::Own | Door::Loopback, _) => format!("http://{address}"),
         };

@@ -1,4 +1,5 @@
-//! One port for everything (D11): sessions, gRPC, queues over HTTP, `/health`, `/metrics` and `/ca.pem`.
+//! The routes of the server's single port (D11): sessions, gRPC, the REST API, the console, `/health`, `/metrics` and
+//! `/ca.pem`.
 
 use std::sync::Arc;
 
@@ -26,8 +27,8 @@ use handfast_server::rpc::unary::Service;
 use handfast_server::rpc::upgrade::upgrade;
 use handfast_server::runtime::role::Role;
 
-/// The answers of the port. `authority`: the certificate that signs the server's own, if the server has such an authority.
-/// `body_bytes_max`: the largest body of a message.
+/// Builds the routers. `authority` is the certificate of the built-in CA, if the server uses it. `body_bytes_max`
+/// limits the size of a message body.
 pub fn pages(role: Role, service: Service, gate: Gate, authority: Option<Arc<str>>, body_bytes_max: usize) -> Routers {
     let sessions = service.sessions.clone();
     let accounts = Arc::clone(&service.sessions.resources.accounts);
@@ -38,13 +39,13 @@ pub fn pages(role: Role, service: Service, gate: Gate, authority: Option<Arc<str
             let participant = Participant::new(accounts.core.clone(), manager_id);
             Routes::new(grpc).add_service(ResourceManagerServer::new(participant))
         }
-        // A coordinator alone takes part in no other coordinator's transactions.
+        // A standalone coordinator is never a participant in another coordinator's transactions.
         Role::Coordinator => Routes::new(grpc),
     };
     let grpc = grpc_tools::add_to(grpc, accounts.core.clone());
     let pages = Router::new().route("/health", get(health)).route("/metrics", get(scrape)).with_state((accounts, role));
     let authority = Router::new().route("/ca.pem", get(show_authority)).with_state(authority);
-    // A nested router does not get its own root with a slash behind it.
+    // A nested router does not match its root path with a trailing slash.
     let queues = Router::new()
         .nest(handfast_http::ROOT, handfast_http::routes(sessions.clone(), body_bytes_max))
         .route(&format!("{}/", handfast_http::ROOT), any(handfast_http::no_such_path));
@@ -56,7 +57,7 @@ pub fn pages(role: Role, service: Service, gate: Gate, authority: Option<Arc<str
     Routers { served, plain: Router::new().fallback(speaks_tls) }
 }
 
-/// The certificate for clients that have a list of authorities, and no pins.
+/// Serves the built-in CA's certificate, for clients that use a trust store instead of a pinned fingerprint.
 async fn show_authority(State(authority): State<Option<Arc<str>>>) -> Response {
     match authority {
         Some(authority) => {
@@ -66,7 +67,7 @@ async fn show_authority(State(authority): State<Option<Arc<str>>>) -> Response {
     }
 }
 
-/// Answers requests for paths that this server does not have.
+/// Responds to requests for unknown paths.
 async fn nothing_here(headers: HeaderMap) -> Response {
     let kind = headers.get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
     if kind.is_some_and(|kind| kind.starts_with("application/grpc")) {

@@ -1,8 +1,9 @@
-//! Starting and stopping a queue manager, or a coordinator alone.
+//! Starts and stops a queue manager or a standalone coordinator.
 //!
-//! Start: directory (lock, identity) -> log (recovery) -> store -> core thread -> replica (replays what the store lacks) ->
-//! leadership (a new epoch) -> listen. Stop: no new connections -> open requests answered or closed -> store flushed ->
-//! replica and log shut down -> core thread ends.
+//! Startup locks the data directory, recovers the log, opens the store, and starts the core thread and the replica,
+//! which replays the entries that the store lacks. The server accepts connections once it has begun a new epoch as
+//! leader. Shutdown stops accepting connections, completes or closes open requests, flushes the store, and then stops
+//! the replica, the log and the core thread.
 
 use std::net::SocketAddr;
 use std::num::NonZero;
@@ -58,19 +59,20 @@ use handfast_store_rocksdb::{Flusher, OpenError as StoreOpenError, RocksStore};
 pub struct ServeOptions {
     pub role: Role,
     pub data: PathBuf,
-    /// An address beyond loopback speaks TLS, and lets nobody in until there is a user (S3, S4). Port 0: any.
+    /// The address to listen on; port 0 selects a free port. A non-loopback address requires TLS, and refuses all
+    /// clients until a user exists.
     pub listen: SocketAddr,
-    /// The largest body of a message, in bytes.
+    /// The maximum size of a message body, in bytes.
     pub max_body: usize,
-    /// Free disk space, in bytes, below which nothing new is taken (P18).
+    /// The free disk space, in bytes, below which new messages are refused.
     pub reserve: u64,
 }
 
-/// The reason for which a server did not start, or had to end.
+/// Why a server failed to start, or had to stop.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServeError {
-    /// No server ends so any more: it may listen on every address.
+    /// No longer returned: a server may listen on any address.
     #[error("{0} is not a loopback address")]
     NotLoopback(SocketAddr),
     #[error(transparent)]
@@ -118,20 +120,20 @@ pub struct Server {
     sessions: Arc<Sessions>,
     url: String,
     entrance: Entrance,
-    /// The key that the server has drawn for its first user.
+    /// The key that the server generated for its first user.
     first_key: Option<String>,
     stopping: watch::Sender<bool>,
-    /// Held until everything has ended.
+    /// Keeps the data directory locked until everything else is dropped.
     _directory: DataDirectory,
 }
 
 impl Server {
-    /// Starts the server. When this returns, the server has recovered, leads, and listens.
+    /// Starts the server. When this returns, the server has recovered, is the leader, and is listening.
     pub async fn start(options: ServeOptions) -> Result<Server, ServeError> {
         Server::builder().start(options).await
     }
 
-    /// Starts a server with settings that [`ServeOptions`] lack.
+    /// Returns a builder for the settings that are not in [`ServeOptions`].
     pub fn builder() -> ServerBuilder {
         ServerBuilder::default()
     }
@@ -204,7 +206,7 @@ impl Server {
         Ok(server)
     }
 
-    /// Makes an administrator if there is no user yet, and returns the key if the server has drawn it.
+    /// Creates an administrator if there are no users yet. Returns the key if the server generated it.
     async fn add_first_user(&self, first: Option<FirstUser>) -> Result<Option<String>, ServeError> {
         let Some(FirstUser { name, key: file }) = first.filter(|_| !self.entrance.has_users()) else { return Ok(None) };
         let failed = |reason: String| ServeError::FirstUser { name: name.clone(), reason };
@@ -218,7 +220,7 @@ impl Server {
         match self.core.ask(Request::Access(add)).await {
             Ok(Ok(_)) => Ok(Some(key).filter(|_| file.is_none())),
             Ok(Err(refusal)) => {
-                // The server is useful without, and its administrator can add keys.
+                // The server can run without this user, and the local administrator can still add keys.
                 tracing::warn!(%refusal, "there is no key for the first user");
                 Ok(None)
             }
@@ -226,9 +228,9 @@ impl Server {
         }
     }
 
-    /// Accepts connections. Clients that connected before wait in the socket's backlog, so none is told that the server is only
-    /// starting. On a machine with few processors, sessions run on the core's own thread, so that a message wakes no other thread
-    /// than the log's. With more processors they have threads of their own.
+    /// Starts to accept connections. Clients that connected earlier wait in the socket's backlog, so none is refused
+    /// during startup. On a host with few processors, sessions run on the core thread, so that a message wakes only the
+    /// log's thread. With more processors, sessions run on other threads.
     fn listen(&mut self, listening: impl Future<Output = ServeError> + Send + 'static) {
         if available_parallelism().map_or(1, NonZero::get) > SHARED_CORE_PROCESSORS_MAX {
             self.tasks.spawn(listening);
@@ -238,8 +240,8 @@ impl Server {
         }
     }
 
-    /// A client in this process, which needs no network. To be called inside a tokio runtime. The session runs there,
-    /// and ends with the server.
+    /// Connects a client in this process, without using the network. Must be called inside a tokio runtime. The session
+    /// runs on that runtime and ends when the server stops.
     pub async fn client(&self) -> Result<Handfast, RequestError> {
         let own = OwnProcess(Arc::downgrade(&self.sessions));
         Handfast::in_process(Arc::new(own), &format!("http://{}", self.address)).await
@@ -250,22 +252,23 @@ impl Server {
         self.address
     }
 
-    /// The URL for clients on other machines. Behind its `#` is the fingerprint of the server's own authority.
+    /// The URL for clients on other hosts. Its fragment is the fingerprint of the built-in CA.
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// Whether anybody could enter with a key or a certificate.
+    /// Whether a user has ever been added, so that clients can authenticate with a key or a certificate.
     pub fn has_users(&self) -> bool {
         self.entrance.has_users()
     }
 
-    /// The key of the first user, if this start has made both. Nobody can learn it later.
+    /// Takes the key of the first user, if this start created the user and generated the key. The key cannot be
+    /// retrieved later.
     pub fn take_first_key(&mut self) -> Option<String> {
         self.first_key.take()
     }
 
-    /// The first epoch of this process begins right after the replica leads.
+    /// Waits for this process's first epoch, which begins right after the replica becomes the leader.
     async fn await_epoch(&mut self) -> Result<(), ServeError> {
         while !self.core.is_leading().await.map_err(|_| ServeError::Ended("the core"))? {
             tokio::select! {
@@ -288,8 +291,8 @@ impl Server {
         }
     }
 
-    /// Runs until `stop` resolves, then stops cleanly. If a part of the server fails before that, returns its error
-    /// (D12).
+    /// Runs until `stop` resolves, then shuts down cleanly. If a component of the server fails first, returns its
+    /// error.
     pub async fn run(mut self, stop: impl Future<Output = ()>) -> Result<(), ServeError> {
         tokio::select! {
             () = stop => {}
@@ -320,8 +323,7 @@ impl Server {
             Ok(Err(_)) | Err(_) => return Err(ServeError::Ended("the core")),
         }
         drop(self.sessions);
-        // Sessions that are ending still hold the store. Wait for them, so that the next server on this directory finds
-        // it closed.
+        // Closing sessions still hold the store. Wait for them, so that the next server on this directory can open it.
         let closed = async {
             while !self.flusher.is_last() {
                 tokio::time::sleep(EPOCH_LOOK).await;
@@ -332,7 +334,7 @@ impl Server {
     }
 }
 
-/// The machine and its replica at work.
+/// The running core thread and replica.
 struct Started {
     core: Core,
     thread: JoinHandle<()>,
@@ -342,7 +344,7 @@ struct Started {
     applied: Applied,
 }
 
-/// Recovers the log and the store, and starts the machine over them.
+/// Recovers the log and the store, and starts the core thread and the replica.
 async fn start_machine(
     directory: &DataDirectory,
     sizes: Sizes,
@@ -368,7 +370,7 @@ async fn start_machine(
     Ok(Started { core, thread, core_ended, replica, flusher, applied })
 }
 
-/// If the core thread has failed, its error is the cause of the others. Report that one (D12).
+/// Returns the core thread's error if it has failed, because that is the root cause (D12). Otherwise returns `seen`.
 async fn reason(core_ended: &mut oneshot::Receiver<Result<(), Fatal>>, seen: ServeError) -> ServeError {
     match tokio::time::timeout(CORE_ENDED_WITHIN, core_ended).await {
         Ok(Ok(Err(fatal))) => fatal.into(),
@@ -376,7 +378,7 @@ async fn reason(core_ended: &mut oneshot::Receiver<Result<(), Fatal>>, seen: Ser
     }
 }
 
-/// The reason for which a task ended. No task ends while the server is well.
+/// Returns the error with which a task ended. No task ends while the server is healthy.
 fn failure(ended: Result<ServeError, tokio::task::JoinError>) -> ServeError {
     match ended {
         Ok(error) => error,
@@ -384,7 +386,7 @@ fn failure(ended: Result<ServeError, tokio::task::JoinError>) -> ServeError {
     }
 }
 
-/// `quota`: the most bytes of messages in all queues together.
+/// `quota`: the limit on the total size of the messages in all queues.
 fn sizes(options: &ServeOptions, quota: Option<u64>) -> Sizes {
     let (body_bytes_max, reserve_bytes) = (options.max_body, options.reserve);
     let stored_bytes_max = quota.unwrap_or(u64::MAX);
@@ -398,7 +400,7 @@ fn open_log(directory: &DataDirectory, times: Arc<Times>) -> Result<LogWriter, S
     Ok(LogWriter::start(Log::open(disk, LogOptions { salt, ..LogOptions::default() })?))
 }
 
-/// The other ends of [`Effects`].
+/// The receivers of the channels in [`Effects`].
 struct Wanted {
     proposals: mpsc::Receiver<Bytes>,
     calls: mpsc::Receiver<Call>,
@@ -456,7 +458,7 @@ fn spawn_effects(
     });
 }
 
-/// Starts the tasks that tell the core thread of leadership and disk space.
+/// Starts the tasks that report leadership changes and disk space to the core thread.
 fn spawn_watches(
     tasks: &mut JoinSet<ServeError>,
     core: &Core,

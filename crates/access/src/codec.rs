@@ -1,6 +1,7 @@
-//! The stored forms of commands and records. The only place in this crate that names bincode.
+//! The stored format of commands and records. No other module in this crate uses bincode.
 //!
-//! Each is a version byte and then a private record. The order of fields and variants is the format, so it never changes.
+//! Each value is a version byte followed by a private record. The order of fields and variants is part of the format
+//! and must never change.
 
 use bytes::Bytes;
 use handfast_protocol::{CoordinatorId, Rights, Timestamp, UserId, UserName};
@@ -13,7 +14,7 @@ use crate::record::{Key, KeyHash, Kind, Line, Member, NewKey, On};
 
 const VERSION: u8 = 1;
 
-/// More than any record has, and few enough that a wrong length takes no memory.
+/// Larger than any record, and small enough that a corrupt length cannot cause a large allocation.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
 /// A command or a record that this version cannot read: corruption, or a newer format.
@@ -188,7 +189,7 @@ pub(crate) fn decode_line(bytes: &[u8]) -> Result<Line, Unreadable> {
     Ok(Line { rights: Rights(rights), owns })
 }
 
-/// A single number: the next id, or the user of a certificate or of a coordinator.
+/// Encodes a single user id: the next free id, or the user of a certificate or a coordinator.
 pub(crate) fn encode_id(id: UserId) -> Bytes {
     write(&id.0)
 }

@@ -1,10 +1,10 @@
-//! The commands of the log that change users and rights, and the results of applying them.
+//! The log commands that change users and permissions, and their results.
 
 use handfast_protocol::{CoordinatorId, Rights, UserId, UserName};
 
 use crate::record::{KeyHash, Kind, NewKey, On};
 
-/// A durable change. It is judged again when it is applied, because the leader's judgement may be stale.
+/// A durable change. It is validated when it is applied, because the state may have changed since it was proposed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
     /// Adds a user, with its first key, or a group. -> [`Done::Added`]
@@ -14,7 +14,7 @@ pub enum Command {
         groups: Vec<UserId>,
         key: Option<NewKey>,
     },
-    /// Removes a user or a group with its keys and rights. Its queues go to the heir.
+    /// Removes a user or a group with its keys and permissions. `heir` becomes the owner of its queues.
     Remove {
         member: UserId,
         heir: Option<UserId>,
@@ -34,12 +34,12 @@ pub enum Command {
     RemoveKey {
         key: KeyHash,
     },
-    /// Binds the name in client certificates to a user, or to nobody.
+    /// Binds the subject of a client certificate to a user. `None` removes the binding.
     BindCertificate {
         name: String,
         user: Option<UserId>,
     },
-    /// Adds and takes away. So two administrators at a time lose nothing of each other's.
+    /// Grants and revokes permissions as a delta, so that concurrent changes do not overwrite each other.
     Grant {
         on: On,
         to: UserId,
@@ -50,7 +50,7 @@ pub enum Command {
         on: On,
         owner: UserId,
     },
-    /// From now on this user alone speaks for the coordinator, unless another one does already (S9).
+    /// Binds the coordinator to this user, unless it is already bound (S9).
     BindCoordinator {
         coordinator: CoordinatorId,
         user: UserId,
@@ -63,7 +63,7 @@ pub enum Done {
     Changed,
 }
 
-/// A command that changed nothing, and why.
+/// Why a command was refused. A refused command changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     #[error("there is a user or group named {name} already; make another key with: handfast user key {name}")]

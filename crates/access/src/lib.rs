@@ -1,7 +1,8 @@
-//! Users, groups, their keys, and their rights on each queue: the durable state, which only commands of the log change.
+//! Access control: users, groups, API keys, certificate bindings and permissions. The state is durable and changes only
+//! through log commands.
 //!
-//! The machine asks [`State`] before it does anything for a user. The shell looks keys up in a copy. Keys come here as hashes:
-//! nothing in this crate computes one, and no key is stored (S14).
+//! The leader consults [`State`] to authorize each request, and the server authenticates clients against a copy of it.
+//! This crate sees only the hashes of keys; no key is ever stored (S14).
 
 #![cfg_attr(not(test), deny(clippy::disallowed_types, clippy::disallowed_methods, clippy::disallowed_macros))]
 

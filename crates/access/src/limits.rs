@@ -1,22 +1,22 @@
-//! The bounds of the state, each with its reason. All of it is in memory, and the shell has a copy.
+//! The limits of the access state, each with its reason. The whole state is in memory, and the server holds a copy.
 
-/// Users and groups at a time. An installation has hundreds.
+/// The number of users and groups. A typical installation has hundreds.
 pub const MEMBERS_MAX: usize = 100_000;
 
-/// Keys of one user. Two are enough to exchange one without a pause; a program on many machines may have one for each.
+/// The number of keys per user. Two suffice for rotation without downtime, but an application may use one per host.
 pub const KEYS_OF_USER_MAX: usize = 100;
 
-/// Keys of all users, and as many names of certificates.
+/// The total number of keys, and separately of certificate bindings.
 pub const KEYS_MAX: usize = 100_000;
 
-/// Groups of one member. Each is looked up when a right is judged.
+/// The number of groups per user. Each group costs a lookup in every permission check.
 pub const GROUPS_OF_MEMBER_MAX: usize = 100;
 
-/// Pairs of a queue and a user or group with rights on it.
+/// The number of grants: pairs of a queue and a user or group with permissions on it.
 pub const LINES_MAX: usize = 100_000;
 
-/// Coordinators with a user. The machine remembers as many visits.
+/// The number of coordinators that are bound to a user.
 pub const COORDINATORS_MAX: usize = 1_000;
 
-/// The label of a key, or the name in a certificate.
+/// The length of a key's label or a certificate's subject.
 pub const TEXT_BYTES_MAX: usize = 256;

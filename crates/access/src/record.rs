@@ -1,10 +1,10 @@
-//! The records of the state, as the rest of the program sees them.
+//! The in-memory types of users, groups, keys and grants.
 
 use std::fmt;
 
 use handfast_protocol::{Rights, Timestamp, UserId, UserName};
 
-/// The thing that rights are about: a queue by its number, or the queue manager.
+/// The object to which permissions apply: a queue, by its id, or the queue manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct On(pub u32);
 
@@ -15,7 +15,7 @@ impl On {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     User,
-    /// It has no key, and no groups in it.
+    /// A group has no keys and cannot contain other groups.
     Group,
 }
 
@@ -25,7 +25,7 @@ pub struct Member {
     pub name: UserName,
     pub kind: Kind,
     pub groups: Vec<UserId>,
-    /// It was removed. Its number is never given again, so old records still name it.
+    /// The member was removed. Its id is never reused, so old records still resolve to its name.
     pub is_gone: bool,
 }
 
@@ -33,7 +33,7 @@ pub struct Member {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyHash(pub [u8; 32]);
 
-/// Its first digits, by which people tell keys apart.
+/// Shows the first eight hexadecimal digits, which identify the key in lists.
 impl fmt::Display for KeyHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0[..4].iter().try_for_each(|byte| write!(f, "{byte:02x}"))
@@ -46,11 +46,11 @@ impl fmt::Debug for KeyHash {
     }
 }
 
-/// A key on its way to its user.
+/// A key that is being added to a user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewKey {
     pub hash: KeyHash,
-    /// For people: the program or the machine that has the key.
+    /// A free-form description, such as the application or host that uses the key.
     pub label: String,
     pub ends: Option<Timestamp>,
 }
@@ -62,11 +62,11 @@ pub struct Key {
     pub ends: Option<Timestamp>,
 }
 
-/// The rights of one user or group on one thing.
+/// The permissions of one user or group on one queue, or on the queue manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Line {
     pub rights: Rights,
-    /// The owner can always see and change the rights of others.
+    /// The owner can always read and change the permissions on the queue.
     pub owns: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Requests about users and rights, with names as people give them, and their answers.
+//! Requests about users and permissions, and their responses. Unlike commands, requests refer to objects by name.
 
 use handfast_protocol::{QueueName, Rights, Timestamp, UserName};
 
@@ -28,7 +28,7 @@ pub enum Request {
         user: UserName,
         key: NewKey,
     },
-    /// `key`: its first digits, as lists show them.
+    /// `key`: the first digits of the key's hash, as shown in lists.
     RemoveKey {
         user: UserName,
         key: String,
@@ -37,7 +37,7 @@ pub enum Request {
         name: String,
         user: Option<UserName>,
     },
-    /// `on`: a queue, or the queue manager.
+    /// `on`: a queue, or `None` for the queue manager.
     Grant {
         on: Option<QueueName>,
         to: UserName,
@@ -54,8 +54,8 @@ pub enum Request {
     ShowRights {
         on: Option<QueueName>,
     },
-    /// Does nothing, and is refused without these rights on the queue manager; no right stands for administrators alone. The
-    /// shell asks before it does something itself.
+    /// Only checks that the user has these permissions on the queue manager; an empty set requires an administrator.
+    /// The server uses it to authorize operations that run outside the state machine.
     May {
         rights: Rights,
         verb: &'static str,
@@ -86,7 +86,7 @@ pub struct KeyView {
     pub ends: Option<Timestamp>,
 }
 
-/// The rights of one user or group on one thing.
+/// The permissions of one user or group, as lists show them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RightsView {
     pub name: UserName,

@@ -1,4 +1,4 @@
-//! The state, and how commands change it.
+//! The in-memory access state and its queries. `apply` changes it, and `open` loads and stores its records.
 
 mod apply;
 mod open;
@@ -9,36 +9,36 @@ use handfast_protocol::{Aside, CoordinatorId, Rights, Timestamp, UserId, UserNam
 
 use crate::record::{Key, KeyHash, Kind, Line, Member, On};
 
-/// A mirror of the store's records. The same commands over the same store give the same state on every member.
+/// An in-memory mirror of the store's records. The same commands produce the same state on every cluster member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct State {
     next_id: UserId,
     members: BTreeMap<UserId, Member>,
-    /// Without those that are gone: their names are free.
+    /// Excludes removed members, whose names can be reused.
     by_name: BTreeMap<UserName, UserId>,
     keys: BTreeMap<KeyHash, Key>,
     certificates: BTreeMap<String, UserId>,
     lines: BTreeMap<(On, UserId), Line>,
     coordinators: BTreeMap<CoordinatorId, UserId>,
-    /// Counts the changes since this process began.
+    /// The number of changes since this process started.
     revision: Aside<u64>,
 }
 
 /// The groups that every server has.
 const BUILT_IN: [(&str, UserId); 2] = [("everyone", UserId::EVERYONE), ("administrators", UserId::ADMINISTRATORS)];
 
-/// The name by which lists and errors call whoever comes by a door that asks for no key.
+/// The name of the local administrator, the identity of clients on a listener that requires no key.
 const LOCAL: &str = "administrator";
 
-/// The reader of rights. Each request of a user comes here first.
+/// Authorization queries, used for every request of a user.
 impl State {
     /// Whether the user may do everything.
     pub fn is_administrator(&self, user: UserId) -> bool {
         user == UserId::ADMINISTRATOR || self.is_in(user, UserId::ADMINISTRATORS)
     }
 
-    /// Everything that the user may do with a queue, or with the queue manager: by itself and by its groups. Nothing if it is
-    /// gone.
+    /// Returns the user's effective permissions on a queue or on the queue manager, including those of its groups. A
+    /// removed user has none.
     pub fn rights(&self, user: UserId, on: On) -> Rights {
         if user == UserId::ADMINISTRATOR {
             return Rights(u32::MAX);
@@ -57,7 +57,7 @@ impl State {
         user == UserId::ADMINISTRATOR || self.living(user).is_some()
     }
 
-    /// The user who alone speaks for a coordinator (S9).
+    /// Returns the user to whom a coordinator is bound (S9).
     pub fn user_of_coordinator(&self, coordinator: CoordinatorId) -> Option<UserId> {
         self.coordinators.get(&coordinator).copied()
     }
@@ -71,15 +71,15 @@ impl State {
     }
 }
 
-/// Questions of the shell, and of those who show users and rights.
+/// Queries for authentication and for listing users and permissions.
 impl State {
-    /// Whether there has ever been a user. Until then a loopback address asks for no key (S3). A server whose last user or key is
-    /// gone stays closed, since it was opened to no one on purpose.
+    /// Whether a user has ever been added. Until then, a loopback address requires no key (S3). Removing the last user
+    /// or key does not disable authentication again.
     pub fn has_users(&self) -> bool {
         self.members.values().any(|member| member.kind == Kind::User)
     }
 
-    /// A key that has not ended.
+    /// Looks up a key that has not expired.
     pub fn key(&self, key: &KeyHash, now: Timestamp) -> Option<&Key> {
         self.keys.get(key).filter(|key| key.ends.is_none_or(|ends| now < ends))
     }
@@ -93,7 +93,7 @@ impl State {
         built_in.or_else(|| self.by_name.get(name).copied())
     }
 
-    /// The name, also of a member that is gone.
+    /// Returns the name of a member, even of a removed one.
     pub fn name_of(&self, id: UserId) -> UserName {
         let built_in = BUILT_IN.iter().find(|(_, known)| *known == id).map(|(name, _)| *name);
         match self.members.get(&id) {
@@ -102,7 +102,7 @@ impl State {
         }
     }
 
-    /// Users and groups in the order of their names, without those that are gone.
+    /// Returns the current users and groups, ordered by name.
     pub fn members(&self) -> impl Iterator<Item = (UserId, &Member)> {
         self.by_name.values().filter_map(|id| Some((*id, self.members.get(id)?)))
     }
@@ -115,7 +115,7 @@ impl State {
         self.certificates.iter().map(|(name, user)| (name.as_str(), *user))
     }
 
-    /// All rights on one thing, in the order of the members' numbers.
+    /// Returns all grants on one object, ordered by member id.
     pub fn lines(&self, on: On) -> impl Iterator<Item = (UserId, Line)> {
         let all = (on, UserId::ADMINISTRATOR)..=(on, UserId(u32::MAX));
         self.lines.range(all).map(|((_, member), line)| (*member, *line))
@@ -126,7 +126,7 @@ impl State {
         self.lines(on).find(|(_, line)| line.owns).map(|(member, _)| member)
     }
 
-    /// It differs from an earlier one if anything was changed in between.
+    /// A counter that changes whenever the state changes.
     pub fn revision(&self) -> u64 {
         self.revision.0
     }

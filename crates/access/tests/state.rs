@@ -1,4 +1,4 @@
-//! Users and rights over a store. After each command the state is what a restart would read.
+//! Tests of users and permissions. After each command, the in-memory state must equal what a restart would load.
 
 #![allow(clippy::unwrap_used, clippy::needless_pass_by_value, reason = "in a test")]
 
@@ -88,7 +88,7 @@ fn a_queue_belongs_to_its_creator_and_then_to_its_heir() {
     let (ann, bob) = (world.add("ann", Kind::User), world.add("bob", Kind::User));
     world.change(|state, overlay| state.queue_created(overlay, ORDERS, ann));
     assert_eq!(world.state.owner(ORDERS), Some(ann));
-    // An owner can always help itself.
+    // An owner can always change the permissions.
     world.grant(ann, Rights::NONE, Rights::FULL_CONTROL);
     assert!(world.state.rights(ann, ORDERS).include(Rights::CHANGE_QUEUE_PERMISSIONS));
     let owns = Refused::OwnsQueues { name: name("ann"), count: 1 };
@@ -97,7 +97,7 @@ fn a_queue_belongs_to_its_creator_and_then_to_its_heir() {
     let whole = Line { rights: Rights::FULL_CONTROL, owns: true };
     assert_eq!(world.state.lines(ORDERS).collect::<Vec<_>>(), [(bob, whole)]);
     assert_eq!(world.state.rights(ann, ORDERS), Rights::NONE, "nothing is left to a user who is gone");
-    // Its number names it for ever, and its name is free.
+    // The id still resolves to the name, and the name can be reused.
     assert_eq!((world.state.name_of(ann), world.state.knows(ann)), (name("ann"), false));
     assert_ne!(world.add("ann", Kind::User), ann);
     world.change(|state, overlay| state.queue_deleted(overlay, ORDERS));

@@ -1,4 +1,4 @@
-//! All remotes of one leadership.
+//! The forwarder: the links to all remotes during one leadership.
 
 use std::collections::BTreeMap;
 
@@ -11,26 +11,26 @@ use crate::line::{Answered, Closed, Heard, Line, LineView, Phase};
 #[derive(Debug, Clone)]
 pub struct Courier {
     lines: BTreeMap<RemoteName, Line>,
-    /// The number of the last connection. No two leaderships give the same ones.
+    /// The id of the most recent connection. Ids include the epoch, so they are unique across leaderships.
     links: u64,
     spread: u64,
 }
 
-/// The next messages to send: those of a stream from `from` on, as many as fit.
+/// The next delivery to send: the messages of a stream from sequence `from` on, up to the limits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hand {
     pub remote: RemoteName,
     pub link: u64,
     pub stream: StreamId,
     pub from: u64,
-    /// The place before them (P36).
+    /// The position of the preceding message (P36).
     pub follows: Option<DeliveryPlace>,
     pub messages_max: usize,
     pub bytes_max: u64,
 }
 
 impl Courier {
-    /// `spread`: any number of this server's own.
+    /// `spread`: a number specific to this server, which seeds the jitter of reconnects.
     pub fn new(epoch: u64, spread: u64) -> Courier {
         Courier { lines: BTreeMap::new(), links: epoch << 32, spread }
     }
@@ -39,7 +39,8 @@ impl Courier {
         self.lines.is_empty()
     }
 
-    /// A remote is there, was paused or goes on. Returns its connection if that has to end, with the queues that close.
+    /// Adds a remote, or resets its link after it was changed, paused or resumed. For a known remote, returns the
+    /// connection to close and the queues that stop sending.
     pub fn keep(&mut self, now: Timestamp, name: &RemoteName, paused: bool) -> Option<(u64, Closed)> {
         let Some(line) = self.lines.get_mut(name) else {
             self.lines.insert(name.clone(), Line::new(now, paused));
@@ -51,12 +52,12 @@ impl Courier {
         Some((std::mem::take(&mut line.link), closed))
     }
 
-    /// The remote is gone. Returns its connection.
+    /// Removes a remote and returns the id of its connection.
     pub fn forget(&mut self, name: &RemoteName) -> Option<u64> {
         self.lines.remove(name).map(|line| line.link)
     }
 
-    /// The remotes to connect to now, each with the number of its connection.
+    /// Returns the remotes to connect to now, each with a new connection id.
     pub fn due(&mut self, now: Timestamp) -> Vec<(RemoteName, u64)> {
         let mut due = Vec::new();
         for (name, line) in &mut self.lines {
@@ -69,12 +70,12 @@ impl Courier {
         due
     }
 
-    /// Whether this is the remote's present connection.
+    /// Whether `link` is the remote's current connection.
     pub fn hears(&self, name: &RemoteName, link: u64) -> bool {
         self.lines.get(name).is_some_and(|line| line.link == link)
     }
 
-    /// The remote knows this queue manager now.
+    /// Records that the remote has accepted this queue manager's attach.
     pub fn attached(&mut self, now: Timestamp, name: &RemoteName) {
         if let Some(line) = self.lines.get_mut(name) {
             (line.phase, line.failures, line.problem) = (Phase::Connected, 0, None);
@@ -83,7 +84,7 @@ impl Courier {
         }
     }
 
-    /// The connection is lost, or was not made. Returns the queues that close.
+    /// Records that the connection was lost or could not be established. Returns the queues that stop sending.
     pub fn lost(&mut self, now: Timestamp, name: &RemoteName, problem: String) -> Vec<(u32, [u64; 8])> {
         let Some(line) = self.lines.get_mut(name) else { return Vec::new() };
         if line.problem.as_ref() != Some(&problem) {
@@ -95,7 +96,7 @@ impl Courier {
         line.end(Phase::Away(next))
     }
 
-    /// Nothing is delivered to the remote until an operator has looked.
+    /// Stops delivery to the remote until an operator intervenes.
     pub fn stop(&mut self, now: Timestamp, name: &RemoteName, problem: String) -> Vec<(u32, [u64; 8])> {
         let Some(line) = self.lines.get_mut(name) else { return Vec::new() };
         line.note(now, problem.clone());
@@ -104,7 +105,8 @@ impl Courier {
         line.end(Phase::Stopped)
     }
 
-    /// Something has changed in an outgoing queue, whose bands end at `ends`. Returns whether its messages have to be cleared first.
+    /// Notes a change in an outgoing queue, whose priority levels end at `ends`. Returns whether the queue's messages
+    /// must first be cleared for sending through the log.
     pub fn stirred(&mut self, name: &RemoteName, queue: u32, rank: i32, ends: [u64; 8]) -> bool {
         let Some(line) = self.lines.get_mut(name).filter(|line| line.phase == Phase::Connected) else { return false };
         let Some(lane) = line.lanes.get_mut(&queue) else {
@@ -120,7 +122,8 @@ impl Courier {
         false
     }
 
-    /// The queue's messages are cleared. Each band begins with a sequence, behind the last place that is confirmed.
+    /// Records that the queue's messages are cleared for sending. `starts` has the first sequence of each priority
+    /// level and the last confirmed position before it.
     pub fn opened(
         &mut self,
         name: &RemoteName,
@@ -135,13 +138,13 @@ impl Courier {
         true
     }
 
-    /// Whether nothing of the stream is under way.
+    /// Whether the stream has no deliveries in flight.
     pub fn is_answered(&self, name: &RemoteName, stream: StreamId) -> bool {
         let lane = self.lines.get(name).and_then(|line| line.lanes.get(&stream.queue));
         lane.is_some_and(|lane| lane.streams[usize::from(stream.band)].open == 0)
     }
 
-    /// The messages that are to leave next.
+    /// Selects the next delivery to send.
     pub fn next_hand(&mut self) -> Option<Hand> {
         for (name, line) in &mut self.lines {
             if let Some(stream) = line.pop_ready() {
@@ -160,7 +163,7 @@ impl Courier {
         None
     }
 
-    /// These messages are on their way now.
+    /// Records that a delivery is in flight.
     pub fn handed(&mut self, hand: &Hand, handed: Handed) {
         if let Some(line) = self.lines.get_mut(&hand.remote) {
             line.handed(hand.stream, handed);
@@ -171,19 +174,19 @@ impl Courier {
         self.lines.get_mut(name).map(|line| line.answered(now, answer)).unwrap_or_default()
     }
 
-    /// To be called before [`Courier::answered`], for an answer with a reason to wait.
+    /// Records why the remote is applying backpressure. Call this before [`Courier::answered`].
     pub fn note_backpressure(&mut self, name: &RemoteName, reason: String) {
         if let Some(line) = self.lines.get_mut(name) {
             line.note_backpressure(reason);
         }
     }
 
-    /// The reason for which the remote accepts nothing from this queue now.
+    /// Returns why the remote currently accepts no messages from this queue.
     pub fn backpressure(&self, name: &RemoteName, queue: u32) -> Option<&str> {
         self.lines.get(name)?.lanes.get(&queue)?.backpressure.as_deref()
     }
 
-    /// The queues that may be tried again.
+    /// Returns the queues whose backoff has expired.
     pub fn waited(&mut self, now: Timestamp) -> Vec<u32> {
         self.lines.values_mut().flat_map(|line| line.waited(now)).collect()
     }
@@ -192,7 +195,7 @@ impl Courier {
         self.lines.values().filter_map(Line::next_tick).min()
     }
 
-    /// The connections that are open or being made.
+    /// Returns the connections that are open or being established.
     pub fn links(&self) -> impl Iterator<Item = (&RemoteName, u64)> {
         let is_open = |line: &&Line| matches!(line.phase, Phase::Connecting | Phase::Connected);
         self.lines.iter().filter(move |(_, line)| is_open(line)).map(|(name, line)| (name, line.link))

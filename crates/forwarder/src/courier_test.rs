@@ -1,4 +1,5 @@
-//! One remote, `berlin`, and the queues 1 and 2 for it. Leadership and remote answer at once unless a test says otherwise.
+//! The tests use one remote, `berlin`, with the queues 1 and 2. The log and the remote respond at once unless a test
+//! says otherwise.
 
 use std::time::Duration;
 
@@ -33,7 +34,7 @@ fn connected(queues: &[(u32, i32)]) -> Courier {
     courier
 }
 
-/// Hands out `count` messages.
+/// Sends a delivery of `count` messages.
 fn send(courier: &mut Courier, count: u64) -> Option<Hand> {
     let hand = courier.next_hand()?;
     let handed = Handed { leadership: LEADERSHIP, last: hand.from + count - 1, messages: count as usize, bytes: count };
@@ -80,7 +81,7 @@ fn p38_a_queue_that_takes_nothing_for_now_waits_and_the_others_go_on() {
     for _ in 0..4 {
         send(&mut courier, 10);
     }
-    // Queue 1 takes 4 of its first ten, and knows nothing of what the next delivery follows.
+    // The destination of queue 1 accepts 4 of its first ten messages, so the next delivery finds a gap.
     let waits = Answered { through: Some(3), gap: false, waits: true };
     assert_eq!(courier.answered(Timestamp(2), &berlin(), waits).closed, None);
     assert_eq!(courier.answered(Timestamp(2), &berlin(), TAKEN(9)).closed, None);

@@ -1,9 +1,9 @@
-//! The delivery of one outgoing queue over one connection: a stream for each band.
+//! The delivery state of one outgoing queue on one connection, with a cursor for each priority level.
 
 use handfast_protocol::{DeliveryPlace, Timestamp};
 use uuid::Uuid;
 
-/// An outgoing queue and one of its eight bands.
+/// Identifies one of the eight priority levels of an outgoing queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StreamId {
     pub queue: u32,
@@ -22,12 +22,12 @@ pub struct Handed {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LanePhase {
-    /// The log is to say that its messages may leave.
+    /// Waiting for the log entry that clears the queue's messages for sending.
     Opening,
     Open,
-    /// The remote takes nothing for now. No more is sent, and the answers that are still to come are awaited.
+    /// The destination is applying backpressure. Nothing more is sent, and outstanding responses are awaited.
     Halted,
-    /// Until then.
+    /// Backing off until the given time.
     Waiting(Timestamp),
 }
 
@@ -37,24 +37,24 @@ pub struct Lane {
     /// The base priority of its queue.
     pub rank: i32,
     pub streams: [Stream; 8],
-    /// The number of deliveries in a row of which the remote has taken nothing.
+    /// The number of consecutive deliveries from which the remote accepted nothing.
     pub refusals: u32,
-    /// The reason that the remote gave for accepting nothing, until it accepts a whole delivery again.
+    /// The reason that the remote gave for backpressure. It is cleared when a whole delivery is accepted.
     pub backpressure: Option<String>,
 }
 
-/// One band.
+/// The delivery progress of one priority level.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Stream {
-    /// The sequence from which on messages are to be sent, and the place before it.
+    /// The next sequence to send, and the position of the last message sent.
     pub next: u64,
     pub last: Option<DeliveryPlace>,
-    /// The same for what the remote has answered.
+    /// The first unconfirmed sequence, and the position of the last confirmed message.
     pub settled: u64,
     pub confirmed: Option<DeliveryPlace>,
-    /// Requests without an answer.
+    /// The number of deliveries in flight.
     pub open: usize,
-    /// Its place in the line of those that have something to send.
+    /// The position in the round-robin order, if this level may have messages to send.
     pub turn: Option<u64>,
 }
 
@@ -63,7 +63,7 @@ impl Lane {
         Lane { phase: LanePhase::Opening, rank, streams: [Stream::default(); 8], refusals: 0, backpressure: None }
     }
 
-    /// The streams begin behind what is confirmed.
+    /// Starts each priority level after its last confirmed message.
     pub fn open(&mut self, starts: [(u64, Option<DeliveryPlace>); 8]) {
         self.phase = LanePhase::Open;
         for (stream, (next, last)) in self.streams.iter_mut().zip(starts) {
@@ -71,7 +71,7 @@ impl Lane {
         }
     }
 
-    /// No message from these sequences on has left.
+    /// Returns the first unsent sequence of each priority level.
     pub fn left(&self) -> [u64; 8] {
         self.streams.map(|stream| stream.next)
     }
@@ -80,7 +80,7 @@ impl Lane {
         self.streams.iter().all(|stream| stream.open == 0)
     }
 
-    /// The remote has taken nothing behind what it has confirmed.
+    /// Rewinds to the last confirmed message, because the remote has accepted nothing after it.
     pub fn rewind(&mut self) {
         for stream in &mut self.streams {
             (stream.next, stream.last) = (stream.settled, stream.confirmed);

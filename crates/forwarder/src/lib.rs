@@ -1,12 +1,12 @@
-//! The courier of one leadership: it decides when to connect to which remote, and which messages to send next.
+//! Store-and-forward scheduling: decides when to connect to each remote, and which messages to send next.
 //!
-//! It reads no message and no store, and knows no sockets and no clock. The machine asks it and tells it what has happened:
+//! The [`Courier`] lives for one leadership. It has no access to messages, the store, sockets or a clock. The leader in
+//! `handfast-state-machine` calls it and reads the messages, and `handfast-server` owns the connections.
 //!
 //! ```text
-//!            due            attached           opened           next, handed          answered
-//! away ------------> connecting ------> connected: each queue: opening -> open -> messages under way
-//!   ^                                        |                     ^        |
-//!   \------------------ lost ----------------/                     \- waits -/  (the remote takes nothing for now)
+//! link:   away --due--> connecting --attached--> connected --lost--> away
+//!
+//! queue:  opening --opened--> open --backpressure--> halted --last response--> waiting --backoff--> opening
 //! ```
 
 #![cfg_attr(not(test), deny(clippy::disallowed_types, clippy::disallowed_methods, clippy::disallowed_macros))]

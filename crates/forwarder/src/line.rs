@@ -1,4 +1,4 @@
-//! The way to one remote: its connection, and the lanes of its queues.
+//! The link to one remote: its connection state, its flow-control window, and the streams of its outgoing queues.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -9,22 +9,22 @@ use handfast_protocol::{DeliveryPlace, Timestamp};
 use crate::lane::{Handed, Lane, LanePhase, StreamId};
 use crate::limits::{BYTES_UNDER_WAY_MAX, EVENTS_MAX, MESSAGES_UNDER_WAY_MAX, RETRY_MAX, RETRY_MIN, WAIT_MAX};
 
-/// Queues from which messages may have left. Each has for its bands the first sequence that has not.
+/// Queues that may have sent messages, each with the first unsent sequence of every priority level.
 pub type Closed = Vec<(u32, [u64; 8])>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
-    /// The next try comes then.
+    /// Disconnected. The next attempt is due at the given time.
     Away(Timestamp),
     Connecting,
     Connected,
     Paused,
-    /// An operator has to look.
+    /// Delivery is stopped until an operator intervenes.
     Stopped,
 }
 
 impl Phase {
-    /// The word for people.
+    /// The name of the phase in command output and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             Phase::Away(_) => "away",
@@ -46,15 +46,16 @@ impl Phase {
 #[derive(Debug, Clone)]
 pub struct Line {
     pub phase: Phase,
-    /// The number of its connection. Words from other ones are not heard.
+    /// The id of the current connection. Events from other connections are ignored.
     pub link: u64,
-    /// Attempts in a row that have failed.
+    /// The number of consecutive failed connection attempts.
     pub failures: u32,
     pub lanes: BTreeMap<u32, Lane>,
-    /// Streams that may have something to send: those with the highest priority first, and then in turns.
+    /// Streams that may have messages to send, ordered by priority and then round-robin.
     ready: BTreeSet<(Reverse<i32>, u64, StreamId)>,
     turns: u64,
-    /// In the order of their answers. `true`: it follows what the remote had confirmed before this connection.
+    /// In-flight deliveries, oldest first. The flag is set if everything before the delivery was confirmed when it was
+    /// sent.
     under_way: VecDeque<(StreamId, Handed, bool)>,
     messages: usize,
     bytes: u64,
@@ -63,25 +64,25 @@ pub struct Line {
     pub events: VecDeque<(Timestamp, String)>,
 }
 
-/// An answer of a remote to the oldest request without one.
+/// A remote's response to the oldest in-flight delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Answered {
-    /// The last message that has reached it.
+    /// The sequence of the last message that the remote has processed.
     pub through: Option<u64>,
-    /// It does not know the place before the first message.
+    /// The remote has not received the message that precedes this delivery.
     pub gap: bool,
-    /// It takes no more for now.
+    /// The destination is applying backpressure.
     pub waits: bool,
 }
 
-/// The work that follows an answer.
+/// What the leader must do after a response to a delivery.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Heard {
-    /// The messages of this stream have reached the remote up to here.
+    /// The remote has confirmed the stream's messages up to this position.
     pub settled: Option<(StreamId, DeliveryPlace)>,
-    /// Nothing leaves from this queue for now, and messages from these sequences on have not left.
+    /// This queue stops sending for now. Messages from these sequences on were not delivered.
     pub closed: Option<(u32, [u64; 8])>,
-    /// The remote has lost what it had confirmed of this stream (P42).
+    /// The remote has lost messages of this stream that it had confirmed (P42).
     pub lost: Option<StreamId>,
 }
 
@@ -89,7 +90,7 @@ pub struct Heard {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LineView {
     pub phase: Phase,
-    /// Messages without an answer.
+    /// The number of messages in flight.
     pub under_way: usize,
     pub last_answer: Option<Timestamp>,
     pub problem: Option<String>,
@@ -121,7 +122,7 @@ impl Line {
         self.events.push_back((now, text));
     }
 
-    /// The connection is gone. Returns the queues from which messages may have left, and from where on none has.
+    /// Resets the link after its connection has ended. Returns the queues that may have sent messages.
     pub fn end(&mut self, phase: Phase) -> Closed {
         self.phase = phase;
         self.ready.clear();
@@ -132,7 +133,8 @@ impl Line {
         were_open.map(|(queue, lane)| (queue, lane.left())).collect()
     }
 
-    /// The time of the next attempt. `spread` differs between servers, so that not all of them come at once.
+    /// Returns the time of the next connection attempt. `spread` adds jitter, so that servers do not all reconnect at
+    /// once.
     pub fn next_try(&mut self, now: Timestamp, spread: u64) -> Timestamp {
         let pause = RETRY_MAX.min(RETRY_MIN * 2_u32.saturating_pow(self.failures.min(16)));
         self.failures += 1;
@@ -140,7 +142,7 @@ impl Line {
         now.after(pause / 2 + pause * u32::try_from(hash).unwrap_or(0) / 512)
     }
 
-    /// The stream may have messages from its next sequence on.
+    /// Schedules a stream that may have messages to send.
     pub fn get_ready(&mut self, id: StreamId) {
         let Some(lane) = self.lanes.get_mut(&id.queue).filter(|lane| lane.phase == LanePhase::Open) else { return };
         let stream = &mut lane.streams[usize::from(id.band)];
@@ -151,7 +153,7 @@ impl Line {
         }
     }
 
-    /// Takes the next stream out of the line.
+    /// Returns the next stream to send from, unless the window is full.
     pub fn pop_ready(&mut self) -> Option<StreamId> {
         let has_room = self.messages < MESSAGES_UNDER_WAY_MAX && self.bytes < BYTES_UNDER_WAY_MAX;
         if self.phase != Phase::Connected || !has_room {
@@ -180,10 +182,10 @@ impl Line {
         self.get_ready(id);
     }
 
-    /// Keeps the reason for which the remote has not accepted the oldest unanswered delivery.
+    /// Records why the remote did not accept the oldest in-flight delivery.
     pub fn note_backpressure(&mut self, reason: String) {
         let lane = self.under_way.front().and_then(|(id, _, _)| self.lanes.get_mut(&id.queue));
-        // Deliveries behind the first refused one are refused because of it.
+        // Later deliveries are refused only because the first one was, so keep the first reason.
         if let Some(lane) = lane.filter(|lane| lane.phase != LanePhase::Halted) {
             lane.backpressure = Some(reason);
         }
@@ -223,7 +225,7 @@ impl Line {
         heard
     }
 
-    /// The queues whose wait is over. They begin again.
+    /// Returns the queues whose backoff has expired, and starts to reopen them.
     pub fn waited(&mut self, now: Timestamp) -> Vec<u32> {
         let is_over = |lane: &&mut Lane| matches!(lane.phase, LanePhase::Waiting(until) if until <= now);
         let over = self.lanes.iter_mut().filter(|(_, lane)| is_over(lane));
@@ -234,7 +236,7 @@ impl Line {
         over.map(begin).collect()
     }
 
-    /// The time at which it wants to be asked again.
+    /// When the next reconnect or backoff expiry is due.
     pub fn next_tick(&self) -> Option<Timestamp> {
         let waits = self.lanes.values().filter_map(|lane| match lane.phase {
             LanePhase::Waiting(until) => Some(until),

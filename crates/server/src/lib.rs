@@ -1,13 +1,25 @@
-//! `handfast serve` and `handfast-coordinator serve`: the shell around the machine.
+//! The server runtime: networking, authentication, threads and disk I/O around the deterministic state machine in
+//! `handfast-state-machine`. The `handfast` package combines this crate with the REST API and the console.
 //!
 //! ```text
 //!  sessions, unary calls --> core thread (owns the Node and its store) --> proposer --> replica --> log thread
 //!        ^                      |      ^                                                 |
-//!        +------ answers -------+      +------------- committed entries <----------------+
-//!                               +--> calls (drivers) --> answers back as events
+//!        +----- responses ------+      +------------- committed entries <----------------+
+//!                               +--> resource calls, remote links --> results return as events
 //! ```
 //!
-//! The core thread is the only owner of state. Everything else holds channels to it; no lock is held over an await.
+//! | topic | start at |
+//! |---|---|
+//! | listeners, TLS, connection limits | [`net`] |
+//! | authentication | [`auth::authenticator`]; authorization is in [`handfast_state_machine::policy`] |
+//! | sessions, gRPC, flow control | [`rpc`] |
+//! | the event loop | [`runtime::core_thread`] |
+//! | the path of a write to its fsync | [`runtime::proposer`], then `handfast-replica` and `handfast-wal` |
+//! | forwarding to remotes | [`runtime::remote_links`], scheduled by `handfast-forwarder` |
+//! | data directory, store flushes, backups | [`storage`] |
+//! | status and Prometheus metrics | [`metrics`] |
+//!
+//! Only the core thread owns state. Everything else talks to it through channels, and no lock is held across an await.
 
 #![allow(missing_debug_implementations, reason = "listeners, TLS acceptors and private keys have nothing to print")]
 

@@ -1,52 +1,51 @@
-//! The bounds of the server, each with its reason.
+//! The limits and timeouts of the server, each with its reason.
 
 use std::time::Duration;
 
 use handfast_coordinator::limits::{CALLS_MAX, RESOURCES_MAX};
 use handfast_state_machine::limits::ENTRIES_IN_FLIGHT_MAX;
 
-/// Pause between two checks at the start whether the first epoch has begun. It begins one or two fdatasyncs after the
-/// replica leads.
+/// The polling interval while startup waits for the first epoch, which begins one or two fsyncs after the replica
+/// becomes the leader.
 pub const EPOCH_LOOK: Duration = Duration::from_millis(1);
 
-/// The longest time that a start waits for its resources. A slower one does not hold up clients that do not need it.
+/// How long startup waits for the registered resources. A slower resource must not delay clients that do not need it.
 pub const RESOURCES_HEARD_WITHIN: Duration = Duration::from_secs(1);
 
-/// When the core thread fails, tasks that depend on it may be seen to end first. The server waits this long for the
-/// core's own error.
+/// How long the server waits for the core thread's error. When that thread fails, dependent tasks may be seen to end
+/// first.
 pub const CORE_ENDED_WITHIN: Duration = Duration::from_millis(200);
 
-/// With more processors, sessions run on threads beside the core's. With two, a message would pass through more threads
-/// than can run at a time, its client's included.
+/// Up to this many processors, sessions run on the core thread. With separate threads, a message would pass through
+/// more threads than can run at once, counting its client's.
 pub const SHARED_CORE_PROCESSORS_MAX: usize = 2;
 
-/// The window of one session, in units. A request takes one until its answer has left, and more if the answer may be
-/// large. When the window is used up, the server stops reading the session, which the client feels as flow control. So
-/// a client that does not take its answers costs limited memory.
+/// The flow-control window of a session, in units. A request holds one unit until its response is sent, or more if the
+/// response may be large. When the window is exhausted, the server stops reading from the session. This bounds the
+/// memory used by a client that does not read its responses.
 pub const SESSION_UNITS_MAX: usize = 16 << 10;
 
-/// Receives that one session may have open, if it has no other requests. Each answer may have 64 KiB, though most
-/// receives wait.
+/// The number of open receives that fill a session's window. Each response may be 64 KiB, though most receives are
+/// waiting.
 pub const RECEIVES_OPEN_MAX: usize = 4096;
 
-/// Parts of bodies that one session reads at a time: 32 MiB together.
+/// The number of body parts that a session can read concurrently: 32 MiB in total.
 pub const BODY_PARTS_OPEN_MAX: usize = 128;
 
-/// Lists that one session reads at a time. Each takes up to 4 MiB with its messages; only a list of tens of thousands
-/// of queues is larger.
+/// The number of lists that a session can read concurrently. Each takes up to 4 MiB including its messages; only a list
+/// of tens of thousands of queues is larger.
 pub const LISTS_OPEN_MAX: usize = 8;
 
-/// The most answers in one message, and the size in bytes up to which answers are added.
+/// The maximum number of responses in one wire message, and the target size of that message in bytes.
 pub const ANSWERS_PER_MESSAGE: usize = 256;
 pub const ANSWERS_BYTES_AIM: usize = 1 << 20;
 
-/// Messages of unanswered requests, over all sessions, in KiB: as much as a fast disk writes in a quarter of a second.
-/// Until a message is durable, memory holds up to four copies: as received, in its entry, in the log's record and in
-/// the log's batch. Sessions that send faster than the disk writes are not read meanwhile, which clients feel as flow
-/// control.
+/// The total size, in KiB, of the messages in all open requests: what a fast disk writes in a quarter of a second.
+/// Until a message is durable, memory holds up to four copies: as received, in its entry, in the log record and in the
+/// log's batch. At the limit, the server applies backpressure by not reading from sending sessions.
 pub const REQUESTED_KIB_MAX: usize = 32 << 10;
 
-/// The time for one attempt to reach a remote, and again for its answer to the attach.
+/// The timeout for connecting to a remote, and separately for its response to the attach.
 pub const REMOTE_CONNECT_WITHIN: Duration = Duration::from_secs(10);
 
 /// The interval of health checks. With two attempts of 10 s each, a resource that hangs is reported within half a minute.
@@ -58,129 +57,131 @@ pub const OUTAGE_LOGGED_EVERY: Duration = Duration::from_secs(600);
 const _: () = assert!(MESSAGE_BYTES_MAX < REQUESTED_KIB_MAX << 10, "one request of large bodies always fits");
 const _: () = assert!(RECEIVES_OPEN_MAX <= SESSION_UNITS_MAX, "a request takes one unit at least");
 
-/// Events that the core thread takes before it proposes and answers. This limits how long the first of them waits.
+/// The number of events that the core thread handles before it proposes and responds. This bounds the latency of the
+/// first event.
 pub const EVENTS_PER_ROUND: usize = 1024;
 
-/// Requests of connections that it takes in the same round. They are few, so that clients do not fall into step: while
-/// the log writes the first requests, the core judges the next ones, and answered clients ask again.
+/// The number of client requests that the core thread handles in the same round. A small number keeps the pipeline
+/// full: while the log writes the first requests, the core validates the next ones, and clients with a response send
+/// more.
 pub const REQUESTS_PER_ROUND: usize = 128;
 
-/// Inputs that wait for the core thread: so many requests of connections, and as many events. When the channel is full,
-/// the sessions wait, and so do their clients.
+/// The capacity of each of the core thread's two input channels, for requests and for events. When a channel is full,
+/// sessions wait, and so do their clients.
 pub const CORE_INPUTS_MAX: usize = 4 * EVENTS_PER_ROUND;
 
-/// Entries that are proposed and not applied, because the disk is slow or the log waits for a flush of the store. Above
-/// this number the core takes no requests. Entries that gather meanwhile have 1 MiB each.
+/// Above this many proposed but unapplied entries, the core thread accepts no requests. This happens when the disk is
+/// slow or the log waits for a store flush. Entries that accumulate meanwhile are 1 MiB each.
 pub const ENTRIES_AHEAD_MAX: usize = 2 * ENTRIES_IN_FLIGHT_MAX;
 
-/// Entries on their way from the core to the replica. There is room for the entries above, for those that one more
-/// request adds (16 MiB at most), for leftovers of ended leaderships, and for many more.
+/// The capacity of the channel from the core thread to the replica. It covers [`ENTRIES_AHEAD_MAX`], the entries of one
+/// more request (16 MiB at most) and leftovers of earlier leaderships, with a wide margin.
 pub const PROPOSALS_MAX: usize = 512;
 
-/// Questions to resources that are open at a time: as many as the coordinator may ask of the largest number of
-/// resources. After a change of leadership, questions of the old one may still be open. Then new ones wait until others
-/// are answered.
+/// The number of concurrent calls to resources: the coordinator's limit for the maximum number of resources. After a
+/// change of leadership, calls of the old leader may still be open, and new calls then wait.
 pub const CALLS_UNDER_WAY_MAX: usize = RESOURCES_MAX * (CALLS_MAX + 2);
 
-/// Read barriers that wait for the log: one for each resource, and as many that an ended leadership left.
+/// The number of pending read barriers: one per resource, plus as many left over from an earlier leadership.
 pub const BARRIERS_MAX: usize = 2 * RESOURCES_MAX;
 
-/// One message of a session, with as many frames as its sender had pending. Bodies above a chunk come in parts, so this
-/// leaves room for a send of many small messages.
+/// The size of one wire message, which holds all frames that its sender had pending. Bodies larger than a chunk arrive
+/// in parts, so this leaves space for a send of many small messages.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
-/// HTTP/2's window, with room for a few bodies in flight on one connection. With the default of 64 KiB, the transfer
-/// would pause between frames.
+/// The HTTP/2 flow-control window, large enough for a few bodies in flight on one connection. With the default of 64
+/// KiB, transfers would stall between frames.
 pub const HTTP2_WINDOW_BYTES: u32 = 4 << 20;
 
-/// Sessions and calls of one HTTP/2 connection at a time. Each may hold one message that has not arrived completely.
+/// The number of concurrent sessions and calls on one HTTP/2 connection. Each may buffer one incomplete message.
 pub const HTTP2_STREAMS_MAX: u32 = 200;
 
-/// The largest HTTP/2 frame that a client may send: many sends then arrive in few writes, and each write wakes the
-/// server once.
+/// The largest HTTP/2 frame that a client may send. Large frames carry many sends in few writes, and each write wakes
+/// the server once.
 pub const HTTP2_FRAME_BYTES: u32 = 64 << 10;
 
-/// Unauthenticated connections from other machines that are served at a time: in all, and from one address (S17). A pool
-/// may finish the handshakes of all its connections before it sends the first request.
+/// The number of unauthenticated connections from other hosts that are served concurrently, in total and per address
+/// (S17). A connection pool may complete all its handshakes before it sends the first request.
 pub const STRANGERS_MAX: usize = 2048;
 pub const STRANGERS_OF_ADDRESS_MAX: usize = 512;
 
-/// Unauthenticated connections from one address, including those that wait for their turn and cost only a descriptor.
+/// The number of unauthenticated connections per address, including those that wait for a slot and cost only a
+/// descriptor.
 pub const UNAUTHENTICATED_OF_ADDRESS_MAX: u64 = 4096;
 
-/// The longest wait for a turn.
+/// How long an unauthenticated connection waits for a slot.
 pub const TURN_AWAITED_FOR: Duration = Duration::from_secs(30);
 
-/// The time of an unauthenticated connection for each of its steps: first byte, TLS handshake, and first request.
+/// The timeout for each step of an unauthenticated connection: first byte, TLS handshake and first request.
 pub const ENTERED_WITHIN: Duration = Duration::from_secs(5);
 
-/// That time is granted again while other connections of the same address make progress, so many times in all. A busy
+/// The number of such timeouts that a step may take while other connections from the same address make progress. A busy
 /// client that opens a large pool needs longer for each connection.
 pub const AUTHENTICATION_ROUNDS_MAX: usize = 6;
 
 /// Connections that the kernel holds until the server accepts them. `net.core.somaxconn` may allow fewer.
 pub const LISTEN_BACKLOG: u32 = 4096;
 
-/// File descriptors that connections never get: 256 for the store, 64 for the log, compactions and a backup, and 32 for
-/// administrators and refusals.
+/// File descriptors that client connections never get: 256 for the store, 64 for the log, compactions and a backup, and
+/// 32 for administrators and refusals.
 pub const DESCRIPTORS_RESERVED: u64 = 352;
 
-/// Beside those, one descriptor in so many is kept for connections to databases and remotes.
+/// In addition, one in this many descriptors is reserved for connections to databases and remotes.
 pub const OUTGOING_DESCRIPTORS_SHARE: u64 = 8;
 
-/// Reserved descriptors that the local socket may use, so that an administrator can look at a full server.
+/// Reserved descriptors that the local socket may use, so that an administrator can still reach a full server.
 pub const ADMINISTRATOR_DESCRIPTORS: u64 = 8;
 
-/// Connections of one listener that are being told that the server is full, and the time for each of their steps. Further
-/// ones wait in the backlog.
+/// The number of connections per listener that are concurrently sent a "too many connections" response, and the timeout
+/// for each of their steps. Further connections wait in the backlog.
 pub const REFUSALS_MAX: usize = 8;
 pub const REFUSED_WITHIN: Duration = Duration::from_secs(1);
 
-/// A warning that clients can cause is logged once in this time for each cause, and for so many causes.
+/// A warning that clients can trigger is logged once per interval and cause, for a limited number of causes.
 pub const WARNING_REPEATED_AFTER: Duration = Duration::from_secs(10);
 pub const WARNING_CAUSES_MAX: usize = 8;
 
-/// The rest of a refused request's body is read for so long, unless the client pauses.
+/// How long the unread body of a refused request is drained, and the longest pause that is tolerated meanwhile.
 pub const UNREAD_BODY_DISCARDED_FOR: Duration = Duration::from_secs(5);
 pub const UNREAD_BODY_PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// The longest head of a request from another machine.
+/// The maximum size of the headers of a request from another host.
 pub const HEAD_BYTES_MAX: u32 = 16 << 10;
 
-/// Threads for TLS handshakes, and so the most handshakes that are computed at a time. Each takes about a quarter of a
-/// millisecond, and strangers cause them.
+/// The number of threads for TLS handshakes. This caps the CPU time that unauthenticated clients can consume. A
+/// handshake takes about a quarter of a millisecond.
 pub const HANDSHAKE_THREADS: usize = 2;
 
-/// Pause before the next attempt to accept a connection, after one failed because the process had too many open files.
+/// The delay before accepting again after a failure, such as running out of file descriptors.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Parts of a body that a session may have staged and unanswered: one on the wire, one in the log, two between.
+/// The number of body parts that a session may stage without a response: one on the wire, one in the log, two in
+/// between.
 pub const STAGING_WINDOW: u32 = 4;
 
-/// Interval at which a client with an exclusive reader reports that it lives: three times within the lease of 10 s
-/// (P23).
+/// The keep-alive interval of a client with an exclusive reader: three times per 10 s lease (P23).
 pub const KEEP_ALIVE: Duration = Duration::from_secs(3);
 
-/// The store is flushed when its files lack this much of the log, so that a restart replays little. A quarter of the
-/// replica's limit, because log goes on being written while a flush runs.
+/// The store is flushed when it is this far behind the log, so that a restart replays little. It is a quarter of the
+/// replica's limit, because the log keeps growing during a flush.
 pub const FLUSH_AT_BYTES: u64 = 32 << 20;
 
-/// The same, counted in commands: a receive takes little room in the log, but as long to replay as a send.
+/// The same threshold in commands. A receive takes little space in the log, but as long to replay as a send.
 pub const FLUSH_AT_COMMANDS: u64 = 64 << 10;
 
 /// Interval at which the server checks whether a flush is due, and how much disk space is free.
 pub const HOUSEKEEPING: Duration = Duration::from_millis(200);
 
-/// The smallest reserve of free disk space; sends stop when less is free (P18). It has room for two segments of the
-/// log, because the server ends if the log cannot grow, and as much for the store's flushes.
+/// The smallest reserve of free disk space; sends are refused when less is free (P18). It covers two log segments,
+/// because the server stops if the log cannot grow, and as much again for store flushes.
 pub const RESERVE_BYTES_MIN: u64 = 256 << 20;
 
-/// While space is low, a flush is asked for after this many checks: every 5 s.
+/// While disk space is low, a flush is requested after this many checks: every 5 s.
 pub const LOOKS_PER_FLUSH: u32 = 25;
 
-/// Free space that such a flush needs, because it writes the memtables. Without it the store would fail, and the server
-/// with it (D12).
+/// The free space that such a flush needs to write the memtables. Without it, the store would fail and stop the server
+/// (D12).
 pub const FLUSH_ROOM_BYTES: u64 = 64 << 20;
 
-/// A clean stop gives open requests this long, then closes their connections.
+/// How long a clean shutdown waits for open requests before it closes their connections.
 pub const STOP_GRACE: Duration = Duration::from_secs(5);

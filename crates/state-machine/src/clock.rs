@@ -1,35 +1,35 @@
-//! The clock of a member.
+//! A clock that follows the wall clock but never goes backwards.
 
 use std::time::Duration;
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::Timestamp;
 
-/// While the wall clock is behind, time runs slower than real time by one part in so many.
+/// While the wall clock is behind, time runs slower than real time by one part in this many.
 const BRAKE: u32 = 10;
 
-/// The wall clock, as a member uses it (P4): it never goes back, and never stands still. If the wall clock was set back, or was
-/// ahead when the state was written, time runs a tenth slower until the wall clock has caught up. So if somebody sets the clock
-/// back by an hour, a timeout takes a little longer, and not an hour longer.
+/// Derives the state machine's time from the wall clock (P4). The time never goes backwards and never stops.
 ///
-/// If the wall clock was set forward, time follows at once, because the computer may have been asleep.
+/// If the wall clock was set back, or was ahead when the state was written, time runs 10% slower until the wall clock
+/// catches up. Setting the clock back by an hour therefore lengthens a timeout slightly, not by an hour. If the wall
+/// clock jumps forward, time follows at once, because the host may have been suspended.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Clock {
-    /// The last time at which it followed the wall clock, or was told that the state is ahead.
+    /// The last time that was taken from the wall clock or from the state.
     time: Timestamp,
     /// The monotonic clock at that time.
     since: Duration,
 }
 
 impl Clock {
-    /// The time now, by the two clocks of the computer and the latest time in the state. The monotonic clock may count from any
-    /// fixed moment.
+    /// Returns the current time, given the host's two clocks and the latest time in the state. The monotonic clock may
+    /// have any fixed origin.
     pub fn read(&mut self, wall: Timestamp, monotonic: Duration, state: Timestamp) -> Timestamp {
         let passed = monotonic.saturating_sub(self.since);
         let braked = self.time.after(passed - passed / BRAKE);
         let ahead = wall.max(state);
-        // Not if they are equal. The state's time then comes from this clock, and to start from it would lose a part of a
-        // millisecond each time.
+        // If they are equal, the state's time came from this clock. Restarting from it would lose a fraction of a
+        // millisecond on every read.
         if ahead > braked || is(Mutant::StandsStill) {
             (self.time, self.since) = (ahead, monotonic);
             return ahead;

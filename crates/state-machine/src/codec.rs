@@ -1,7 +1,7 @@
-//! The stored form of log entries and of the machine's own record. The only place in this crate that names bincode.
+//! The stored format of log entries and of this crate's own records. No other module in this crate uses bincode.
 //!
-//! An entry: a fixed head, then for each command a kind byte and one or two parts, each led by its length.
-//! The parts are the cores' own encodings; bodies in them are slices of the entry, never copies.
+//! An entry has a fixed header, followed for each command by a tag byte and one or two length-prefixed parts. Each part
+//! is encoded by the core that owns the command. Decoded message bodies are slices of the entry, not copies.
 
 use bytes::Bytes;
 use handfast_protocol::{CoordinatorId, Incarnation, MessageId, Timestamp};
@@ -83,10 +83,10 @@ const ATTACH: u8 = 5;
 // Tag 6 is reserved: older releases decode it as a command that none of them ever wrote.
 const ACCESS: u8 = 7;
 
-/// The fixed head of an entry: version, epoch, now, number, count of commands; little-endian.
+/// The size of an entry's header: version, epoch, time, number and command count, all little-endian.
 const HEAD_BYTES: usize = 1 + 8 + 8 + 8 + 4;
 
-/// An entry that grows command by command; each command is encoded once.
+/// Builds an entry incrementally, so that each command is encoded only once.
 #[derive(Debug, Clone)]
 pub(crate) struct BatchWriter {
     bytes: Vec<u8>,
@@ -109,15 +109,14 @@ impl BatchWriter {
         self.commands += 1;
     }
 
-    /// Bytes so far.
+    /// The current size of the entry in bytes.
     pub fn len(&self) -> usize {
         self.bytes.len()
     }
 
     /// Seals the entry and begins the next.
     pub fn finish(&mut self, epoch: u64, now: Timestamp, number: u64) -> Bytes {
-        // The next entry is hardly longer than the longest of the last ones. With so much room its bytes need not be moved as it
-        // grows.
+        // The next entry is unlikely to exceed the largest recent one. Reserving that capacity avoids reallocation.
         let longest = self.bytes.len().max(self.bytes.capacity() / 8 * 7);
         let next = BatchWriter::with_capacity(longest.min(ENTRY_ROOM_MAX));
         let BatchWriter { mut bytes, commands } = std::mem::replace(self, next);
@@ -202,7 +201,7 @@ fn take<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), Batc
         .map_err(|error| BatchUnreadable::Record(error.to_string()))
 }
 
-/// The number of commands in an entry, by its head; 0 if the head cannot be read.
+/// Returns the command count from an entry's header, or 0 if the header is truncated.
 pub fn commands_in(entry: &Bytes) -> u32 {
     let count = entry.get(HEAD_BYTES - 4..HEAD_BYTES).and_then(|bytes| bytes.try_into().ok());
     count.map_or(0, u32::from_le_bytes)
@@ -212,7 +211,7 @@ pub fn decode_batch(entry: &Bytes) -> Result<Batch, BatchUnreadable> {
     decode_batch_knowing(entry, &mut |_, _| None)
 }
 
-/// The same, but `known` may give the commands by the entry's epoch and number. Then they need not be decoded.
+/// Like [`decode_batch`], but skips decoding if `known` returns the commands for the entry's epoch and number.
 pub(crate) fn decode_batch_knowing(
     entry: &Bytes,
     known: &mut dyn FnMut(u64, u64) -> Option<Vec<Command>>,
@@ -226,7 +225,7 @@ pub(crate) fn decode_batch_knowing(
     }
     let count = u32::from_le_bytes(head[25..].try_into().expect("the last four bytes of the head")) as usize;
     let mut rest = entry.slice(HEAD_BYTES..);
-    // Each command takes at least five bytes: a head that promises more is not believed.
+    // Each command takes at least five bytes, so a larger count is corrupt.
     if count > rest.len() / 5 {
         return Err(BatchUnreadable::Short);
     }
@@ -321,7 +320,7 @@ pub(crate) fn decode_identity(bytes: &Bytes) -> Result<Identity, BatchUnreadable
 
 #[derive(Serialize, Deserialize)]
 struct ConcernedV1 {
-    /// Manager and ordinal of a message, and its queue.
+    /// The queue manager id, ordinal and queue name of each message.
     named: Vec<([u8; 16], u64, String)>,
     more: u64,
 }

@@ -1,4 +1,4 @@
-//! The content of a log entry.
+//! The commands in a log entry, and the results of applying them.
 
 use handfast_access as access;
 use handfast_coordinator as coordinator;
@@ -8,31 +8,31 @@ use uuid::Uuid;
 
 use crate::visit::{Approach, Attached};
 
-/// One log entry: commands judged in one epoch at one time, applied together.
+/// One log entry: commands that were validated in one epoch and are applied together with one timestamp.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batch {
-    /// The epoch in which the leader judged them; apply refuses any other (P2).
+    /// The epoch in which the leader validated the commands. In any other epoch the entry has no effect (P2).
     pub epoch: u64,
-    /// The leader's clock; apply never lets it go back (P4).
+    /// The leader's time. Applying an entry never moves the state's time backwards (P4).
     pub now: Timestamp,
-    /// Counts the batches of one epoch, so that the leader knows its own again.
+    /// The sequence number within the epoch, by which the leader recognizes its own entries.
     pub number: u64,
     pub commands: Vec<Command>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
-    /// Taking leadership (P2). Judged in no epoch. The first one ever gives the queue manager its id.
+    /// Starts a new leadership (P2). It is valid in any epoch. The first such command assigns the queue manager's id.
     BeginEpoch {
         leadership: Uuid,
         manager_id: Uuid,
         incarnation: Incarnation,
-        /// The feature level of the leader's program. It is the group's level from then on (P31).
+        /// The feature level of the leader's binary, which becomes the cluster's level (P31).
         level: u16,
     },
     Queue(queue::Command),
     Coordinator(coordinator::Command),
-    /// A decision or delegation and the local branch's part in it: both take effect or neither does (D8, P17).
+    /// A decision or delegation together with the work of the local branch. Both take effect or neither does (D8, P17).
     Together {
         queue: queue::Command,
         coordinator: coordinator::Command,
@@ -42,7 +42,7 @@ pub enum Command {
         visitor: coordinator::Identity,
         approach: Approach,
     },
-    /// A change of users or rights.
+    /// A change to users or permissions.
     Access(access::Command),
 }
 
@@ -53,7 +53,7 @@ pub enum Applied {
         leadership: Uuid,
     },
     Queue(Result<queue::Done, queue::Refused>),
-    /// `freed`: messages that the local branch held; it follows its transaction's outcome in the same entry.
+    /// `freed`: messages that the local branch had locked. The branch completes in the same entry as its transaction.
     Coordinator {
         result: Result<coordinator::Done, coordinator::Refused>,
         freed: Vec<queue::MessageKey>,

@@ -1,6 +1,6 @@
-//! Messages that a transaction has received, by queue and id: an operator has to find them when a transaction did not end everywhere as
-//! decided (G6). The decision takes the messages from their branch. So their names are stored then, for as long as the coordinator keeps
-//! the transaction's record.
+//! Records the ids and queues of the messages that a transaction received. An operator needs them when a branch did not
+//! complete as decided (G6). The decision removes the messages from their branch, so the ids are stored at that point
+//! and kept as long as the coordinator's record of the transaction.
 
 use std::fmt;
 
@@ -12,22 +12,22 @@ use crate::codec::{decode_concerned, encode_concerned};
 use crate::fatal::unreadable;
 use crate::limits::MESSAGES_NAMED_MAX;
 
-/// The records' keys: this byte, then the gtrid.
+/// The key prefix. The gtrid follows.
 const KEY: u8 = 0xF3;
 
 /// The messages that one transaction has received.
 #[derive(Debug, Clone)]
 pub(crate) struct Concerned {
-    /// Each with its queue's name, because the queue may be deleted.
+    /// Each id is stored with the queue's name, because the queue may be deleted.
     named: Vec<(MessageId, String)>,
     more: u64,
 }
 
 impl Concerned {
-    /// The feature level from which on they are stored.
+    /// The first feature level that stores these records.
     pub const LEVEL: u16 = 7;
 
-    /// Names the messages that a branch has received and still holds, if there are any.
+    /// Collects the messages that a branch has received and still locks. Returns `None` if there are none.
     pub fn name(
         state: &queue::state::State,
         overlay: &Overlay<'_>,

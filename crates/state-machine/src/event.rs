@@ -1,4 +1,4 @@
-//! The input and output of a member: events, and the actions that it wants done.
+//! The inputs (events) and outputs (actions) of a [`crate::Node`].
 
 use bytes::Bytes;
 use handfast_coordinator as coordinator;
@@ -13,13 +13,13 @@ use crate::request::{Answer, Refusal, Request};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     pub index: u64,
-    /// Opaque to the machine; stored in the same write as the entry's effects and given back at the next start.
+    /// Opaque to the state machine. It is stored atomically with the entry's effects and returned at the next start.
     pub position: Bytes,
-    /// `None`: an entry of the log's own.
+    /// `None` for an entry that is internal to Raft.
     pub payload: Option<Bytes>,
 }
 
-/// Everything that can happen to a member.
+/// An input to a node.
 #[derive(Debug)]
 pub enum Event {
     Request {
@@ -32,7 +32,7 @@ pub enum Event {
     Disconnected {
         connection: ConnectionId,
     },
-    /// A driver has answered a [`Action::Call`].
+    /// A driver has completed an [`Action::Call`].
     Called {
         call: coordinator::CallId,
         result: Result<coordinator::Told, coordinator::CallFailed>,
@@ -45,68 +45,68 @@ pub enum Event {
     BarrierPassed {
         barrier: u64,
     },
-    /// An answer to an [`Action::Remote`], or the end of that connection.
+    /// The response to an [`Action::Remote`], or the loss of that connection.
     Remote {
         remote: RemoteName,
         link: u64,
         word: RemoteWord,
     },
-    /// The log has committed these.
+    /// These entries are committed and can be applied.
     Committed {
         entries: Vec<Entry>,
     },
-    /// The log lets this member propose. `leadership` and `manager_id` are fresh random ids, `incarnation` is that of the data
-    /// directory (P3).
+    /// This member has become the Raft leader. `leadership` and `manager_id` are fresh random ids, and `incarnation` is
+    /// that of the data directory (P3).
     Lead {
         leadership: Uuid,
         manager_id: Uuid,
         incarnation: Incarnation,
     },
-    /// The log no longer lets this member propose, or the process is stopping.
+    /// This member is no longer the Raft leader, or the process is stopping.
     Follow,
     Space(Space),
     Tick,
 }
 
-/// Everything a member wants done.
+/// An effect that the runtime must execute.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Append this entry to the log. In this order; it comes back as [`Event::Committed`].
+    /// Append this entry to the log, preserving the order of proposals. It returns as [`Event::Committed`].
     Propose(Bytes),
     Answer {
         request: RequestId,
         answer: Result<Answer, Refusal>,
     },
-    /// Ask a resource; it comes back as [`Event::Called`].
+    /// Send a request to a resource. The result returns as [`Event::Called`].
     Call {
         call: coordinator::CallId,
         resource: coordinator::Resource,
         ask: coordinator::Ask,
     },
-    /// For the connection `link` to a remote.
+    /// Act on the connection `link` to a remote.
     Remote {
         remote: RemoteName,
         link: u64,
         order: RemoteOrder,
     },
-    /// A line for the server's log. `received`: the messages concerned, where they are known.
+    /// Write a line to the server's log. `received` lists the affected messages, if they are known.
     Note {
         note: coordinator::Note,
         received: Option<String>,
     },
-    /// Say [`Event::BarrierPassed`] when all that is committed now has been applied (P8).
+    /// Send [`Event::BarrierPassed`] once everything that is committed now has been applied (P8).
     Barrier {
         barrier: u64,
     },
 }
 
-/// The findings of a member at the beginning of its leadership.
+/// What a member had recovered when its leadership began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Recovery {
-    /// Log entries that it has applied since its process began.
+    /// Log entries applied since the process started.
     pub entries: u64,
-    /// Transactions that were decided, or left to a database to decide, and not over.
+    /// Unfinished transactions that were decided, or delegated to a database.
     pub transactions: u64,
-    /// Prepared branches in its queues.
+    /// Prepared branches in the queues.
     pub branches: u64,
 }

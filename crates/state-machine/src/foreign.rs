@@ -1,5 +1,5 @@
-//! The branches of other coordinators that are prepared here: this queue manager is one of their participants, and waits for
-//! their decision (D6). The coordinator shows the branches of its own transactions.
+//! Foreign branches: branches that are prepared here and wait for another coordinator's decision (D6). The local
+//! coordinator lists the branches of its own transactions itself.
 
 use bytes::Bytes;
 use handfast_mutants::{Mutant, is};
@@ -10,7 +10,7 @@ use crate::limits::FOREIGN_PAGE_MAX;
 use crate::request::ForeignBranch;
 use crate::state::State;
 
-/// The interface over which an XA verb came.
+/// The interface through which an XA request arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Via {
     /// From an application, or from the transaction manager in it.
@@ -20,9 +20,9 @@ pub(crate) enum Via {
 }
 
 impl State {
-    /// The xid of an XA verb that must be refused (P100). The branches of our own coordinator are ended by it alone. Those of
-    /// other Handfast coordinators are prepared and ended over `ResourceManager`; their clients only start them, end their work,
-    /// and roll them back before the prepare.
+    /// Returns the xid if the XA request must be refused (P100). Only the local coordinator completes its own branches.
+    /// Branches of other Handfast coordinators are prepared and completed through `ResourceManager`; their clients may
+    /// only start them, end their work, and roll them back before the prepare.
     pub(crate) fn reserved_xid<'a>(&self, ask: &'a Request, via: Via) -> Option<&'a Xid> {
         let (xid, decides) = match ask {
             Request::Start { xid, .. } | Request::End { xid } => (xid, false),
@@ -35,8 +35,8 @@ impl State {
         (is_reserved && !is(Mutant::EndsForAnybody)).then_some(xid)
     }
 
-    /// XA+ xa_recover for one coordinator: its prepared branches, in the order of their xids (D9). Gtrids of our form begin
-    /// with the coordinator's id, so that they stand together.
+    /// Implements `xa_recover` for one coordinator: returns its prepared branches in xid order (D9). A Handfast gtrid
+    /// starts with the coordinator's id, so these branches are contiguous.
     pub(crate) fn recover(&self, coordinator: CoordinatorId, after: Option<Xid>, limit: usize) -> Vec<Xid> {
         let gtrid = Gtrid::new(Bytes::copy_from_slice(coordinator.0.as_bytes())).expect("16 bytes are below the limit");
         let bqual = Bqual::new(Bytes::new()).expect("no bytes are below the limit");
@@ -49,7 +49,7 @@ impl State {
         found.filter(|xid| GlobalId::try_from(*xid).is_ok()).take(limit.min(FOREIGN_PAGE_MAX)).cloned().collect()
     }
 
-    /// A page of all foreign ones.
+    /// Returns one page of the foreign branches.
     pub(crate) fn foreign_branches(&self, now: Timestamp, after: Option<&Xid>, limit: usize) -> Vec<ForeignBranch> {
         let foreign = self.queue.branches_after(after).filter(|xid| !self.is_local(xid));
         let view = |xid: &Xid| {
@@ -65,7 +65,7 @@ impl State {
         foreign.filter_map(view).take(limit.min(FOREIGN_PAGE_MAX)).collect()
     }
 
-    /// A branch of our own coordinator's.
+    /// Whether the branch belongs to the local coordinator.
     fn is_local(&self, xid: &Xid) -> bool {
         GlobalId::try_from(xid).is_ok_and(|id| Some(id.coordinator.0) == self.manager_id())
     }

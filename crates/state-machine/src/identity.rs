@@ -1,4 +1,4 @@
-//! The identity under which this member has begun its epochs.
+//! The durable identity record of the queue manager.
 
 use handfast_coordinator as coordinator;
 use handfast_protocol::{CoordinatorId, Incarnation, Timestamp};
@@ -11,14 +11,14 @@ pub(crate) struct Identity {
     pub incarnation: Incarnation,
     /// 0 before the first leadership.
     pub epoch: u64,
-    /// The latest time any entry carried (P4).
+    /// The latest timestamp of any applied entry (P4).
     pub now: Timestamp,
-    /// The feature level of the group: every member can apply its commands (P31).
+    /// The cluster's feature level. Every member can apply commands up to this level (P31).
     pub level: u16,
 }
 
 impl Identity {
-    /// The same, as the coordinator shows it to resources.
+    /// Returns the identity that the coordinator presents to resources.
     pub fn coordinator(&self) -> coordinator::Identity {
         coordinator::Identity {
             coordinator: CoordinatorId(self.manager_id),

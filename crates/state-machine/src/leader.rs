@@ -1,5 +1,6 @@
-//! The volatile half of the machine, for one epoch: the manager of the queues and the coordinator, what they have proposed,
-//! and the local branch that ties the two together (design D8).
+//! The leader's in-memory state for one epoch. It routes requests to the queue leader, the coordinator and the
+//! forwarder, batches their commands into log entries, and returns the results to them once the entries are applied
+//! (D8).
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -44,21 +45,22 @@ pub(crate) struct Leader {
     manager: Manager,
     coordinator: coordinator::Coordinator,
     entries: Entries,
-    /// Whether the failure that is being handled blames the received messages (P22).
+    /// Whether the failure that is being handled is attributed to the received messages (P22).
     blame: Option<queue::Blame>,
-    /// The user of the request to the coordinator that is being handled. A transaction that begins is this user's (S8).
+    /// The user of the coordinator request that is being handled. A new transaction belongs to this user (S8).
     user: UserId,
-    /// The client of the request that is being handled does not wait for its answer.
+    /// The client of the current request does not wait for the response, so its commands may linger for batching.
     is_patient: bool,
-    /// Transactions that wait for their first message, each with the time that it has from then on. Nobody has been told of them.
+    /// Transactions that wait for their first message, each with the timeout that starts then. No client knows their
+    /// ids yet.
     beginning: BTreeMap<RequestId, (GlobalId, Duration)>,
     shown: Shown,
-    /// Room for the actions of the manager's next step. It is empty between steps.
+    /// A reusable buffer for the queue leader's actions. It is empty between steps.
     spare: Vec<manager::Action>,
     courier: Courier,
-    /// The queue managers at the other ends of connections that have not attached yet.
+    /// By link: the id of the queue manager at the other end, until the link has attached.
     meeting: BTreeMap<u64, Uuid>,
-    /// The one connection of each queue manager that is heard (P40).
+    /// By source queue manager: the only connection from which deliveries are accepted (P40).
     sources: BTreeMap<Uuid, ConnectionId>,
 }
 
@@ -119,14 +121,14 @@ impl Leader {
         self.coordinator.has_heard_resources()
     }
 
-    /// The numbers of things that it holds in memory, with their bounds (G7).
+    /// Returns the sizes of in-memory structures with their limits (G7).
     pub fn gauges(&self) -> impl Iterator<Item = Gauge> {
         let entries = Gauge::new("entries_in_flight", "Log entries proposed and not applied", self.entries.in_flight());
         let cores = self.coordinator.gauges().into_iter().chain(self.manager.gauges());
         cores.chain([entries])
     }
 
-    /// Does what was asked. The caller has the right to it.
+    /// Executes a request that has been authorized.
     fn carry_out(
         &mut self,
         scene: Scene<'_>,
@@ -175,7 +177,7 @@ impl Leader {
         }
     }
 
-    /// Records a visit before it is answered (P3). A visit that is recorded already is answered at once.
+    /// Makes an attachment durable before responding (P3). If it is already recorded, responds at once.
     fn attach(
         &mut self,
         scene: Scene<'_>,
@@ -196,7 +198,7 @@ impl Leader {
         out.push(Action::Answer { request, answer });
     }
 
-    /// Refuses an XA verb for a branch that is not the caller's to end (P100).
+    /// Passes a request to the queues, unless it is an XA request for a branch that the caller may not complete (P100).
     fn ask_queues(
         &mut self,
         scene: Scene<'_>,
@@ -236,7 +238,7 @@ impl Leader {
         self.step_coordinator(scene, coordinator::Event::Request { caller, ask }, out)
     }
 
-    /// The connection is gone. The transactions that it led are rolled back, and its consumer counts as vanished (P22).
+    /// Rolls back the transactions of a lost connection. Their received messages count as abandoned (P22).
     pub fn disconnected(
         &mut self,
         scene: Scene<'_>,
@@ -272,7 +274,7 @@ impl Leader {
         &self.manager
     }
 
-    /// The time at which it wants the next tick.
+    /// When the next tick is due.
     pub fn next_tick(&self) -> Option<Timestamp> {
         let due = self.entries.due().filter(|_| self.has_room());
         let ticks = [self.manager.next_tick(), self.coordinator.next_tick(), self.courier.next_tick(), due];
@@ -283,7 +285,8 @@ impl Leader {
         self.manager.set_space(space);
     }
 
-    /// From here to [`Leader::caught_up`] the results of entries come one by one, while the state already has all of them.
+    /// Marks the start of a period, ended by [`Leader::caught_up`], in which the state already reflects several entries
+    /// while their results are still being delivered one by one.
     pub fn falls_behind(&mut self) {
         self.manager.falls_behind();
     }
@@ -295,12 +298,12 @@ impl Leader {
         self.drive(scene, out)
     }
 
-    /// The commands of an entry of ours, as they were proposed.
+    /// Returns the commands of an entry that this leader proposed.
     pub fn commands(&mut self, number: u64) -> Option<Vec<Command>> {
         self.entries.commands(number)
     }
 
-    /// An own entry was applied.
+    /// Delivers the results of an entry that this leader proposed.
     pub fn applied(
         &mut self,
         scene: Scene<'_>,
@@ -340,7 +343,7 @@ impl Leader {
             (Continuation::Together { proposal, xid, hold }, Applied::Together { queue, coordinator: result }) => {
                 let how = match queue {
                     Ok(queue::Done::Prepared) => Resolved::Prepared,
-                    // Held sends keep their place and stay locked (P10): nobody is woken for them yet.
+                    // Held sends keep their position and stay locked (P10), so no receiver is woken yet.
                     Ok(queue::Done::Committed(_)) if hold => Resolved::Committed(Vec::new()),
                     Ok(queue::Done::Committed(places)) => Resolved::Committed(places),
                     Ok(other) => unreachable!("a branch ends committed or prepared, not {other:?}"),
@@ -393,7 +396,7 @@ impl Leader {
             }
         }
         self.spare = actions;
-        // This comes after all proposals of the manager, because it hears of them in their order.
+        // The queue leader expects results in the order of its proposals, so this must follow all of them.
         unbegun.into_iter().try_for_each(|id| self.abandon(scene, id, out))
     }
 
@@ -438,7 +441,7 @@ impl Leader {
         Ok(())
     }
 
-    /// Damage is told with the messages concerned.
+    /// Emits a note for the log. Heuristic damage and forced decisions include the affected messages.
     fn note(scene: Scene<'_>, note: coordinator::Note, out: &mut Vec<Action>) -> Result<(), StoreError> {
         let mut received = None;
         if let coordinator::Note::Damage { id, .. } | coordinator::Note::Forced { id, .. } = &note {
@@ -448,7 +451,7 @@ impl Leader {
         Ok(())
     }
 
-    /// A transaction begins with its local branch.
+    /// Completes a coordinator response. For a new transaction, this starts its local branch.
     fn answer_of_coordinator(
         &mut self,
         scene: Scene<'_>,
@@ -464,7 +467,7 @@ impl Leader {
         Ok(Ok(Answer::Coordinator(answer)))
     }
 
-    /// Ends a transaction that nobody was told of.
+    /// Discards a transaction whose id no client knows.
     fn abandon(&mut self, scene: Scene<'_>, id: GlobalId, out: &mut Vec<Action>) -> Result<(), StoreError> {
         let mut actions = Vec::new();
         self.coordinator.abandon(&scene.state.coordinator, scene.store, scene.now, id, &mut actions);
@@ -482,9 +485,10 @@ impl Leader {
         self.entries.in_flight() < self.sizes.entries_in_flight_max
     }
 
-    /// For the moment when the shell has no more events at hand. Proposes the commands that have gathered, unless enough entries
-    /// are on their way already. Then the commands wait until one of these is applied, and others join them (adaptive batching).
-    /// Only commands whose clients have gone on wait for a timer.
+    /// Proposes the accumulated commands. Called when the runtime has no more pending events.
+    ///
+    /// If the limit of in-flight entries is reached, commands keep accumulating until an entry is applied (adaptive
+    /// batching). Only commands that no client waits for are delayed by a timer.
     pub fn flush(&mut self, now: Timestamp, out: &mut Vec<Action>) {
         if self.entries.is_due(now) && self.has_room() {
             self.seal(now, out);
@@ -495,7 +499,7 @@ impl Leader {
         out.push(Action::Propose(self.entries.seal(self.epoch, now)));
     }
 
-    /// The epoch ends: every open request is answered Unknown.
+    /// Ends the epoch: closes all links and responds to every open request, usually that its result is unknown.
     pub fn settle(mut self, out: &mut Vec<Action>) {
         let leave = |(remote, link): (&RemoteName, u64)| Action::Remote {
             remote: remote.clone(),
@@ -508,7 +512,7 @@ impl Leader {
         let mut answers = Vec::new();
         self.coordinator.settle(&mut answers);
         for continuation in self.entries.into_continuations() {
-            // An attach that is asked again of the next leader gets its answer.
+            // An attach is idempotent, so the client can retry it at the next leader.
             match continuation {
                 Continuation::Attach { request } => {
                     out.push(Action::Answer { request, answer: Err(Refusal::NotLeader) });

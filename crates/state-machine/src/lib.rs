@@ -1,15 +1,17 @@
-//! The queue manager and its coordinator behind one log (design D8): the state machine that applies log entries to both, and
-//! the leader that judges requests and proposes entries. Pure: no I/O, no clock, no threads; the shell in `src/` and the
-//! simulator drive it with the same events.
+//! The replicated state machine: queues, coordinator and access control behind one log (D8).
+//!
+//! [`State`] applies committed log entries on every member. The leader authorizes and validates requests, and proposes
+//! new entries. [`Node`] combines the two. The crate is deterministic and has no I/O, clock or threads, so
+//! `handfast-server` and the simulation drive it with the same events. [`policy`] classifies every request.
 //!
 //! ```text
-//!  requests, driver answers, ticks            committed log entries
+//!  requests, driver responses, ticks          committed log entries
 //!              |                                       |
 //!              v                                       v
-//!   Node::step ---> Leader (manager, coordinator)   State (queue state, coordinator state) ---> Store
+//!   Node::step ---> Leader (queues, coordinator)    State (queues, coordinator, access) ---> Store
 //!              |            ^                          |
 //!              v            +------- results ----------+
-//!   actions: Propose(entry), Answer, Call, Barrier
+//!   actions: propose an entry, respond, call a resource, send to a remote, read barrier
 //! ```
 
 #![cfg_attr(not(test), deny(clippy::disallowed_types, clippy::disallowed_methods, clippy::disallowed_macros))]
@@ -37,7 +39,7 @@ mod state;
 mod visit;
 mod visitors;
 
-/// Whether the cores were built so that they can be told to make mistakes, for the simulation.
+/// Whether this build contains the mutants that the simulation can activate.
 pub use handfast_mutants::BUILT_IN as MISTAKES_BUILT_IN;
 
 pub use clock::Clock;

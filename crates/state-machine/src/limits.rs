@@ -1,43 +1,43 @@
-//! The bounds of the machine, each with its reason.
+//! The limits of the state machine, each with its reason.
 
 use std::time::Duration;
 
-/// The feature level of this program: it can apply all commands up to this level (P31). A new command, or a new meaning of an old
-/// one, takes the next level; the level of the group is in its state, and no command above it is proposed. A program of a lower
-/// level stops rather than guess.
+/// The highest feature level whose commands this binary can apply (P31). A new command, or a new meaning of an existing
+/// one, takes the next level. The cluster's level is part of the state, and no command above it is proposed. A binary
+/// with a lower level stops rather than misinterpret the data.
 pub const FEATURE_LEVEL: u16 = 8;
 
-/// Commands are put together in one log entry until it holds this much; a single larger command has an entry of its own.
-/// One mebibyte is a few milliseconds of log writing: enough to share a flush, too little to be felt behind one.
+/// The size at which a log entry is sealed; a single larger command gets an entry of its own. Writing 1 MiB takes a few
+/// milliseconds, which amortizes an fsync without noticeably delaying the next entry.
 pub const BATCH_BYTES: usize = 1 << 20;
 
-/// The most room that is reserved for an entry in advance: a full entry, and the command that filled it.
+/// The largest buffer that is preallocated for an entry: a full entry plus the command that filled it.
 pub const ENTRY_ROOM_MAX: usize = BATCH_BYTES + (64 << 10);
 
-/// Log entries proposed and not yet applied. Beyond it commands gather in the next entry, so that a slow disk means larger
-/// entries and not more of them.
+/// The maximum number of log entries that are proposed and not yet applied. Further commands accumulate in the next
+/// entry, so a slow disk results in larger entries rather than more entries.
 pub const ENTRIES_IN_FLIGHT_MAX: usize = 8;
 
-/// The longest time that a command waits for others to share a forced write, if its client has gone on. That is enough for the
-/// client's next transaction, and a receiver that waits for the messages hardly feels it.
+/// How long a command that no client waits for may be delayed to share an fsync with other commands. This covers the
+/// client's next transaction, and adds little latency for a waiting receiver.
 pub const PATIENCE: Duration = Duration::from_millis(2);
 
-/// Transaction ids of an epoch count from a random number up to this (P1). Two such numbers are hardly ever so close that two
-/// epochs give the same id, and there is room for 18 quintillion transactions.
+/// The transaction ids of an epoch start at a random number up to this value (P1). Two epochs are very unlikely to
+/// overlap, and 18 quintillion ids remain above it.
 pub const ID_START_MAX: u64 = (1 << 48) - 1;
 
-/// No record of the machine's own is nearly as large. So a damaged length asks for no more memory than this.
+/// Far above the size of this crate's own records. It limits the allocation that a corrupt length can cause.
 pub const RECORD_BYTES_MAX: usize = 64 << 10;
 
-/// Messages of one transaction that are named. Nobody looks for more by hand.
+/// The number of received messages that are listed for one transaction. An operator would not look up more by hand.
 pub const MESSAGES_NAMED_MAX: usize = 10;
 
-/// Coordinators and queue managers that have ever attached to this queue manager, mirrored in memory. A head office has its
-/// branches; if there are more, somebody makes up ids.
+/// The number of coordinators and queue managers that may ever attach. All are mirrored in memory. This is enough for a
+/// head office with its branch offices; more would indicate forged ids.
 pub const VISITORS_MAX: usize = 10_000;
 
-/// Bodies that a session of a user was shown last, and may read: one page of peeked messages.
+/// The number of recently returned bodies that a user's session may read: one page of peeked messages.
 pub const BODIES_SHOWN_MAX: usize = 1_000;
 
-/// Branches in one page of an answer to a coordinator or an operator.
+/// The number of branches in one page of a response to a coordinator or an operator.
 pub const FOREIGN_PAGE_MAX: usize = 1_000;

@@ -1,4 +1,4 @@
-//! Shows an operator a transaction's branch on this server's own queues, beside its branches at resources.
+//! Adds a transaction's local branch, its work on this server's queues, to the view that operators see.
 
 use handfast_coordinator::{Answer, BranchView, TransactionState, TransactionView};
 use handfast_protocol::ResourceName;
@@ -8,11 +8,11 @@ use handfast_store::StoreError;
 use crate::scene::Scene;
 use crate::state::{State, local_branch};
 
-/// The name under which it is shown.
+/// The resource name under which the local branch is shown.
 const QUEUES: &str = "queues";
 
-/// Adds the local branch to each transaction in the answer. If a transaction has ended in more than one way, this also names the
-/// messages concerned.
+/// Adds the local branch to each transaction in the response. For a transaction with a mixed or forced outcome, also
+/// lists the affected messages.
 pub(crate) fn complete(answer: &mut Answer, scene: Scene<'_>, manager: &Manager) -> Result<(), StoreError> {
     let complete = |view: &mut TransactionView| {
         add(view, scene.state, manager);
@@ -52,7 +52,7 @@ fn name_messages(view: &mut TransactionView, scene: Scene<'_>) -> Result<(), Sto
     if view.state == TransactionState::Forced {
         view.suggestion += &match scene.state.concerned(scene.store, view.id)? {
             Some(received) => format!(" The transaction had received message {received}."),
-            // There were none, or it had ended before the damage was found, or an older version decided it.
+            // It received none, or it finished before the damage was found, or an older version decided it.
             None => " If it had received messages, the server's log may name them.".to_owned(),
         };
     }

@@ -1,5 +1,5 @@
-//! One member: its store, its state and, while it leads, its leader. The one closed loop that the shell and the simulator
-//! drive.
+//! One cluster member: its store, its state and, while it is the leader, the leader's in-memory state. The server and
+//! the simulation drive a [`Node`] by passing it events and executing the actions that it returns.
 
 use std::fmt;
 use std::time::Duration;
@@ -26,17 +26,17 @@ use crate::state::State;
 pub struct Node<S: Store> {
     store: S,
     state: State,
-    /// The leadership that was proposed and whose epoch has not begun yet.
+    /// The leadership whose `BeginEpoch` command was proposed but is not applied yet.
     awaited: Option<Uuid>,
     leader: Option<Leader>,
-    /// Entries that were applied while it led nothing.
+    /// The number of entries applied while this node was not the leader.
     replayed: u64,
-    /// The conditions of this process, which hold for each of its leaderships.
+    /// Disk space and sizes belong to the process, and carry over to each new leadership.
     space: Space,
     sizes: Sizes,
 }
 
-/// All but the store, and the state that mirrors it.
+/// Omits the store and the state, which mirrors the store.
 impl<S: Store> fmt::Debug for Node<S> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Node { store: _, state: _, awaited, leader, replayed, space, sizes } = self;
@@ -47,14 +47,14 @@ impl<S: Store> fmt::Debug for Node<S> {
 }
 
 impl<S: Store> Node<S> {
-    /// The member as its store remembers it; it follows until the log says [`Event::Lead`].
+    /// Loads the node from its store. It is a follower until it receives [`Event::Lead`].
     pub fn open(store: S) -> Result<Node<S>, Fatal> {
         let state = State::open(&store)?;
         let (space, sizes) = (Space::default(), Sizes::default());
         Ok(Node { store, state, awaited: None, leader: None, replayed: 0, space, sizes })
     }
 
-    /// Sets the sizes for its next leadership.
+    /// Sets the sizes for the next leadership.
     #[must_use]
     pub fn with_sizes(self, sizes: Sizes) -> Node<S> {
         Node { sizes: sizes.within_limits(), ..self }
@@ -68,7 +68,7 @@ impl<S: Store> Node<S> {
         &self.store
     }
 
-    /// The same member over a copy of its store: a simulation goes on from one moment in more than one way.
+    /// Replaces the store with a copy, so that a simulation can explore several continuations from one state.
     #[must_use]
     pub fn over(self, store: S) -> Node<S> {
         Node { store, ..self }
@@ -78,39 +78,39 @@ impl<S: Store> Node<S> {
         self.store
     }
 
-    /// The identity of the coordinator in the epoch that this member leads. `None` while it does not lead, and then it serves no
-    /// requests (P2).
+    /// Returns the coordinator's identity in the current epoch, or `None` if this node is not the leader and therefore
+    /// serves no requests (P2).
     pub fn identity(&self) -> Option<coordinator::Identity> {
         self.leader.as_ref()?;
         self.state.identity.map(|identity| identity.coordinator())
     }
 
-    /// Whether it leads, and every registered resource has answered it or could not be asked.
+    /// Whether this node is the leader and every registered resource has responded or proved unreachable.
     pub fn has_heard_resources(&self) -> bool {
         self.leader.as_ref().is_some_and(Leader::has_heard_resources)
     }
 
-    /// The counts since its leadership began; `None` while it does not lead.
+    /// Returns message and transaction counts since the leadership began, or `None` on a follower.
     pub fn counts(&self) -> Option<(Tally, coordinator::Ended)> {
         self.leader.as_ref().map(|leader| (self.state.queue.tally(), leader.ended()))
     }
 
-    /// The time for which the queue has had its oldest message.
+    /// Returns the time since the queue's oldest message arrived.
     pub fn oldest(&self, now: Timestamp, queue: &QueueName) -> Result<Option<Duration>, StoreError> {
         Ok(self.state.queue.oldest(&self.store, queue)?.map(|arrived| now.since(arrived)))
     }
 
-    /// Its findings when its leadership began; `None` while it does not lead.
+    /// Returns what was recovered when the leadership began, or `None` on a follower.
     pub fn recovery(&self) -> Option<Recovery> {
         self.leader.as_ref().map(Leader::recovery)
     }
 
-    /// Log entries that it has proposed and that are not applied.
+    /// The number of log entries that were proposed and are not applied yet.
     pub fn entries_in_flight(&self) -> usize {
         self.leader.as_ref().map_or(0, Leader::entries_in_flight)
     }
 
-    /// The numbers of things that it holds in memory, with their bounds (G7), and the number of prepared branches.
+    /// Returns the sizes of in-memory structures with their limits (G7), and the number of prepared branches.
     pub fn gauges(&self) -> Vec<Gauge> {
         let prepared = "Branches that are prepared here, whoever decides them";
         let prepared = Gauge::new("branches_prepared", prepared, self.state.queue.branches().count());
@@ -121,12 +121,12 @@ impl<S: Store> Node<S> {
         self.leader.iter().flat_map(Leader::gauges).chain([prepared, low, scarce]).collect()
     }
 
-    /// The time at which it wants the next [`Event::Tick`].
+    /// When the next [`Event::Tick`] is due.
     pub fn next_tick(&self) -> Option<Timestamp> {
         self.leader.as_ref().and_then(Leader::next_tick)
     }
 
-    /// One event. Its effects gather in `out`; call [`Node::flush`] when no more events are at hand.
+    /// Handles one event and appends its actions to `out`. Call [`Node::flush`] when no more events are pending.
     pub fn step(&mut self, now: Timestamp, event: Event, out: &mut Vec<Action>) -> Result<(), Fatal> {
         match event {
             Event::Committed { entries } => self.committed(now, entries, out),
@@ -162,7 +162,7 @@ impl<S: Store> Node<S> {
         }
     }
 
-    /// Events that mean something to a leader only.
+    /// Handles the events that a follower ignores.
     fn lead(&mut self, now: Timestamp, event: Event, out: &mut Vec<Action>) -> Result<(), Fatal> {
         let Some(leader) = &mut self.leader else { return Ok(()) };
         let scene = Scene { state: &self.state, store: &self.store, now };
@@ -187,7 +187,7 @@ impl<S: Store> Node<S> {
         Ok(())
     }
 
-    /// Proposes the commands that have gathered.
+    /// Proposes the commands that have accumulated.
     pub fn flush(&mut self, now: Timestamp, out: &mut Vec<Action>) {
         if let Some(leader) = &mut self.leader {
             leader.flush(now, out);
@@ -195,7 +195,7 @@ impl<S: Store> Node<S> {
     }
 
     fn committed(&mut self, now: Timestamp, entries: Vec<Entry>, out: &mut Vec<Action>) -> Result<(), Fatal> {
-        // The commands of our own entries are known: no two epochs have the same number, so an entry of this epoch is ours (P2).
+        // Epoch numbers are unique, so an entry of the current epoch was proposed here and need not be decoded (P2).
         let leader = &mut self.leader;
         let mut own = |epoch: u64, number: u64| {
             let leader = leader.as_mut().filter(|leader| leader.epoch() == epoch);
@@ -224,8 +224,8 @@ impl<S: Store> Node<S> {
     }
 
     fn epoch_began(&mut self, now: Timestamp, leadership: Uuid, out: &mut Vec<Action>) -> Result<(), Fatal> {
-        // A new epoch ends ours, and the entries that we have proposed since have no effect (P2). The epoch that we await may
-        // come after this one in the log, and is then the newer one.
+        // A new epoch ends the current one, and entries proposed since then have no effect (P2). The awaited epoch may
+        // still follow later in the log.
         self.end_epoch(out);
         if self.awaited == Some(leadership) {
             self.awaited = None;
@@ -253,7 +253,7 @@ impl<S: Store> Node<S> {
         }
     }
 
-    /// Counts and cross-checks everything durable, and what a leader's queues hold in memory; for tests and the simulator.
+    /// Cross-checks the durable state and the leader's in-memory queue state. Used by tests and the simulation.
     pub fn check_invariants(&self) -> Result<(), Broken> {
         self.state.queue.check_invariants(&self.store)?;
         self.state.coordinator.check_invariants(&self.store)??;
@@ -261,7 +261,7 @@ impl<S: Store> Node<S> {
         Ok(())
     }
 
-    /// The branches of the queues whose end is under way.
+    /// The queue branches whose commit or rollback is in progress.
     pub fn closing(&self) -> impl Iterator<Item = &Xid> {
         self.leader.iter().flat_map(|leader| leader.manager().closing())
     }

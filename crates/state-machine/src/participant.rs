@@ -1,5 +1,5 @@
-//! A queue manager as a participant of another coordinator (XA+ 2.3). This tells what its refusals mean to the coordinator that
-//! has to end a transaction. The shell and the simulator both use it.
+//! Interprets this queue manager's refusals for another coordinator that uses it as a participant (XA+ 2.3). The server
+//! and the simulation share this mapping.
 
 use handfast_protocol::{Heuristic, Outcome};
 use handfast_queue::manager::RequestRefused;
@@ -7,15 +7,15 @@ use handfast_queue::manager::RequestRefused;
 /// The consequence of a refused prepare.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NoVote {
-    /// It is not there, or was rolled back, so it never commits: that is a vote to roll back (P5).
+    /// The branch is unknown or was rolled back, so it can never commit. This counts as a vote to roll back (P5).
     RolledBack,
-    /// The branch has to be rolled back first. Then the vote is to roll back, and the coordinator does not ask again.
+    /// The branch must be rolled back before voting to roll back, because the coordinator will not contact it again.
     RollBackFirst,
-    /// Nobody knows whether it is prepared. The coordinator asks again, or rolls back.
+    /// It is unknown whether the branch is prepared. The coordinator retries or rolls back.
     Unknown,
 }
 
-/// A refused prepare.
+/// Classifies a refused prepare.
 #[must_use]
 pub fn prepare_refused(refused: &RequestRefused) -> NoVote {
     match refused {
@@ -25,15 +25,15 @@ pub fn prepare_refused(refused: &RequestRefused) -> NoVote {
     }
 }
 
-/// Reads from a refused commit or rollback how the branch has ended: `Ok` as it was told, `Err` otherwise, `None` if the refusal
-/// does not say. Then the coordinator tells the branch again.
+/// Derives a branch's outcome from a refused commit or rollback: `Ok` if it matches the decision, `Err` if it differs.
+/// `None` means that the refusal is inconclusive, and the coordinator retries.
 #[must_use]
 pub fn ended_before(told: Outcome, refused: &RequestRefused) -> Option<Result<(), Heuristic>> {
     match (told, refused) {
-        // Nothing is remembered of other coordinators' branches that have ended (P1). A prepared branch does not go away by
-        // itself, so an unknown one has committed already.
+        // Completed foreign branches are not remembered (P1). A prepared branch never disappears by itself, so an
+        // unknown branch has already committed.
         (Outcome::Committed, RequestRefused::TransactionNotActive { .. }) => Some(Ok(())),
-        // It never was prepared, and its work is gone (G6).
+        // The branch was never prepared, and its work is lost (G6).
         (Outcome::Committed, RequestRefused::RolledBack { .. }) => Some(Err(Heuristic::Rollback)),
         (Outcome::RolledBack, RequestRefused::TransactionNotActive { .. } | RequestRefused::RolledBack { .. }) => {
             Some(Ok(()))

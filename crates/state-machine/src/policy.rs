@@ -19,26 +19,27 @@ use handfast_queue::manager::{self, NewMessage, Way};
 use crate::remotes::RemoteRequest;
 use crate::request::Request;
 
-/// Both have to hold.
+/// What a user needs to make a request. Both conditions must hold.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Requirements<'a> {
     pub permission: Permission<'a>,
     pub ownership: Ownership<'a>,
 }
 
-/// The right, with the words for a refusal: "may not ...".
+/// A required permission. `verb` completes the refusal text "USER may not ...".
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Permission<'a> {
-    /// Every user may ask. The answer tells nothing of others, or leaves them out.
+    /// Any authenticated user. The response reveals nothing about other users' objects, or is filtered.
     Authenticated,
     Queue {
         name: &'a QueueName,
         rights: Rights,
         verb: &'static str,
     },
-    /// To send to the queue of each message.
+    /// Permission to send to the queue of each message.
     Send(&'a [NewMessage]),
-    /// To create a queue, or to change the settings of this one. If they name a queue for its dead letters: to send there, too.
+    /// Permission to create a queue (`of` is `None`) or to change its settings. If the settings name a dead-letter
+    /// queue, the user also needs permission to send to that queue.
     Settings {
         of: Option<&'a QueueName>,
         letters: Option<QueueName>,
@@ -50,43 +51,45 @@ pub(crate) enum Permission<'a> {
     Administrators {
         verb: &'static str,
     },
-    /// The right on the queue that each dead letter came from (S12).
+    /// A permission on the queue from which each dead letter came (S12).
     DeadLetters {
         ids: &'a [MessageId],
         rights: Rights,
         verb: &'static str,
         to: Option<&'a QueueName>,
     },
-    /// To take messages out of one queue, or out of all dead letters, and to send them to another one.
+    /// Permission to remove messages from a queue (`None`: from all dead letters) and to send them to the target queue.
     Move {
         from: Option<&'a QueueName>,
         to: Option<&'a QueueName>,
     },
-    /// To cancel a message that waits for its time: the sender may, and everybody who may receive it.
+    /// Permission to cancel a scheduled message. Its sender has it, and so does every user who may receive from the
+    /// queue.
     Cancel {
         queue: &'a QueueName,
         id: MessageId,
     },
-    /// The body of a message that this session was shown (S10).
+    /// The body must belong to a message that this session has received or peeked (S10).
     Body(BodyId),
 }
 
-/// The thing that has to be the user's own.
+/// The object that must belong to the requesting user.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Ownership<'a> {
     Nothing,
-    /// The transaction that the user began (S8).
+    /// A transaction that the user began (S8).
     Transaction(GlobalId),
-    /// The branch that the user started: it works there (S8).
+    /// A branch that the user started (S8).
     Branch(&'a Xid),
-    /// A branch of a coordinator that nobody knows here would never be ended by it. So its user has to lead it (S9).
+    /// Starting a branch. If its coordinator has never attached here, that coordinator will never complete the branch,
+    /// so the user needs permission to coordinate (S9).
     Start(&'a Xid),
-    /// The end of a branch is up to its coordinator's user, or to the one who started it (S9).
+    /// Completing a branch is reserved for the coordinator's user, or for the user who started the branch (S9).
     End {
         xid: &'a Xid,
         rolls_back: bool,
     },
-    /// Nobody else speaks for this coordinator (S9).
+    /// The coordinator must not be bound to another user (S9).
     Coordinator(CoordinatorId),
 }
 
@@ -144,7 +147,7 @@ pub(crate) fn required_permissions(request: &Request) -> Requirements<'_> {
     }
 }
 
-/// The right to send to each queue is judged with the messages, because a refusal is a result (P37).
+/// Permission to send is checked during the delivery, because a refusal is part of the delivery's result (P37).
 fn remote_permissions(request: &RemoteRequest) -> Requirements<'_> {
     match request {
         RemoteRequest::Attach { visitor, .. } => own(Ownership::Coordinator(visitor.coordinator)),
@@ -170,9 +173,9 @@ fn queue_permissions(request: &manager::Request) -> Requirements<'_> {
         Request::MoveReceived { xid, way: Way::To(name), .. } => {
             Requirements { ownership: Ownership::Branch(xid), ..queue(name, Rights::WRITE_MESSAGE, "send to") }
         }
-        // The user may receive the message for good, so it may also reject it.
+        // A user who may consume the message may also reject it.
         Request::MoveReceived { xid, way: Way::Rejected(_), .. } => own(Ownership::Branch(xid)),
-        // The list has only queues that the user may look at.
+        // The list is filtered to the queues that the user may see.
         Request::ListQueues | Request::FindQueues(_) => ANY_USER,
         Request::ShowQueue { name } => queue(name, Rights::GET_QUEUE_PROPERTIES, "look at"),
         Request::SendInLine { messages, .. } | Request::SendOnce { messages, .. } => {
@@ -182,7 +185,7 @@ fn queue_permissions(request: &manager::Request) -> Requirements<'_> {
         Request::Send { xid, messages, .. } => {
             Requirements { permission: Permission::Send(messages), ownership: branch(xid.as_ref()) }
         }
-        // Staged bodies belong to their connection, and producers' names to their user (S11).
+        // Staged bodies are scoped to their connection, and producer names to their user (S11).
         Request::StageBody { .. } | Request::ShowProducer { .. } => ANY_USER,
         Request::Receive { xid, queue: name, .. } => {
             Requirements { ownership: branch(xid.as_ref()), ..queue(name, Rights::RECEIVE_MESSAGE, "receive from") }
@@ -199,7 +202,7 @@ fn queue_permissions(request: &manager::Request) -> Requirements<'_> {
         Request::Peek { queue: name, .. } | Request::PeekBack { queue: name, .. } => {
             queue(name, Rights::PEEK_MESSAGE, "peek into")
         }
-        // It comes from the machine itself, which has judged it.
+        // Only the leader itself makes this request, after authorizing the delivery.
         Request::TakeIn { .. } => ANY_USER,
         Request::ListGroups => on_manager(Rights::PEEK_DEAD_LETTER, "see all dead letters"),
         Request::ReturnGroup { to, .. } => moves(None, to.as_ref()),
@@ -211,7 +214,7 @@ fn queue_permissions(request: &manager::Request) -> Requirements<'_> {
         Request::OpenExclusive { queue: name, .. } | Request::CloseExclusive { queue: name } => {
             queue(name, Rights::RECEIVE_MESSAGE, "read alone from")
         }
-        // It takes part in a transaction of another coordinator, and is the user's own from now on.
+        // The branch joins another coordinator's transaction, and belongs to this user from now on.
         Request::Start { xid, .. } => own(Ownership::Start(xid)),
         Request::End { xid } => own(Ownership::Branch(xid)),
         Request::Prepare { xid } | Request::Commit { xid, .. } | Request::Forget { xid } => {
@@ -252,8 +255,8 @@ fn coordinator_permissions(request: &coordinator::Request) -> Requirements<'_> {
     }
 }
 
-/// Rights on the queue manager are the administrators' to give. Otherwise a user who may add users could help itself to any
-/// right.
+/// Only administrators grant permissions on the queue manager. Otherwise a user who may add users could obtain any
+/// permission.
 fn access_permissions(request: &access::Request) -> Requirements<'_> {
     use access::Request;
     match request {

@@ -1,4 +1,5 @@
-//! Requests about remotes, and the words that pass between two queue managers.
+//! Types for store-and-forward: requests that manage remotes, and the actions and events on a link between two queue
+//! managers.
 
 use handfast_forwarder::{LineView, Phase};
 use handfast_protocol::{DeliveryPlace, MessageId, Properties, QueueName, RemoteName};
@@ -25,26 +26,26 @@ pub enum RemoteRequest {
         name: RemoteName,
         paused: bool,
     },
-    /// Connects now.
+    /// Reconnects immediately.
     Retry {
         name: RemoteName,
     },
-    /// Goes on after a copy of this server, or after a loss at the remote (P41, P42).
+    /// Resumes delivery after this server was restored from a copy, or after the remote lost data (P41, P42).
     Adopt {
         name: RemoteName,
     },
-    /// Messages that are on their way belong to this server again. It may have arrived.
+    /// Returns in-flight messages to this server's control. They may already have arrived at the remote.
     TakeBack {
         name: RemoteName,
     },
     /// -> [`RemoteAnswer::Remotes`]
     List,
-    /// Another queue manager begins to deliver over this connection (P40). -> [`crate::Answer::Attached`]
+    /// Another queue manager starts to deliver over this connection (P40). -> [`crate::Answer::Attached`]
     Attach {
         visitor: coordinator::Identity,
         approach: Approach,
     },
-    /// Messages from there. -> [`handfast_queue::manager::Answer::Taken`]
+    /// Accepts messages from the attached queue manager. -> [`handfast_queue::manager::Answer::Taken`]
     TakeIn(Box<Incoming>),
 }
 
@@ -61,13 +62,13 @@ pub struct RemoteView {
     pub address: String,
     pub line: LineView,
     pub queues: Vec<RemoteQueueView>,
-    /// Messages that it has accepted since this leadership began, and those that it has refused for good.
+    /// The number of messages that the remote has accepted, and permanently refused, since this leadership began.
     pub delivered: u64,
     pub refused: u64,
 }
 
 impl RemoteView {
-    /// Whether it is connected, and answers.
+    /// Whether the remote is connected and responding.
     pub fn is_connected(&self) -> bool {
         self.line.phase == Phase::Connected && self.line.problem.is_none()
     }
@@ -87,26 +88,26 @@ pub struct RemoteQueueView {
     pub name: QueueName,
     pub waiting: u64,
     pub on_the_way: u64,
-    /// The age of its oldest message.
+    /// The age of the queue's oldest message.
     pub oldest: Option<Duration>,
-    /// The reason why its messages wait. `None` if there are none, or if they are being delivered.
+    /// Why the queue's messages are waiting. `None` if the queue is empty or its messages are being delivered.
     pub reason: Option<String>,
 }
 
-/// Something that the shell has to do for a remote.
+/// An operation that the runtime must perform on a link to a remote.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemoteOrder {
-    /// Comes back as [`RemoteWord::Met`].
+    /// The result is [`RemoteWord::Met`].
     Connect { address: String },
-    /// Comes back as [`RemoteWord::Attached`].
+    /// The result is [`RemoteWord::Attached`].
     Attach { visitor: coordinator::Identity, approach: Approach },
-    /// Comes back as [`RemoteWord::Answered`], in the order of the deliveries.
+    /// The result is [`RemoteWord::Answered`]. Results arrive in the order of the deliveries.
     Deliver(Box<Outbound>),
-    /// Ends the connection.
+    /// Closes the connection.
     Leave,
 }
 
-/// Messages on their way to a queue of a remote.
+/// One delivery: a batch of messages for a queue at a remote.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outbound {
     pub source: Uuid,
@@ -129,17 +130,17 @@ pub struct OutboundBundle {
 pub struct OutboundMessage {
     pub id: MessageId,
     pub properties: Properties,
-    /// A body that rests apart is read from the store part by part, and travels ahead.
+    /// A separately stored body is read from the store in parts and staged at the remote before the delivery.
     pub body: Body,
     pub age: Duration,
-    /// It cannot be received before.
+    /// The remaining delay of a scheduled message.
     pub deliver_in: Option<Duration>,
 }
 
-/// Something that a remote has said, or that happened to its connection.
+/// A response from a remote, or a change in the state of its connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemoteWord {
-    /// The connection is there, and leads to this queue manager.
+    /// The connection is established, and this queue manager is at the other end.
     Met {
         manager: Uuid,
     },
@@ -150,7 +151,7 @@ pub enum RemoteWord {
         gap: Option<Gap>,
         waits: Option<String>,
     },
-    /// There is no connection (any more).
+    /// The connection was lost or could not be established.
     Lost {
         problem: String,
     },

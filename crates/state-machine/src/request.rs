@@ -1,5 +1,5 @@
-//! Requests as they reach the machine: for the queues, for the coordinator, for both, or from another coordinator that has this
-//! queue manager as a resource.
+//! The requests that the state machine serves, with their responses and refusals. [`crate::policy`] classifies each
+//! request.
 
 use std::fmt;
 use std::time::Duration;
@@ -16,53 +16,54 @@ use crate::visit::{Approach, Attached};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
     Queue(queues::Request),
-    /// An XA verb of another Handfast coordinator, over the service `ResourceManager`. Only this can prepare and end branches of
-    /// Handfast's format (P100).
+    /// An XA request from another Handfast coordinator, through the `ResourceManager` service. Only this variant can
+    /// prepare and complete branches with Handfast's format id (P100).
     Participant(queues::Request),
     Coordinator(coordinator::Request),
-    /// About users and rights. -> [`Answer::Access`]
+    /// Manages users and permissions. -> [`Answer::Access`]
     Access(access::Request),
-    /// Begins a transaction of our coordinator with its first message: one request in place of two. If no message comes within
-    /// `wait`, or the receive is refused, there is no transaction. -> [`Answer::Begun`] or [`queues::Answer::NoMessage`]
+    /// Begins a transaction and receives its first message in one request. If no message arrives within `wait`, or the
+    /// receive is refused, no transaction is begun. -> [`Answer::Begun`] or [`queues::Answer::NoMessage`]
     BeginReceive {
         timeout: Duration,
         queue: QueueName,
         wait: Duration,
     },
-    /// Sends the last messages of a transaction and asks for its commit: one request in place of two. If a send is refused, so is
-    /// the commit, and the transaction stays active. -> as [`coordinator::Request::Commit`]
+    /// Sends the last messages of a transaction and commits it in one request. If a send is refused, the commit is
+    /// refused too, and the transaction stays active. -> as [`coordinator::Request::Commit`]
     SendCommit {
         id: GlobalId,
         votes: coordinator::Votes,
         messages: Vec<queues::NewMessage>,
     },
-    /// The last resource has committed, and its client goes on without waiting for the queues. The outcome is written to the log
-    /// together with the next commands. -> as [`coordinator::Request::Report`]
+    /// Reports that the last resource has committed, for a client that does not wait for the response. The outcome is
+    /// logged together with the next commands. -> as [`coordinator::Request::Report`]
     ReportAhead {
         id: GlobalId,
     },
-    /// Rolls back a transaction of our coordinator. `blame` tells whether the received messages caused the failure (P22).
+    /// Rolls back a transaction of the local coordinator. `blame` says whether the received messages caused the failure
+    /// (P22).
     Rollback {
         id: GlobalId,
         blame: Option<queue::Blame>,
     },
-    /// Another coordinator begins to use this queue manager (P3). -> [`Answer::Attached`]
+    /// Attaches another coordinator that uses this queue manager as a resource (P3). -> [`Answer::Attached`]
     Attach {
         visitor: coordinator::Identity,
         approach: Approach,
     },
-    /// The prepared branches of one coordinator, after `after`, at most `limit` (D9). -> [`Answer::Recovered`]
+    /// Lists up to `limit` prepared branches of one coordinator, starting after `after` (D9). -> [`Answer::Recovered`]
     Recover {
         coordinator: CoordinatorId,
         after: Option<Xid>,
         limit: usize,
     },
-    /// The prepared branches of all other coordinators. -> [`Answer::Foreign`]
+    /// Lists the prepared branches of all other coordinators. -> [`Answer::Foreign`]
     ListForeign {
         after: Option<Xid>,
         limit: usize,
     },
-    /// About remotes, and from them.
+    /// Manages remotes, or accepts messages from another queue manager.
     Remote(RemoteRequest),
 }
 
@@ -84,12 +85,12 @@ pub struct ForeignBranch {
     pub xid: Xid,
     pub prepared_at: Timestamp,
     pub age: Duration,
-    /// Messages that it locks, and messages that it sends.
+    /// The number of messages that the branch has received (and locks), and the number that it has sent.
     pub received: u64,
     pub sent: u64,
 }
 
-/// A request without effect (or, where it says so, with an unknown one).
+/// Why a request was refused. The request had no effect, unless the variant says that the result is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     #[error(transparent)]
@@ -100,13 +101,13 @@ pub enum Refusal {
     Access(#[from] access::Refused),
     #[error(transparent)]
     Denied(#[from] Box<Denied>),
-    /// The branch, or the coordinator, is another user's (S9).
+    /// The branch or the coordinator belongs to another user (S9).
     #[error("only the user who attached as this coordinator, or who started this branch, can ask for that")]
     OtherUsers,
-    /// The user was removed after it had entered (S6).
+    /// The user was removed after authenticating (S6).
     #[error("this user has been removed; an administrator adds one with: handfast user add NAME")]
     NoUser,
-    /// This server does not lead (yet); ask again, or ask another member.
+    /// This server is not the leader, or not yet. The client should retry, possibly at another member.
     #[error("the server is starting; try again in a moment")]
     NotLeader,
     #[error(
@@ -117,7 +118,7 @@ pub enum Refusal {
         "branch {xid} has the format id of Handfast's coordinators, and only its coordinator ends it; a transaction manager needs a format id of its own"
     )]
     ReservedXid { xid: Xid },
-    /// Another connection of the same queue manager delivers now (P40).
+    /// The connection has not attached, or a newer connection of the same queue manager has replaced it (P40).
     #[error("this connection does not deliver for that queue manager (any more); attach first")]
     NotAttached,
     /// The leadership ended before the result was known. The request may have taken effect.
@@ -125,14 +126,14 @@ pub enum Refusal {
     Unknown,
 }
 
-/// A right is missing.
+/// The user lacks a required permission.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Denied {
     pub user: UserName,
     pub verb: &'static str,
     /// `None`: the queue manager.
     pub on: Option<QueueName>,
-    /// Empty if only administrators may do it.
+    /// Empty if the operation is reserved for administrators.
     pub missing: Rights,
     pub owner: Option<UserName>,
 }

@@ -1,4 +1,4 @@
-//! The surroundings of one step.
+//! The read-only context of one step of the leader.
 
 use handfast_protocol::Timestamp;
 use handfast_store::Store;

@@ -1,4 +1,5 @@
-//! Bodies that rest apart from their message, and that sessions of users may read (S10).
+//! Tracks which separately stored message bodies each session may read (S10). A user can read a body only after
+//! receiving or peeking its message.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,13 +9,13 @@ use handfast_queue::manager::{Answer, Received, RequestRefused};
 
 use crate::limits::BODIES_SHOWN_MAX;
 
-/// The reader of a body. Requests without a session share one connection, so the user counts as well.
+/// Identifies the reader of a body. Requests without a session share one connection id, so the user is part of the key.
 type Reader = (ConnectionId, UserId);
 
-/// The bodies whose messages each session received or peeked last.
+/// The bodies of the messages that each session has most recently received or peeked.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Shown {
-    /// Requests whose answer may have messages.
+    /// Open requests whose response may contain messages.
     asked: BTreeMap<RequestId, Reader>,
     bodies: BTreeMap<Reader, VecDeque<BodyId>>,
 }
@@ -24,7 +25,7 @@ impl Shown {
         self.asked.insert(caller.request, (caller.connection, caller.user));
     }
 
-    /// Every answer of the queues passes here. Most of them belong to nobody whose reads are judged.
+    /// Records the bodies in a response. Every queue response passes through here, and most need no tracking.
     pub fn answered(&mut self, request: RequestId, answer: &Result<Answer, RequestRefused>) {
         if self.asked.is_empty() {
             return;

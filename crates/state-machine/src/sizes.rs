@@ -1,11 +1,11 @@
-//! Sizes of a member that its process chooses.
+//! Batch and buffer sizes that the process can configure.
 
 use handfast_queue::manager;
 
 use crate::limits::{BATCH_BYTES, ENTRIES_IN_FLIGHT_MAX};
 
-/// The defaults are right for service, and are the upper limits for log entries. With small sizes a short test reaches cases that
-/// otherwise need many clients.
+/// The defaults suit production, and are the upper limits for log entries. Small sizes let a short test reach cases
+/// that would otherwise need many clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sizes {
     pub queues: manager::Sizes,

@@ -1,4 +1,4 @@
-//! The durable state: queues and transactions, changed only by log entries.
+//! The durable state: queues, transactions and users. Only committed log entries change it.
 
 use bytes::Bytes;
 use handfast_access as access;
@@ -21,25 +21,25 @@ use crate::identity::Identity;
 use crate::limits::FEATURE_LEVEL;
 use crate::visitors::Visitors;
 
-/// The machine's own keys in `Family::State`; the cores' begin with other bytes.
+/// This crate's own keys in `Family::State`. The cores use other prefixes.
 const IDENTITY_KEY: &[u8] = &[0xF0];
 const POSITION_KEY: &[u8] = &[0xF1];
 
 /// From this feature level on, the first sender does not own an outgoing queue.
 const OUTGOING_UNOWNED_LEVEL: u16 = 8;
 
-/// The xid of a transaction's branch at the queue manager that lives in the coordinator's own log. No resource can have its bqual
-/// as a name.
+/// Returns the xid of a transaction's local branch: its work on the queues that share the coordinator's log. The branch
+/// qualifier is not a valid resource name, so it cannot collide with another branch.
 pub fn local_branch(id: GlobalId) -> Xid {
     id.branch(Bqual::new(&b"\0"[..]).expect("one byte is below the limit"))
 }
 
-/// A program never applies entries that it may not understand (P31).
+/// A binary never applies entries from a feature level that it does not support (P31).
 fn check_level(level: u16) -> Result<(), Fatal> {
     if level > FEATURE_LEVEL { Err(Fatal::Newer { level }) } else { Ok(()) }
 }
 
-/// Queue state and coordinator state, with the position of the last entry that is in them.
+/// The state of all cores, with the position of the last applied entry.
 #[derive(Debug, Clone)]
 pub struct State {
     pub queue: queue::state::State,
@@ -50,8 +50,8 @@ pub struct State {
     position: Option<Bytes>,
 }
 
-/// The results of one entry, with the numbers by which its proposer recognises it. There are none if it was judged in another
-/// epoch (P2).
+/// The results of one entry, with the epoch and number by which the leader recognizes it. `results` is empty if the
+/// entry was proposed in another epoch (P2).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AppliedBatch {
     pub epoch: u64,
@@ -60,7 +60,7 @@ pub struct AppliedBatch {
 }
 
 impl State {
-    /// The state as the store holds it.
+    /// Loads the state from the store.
     pub fn open(store: &dyn Store) -> Result<State, Fatal> {
         let identity = match store.get(Family::State, IDENTITY_KEY)? {
             Some(bytes) => Some(decode_identity(&bytes).map_err(|cause| unreadable("identity", IDENTITY_KEY, &cause))?),
@@ -99,7 +99,7 @@ impl State {
         self.identity.map_or(0, |identity| identity.epoch)
     }
 
-    /// The messages that a transaction has received, while the coordinator has a record of it.
+    /// Returns the messages that a transaction has received. They are known while the coordinator has a record of it.
     pub(crate) fn concerned(&self, store: &dyn Store, id: GlobalId) -> Result<Option<Concerned>, StoreError> {
         let overlay = Overlay::new(store);
         match self.queue.branch(&local_branch(id)) {
@@ -108,7 +108,8 @@ impl State {
         }
     }
 
-    /// Entries of an earlier level give the state that they gave then (P31).
+    /// Whether to record the messages that the transaction received. Entries from an earlier feature level must produce
+    /// the same state as they did originally (P31).
     fn keeps_names_of(&self, id: GlobalId) -> bool {
         self.coordinator.transaction(id).is_some()
             && self.identity.is_some_and(|identity| identity.level >= Concerned::LEVEL)
@@ -119,7 +120,7 @@ impl State {
         self.apply_knowing(store, entries, &mut |_, _| None)
     }
 
-    /// The same, but `known` may give the commands of an entry by its epoch and number. Then they need not be decoded.
+    /// Like [`State::apply`], but skips decoding if `known` returns the commands for an entry's epoch and number.
     pub(crate) fn apply_knowing(
         &mut self,
         store: &mut dyn Store,
@@ -159,7 +160,7 @@ impl State {
         let Batch { epoch, now, number, commands } = batch;
         let begins = matches!(commands.as_slice(), [Command::BeginEpoch { .. }]);
         let mut applied = AppliedBatch { epoch, number, results: Vec::with_capacity(commands.len()) };
-        // The entry was judged in another epoch. It has no effect, and its proposer is no longer there to be told (P2).
+        // An entry from another epoch has no effect, and its leader no longer waits for results (P2).
         if !begins && epoch != self.epoch() && !is(Mutant::AppliesStaleEpochs) {
             return Ok(applied);
         }
@@ -190,8 +191,9 @@ impl State {
         })
     }
 
-    /// A queue comes with its owner, and goes with all rights on it. An outgoing queue belongs to the administrators, and its
-    /// first sender may only send (S25); entries of an earlier level made that sender its owner.
+    /// Applies a queue command and keeps permissions in step: a new queue gets an owner, and a deleted queue loses its
+    /// grants. An outgoing queue belongs to the administrators, and its first sender only gets permission to send
+    /// (S25). At earlier feature levels that sender became the owner.
     fn apply_queue(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -229,8 +231,8 @@ impl State {
         self.coordinator.begin_epoch(overlay, identity.coordinator())
     }
 
-    /// The local branch follows its transaction in the same entry: it ends as a delegated transaction is concluded, and its
-    /// held sends are released when the last branch has acknowledged (P10).
+    /// Applies a coordinator command and its effect on the local branch. The branch completes when a delegated
+    /// transaction is concluded, and its held sends are released when the last branch has acknowledged (P10).
     fn apply_coordinator(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -252,7 +254,7 @@ impl State {
         Ok(Applied::Coordinator { result, freed })
     }
 
-    /// Ends the local branch with its transaction. Returns the messages that others may receive now.
+    /// Completes the local branch with its transaction. Returns the messages that have become receivable.
     fn follow(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -312,7 +314,7 @@ impl State {
         let queue = self.queue.apply(overlay, now, queue)?;
         let coordinator = match (&queue, id) {
             (Err(_), Some(id)) => Err(coordinator::Refused::LocalBranch { id }),
-            // The queues' half changed nothing that the check above looked at.
+            // The queue command changed nothing that the check above depends on.
             _ => Ok(self.coordinator.carry_out(overlay, now, coordinator)?),
         };
         assert_eq!(

@@ -1,34 +1,34 @@
-//! The visit of a coordinator that uses this queue manager as its resource (P3).
+//! Types for attaching a coordinator that uses this queue manager as a resource (P3).
 
 use handfast_protocol::Incarnation;
 
-/// The last visit of a coordinator.
+/// The incarnation and epoch with which a coordinator last attached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Visit {
     pub incarnation: Incarnation,
     pub epoch: u64,
 }
 
-/// How a coordinator presents itself.
+/// The kind of an attach request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Approach {
-    /// This queue manager is being registered there.
+    /// The coordinator is registering this queue manager.
     First,
-    /// It was registered; the visits are compared.
+    /// The queue manager is already registered, so the request is compared with the last attachment.
     Again,
-    /// The operator accepts any last visit, or none.
+    /// An operator has chosen to accept any previous attachment, or none.
     Adopt,
 }
 
 /// The result of an attach.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Attached {
-    /// The visit is recorded: the coordinator may go on.
+    /// The attachment is recorded, and the coordinator may proceed.
     Recorded,
-    /// Another incarnation or a later epoch of it was here.
+    /// Another incarnation or a later epoch of the coordinator has attached before.
     Ahead(Visit),
-    /// It was never here.
+    /// The coordinator has never attached.
     Unknown,
-    /// There is no room to remember one more coordinator.
+    /// The limit of attached coordinators is reached.
     TooMany,
 }

@@ -1,7 +1,7 @@
-//! The coordinators that have attached to this queue manager as their resource, each with its last visit (P3).
+//! The last attachment of each coordinator that uses this queue manager as a resource (P3).
 //!
-//! If the last visit was by another incarnation or a later epoch of a coordinator, the coordinator is a copy or was set back. It
-//! is told so, and its visit is not recorded until its operator says `adopt`.
+//! If another incarnation or a later epoch attached before, the coordinator is a copy or was restored from a backup.
+//! Its attach is then refused until an operator runs `adopt`.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -17,7 +17,7 @@ use crate::fatal::unreadable;
 use crate::limits::VISITORS_MAX;
 use crate::visit::{Approach, Attached, Visit};
 
-/// The records' keys: this byte, then the coordinator's 16.
+/// The key prefix. The 16 bytes of the coordinator's id follow.
 const KEY: u8 = 0xF2;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -42,8 +42,8 @@ impl Visitors {
         failed.map_or(Ok(visitors), Err)
     }
 
-    /// The result that an attach would have now. Incarnations are random, so nobody can tell which of two is the later one. Any
-    /// other incarnation counts as ahead.
+    /// Returns the result that an attach would have now. Incarnations are random and unordered, so any other
+    /// incarnation counts as ahead.
     pub fn judge(&self, visitor: Identity, approach: Approach) -> Attached {
         match (self.last.get(&visitor.coordinator), approach) {
             (Some(_), Approach::Adopt) => Attached::Recorded,
@@ -62,12 +62,12 @@ impl Visitors {
         self.last.contains_key(&coordinator)
     }
 
-    /// Whether this very visit is recorded already.
+    /// Whether exactly this attachment is already recorded.
     pub fn knows(&self, visitor: Identity) -> bool {
         self.last.get(&visitor.coordinator) == Some(&visit_of(visitor))
     }
 
-    /// Judges the visit again, because two attaches may have been under way.
+    /// Applies an attach. It is checked again, because two attaches may have been in flight.
     pub fn attach(&mut self, overlay: &mut Overlay<'_>, visitor: Identity, approach: Approach) -> Attached {
         let judged = self.judge(visitor, approach);
         if judged == Attached::Recorded {

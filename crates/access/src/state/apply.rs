@@ -1,4 +1,4 @@
-//! Applies commands. A refused one changes nothing.
+//! Validates and applies commands. A refused command changes nothing.
 
 use handfast_protocol::{CoordinatorId, Rights, UserId, UserName};
 use handfast_store::Overlay;
@@ -53,7 +53,7 @@ impl State {
         Ok(done)
     }
 
-    /// A queue was created by this user, who owns it from now on. If the user was removed meanwhile, it belongs to the
+    /// Makes the creator the owner of a new queue. If the user was removed in the meantime, the queue belongs to the
     /// administrators.
     pub fn queue_created(&mut self, overlay: &mut Overlay<'_>, on: On, owner: UserId) {
         if self.living(owner).is_some() {
@@ -62,8 +62,8 @@ impl State {
         }
     }
 
-    /// An outgoing queue was created, by the first send to it or by an administrator. Its number may have been drawn before, for a
-    /// queue that was then refused, so grants on that number are removed first.
+    /// Sets up the grants of an outgoing queue that a first send or an administrator created. Its id may have been
+    /// allocated earlier to a queue whose creation was refused, so existing grants on that id are removed first.
     pub fn outgoing_queue_created(&mut self, overlay: &mut Overlay<'_>, on: On, sender: Option<UserId>) {
         self.queue_deleted(overlay, on);
         if let Some(sender) = sender.filter(|sender| self.living(*sender).is_some()) {
@@ -71,7 +71,7 @@ impl State {
         }
     }
 
-    /// A queue is being deleted. Its number is never given again, so nobody needs rights on it.
+    /// Removes all grants on a deleted queue. Queue ids are never reused.
     pub fn queue_deleted(&mut self, overlay: &mut Overlay<'_>, on: On) {
         let members: Vec<UserId> = self.lines(on).map(|(member, _)| member).collect();
         for member in members {
@@ -103,7 +103,8 @@ impl State {
             self.judge_key(None, key)?;
         }
         if self.members.is_empty() {
-            // The first one ever. Every user may create queues, until an administrator takes that away.
+            // This is the first member ever. All users may create queues until an administrator revokes that
+            // permission.
             let line = Line { rights: Rights::CREATE_QUEUE, owns: false };
             self.set_line(overlay, On::MANAGER, UserId::EVERYONE, line);
         }
@@ -132,7 +133,7 @@ impl State {
         }
         for (on, line) in lines {
             self.set_line(overlay, on, id, Line::default());
-            // Queues of the administrators have no owner of their own.
+            // A queue that belongs to the administrators has no owner record.
             if let Some(heir) = heir.filter(|heir| line.owns && *heir != UserId::ADMINISTRATORS) {
                 self.set_line(overlay, on, heir, Line { rights: Rights::FULL_CONTROL, owns: true });
             }
@@ -205,7 +206,7 @@ impl State {
         Ok(Done::Changed)
     }
 
-    /// The former owner keeps its rights as anybody else, until they are taken away.
+    /// Transfers ownership. The former owner keeps its permissions until they are revoked.
     fn set_owner(&mut self, overlay: &mut Overlay<'_>, on: On, owner: UserId) -> Result<Done, Refused> {
         if owner != UserId::ADMINISTRATORS {
             self.judge_member(owner)?;
@@ -220,7 +221,7 @@ impl State {
         Ok(Done::Changed)
     }
 
-    /// A user or group that somebody has added.
+    /// Checks that the user or group exists and is not built in.
     fn judge_member(&self, id: UserId) -> Result<(), Refused> {
         if [UserId::ADMINISTRATOR, UserId::EVERYONE, UserId::ADMINISTRATORS].contains(&id) {
             return Err(Refused::BuiltIn { name: self.name_of(id) });
@@ -248,7 +249,7 @@ fn judge_text(text: &str) -> Result<(), Refused> {
     if text.len() > TEXT_BYTES_MAX { Err(Refused::TextTooLong { limit: TEXT_BYTES_MAX }) } else { Ok(()) }
 }
 
-/// Whether there is room for one more.
+/// Refuses to add another item if the limit is reached.
 fn too_many(what: &'static str, count: usize, limit: usize) -> Result<(), Refused> {
     if count >= limit { Err(Refused::TooMany { what, limit }) } else { Ok(()) }
 }

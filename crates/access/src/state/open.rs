@@ -1,4 +1,4 @@
-//! The records in the store.
+//! Loads the access state from the store, and writes changed records back.
 
 use std::collections::BTreeMap;
 
@@ -11,16 +11,17 @@ use super::State;
 use crate::codec;
 use crate::record::{Key, KeyHash, Line, Member, On};
 
-/// The first bytes of the keys. They never change.
+/// The key prefixes. They must never change.
 const MEMBER: u8 = 0x60;
 const KEY: u8 = 0x61;
 const CERTIFICATE: u8 = 0x62;
 const LINE: u8 = 0x63;
-/// Alone it has the next id. A coordinator's id may follow, and then it has the user who speaks for it.
+/// This byte alone is the key of the next user id. Followed by a coordinator's id, it is the key of that coordinator's
+/// user.
 const NEXT_ID: u8 = 0x65;
 
 impl State {
-    /// The state of a store: empty, or as the last written batch left it.
+    /// Loads the state from the store.
     pub fn open(store: &dyn Store) -> Result<State, StoreError> {
         let overlay = Overlay::new(store);
         let next_id = match overlay.get(Family::State, &[NEXT_ID])? {
@@ -126,7 +127,7 @@ impl State {
         }
     }
 
-    /// A line that says nothing goes.
+    /// Stores a grant. An empty grant is deleted.
     pub(super) fn set_line(&mut self, overlay: &mut Overlay<'_>, on: On, member: UserId, line: Line) {
         let place = key(LINE, &[on.0.to_be_bytes(), member.0.to_be_bytes()].concat());
         if line == Line::default() {
@@ -143,7 +144,7 @@ fn key(first: u8, rest: &[u8]) -> Bytes {
     std::iter::once(first).chain(rest.iter().copied()).collect()
 }
 
-/// Every record of one kind, each with its key behind the first byte.
+/// Returns all records with this prefix, with the prefix stripped from their keys.
 fn all(overlay: &Overlay<'_>, first: u8) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
     let found = overlay.scan(Family::State, &[first], &[first + 1], usize::MAX)?;
     Ok(found.into_iter().map(|(key, value)| (key.slice(1..), value)).collect())

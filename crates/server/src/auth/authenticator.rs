@@ -1,4 +1,5 @@
-//! The user of each request, known from the request's head before a byte of its body is read (S1).
+//! Authenticates each request from its headers and its connection, before any of its body is read (S1). The result is a
+//! [`Entered`], which the state machine then authorizes.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,38 +18,38 @@ use crate::net::unauthenticated::Stranger;
 use crate::rpc::session::Peer;
 use crate::runtime::wall_clock::wall_clock;
 
-/// A way into the server.
+/// The kind of listener that accepted a connection. It determines whether credentials are required.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Door {
-    /// The local socket, as the server's own user or root uses it. An administrator never needs a key there (S20).
+    /// A Unix socket, used by the local administrator: the server's own OS user or root. No key is required (S20).
     Own,
-    /// An address of loopback. It asks for a key only if there are users (S3).
+    /// A loopback address. Credentials are required once a user exists (S3).
     Loopback,
-    /// Any other address. While there is no user, nobody enters.
+    /// Any other address. Credentials are always required, so all clients are refused until a user exists.
     Network,
 }
 
-/// A client's certificate, signed by an authority that the operator has named.
+/// A client certificate that was verified against a CA from `--client-ca`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientCertificate {
     pub name: Arc<str>,
     pub ends: Timestamp,
 }
 
-/// A connection. Each of its requests has a copy.
+/// The properties of a connection. Each of its requests carries a copy.
 #[derive(Debug, Clone)]
 pub struct Arrival {
     pub door: Door,
     pub peer: Peer,
     /// The client's address; `None` for a local socket.
     pub from: Option<IpAddr>,
-    /// The certificate that the client has shown.
+    /// The certificate that the client presented.
     pub certificate: Option<Arc<ClientCertificate>>,
-    /// Counts the connection until somebody enters by it (S17).
+    /// Counts the connection as unauthenticated until one of its requests authenticates (S17).
     pub stranger: Option<Arc<Stranger>>,
 }
 
-/// A user who has entered.
+/// An authenticated user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entered {
     pub user: UserId,
@@ -57,25 +58,25 @@ pub struct Entered {
 }
 
 impl Entered {
-    /// The server's own process.
+    /// The principal of clients in the server's own process.
     pub fn own() -> Entered {
         Entered { user: UserId::ADMINISTRATOR, peer: Peer::Local, proof: Proof::Own }
     }
 }
 
-/// The thing that let the user in.
+/// How a principal authenticated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Proof {
     Own,
-    /// There was no user, and the door was open.
+    /// Authentication was not required, because no user existed.
     Open,
     Key(KeyHash),
     Certificate(Arc<ClientCertificate>),
-    /// A form of another web page, for a queue that takes it.
+    /// A cross-origin web form for a queue that accepts forms.
     Form(UserId),
 }
 
-/// The user of a gRPC call.
+/// Returns the principal that the middleware attached to a gRPC call.
 #[allow(clippy::result_large_err, reason = "a status is tonic's, and is sent at once")]
 pub fn entered<T>(request: &tonic::Request<T>) -> Result<Entered, Status> {
     let entered = request.extensions().get::<Entered>().cloned();
@@ -99,11 +100,12 @@ pub enum NotEntered {
     WrongCertificate { name: Arc<str> },
 }
 
-/// Looks users up in the copy that the core publishes. So no request has to go to the core and back.
+/// Authenticates requests against the copy of the access state that the core thread publishes. This avoids a round trip
+/// to the core thread.
 #[derive(Debug, Clone)]
 pub struct Entrance {
     users: watch::Receiver<Arc<State>>,
-    /// People at the console.
+    /// The login sessions of the web console.
     pub sign_ins: Arc<SignIns>,
 }
 
@@ -112,12 +114,12 @@ impl Entrance {
         Entrance { users, sign_ins: Arc::default() }
     }
 
-    /// Whether anybody could enter with a key or a certificate.
+    /// Whether a user has ever been added, so that clients can authenticate with a key or a certificate.
     pub fn has_users(&self) -> bool {
         self.users.borrow().has_users()
     }
 
-    /// The end of the key that ends first.
+    /// Returns the earliest expiry time of any key.
     pub fn first_end(&self) -> Option<Timestamp> {
         self.users.borrow().keys().filter_map(|(_, key)| key.ends).min()
     }
@@ -126,10 +128,10 @@ impl Entrance {
         self.users.borrow().name_of(user)
     }
 
-    /// Admits a browser to the console. It may show the cookie of a sign-in in place of a key.
+    /// Authenticates a request to the console, which accepts a session cookie in place of a key.
     pub fn admit_person(&self, arrival: &Arrival, headers: &HeaderMap) -> Result<Entered, NotEntered> {
         let signed_in = self.sign_ins.user_of(headers).filter(|entered| {
-            // The key behind it may have gone since (S6).
+            // The credential used for the login may have been revoked or have expired since (S6).
             let held = holds(&self.users.borrow(), &entered.proof, wall_clock());
             held.is_some_and(|(user, _)| user == entered.user)
         });
@@ -142,7 +144,7 @@ impl Entrance {
     pub fn admit(&self, arrival: &Arrival, headers: &HeaderMap) -> Result<Entered, NotEntered> {
         let users = Arc::clone(&self.users.borrow());
         let proof = match arrival.door {
-            // A program that shows a key there means to be that user.
+            // A local client that presents a key acts as that key's user.
             Door::Own if users.has_users() && headers.contains_key(header::AUTHORIZATION) => {
                 shown(&users, arrival, headers)?
             }
@@ -155,13 +157,13 @@ impl Entrance {
         Ok(Entered { user, peer: arrival.peer, proof })
     }
 
-    /// The user as whom the forms for a queue are sent. Nobody can enter as this user in another way.
+    /// Returns the principal that sends the web forms of a queue. There is no other way to authenticate as this user.
     pub fn admit_form(&self, arrival: &Arrival, queue: &QueueName) -> Option<Entered> {
         let user = self.users.borrow().id_of(&UserName::new(&WebForm::user(queue)).ok()?)?;
         Some(Entered { user, peer: arrival.peer, proof: Proof::Form(user) })
     }
 
-    /// Waits until the thing that let the user in is worth nothing any more (S6).
+    /// Waits until the principal's credential is revoked or expires (S6).
     pub async fn expelled(mut self, entered: Entered) {
         loop {
             let now = wall_clock();
@@ -176,7 +178,7 @@ impl Entrance {
             tokio::select! {
                 changed = self.users.changed() => {
                     if changed.is_err() {
-                        // The server is stopping, and ends its sessions itself.
+                        // The server is stopping, and closes its sessions itself.
                         return std::future::pending().await;
                     }
                 }
@@ -186,7 +188,7 @@ impl Entrance {
     }
 }
 
-/// The proof that a request brings with it: a key, or else the certificate of its connection.
+/// Returns the credential that a request presents: its key, or else the certificate of its connection.
 fn shown(users: &State, arrival: &Arrival, headers: &HeaderMap) -> Result<Proof, NotEntered> {
     let mut proofs = headers.get_all(header::AUTHORIZATION).iter();
     match (proofs.next(), proofs.next(), &arrival.certificate) {
@@ -197,7 +199,7 @@ fn shown(users: &State, arrival: &Arrival, headers: &HeaderMap) -> Result<Proof,
     }
 }
 
-/// The key in the header. If the header names a user too, it has to be the key's.
+/// Validates the key in an `Authorization` header. If the header also names a user, that must be the key's user.
 fn key(users: &State, header: &HeaderValue) -> Option<Proof> {
     let shown = ShownKey::read(header.as_bytes())?;
     let hash = KeyHash(sha256(shown.key.as_bytes()));
@@ -206,7 +208,7 @@ fn key(users: &State, header: &HeaderValue) -> Option<Proof> {
     is_right.then_some(Proof::Key(hash))
 }
 
-/// The user whom a proof lets in now, and the end of that.
+/// Returns the user of a credential that is currently valid, and when the credential expires.
 fn holds(users: &State, proof: &Proof, now: Timestamp) -> Option<(UserId, Option<Timestamp>)> {
     match proof {
         Proof::Own => Some((UserId::ADMINISTRATOR, None)),
@@ -237,7 +239,7 @@ mod tests {
 
     use super::*;
 
-    /// The users of a test, and their publisher.
+    /// The access state of a test, and the channel that publishes it.
     struct World {
         store: MemStore,
         state: State,
@@ -292,7 +294,7 @@ mod tests {
         assert_eq!(doors.map(|door| user(door, &with(&key))), [Ok(shop), Ok(shop), Ok(shop)]);
         let wrong = || Err(NotEntered::WrongKey);
         assert_eq!(doors.map(|door| user(door, &with("guest"))), [wrong(), wrong(), wrong()]);
-        // The last key is gone. The server does not become everybody's again.
+        // Removing the last key does not disable authentication.
         world.apply(Command::RemoveKey { key: KeyHash(sha256(key.as_bytes())) });
         let nameless = || Err(NotEntered::Nameless);
         assert_eq!(doors.map(|door| user(door, &none)), [administrator, nameless(), nameless()]);

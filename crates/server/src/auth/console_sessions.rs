@@ -1,5 +1,5 @@
-//! People who have signed in at the console. A browser shows a cookie in place of a key. All of this is in memory, so a restart of
-//! the server ends it.
+//! Login sessions and one-time login links for the web console. A browser presents a session cookie in place of a key.
+//! Sessions are kept only in memory, so a restart ends them.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -12,20 +12,20 @@ use handfast_tls::sha256;
 use super::authenticator::Entered;
 use super::keys;
 
-/// A sign-in lasts so long.
+/// The lifetime of a console session.
 const SIGN_IN_LASTS: Duration = Duration::from_secs(12 * 3600);
 
-/// A link has to be opened within this time.
+/// The lifetime of a login link.
 const LINK_LASTS: Duration = Duration::from_secs(600);
 
-/// Tickets of one user. A further one takes the place of the oldest.
+/// The number of tokens per user. A new token evicts the oldest.
 const TICKETS_OF_USER_MAX: usize = 100;
 
-/// All tickets of one kind, likewise.
+/// The total number of tokens of one kind. A new token evicts the oldest.
 const TICKETS_MAX: usize = 10_000;
 
-/// The begin of a cookie's name. The rest is the ticket's own, because a browser sends the cookies of all servers on one host to each
-/// of them.
+/// The prefix of cookie names. The suffix is unique per session, because a browser sends the cookies of all servers on
+/// one host to each of them.
 const COOKIE: &str = "handfast-";
 
 #[derive(Debug, Default)]
@@ -33,12 +33,12 @@ pub struct SignIns(Mutex<Tables>);
 
 #[derive(Debug, Default)]
 struct Tables {
-    /// Links that nobody has opened yet.
+    /// Login links that have not been used yet.
     links: Tickets,
     open: Tickets,
 }
 
-/// By the hashes of their secrets.
+/// Tokens by the hash of their secret.
 type Tickets = BTreeMap<[u8; 32], Ticket>;
 
 #[derive(Debug)]
@@ -48,18 +48,18 @@ struct Ticket {
 }
 
 impl SignIns {
-    /// The secret of a link that lets its user in once.
+    /// Creates a one-time login link and returns its secret.
     pub fn link(&self, entered: Entered) -> Result<String, getrandom::Error> {
         issue(&mut self.lock().links, entered, LINK_LASTS)
     }
 
-    /// Takes the link away, and returns its user.
+    /// Consumes a login link and returns its principal.
     pub fn open_link(&self, secret: &str) -> Option<Entered> {
         let ticket = self.lock().links.remove(&sha256(secret.as_bytes()))?;
         (Instant::now() < ticket.ends).then_some(ticket.entered)
     }
 
-    /// Signs a user in. Returns the value of the header `Set-Cookie`.
+    /// Starts a console session. Returns the value of the `Set-Cookie` header.
     pub fn sign_in(&self, entered: Entered, by_tls: bool) -> Result<String, getrandom::Error> {
         let secret = issue(&mut self.lock().open, entered, SIGN_IN_LASTS)?;
         let (name, lasts) = (cookie_name(&secret), SIGN_IN_LASTS.as_secs());
@@ -67,7 +67,7 @@ impl SignIns {
         Ok(format!("{name}={secret}; Path=/; HttpOnly; SameSite=Strict; Max-Age={lasts}{secure}"))
     }
 
-    /// The user whom a cookie of the request stands for.
+    /// Returns the principal of a valid session cookie in the request.
     pub fn user_of(&self, headers: &HeaderMap) -> Option<Entered> {
         let tables = self.lock();
         let mut tickets = secrets(headers).filter_map(|secret| tables.open.get(&sha256(secret.as_bytes())));
@@ -75,7 +75,7 @@ impl SignIns {
         tickets.find(|ticket| now < ticket.ends).map(|ticket| ticket.entered.clone())
     }
 
-    /// Ends the sign-ins of a browser. Returns a value of `Set-Cookie` for each, which removes its cookie.
+    /// Ends the sessions of a browser. Returns a `Set-Cookie` value for each, which deletes its cookie.
     pub fn sign_out(&self, headers: &HeaderMap) -> Vec<String> {
         let mut tables = self.lock();
         let ended = secrets(headers).filter(|secret| tables.open.remove(&sha256(secret.as_bytes())).is_some());
@@ -112,7 +112,8 @@ fn cookie_name(secret: &str) -> String {
     format!("{COOKIE}{:08x}", u32::from_be_bytes([first, second, third, fourth]))
 }
 
-/// The values of our cookies. Those of other applications on the same host may hold any bytes.
+/// Returns the values of Handfast's cookies. Cookies of other applications on the same host may contain arbitrary
+/// bytes.
 fn secrets(headers: &HeaderMap) -> impl Iterator<Item = &str> {
     let cookies =
         headers.get_all(header::COOKIE).iter().flat_map(|header| header.as_bytes().split(|byte| *byte == b';'));

@@ -1,4 +1,4 @@
-//! The server makes the keys (S5). It shows a key once. The machine gets the hash, and no disk ever has the key (S14).
+//! Generates API keys (S5). A key is shown once; only its hash reaches the state machine and the disk (S14).
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -11,18 +11,18 @@ use handfast_wire::{is_key, key_of};
 
 use crate::runtime::wall_clock::wall_clock;
 
-/// A key that somebody asks for.
+/// A request to generate a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyWanted {
     pub whose: KeyOwner,
     pub label: String,
-    /// `None`: the key has no end.
+    /// The key's lifetime. `None`: the key never expires.
     pub lives: Option<Duration>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum KeyOwner {
-    /// A user who is added together with the key.
+    /// A user that is created together with the key.
     New {
         name: UserName,
         groups: Vec<UserName>,
@@ -36,8 +36,8 @@ pub fn draw() -> Result<String, getrandom::Error> {
     Ok(key_of(bytes))
 }
 
-/// A key that somebody else has put into a file, such as a secret of Docker. It has the form of the server's own keys, so that
-/// nobody chooses `guest`.
+/// Reads a key from a file, such as a Docker secret. It must have the format of a generated key, which rules out weak
+/// keys such as `guest`.
 pub fn in_file(file: &Path) -> Result<String, NoKeyThere> {
     let failed = |cause| NoKeyThere::Read { file: file.to_owned(), cause };
     let key = fs::read_to_string(file).map_err(failed)?.trim().to_owned();
@@ -54,7 +54,7 @@ pub enum NoKeyThere {
     Form { file: PathBuf },
 }
 
-/// The key as the machine stores it.
+/// Returns the record that the state machine stores for a key.
 pub fn stored(key: &str, label: String, lives: Option<Duration>) -> NewKey {
     let ends = lives.map(|lives| wall_clock().after(lives));
     NewKey { hash: KeyHash(sha256(key.as_bytes())), label, ends }

@@ -1,4 +1,6 @@
-//! Authentication: keys, client certificates and console sessions.
+//! Authentication with API keys, client certificates and console sessions. Start at [`authenticator`].
+//!
+//! Authorization happens later, in the leader, according to [`handfast_state_machine::policy`].
 
 pub mod authenticator;
 pub mod console_sessions;

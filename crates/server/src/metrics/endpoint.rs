@@ -1,4 +1,4 @@
-//! The page `/metrics`: the queues, counts of their messages, and everything in doubt with its age (G6).
+//! The `/metrics` endpoint: queue sizes, message counts, remotes, and everything in doubt with its age (G6).
 
 use std::cmp::Reverse;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -16,19 +16,20 @@ use crate::runtime::core_thread::Core;
 use crate::runtime::health_checks::{list_remotes, list_resources};
 use crate::runtime::role::Role;
 
-/// Queues with series of their own. More would make a scrape slower than its interval. The totals count all queues.
+/// The number of queues that get their own series. More would make a scrape slower than its interval. Totals cover all
+/// queues.
 const QUEUES_SHOWN_MAX: usize = 1000;
 
 /// In-doubt transactions that one scrape counts.
 const IN_DOUBT_MAX: usize = 10_000;
 
-/// The page as this user may see it; `None` while the server does not serve.
+/// Renders the metrics that this user may see. Returns `None` while the server is not serving.
 pub async fn render(accounts: &Accounts, role: Role, user: UserId) -> Option<String> {
     let core = &accounts.core;
     let mut page = Page::default();
     let sees_all = Access::May { rights: Rights::GET_PROPERTIES, verb: "see all figures" };
     if user != UserId::ADMINISTRATOR && core.ask_for(user, Request::Access(sees_all), None).await.ok()?.is_err() {
-        // The list leaves out queues that the user may not look at.
+        // The list omits the queues that the user may not see.
         let queues = ask_queues(core, user).await?;
         write_busiest(&mut page, core, queues).await?;
         return Some(page.into_text());
@@ -66,7 +67,7 @@ pub async fn render(accounts: &Accounts, role: Role, user: UserId) -> Option<Str
     Some(page.into_text())
 }
 
-/// Transactions in doubt, asked for page by page.
+/// Fetches the in-doubt transactions page by page.
 async fn ask_in_doubt(core: &Core) -> Option<Vec<TransactionView>> {
     let mut found: Vec<TransactionView> = Vec::new();
     while found.len() < IN_DOUBT_MAX {
@@ -81,7 +82,7 @@ async fn ask_in_doubt(core: &Core) -> Option<Vec<TransactionView>> {
     Some(found)
 }
 
-/// The first page of foreign branches. A larger number would only say that there are too many.
+/// Fetches the first page of foreign branches. A full page is already enough to raise an alert.
 async fn ask_foreign(core: &Core) -> Option<Vec<ForeignBranch>> {
     match core.ask(Request::ListForeign { after: None, limit: IN_DOUBT_MAX }).await {
         Ok(Ok(Answer::Foreign(branches))) => Some(branches),
@@ -106,7 +107,7 @@ fn write_server(page: &mut Page, accounts: &Accounts) {
         "When the server started, in seconds since 1970",
         started,
     );
-    // An end that nobody sees coming stops everything in one night (S19).
+    // An unnoticed expiry would lock out all clients at once (S19).
     let certificate = "When the server's certificate ends, in seconds since 1970";
     let key = "When the key of a user ends that ends first, in seconds since 1970";
     let ends = [
@@ -248,7 +249,7 @@ async fn write_busiest(page: &mut Page, core: &Core, mut queues: Vec<QueueView>)
     let name = "handfast_queue_oldest_message_seconds";
     page.head(MetricKind::Gauge, name, "Time since the queue's oldest message came; 0 without messages");
     for queue in &queues {
-        // One by one, so that other requests are not kept waiting.
+        // Query the queues one at a time, so that other requests are not delayed.
         let age = if queue.messages == 0 { None } else { core.oldest(queue.name.clone()).await.ok()? };
         page.line(name, &[("queue", queue.name.as_str())], age.unwrap_or_default().as_secs());
     }

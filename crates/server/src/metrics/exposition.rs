@@ -1,10 +1,10 @@
-//! The text format of Prometheus, version 0.0.4.
+//! Writes the Prometheus text exposition format, version 0.0.4.
 
 use std::fmt::{Display, Write};
 
 use super::histogram::Histogram;
 
-/// The text that a scrape gets.
+/// The body of a scrape response.
 #[derive(Debug, Default)]
 pub struct Page(String);
 
@@ -20,12 +20,12 @@ impl Page {
         self.0
     }
 
-    /// The help and type lines of a name, which stand before its values.
+    /// Writes the `HELP` and `TYPE` lines that precede a metric's samples.
     pub fn head(&mut self, kind: MetricKind, name: &str, help: &str) {
         self.head_of(name, help, if matches!(kind, MetricKind::Counter) { "counter" } else { "gauge" });
     }
 
-    /// A name with one value.
+    /// Writes a metric with a single sample.
     pub fn single(&mut self, kind: MetricKind, name: &str, help: &str, value: u64) {
         self.head(kind, name, help);
         self.line(name, &[], value);

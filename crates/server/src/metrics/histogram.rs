@@ -1,9 +1,9 @@
-//! Durations, counted in buckets as Prometheus expects them.
+//! Lock-free latency histograms with Prometheus buckets.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The upper bound of each bucket, in microseconds: from a quick disk to one that stands still.
+/// The upper bound of each bucket in microseconds, ranging from a fast disk to a stalled one.
 const BOUNDS: [u64; 16] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
     5_000_000, 10_000_000,
@@ -16,14 +16,14 @@ pub struct Histogram {
     microseconds: AtomicU64,
 }
 
-/// The times that a server measures.
+/// The latencies that the server measures.
 #[derive(Debug, Default)]
 pub struct Times {
     pub commits: Histogram,
     pub forced_writes: Histogram,
 }
 
-/// The counts so far.
+/// A snapshot of a histogram.
 #[derive(Debug, PartialEq)]
 pub struct Counted {
     /// Upper bounds in seconds, each with the number of durations up to it.

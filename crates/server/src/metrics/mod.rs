@@ -1,4 +1,4 @@
-//! Server statistics and the Prometheus endpoint.
+//! Observability: the gauges of `handfast status` in [`stats`], and the Prometheus `/metrics` page in [`endpoint`].
 
 pub mod endpoint;
 pub mod exposition;

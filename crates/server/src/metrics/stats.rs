@@ -1,4 +1,4 @@
-//! The server's use of memory and disk, with the limits (G7), and what it recovered at its start.
+//! Server statistics: memory and disk usage with their limits (G7), and what was recovered at startup.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::runtime::core_thread::Core;
 use crate::storage::disk_space::free_bytes;
 use handfast_store_rocksdb::Flusher;
 
-/// The parts of the server that the figures are read from.
+/// Handles to the server's components, from which statistics are read.
 #[derive(Debug)]
 pub struct Accounts {
     pub core: Core,
@@ -35,15 +35,15 @@ pub struct Accounts {
     pub entrance: Entrance,
     /// `None` without TLS.
     pub certificates: Option<Arc<Certificates>>,
-    /// A permit for each KiB of messages that requests without an answer may hold.
+    /// One permit per KiB of messages that open requests may hold.
     pub requested: Arc<Semaphore>,
 }
 
 impl Accounts {
-    /// Waits until there is room for the request's messages beside those of all other requests. Dropping the permit
-    /// frees the room.
+    /// Reserves memory for the request's messages, waiting if the server-wide limit is reached. Dropping the permit
+    /// releases the reservation.
     pub async fn hold_messages(&self, ask: &Request) -> Result<Option<OwnedSemaphorePermit>, AcquireError> {
-        // A request above the bound waits for the whole room, and is refused afterwards.
+        // A request above the limit reserves all permits, and is refused later.
         let kib = message_bytes(ask).div_ceil(1 << 10).min(REQUESTED_KIB_MAX);
         let kib = u32::try_from(kib).expect("the bound is far below");
         if kib == 0 {
@@ -52,7 +52,7 @@ impl Accounts {
         Arc::clone(&self.requested).acquire_many_owned(kib).await.map(Some)
     }
 
-    /// All figures, those of the core last; `None` while the server stops.
+    /// Returns all gauges, those of the core thread last. Returns `None` while the server is stopping.
     pub async fn gauges(&self) -> Option<Vec<Gauge>> {
         let mut gauges = vec![Gauge::new("sessions", "Open sessions", Arc::strong_count(&self.sessions) - 1)];
         let held = REQUESTED_KIB_MAX.saturating_sub(self.requested.available_permits()) << 10;
@@ -73,7 +73,8 @@ impl Accounts {
         Some(gauges)
     }
 
-    /// Figures that cannot be read are left out. The log and the store may each grow until only the reserve is free.
+    /// Returns the disk gauges, omitting any that cannot be read. The log and the store may each grow until only the
+    /// reserve is free.
     fn disk(&self) -> impl Iterator<Item = Gauge> {
         let [log, store] = &self.directories;
         let free = free_bytes(log).ok();
@@ -90,7 +91,7 @@ impl Accounts {
     }
 }
 
-/// Bytes of the request's messages, with their bodies.
+/// Returns the size of the request's messages, including their bodies.
 fn message_bytes(ask: &Request) -> usize {
     match ask {
         Request::Queue(
@@ -115,19 +116,19 @@ fn recovered(recovery: Recovery) -> [Gauge; 3] {
     ]
 }
 
-/// Bytes that the files of a directory take.
+/// Returns the disk space allocated to the files in a directory.
 pub fn allocated(directory: &Path) -> std::io::Result<u64> {
     use std::os::unix::fs::MetadataExt;
     const BLOCK_BYTES: u64 = 512;
     let mut bytes = 0;
     for entry in std::fs::read_dir(directory)? {
-        // A file may go while it is counted.
+        // A file may be deleted while the directory is read.
         bytes += entry?.metadata().map_or(0, |file| file.blocks() * BLOCK_BYTES);
     }
     Ok(bytes)
 }
 
-/// Resident memory of the process, if the system tells it.
+/// Returns the resident memory of the process, if the operating system reports it.
 fn memory() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;

@@ -1,5 +1,5 @@
-//! The server's own authority: the key that signs its certificates. It lies in `tls/` of the data directory, and in no log or
-//! store (S14).
+//! The built-in certificate authority (CA), which signs the server's certificates. Its private key is stored in `tls/`
+//! in the data directory, and never in the log or the store (S14).
 
 use std::fs;
 use std::io;
@@ -18,14 +18,14 @@ use crate::storage::data_directory::{failed, make_private, write_private};
 
 const DIRECTORY: &str = "tls";
 
-/// It has the key, and the certificate that clients may take for their list.
+/// Contains the CA's private key and certificate.
 const FILE: &str = "authority.pem";
 
 const CERTIFICATE: &str = "-----BEGIN CERTIFICATE-----";
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// Clients keep its fingerprint for as long.
+/// The CA's validity period. Clients can pin its fingerprint for this long.
 const LIFE: Duration = Duration::from_secs(20 * 365 * 24 * 3600);
 
 pub struct Authority {
@@ -36,12 +36,12 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// Whether this server has made one.
+    /// Whether the data directory already has a CA.
     pub fn exists(data: &Path) -> bool {
         data.join(DIRECTORY).join(FILE).exists()
     }
 
-    /// Reads the authority, or makes it at the first start on an address beyond loopback.
+    /// Loads the CA, or creates it on first use.
     pub fn open(data: &Path) -> Result<Authority, TlsError> {
         let directory = data.join(DIRECTORY);
         make_private(&directory)?;
@@ -58,7 +58,7 @@ impl Authority {
         let key = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(unreadable)?;
         let certificate = CertificateDer::from_pem_slice(text.as_bytes()).map_err(unreadable)?;
         let key = KeyPair::try_from(&key)?;
-        // The key stands before the certificate, and never leaves.
+        // The private key precedes the certificate in the file, and must not be published.
         let pem = text.find(CERTIFICATE).and_then(|begin| text.get(begin..)).unwrap_or_default().into();
         Ok(Authority { pem, certificate, issuer: Issuer::new(params(&key)?, key) })
     }
@@ -86,7 +86,7 @@ fn make() -> Result<String, TlsError> {
     Ok(key.serialize_pem() + &certificate.pem())
 }
 
-/// The name follows from the key, so that no two authorities have the same.
+/// The subject is derived from the key, so that it is unique to this CA.
 fn params(key: &KeyPair) -> Result<CertificateParams, TlsError> {
     let mut params = CertificateParams::default();
     let mut name = DistinguishedName::new();
@@ -97,12 +97,12 @@ fn params(key: &KeyPair) -> Result<CertificateParams, TlsError> {
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     let now = SystemTime::now();
-    // The clocks of clients may be behind.
+    // Backdated, because the clocks of clients may be behind.
     (params.not_before, params.not_after) = (date(now - DAY)?, date(now + LIFE)?);
     Ok(params)
 }
 
-/// The time as certificates have it.
+/// Converts a time to the type that certificates use.
 pub fn date(time: SystemTime) -> Result<OffsetDateTime, TlsError> {
     let seconds = time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     i64::try_from(seconds)

@@ -1,4 +1,5 @@
-//! The certificate that the server shows. It is exchanged while the server runs, because one that has ended stops every client.
+//! The server's TLS certificate. It is renewed or reloaded while the server runs, because an expired certificate would
+//! lock out every client.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -25,20 +26,20 @@ use super::tls_error::TlsError;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// The life of a certificate of the server's own authority, and the rest of it at which the next one takes its place.
+/// The lifetime of a certificate from the built-in CA, and the remaining time at which it is renewed.
 const LIFE: Duration = Duration::from_secs(365 * 24 * 3600);
 const RENEWED_BEFORE: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// The pause before files that could not be used are read again although they have not changed.
+/// The delay before files that failed to load are read again, even if they have not changed.
 const RETRIED_AFTER: Duration = Duration::from_secs(1);
 
-/// The longest name that certificates have room for outside of their list of names.
+/// The maximum length of an X.509 common name.
 const COMMON_NAME_BYTES_MAX: usize = 64;
 
 pub enum Source {
-    /// The server's own authority signs a certificate for these names at each start.
+    /// The built-in CA issues a certificate for these names at each start.
     Authority { authority: Box<Authority>, names: Vec<String> },
-    /// Somebody else puts files here, and replaces them in time.
+    /// The operator provides these files, and replaces them before the certificate expires.
     Files { certificate: PathBuf, key: PathBuf },
 }
 
@@ -58,7 +59,7 @@ struct Current {
     failed_at: Option<SystemTime>,
 }
 
-/// The inode of a file, its length, and its time of change, which `chown` and `cp -p` set too.
+/// The inode, length and ctime of a file. Unlike mtime, ctime also changes with `chown` and `cp -p`.
 type FileVersion = (u64, u64, i64, i64);
 
 impl Certificates {
@@ -67,7 +68,7 @@ impl Certificates {
         Ok(Certificates { source, current: Mutex::new(current), warnings: LogThrottle::default() })
     }
 
-    /// The end of the certificate that is shown now.
+    /// When the current certificate expires.
     pub fn ends(&self) -> SystemTime {
         self.at(SystemTime::now()).ends
     }
@@ -89,14 +90,14 @@ impl Certificates {
         common.filter(|name| name.trim_start_matches("*.").parse::<HostName>().is_ok()).collect()
     }
 
-    /// The certificate to show at this time. If the next one cannot be had, the old one stays.
+    /// Returns the certificate to present at this time. If renewing or reloading fails, the previous one stays in use.
     fn at(&self, now: SystemTime) -> Current {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         if self.source.is_due(&current, now) {
             match self.source.read(now) {
                 Ok(next) => *current = next,
                 Err(error) => {
-                    // Certificate and key are often replaced one after the other, so this may be the half of it.
+                    // Certificate and key are often replaced one after the other, so the update may be incomplete.
                     if self.warnings.pass(&error.to_string()).is_some() {
                         tracing::warn!(%error, "the certificate is not exchanged");
                     }
@@ -162,15 +163,15 @@ fn issue(authority: &Authority, names: &[String], now: SystemTime) -> Result<(Ce
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     params.use_authority_key_identifier_extension = true;
-    // The clocks of clients may be behind.
+    // Backdated, because the clocks of clients may be behind.
     (params.not_before, params.not_after) = (date(now - DAY)?, date(ends)?);
     let certificate = params.signed_by(&key, authority.issuer())?;
-    // Clients find the pinned key in the authority's certificate.
+    // The chain includes the CA's certificate, because clients pin its key.
     let chain = vec![certificate.der().clone(), authority.certificate().clone()];
     Ok((CertifiedKey::from_der(chain, PrivateKeyDer::from(key), &provider())?, ends))
 }
 
-/// The server's certificate is the one that matches the key, wherever it stands in its file.
+/// Loads a certificate chain and its key. The leaf is the certificate that matches the key, wherever it is in the file.
 fn read(certificate: &Path, key: &Path) -> Result<(CertifiedKey, SystemTime), TlsError> {
     let signer = provider().key_provider.load_private_key(pem_files::private_key(key)?);
     let signer = signer.map_err(|_| TlsError::UnsupportedKey { file: key.to_owned() })?;
@@ -184,7 +185,7 @@ fn read(certificate: &Path, key: &Path) -> Result<(CertifiedKey, SystemTime), Tl
     let mismatch = || TlsError::KeyMismatch { certificate: certificate.to_owned(), key: key.to_owned() };
     let (place, own) = own.ok_or_else(mismatch)?;
     chain[..=place].rotate_right(1);
-    // TLS 1.2 wants each certificate to be followed by that of its issuer.
+    // TLS 1.2 requires each certificate to be followed by its issuer's.
     for next in 1..chain.len() {
         let issuer = parsed(&chain[next - 1]).map(|signed| signed.issuer);
         if let Some(distance) = chain[next..].iter().position(|der| parsed(der).map(|found| found.subject) == issuer) {
@@ -236,7 +237,7 @@ mod tests {
         assert_eq!(certificates.names(), ["one.example.org"]);
         put("two.example.org");
         assert_eq!(certificates.names(), ["two.example.org"]);
-        // Only a half is there: the old pair stays.
+        // The update is incomplete, so the old pair stays in use.
         fs::write(&key, "x").unwrap();
         assert_eq!(certificates.names(), ["two.example.org"]);
         put("three.example.org");

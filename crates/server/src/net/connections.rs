@@ -1,5 +1,5 @@
-//! The connections of the port, and of the local sockets beside it. hyper serves each as HTTP/1 or HTTP/2, until an
-//! upgrade gives it to a session.
+//! Accepts connections on the TCP port and the Unix sockets. hyper serves each connection as HTTP/1 or HTTP/2, until an
+//! upgrade hands it to a session.
 
 use std::io;
 use std::net::{self, SocketAddr};
@@ -42,16 +42,16 @@ pub struct Listeners {
     file: Option<LocalListener>,
 }
 
-/// The answers of the port.
+/// The routers that handle requests.
 pub struct Routers {
-    /// To those who come by a local socket, by TLS, or to an address of loopback.
+    /// For connections over a Unix socket, over TLS, or to a loopback address.
     pub served: Router,
-    /// To plain HTTP from other machines (S4).
+    /// For plain HTTP on a non-loopback address (S4).
     pub plain: Router,
 }
 
 impl Listeners {
-    /// To be called inside a tokio runtime.
+    /// Binds the sockets. Must be called inside a tokio runtime.
     pub fn bind(address: SocketAddr) -> io::Result<Listeners> {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         socket.set_reuseaddr(true)?;
@@ -63,14 +63,14 @@ impl Listeners {
         Ok(Listeners { address, door, port, local, file: None })
     }
 
-    /// Listens on one more local socket, with a file at this path.
+    /// Also listens on a Unix socket at this path.
     pub fn bind_file(&mut self, path: &Path) -> io::Result<()> {
         self.file = Some(LocalListener::bind_file(path)?);
         Ok(())
     }
 
-    /// Accepts connections until `stopped`, and returns when the last one has ended. Without `tls` the port takes plain HTTP
-    /// alone.
+    /// Accepts connections until `stopped` resolves, and returns when the last one has closed. Without `tls`, the port
+    /// accepts only plain HTTP.
     pub async fn serve(
         self,
         pages: Routers,
@@ -82,13 +82,13 @@ impl Listeners {
         let file = self.file.map(LocalListener::listen).transpose()?;
         let connections = Connections::new(self.door, pages);
         let refusals = [(); 3].map(|()| Arc::new(Semaphore::new(REFUSALS_MAX)));
-        // Dropped at the end, with those who have not said anything yet.
+        // Dropping this set closes the connections that have not sent their first byte or finished their handshake.
         let mut greeted = JoinSet::new();
         tokio::pin!(stopped);
         loop {
             let accepted = tokio::select! {
                 accepted = with_permit(&refusals[0], port.accept()) => accepted.map(|((stream, from), permit)| {
-                    // An answer of several segments must not wait for the client to acknowledge the first ones.
+                    // A response of several segments must not wait for the client to acknowledge the first ones.
                     stream.set_nodelay(true).ok();
                     if let Some(admission) = connections.admit(&stream, self.door, Some(from), permit) {
                         greeted.spawn(greet(stream, admission, tls.clone(), Arc::clone(&connections.warnings)));
@@ -141,7 +141,7 @@ async fn accept(local: Option<&Listening>) -> io::Result<(UnixStream, Door)> {
 struct Admission {
     arrival: Arrival,
     stranger: Arc<Stranger>,
-    /// Held by a connection that is only told that the server is full.
+    /// Present if the connection only gets a "too many connections" response.
     refusal: Option<OwnedSemaphorePermit>,
 }
 
@@ -157,7 +157,7 @@ impl Admission {
     }
 }
 
-/// A connection that has said whether it speaks TLS.
+/// A connection whose transport, plain or TLS, is established.
 enum Greeted {
     Plain(TcpStream),
     Protected(Box<TlsStream<TcpStream>>),
@@ -166,7 +166,7 @@ enum Greeted {
 /// The first byte of every TLS connection.
 const HANDSHAKE: u8 = 0x16;
 
-/// Waits for the turn of a connection, for its first byte, and for its handshake.
+/// Waits for a slot, for the connection's first byte, and for its TLS handshake if there is one.
 async fn greet(
     stream: TcpStream,
     mut admission: Admission,
@@ -206,7 +206,7 @@ async fn greet(
 struct Connections {
     http: auto::Builder<TokioExecutor>,
     pages: Routers,
-    /// The answer while the server has too many connections.
+    /// The router that is used while the server has too many connections.
     full: Router,
     strangers: Strangers,
     warnings: Arc<LogThrottle>,
@@ -225,7 +225,8 @@ impl Connections {
         }
     }
 
-    /// `None` if the connection is closed without an answer. `from` is `None` for a local socket.
+    /// Applies the connection limits. Returns `None` if the connection must be closed without a response. `from` is
+    /// `None` for a Unix socket.
     fn admit(
         &self,
         stream: &impl AsRawFd,
@@ -255,7 +256,7 @@ impl Connections {
         Some(Admission { arrival, stranger, refusal })
     }
 
-    /// One address never gets all descriptors before it has authenticated.
+    /// Counts a connection from another host. One address can never take all descriptors without authenticating.
     fn count_remote(&self, from: SocketAddr) -> Option<Stranger> {
         let most = UNAUTHENTICATED_OF_ADDRESS_MAX.min(descriptors::ceiling(descriptors::limit()) / 4 * 3);
         let stranger = self.strangers.remote(from.ip(), most);
@@ -308,7 +309,7 @@ impl Connections {
 
 fn http(door: Door) -> auto::Builder<TokioExecutor> {
     let mut http = auto::Builder::new(TokioExecutor::new());
-    // Without a timer, hyper would wait for a request for ever.
+    // Without a timer, hyper would wait for a request forever.
     http.http1().timer(TokioTimer::new());
     http.http2()
         .timer(TokioTimer::new())

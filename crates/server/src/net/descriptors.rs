@@ -1,8 +1,8 @@
-//! Keeps file descriptors for the log, the store, databases and remotes, however many clients connect (S17).
+//! Reserves file descriptors for the log, the store, databases and remotes, however many clients connect (S17).
 //!
-//! The kernel gives each new file the lowest free descriptor. The server keeps no connection whose descriptor is above a
-//! ceiling, so the numbers above it stay free for its own files. That needs no counter, and it takes the files of an
-//! application that embeds the server into account.
+//! The kernel gives each new file the lowest free descriptor. The server refuses any connection whose descriptor is
+//! above a ceiling, so the higher numbers stay free for its own files. This needs no counter, and it accounts for the
+//! files of an application that embeds the server.
 
 use std::os::fd::AsRawFd;
 

@@ -1,4 +1,4 @@
-//! TLS for the port (S4): version 1.2 or 1.3, with ring.
+//! TLS handshakes for the TCP port (S4), using TLS 1.2 or 1.3 with rustls and ring.
 
 use std::io;
 use std::path::Path;
@@ -23,19 +23,20 @@ use super::tls_error::TlsError;
 use crate::auth::authenticator::ClientCertificate;
 use crate::limits::HANDSHAKE_THREADS;
 
-/// The protocols that clients may choose between.
+/// The protocols offered through ALPN.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
-/// Makes connections safe. Strangers cause that work, so it has threads of its own, and takes no time from the core's (S17).
+/// Performs TLS handshakes. Unauthenticated clients can trigger this work, so it runs on dedicated threads and takes no
+/// time from the core thread (S17).
 pub struct Handshakes {
     acceptor: TlsAcceptor,
     threads: Handle,
-    /// Taken when this is dropped: a runtime cannot wait for its threads inside of another one.
+    /// Taken on drop, because a runtime cannot wait for its threads from inside another runtime.
     runtime: Option<Runtime>,
 }
 
 impl Handshakes {
-    /// `client_authority`: a file with the authorities whose certificates clients may show.
+    /// `client_authority`: a file with the CAs that are trusted to sign client certificates.
     pub fn new(certificates: Arc<Certificates>, client_authority: Option<&Path>) -> Result<Handshakes, TlsError> {
         let config = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
         let config = match client_authority {
@@ -55,12 +56,12 @@ impl Handshakes {
         Ok(Handshakes { acceptor: TlsAcceptor::from(Arc::new(config)), threads, runtime: Some(runtime) })
     }
 
-    /// The safe connection, and the client's certificate. The error is the cause, worded for the log.
+    /// Returns the TLS stream and the client's certificate, or the cause of the failure as a log message.
     pub async fn shake(
         &self,
         stream: TcpStream,
     ) -> Result<(TlsStream<TcpStream>, Option<Arc<ClientCertificate>>), String> {
-        // Dropping the set ends the handshake.
+        // Dropping the set cancels the handshake.
         let mut handshake = JoinSet::new();
         handshake.spawn_on(self.acceptor.accept(stream), &self.threads);
         let Some(Ok(shaken)) = handshake.join_next().await else { return Err("its task has ended".to_owned()) };
@@ -85,7 +86,7 @@ fn cause(error: &io::Error) -> String {
         Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
             "no authority in --client-ca has signed the client's certificate, or the client sent no intermediate one"
         }
-        // rustls has no names of its own for these two.
+        // rustls has no dedicated variants for these two errors.
         Some(error) if error.to_string().contains("UnsupportedCertVersion") => {
             "the client's certificate is of X.509 version 1; sign it again with an extension, which makes it version 3: \
              openssl x509 -req -extfile <(echo extendedKeyUsage=clientAuth) ..."
@@ -121,7 +122,7 @@ fn unusable(file: &Path, cause: &dyn std::error::Error) -> TlsError {
     TlsError::ClientAuthority { file: file.to_owned(), cause: cause.to_string() }
 }
 
-/// The name is as RFC 4514 writes it, such as `CN=till,O=Shop`.
+/// Extracts the subject and the expiry time. The subject is in RFC 4514 form, such as `CN=till,O=Shop`.
 fn read(certificate: &CertificateDer<'_>) -> Option<Arc<ClientCertificate>> {
     let certificate = Certificate::from_der(certificate).ok()?.tbs_certificate;
     let ends = certificate.validity.not_after.to_unix_duration();

@@ -1,4 +1,5 @@
-//! The names by which this server may be addressed.
+//! The host names by which clients may address this server. Requests for other names are rejected, which prevents DNS
+//! rebinding (S2).
 
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -6,10 +7,10 @@ use std::str::FromStr;
 use axum::http::uri::Authority;
 use nix::unistd::gethostname;
 
-/// Names that every machine has for itself, beside those that end with `.localhost`.
+/// Loopback names that are always accepted, in addition to names that end with `.localhost`.
 const LOOPBACK: [&str; 3] = ["localhost", "ip6-localhost", "ip6-loopback"];
 
-/// A host name in lower case, without a port and without a last dot.
+/// A host name in lower case, without a port or a trailing dot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostName(String);
 
@@ -30,7 +31,8 @@ impl FromStr for HostName {
     }
 }
 
-/// An address for clients on other machines: a host name or an IP address, and a port if it is not the server's own.
+/// The address for clients on other hosts: a host name or an IP address, with a port if it differs from the listening
+/// port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PublicAddress {
     host: String,
@@ -75,13 +77,13 @@ pub struct HostNames {
 }
 
 impl HostNames {
-    /// The machine's own name, and `others`.
+    /// Returns the name of this host together with `others`.
     pub fn of_machine(others: Vec<HostName>) -> HostNames {
         let own = gethostname().ok().and_then(|name| name.to_str()?.parse().ok());
         HostNames { names: own.into_iter().chain(others).collect(), domains: Vec::new() }
     }
 
-    /// Adds those that are host names or wildcards. An IP address is known without that.
+    /// Adds the entries that are host names or wildcards. IP addresses are always accepted.
     pub fn add<'a>(&mut self, names: impl IntoIterator<Item = &'a str>) {
         for name in names.into_iter().filter(|name| name.parse::<IpAddr>().is_err()) {
             match name.strip_prefix("*.") {
@@ -95,13 +97,13 @@ impl HostNames {
         self.names.iter().map(|name| name.0.as_str())
     }
 
-    /// The name that stands for this machine.
+    /// The primary name of this host.
     pub fn of_this_machine(&self) -> &str {
         self.iter().next().unwrap_or(LOOPBACK[0])
     }
 
-    /// Whether `host`, as it stands in a URL, is this server. Every IP address counts as this server, because nobody
-    /// can point an address elsewhere.
+    /// Whether the host part of a URL refers to this server. Every IP address is accepted, because DNS rebinding cannot
+    /// redirect an address.
     pub fn include(&self, host: &str) -> bool {
         let address = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
         if address.parse::<IpAddr>().is_ok() {

@@ -1,5 +1,5 @@
-//! The Unix sockets beside the port. They spare programs on this host the cost of TCP (`docs/design.md`, Wire), and let
-//! administrators in without a key (S20).
+//! Unix sockets in addition to the TCP port. They save local clients the cost of TCP, and authenticate the local
+//! administrator without a key (S20).
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -22,23 +22,24 @@ pub struct LocalListener {
     guests: Guests,
 }
 
-/// The users whom a socket lets in as administrators.
+/// The OS users that a socket treats as administrators.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Guests {
-    /// The server's own user, and root. If the server runs as root, others may come as well, as by the port.
+    /// The server's own user and root. If the server runs as root, other users may connect too, and authenticate as on
+    /// the TCP port.
     Own { port: Door },
-    /// Everybody who may open the socket's file.
+    /// Every user who can open the socket file.
     All,
 }
 
 impl LocalListener {
-    /// The socket that our clients on this host look for. A server beyond loopback has the name that belongs to its port on
-    /// 127.0.0.1. `None` outside of Linux. There such sockets need a file, which would outlive a killed server. To be called
-    /// inside a tokio runtime.
+    /// Binds the abstract socket that Handfast's clients on this host look for. A server on a non-loopback address uses
+    /// the name for its port on 127.0.0.1. Returns `None` on systems other than Linux, where the socket would need a
+    /// file that outlives a killed server. Must be called inside a tokio runtime.
     ///
     /// # Errors
     ///
-    /// Another process uses the socket's name, so our clients would speak to that one.
+    /// Fails if another process has bound the name, because local clients would connect to that process.
     pub fn bind(address: SocketAddr, port: Door) -> io::Result<Option<LocalListener>> {
         if !cfg!(target_os = "linux") {
             return Ok(None);
@@ -57,7 +58,7 @@ impl LocalListener {
         }
     }
 
-    /// A socket with a file, for the group that the file belongs to. To be called inside a tokio runtime.
+    /// Binds a socket file that its owner and group can open. Must be called inside a tokio runtime.
     pub fn bind_file(path: &Path) -> io::Result<LocalListener> {
         // A killed server leaves the file behind.
         match net::UnixStream::connect(path) {
@@ -71,7 +72,7 @@ impl LocalListener {
         Ok(LocalListener { socket, guests: Guests::All })
     }
 
-    /// To be called inside the runtime that serves.
+    /// Registers the socket with the current tokio runtime, which must be the one that serves it.
     pub fn listen(self) -> io::Result<Listening> {
         let same = OwnedFd::from(self.socket.try_clone()?);
         Ok(Listening { listener: self.socket, ready: UnixStream::from_std(same.into())?, guests: self.guests })
@@ -83,8 +84,8 @@ fn is_socket(path: &Path) -> io::Result<bool> {
     Ok(fs::symlink_metadata(path)?.file_type().is_socket())
 }
 
-/// Accepts clients with the standard library's listener. tokio's own listener reads the client's address, and panics if
-/// its path has the maximal length. So tokio only reports when a client waits; it takes the socket for a stream.
+/// Accepts clients with the standard library's listener. tokio's listener reads the client's address and panics if the
+/// path has the maximum length, so tokio is used only for readiness, treating the socket as a stream.
 pub struct Listening {
     listener: net::UnixListener,
     ready: UnixStream,
@@ -92,8 +93,8 @@ pub struct Listening {
 }
 
 impl Listening {
-    /// The next client, and the door by which it comes. Firewall rules for the port do not apply to this socket. So a server that
-    /// is not root's accepts only its own user and root.
+    /// Accepts the next client and determines how it authenticates. Firewall rules for the port do not apply to this
+    /// socket, so a server that does not run as root accepts only its own user and root.
     pub async fn accept(&self) -> io::Result<(UnixStream, Door)> {
         loop {
             let (stream, _) = self.ready.async_io(Interest::READABLE, || self.listener.accept()).await?;

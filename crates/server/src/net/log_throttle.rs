@@ -1,4 +1,4 @@
-//! A rate limit for warnings that clients can cause at will.
+//! Rate-limits the warnings that clients can trigger at will.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -17,7 +17,8 @@ struct Recent {
 }
 
 impl LogThrottle {
-    /// `None` if this cause is not to be logged now. Otherwise the number of warnings that were suppressed since the last one.
+    /// Returns `None` if the warning must be suppressed, and otherwise the number of warnings suppressed since the last
+    /// one.
     pub fn pass(&self, cause: &str) -> Option<u64> {
         self.pass_at(cause, Instant::now())
     }

@@ -1,4 +1,4 @@
-//! Listeners, connections and TLS.
+//! Networking below the request level: listeners, TLS, certificates and connection limits. Start at [`connections`].
 
 pub mod builtin_ca;
 pub mod certificates;

@@ -1,5 +1,5 @@
-//! Reads certificates and private keys from files as tools and editors leave them: PEM or DER, with byte order marks, in
-//! UTF-16, indented, or pasted together without a line end.
+//! Reads certificates and private keys, tolerating what tools and editors produce: PEM or DER, byte order marks,
+//! UTF-16, indentation, and blocks concatenated without a newline.
 
 use std::fs;
 use std::path::Path;
@@ -24,7 +24,7 @@ enum PemOrDer {
     Der(Vec<u8>),
 }
 
-/// The certificates of a file in their order; at least one.
+/// Returns the certificates of a file in order. Fails if there are none.
 pub fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let certificates = match read(file)? {
         PemOrDer::Pem(text) => {
@@ -57,7 +57,7 @@ pub fn private_key(file: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
 
 fn read(file: &Path) -> Result<PemOrDer, TlsError> {
     let bytes = fs::read(file).map_err(|cause| TlsError::Read { file: file.to_owned(), cause })?;
-    // PEM is ASCII. All else is a byte order mark, the upper half of UTF-16, or a comment.
+    // PEM is ASCII. Any other byte is a byte order mark, the high byte of UTF-16, or part of a comment.
     let ascii: String = bytes.iter().filter(|byte| (1..0x80).contains(*byte)).map(|byte| char::from(*byte)).collect();
     if ascii.contains("BEGIN PKCS7") || !ascii.contains(BEGIN) && contains(&bytes, &PKCS7) {
         return Err(TlsError::Archive { file: file.to_owned() });
@@ -65,7 +65,7 @@ fn read(file: &Path) -> Result<PemOrDer, TlsError> {
     if !ascii.contains(BEGIN) {
         return Ok(PemOrDer::Der(bytes));
     }
-    // A block behind other text is commented out, and stays so.
+    // A block that follows other text on its line is commented out, and stays ignored.
     let separated = ascii.replace(&format!("-----{BEGIN}"), &format!("-----\n{BEGIN}"));
     Ok(PemOrDer::Pem(separated.split(['\r', '\n']).flat_map(|line| [line.trim(), "\n"]).collect()))
 }

@@ -24,12 +24,12 @@ pub enum Refused {
     NotGrpc,
 }
 
-/// Answers plain HTTP from another machine (S4).
+/// Responds to plain HTTP on a non-loopback address (S4).
 pub async fn speaks_tls() -> Response {
     answer(StatusCode::FORBIDDEN, &"this server speaks TLS: use https://")
 }
 
-/// Answers a connection for which the server has no file descriptor to spare (S17).
+/// Responds on a connection for which the server has no file descriptor to spare (S17).
 pub async fn too_many_connections(version: Version) -> Response {
     let mut response = answer(StatusCode::SERVICE_UNAVAILABLE, &TOO_MANY_CONNECTIONS);
     response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
@@ -39,7 +39,7 @@ pub async fn too_many_connections(version: Version) -> Response {
     response
 }
 
-/// The body tells people the reason, and the headers tell the same to gRPC clients.
+/// Builds a refusal with the reason both in the body and in gRPC status headers.
 pub fn answer(code: StatusCode, reason: &dyn Display) -> Response {
     let status = match code {
         StatusCode::UNAUTHORIZED => Status::unauthenticated(reason.to_string()),
@@ -50,7 +50,7 @@ pub fn answer(code: StatusCode, reason: &dyn Display) -> Response {
     *response.status_mut() = code;
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     if code == StatusCode::UNAUTHORIZED {
-        // Browsers and old tools then ask for a name and a key.
+        // This makes browsers and older tools prompt for a user name and a key.
         response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"handfast\""));
     }
     *response.body_mut() = Body::from(format!("{reason}\n"));

@@ -1,4 +1,4 @@
-//! The reasons for which a server cannot speak TLS.
+//! Errors in setting up TLS.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ pub enum TlsError {
     Directory(#[from] DirectoryError),
     #[error("{} cannot be read as PEM: {cause}", file.display())]
     Unreadable { file: PathBuf, cause: rustls::pki_types::pem::Error },
-    /// No server ends so any more: `KeyMismatch` and `UnsupportedKey` name the cause.
+    /// No longer returned: `KeyMismatch` and `UnsupportedKey` name the cause.
     #[error("{} and {} do not work as certificate and key: {cause}", certificate.display(), key.display())]
     Pair { certificate: PathBuf, key: PathBuf, cause: rustls::Error },
     #[error("{} has no certificate of an authority for clients: {cause}", file.display())]

@@ -1,5 +1,6 @@
-//! Connections that have not authenticated yet (S17). Those from other machines are served in limited numbers and for a
-//! limited time, and further ones wait. Local ones may stay until the server runs short of file descriptors.
+//! Limits connections that have not authenticated yet (S17). Connections from other hosts get a limited number of slots
+//! for a limited time, and further ones wait. Local connections may stay open until the server runs short of file
+//! descriptors.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -22,10 +23,10 @@ pub struct Strangers {
 
 #[derive(Debug)]
 struct Address {
-    /// Those that are served, and those that wait.
+    /// The number of connections that are being served or are waiting for a slot.
     connections: u64,
     turns: Arc<Semaphore>,
-    /// The number of steps that its connections have taken: first byte of TLS, handshake, authentication.
+    /// The number of steps that the address's connections have completed: first TLS byte, handshake, authentication.
     progress: Arc<AtomicU64>,
 }
 
@@ -35,7 +36,7 @@ impl Strangers {
         Strangers { turns, addresses: Arc::default(), shortage: watch::Sender::new(()) }
     }
 
-    /// A connection from another machine; `None` if its address has `connections_max` already.
+    /// Registers a connection from another host. Returns `None` if its address already has `connections_max`.
     pub fn remote(&self, from: IpAddr, connections_max: u64) -> Option<Stranger> {
         let from = from.to_canonical();
         let mut addresses = lock(&self.addresses);
@@ -54,18 +55,18 @@ impl Strangers {
         Some(Stranger::new(Kind::Remote { queues, progress: Arc::clone(&address.progress) }, Some(counted)))
     }
 
-    /// A connection by loopback or by a local socket. Programs open hundreds of those ahead of their use.
+    /// Registers a connection over loopback or a Unix socket. Applications open hundreds of these before using them.
     pub fn local(&self) -> Stranger {
         Stranger::new(Kind::Local { shortage: self.shortage.subscribe() }, None)
     }
 
-    /// Ends the local connections that are open now, unless they authenticate in time.
+    /// Closes the local connections that are open now, unless they authenticate in time.
     pub fn report_shortage(&self) {
         self.shortage.send_replace(());
     }
 }
 
-/// Counts a connection for its address while it lives.
+/// Counts a connection towards its address until it is dropped.
 #[derive(Debug)]
 struct AddressCount {
     strangers: Strangers,
@@ -82,17 +83,17 @@ impl Drop for AddressCount {
     }
 }
 
-/// One connection. It counts until it authenticates or ends.
+/// A connection that counts towards the limits until it authenticates or closes.
 #[derive(Debug)]
 pub struct Stranger {
     kind: Kind,
-    /// `None` once it has authenticated.
+    /// `None` once the connection has authenticated.
     held: Mutex<Option<Slots>>,
 }
 
 #[derive(Debug)]
 enum Kind {
-    /// The address's queue comes first, so that one address cannot fill the common one.
+    /// The per-address semaphore is acquired first, so that one address cannot fill the shared wait queue.
     Remote {
         queues: [Arc<Semaphore>; 2],
         progress: Arc<AtomicU64>,
@@ -113,7 +114,7 @@ impl Stranger {
         Stranger { kind, held: Mutex::new(Some(Slots { _counted: counted, turns: Vec::new() })) }
     }
 
-    /// Waits until the connection may be served; `None` if that takes too long.
+    /// Waits for a slot. Returns `None` on timeout.
     pub async fn await_turn(&self) -> Option<()> {
         let Kind::Remote { queues, .. } = &self.kind else { return Some(()) };
         let turn = async {
@@ -133,14 +134,14 @@ impl Stranger {
         }
     }
 
-    /// A user has authenticated by this connection.
+    /// Releases the slots, because a user has authenticated on this connection.
     pub fn has_entered(&self) {
         if lock(&self.held).take().is_some() {
             self.report_progress();
         }
     }
 
-    /// Returns when the connection has to be closed. If it has authenticated, this never returns.
+    /// Resolves when the connection must be closed. Never resolves once it has authenticated.
     pub async fn outstays(&self) {
         let is_due = match &self.kind {
             Kind::Remote { progress, .. } => {

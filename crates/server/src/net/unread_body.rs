@@ -1,7 +1,7 @@
-//! Discards the rest of a request's body if the response came without reading it, as a refusal does.
+//! Drains the rest of a request body if the response was sent without reading it, as happens for a refusal.
 //!
-//! Otherwise hyper would reset the HTTP/2 stream, or close the HTTP/1 connection, while the client still sends. Both are
-//! allowed, but curl 7.88 and nginx then report a broken connection in place of the response.
+//! Otherwise hyper would reset the HTTP/2 stream or close the HTTP/1 connection while the client is still sending. Both
+//! are allowed, but curl 7.88 and nginx then report a broken connection instead of the response.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -18,11 +18,11 @@ use crate::limits::{UNREAD_BODY_DISCARDED_FOR, UNREAD_BODY_PAUSE_MAX};
 /// A body whose rest is read in the background when it is dropped.
 #[derive(Debug)]
 pub struct Drained {
-    /// `None` behind its end.
+    /// `None` after the end of the body.
     body: Option<Incoming>,
     /// False while the client waits for `100 Continue`, which the first read sends.
     is_coming: bool,
-    /// A stream of gRPC may never end, and its clients expect the reset.
+    /// A gRPC stream may never end, and gRPC clients expect the reset.
     is_grpc: bool,
 }
 

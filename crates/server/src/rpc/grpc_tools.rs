@@ -1,4 +1,4 @@
-//! Services that gRPC tools expect of any server: its health, and which services it has.
+//! The standard gRPC health and reflection services, which generic gRPC tools expect.
 
 use handfast_wire::DESCRIPTORS;
 use tonic::service::Routes;
@@ -9,10 +9,10 @@ use tonic_reflection::server::Builder;
 use crate::limits::HOUSEKEEPING;
 use crate::runtime::core_thread::Core;
 
-/// The name under which tools ask for the health of the whole server.
+/// The service name that stands for the whole server in health checks.
 const WHOLE: &str = "";
 
-/// Adds both services. To be called inside a tokio runtime.
+/// Adds both services. Must be called inside a tokio runtime.
 pub fn add_to(routes: Routes, core: Core) -> Routes {
     let (reporter, health) = health_reporter();
     tokio::spawn(follow(core, reporter));
@@ -23,8 +23,8 @@ pub fn add_to(routes: Routes, core: Core) -> Routes {
     routes.add_service(health).add_service(reflection)
 }
 
-/// Reports the same as the page `/health`, until the server has ended. Nobody can ask before the server leads for the
-/// first time, so it counts as serving until then.
+/// Reports the same status as `/health` until the server stops. No client can connect before the server first becomes
+/// the leader, so the initial status is serving.
 async fn follow(core: Core, reporter: HealthReporter) {
     let mut has_led = false;
     while let Ok(is_leading) = core.is_leading().await {

@@ -1,4 +1,7 @@
-//! The wire protocol: sessions, gRPC services, and conversions to and from the state machine.
+//! The wire protocol: sessions, gRPC services, and conversions to and from the state machine's types.
+//!
+//! Most traffic uses a [`session`], opened over gRPC or through an HTTP [`upgrade`]. [`unary`] serves single calls and
+//! administrative requests, and [`resource_manager`] serves other coordinators.
 
 pub mod convert;
 pub mod grpc_tools;

@@ -1,4 +1,4 @@
-//! Validates the URL of a remote when it is added. The remote need not run yet, so no connection is tried.
+//! Validates the URL of a remote when it is added. The remote need not be running yet, so no connection is attempted.
 
 use std::num::NonZeroU16;
 

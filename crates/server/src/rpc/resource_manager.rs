@@ -1,5 +1,5 @@
-//! The gRPC service `ResourceManager`: this queue manager as a participant of other coordinators (XA+ 2.3). Each call is one
-//! request to the machine; nothing is kept here.
+//! The `ResourceManager` gRPC service, through which other coordinators use this queue manager as a participant (XA+
+//! 2.3). The service is stateless: it translates each call into a request to the state machine.
 
 use handfast_coordinator::Identity;
 use handfast_protocol::{CoordinatorId, Incarnation, Outcome, PrepareVote, UserId, Xid};
@@ -45,7 +45,8 @@ impl Participant {
         }
     }
 
-    /// Rolls the branch back before it votes so, because the coordinator does not ask again after such a vote.
+    /// Rolls the branch back before voting to roll back, because the coordinator does not contact it again after that
+    /// vote.
     async fn vote_to_roll_back(
         &self,
         user: UserId,
@@ -87,7 +88,7 @@ fn failed(refusal: &Refusal) -> Status {
     }
 }
 
-/// The request may have taken effect. The caller learns it by asking again.
+/// The request may have taken effect. The caller finds out by retrying.
 fn unknown(refused: &RequestRefused) -> Status {
     Status::aborted(refused.to_string())
 }
@@ -187,8 +188,8 @@ impl ResourceManager for Participant {
             resource_id: self.resource_id.into_bytes().to_vec().into(),
             found_incarnation: found.map_or(0, |Visit { incarnation, .. }| incarnation.0),
             found_epoch: found.map_or(0, |Visit { epoch, .. }| epoch),
-            // There is no limit to prepared branches. Memory limits the active ones, and the disk has room for more
-            // than any coordinator has.
+            // Prepared branches have no limit. Memory limits the active ones, and the disk can hold more than any
+            // coordinator creates.
             slots: None,
         }))
     }

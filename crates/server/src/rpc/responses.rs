@@ -1,5 +1,5 @@
-//! The writing half of a session. All pending answers go to the client as one message. The connection asks for the next
-//! message when the client can take it, so there is no task or queue between them.
+//! The response side of a session. Pending responses are batched into one wire message. The connection polls for the
+//! next message when the client can accept it, so no extra task or queue is needed.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -17,36 +17,36 @@ use tonic::Status;
 use super::convert;
 use crate::limits::{ANSWERS_BYTES_AIM, ANSWERS_PER_MESSAGE};
 
-/// An answer on its way to a session.
+/// A response that is queued for a session.
 #[derive(Debug)]
 pub struct SessionAnswer {
     /// The id that the client gave its request.
     pub frame: u64,
     /// Units of the session's window that the request took.
     pub units: u32,
-    /// Boxed to keep this type small, because even an idle session has room for some answers.
+    /// Boxed to keep this type small, because even an idle session allocates space for several responses.
     pub said: Box<Said>,
 }
 
-/// An answer of the machine, or of the shell around it.
+/// A response from the state machine, or one that the server produced itself.
 #[derive(Debug)]
 pub enum Said {
     Machine(Result<Answer, Refusal>),
     Shell(v1::Reply),
 }
 
-/// The answers to one client. `window` limits its open requests, and each sent answer frees its share. Dropping this closes the
-/// window, so that the task that reads requests ends.
+/// The stream of responses to one client. `window` limits the client's open requests, and each sent response releases
+/// its units. Dropping the stream closes the window, which ends the task that reads requests.
 #[derive(Debug)]
 pub struct Answers {
     answers: mpsc::Receiver<SessionAnswer>,
     taken: Vec<SessionAnswer>,
-    /// Each with the units that its requests took of the window.
+    /// Encoded batches, each with the window units that its requests hold.
     messages: VecDeque<(v1::ServerFrames, usize)>,
-    /// The units of the message that left last.
+    /// The units of the last message, which are released at the next poll.
     units: usize,
     window: Arc<Semaphore>,
-    /// The version of the protocol that the client speaks, once it has said so.
+    /// The wire version that was negotiated with the client.
     version: Arc<AtomicU32>,
 }
 
@@ -83,7 +83,7 @@ impl Drop for Answers {
     }
 }
 
-/// The answer on the wire, with the units of its request.
+/// Encodes a response, and returns it with the units of its request.
 fn frame(SessionAnswer { frame: id, units, said }: SessionAnswer, version: u32) -> (v1::ServerFrame, usize) {
     let reply = match *said {
         Said::Machine(Ok(answer)) => convert::reply(answer),
@@ -93,7 +93,7 @@ fn frame(SessionAnswer { frame: id, units, said }: SessionAnswer, version: u32) 
     (v1::ServerFrame { id, reply: Some(convert::for_version(version, reply)) }, units as usize)
 }
 
-/// Groups answers into messages of at most [`ANSWERS_BYTES_AIM`]. A single larger answer gets a message of its own,
+/// Groups responses into messages of at most [`ANSWERS_BYTES_AIM`]. A single larger response gets its own message,
 /// which clients still accept.
 fn cut(answers: impl Iterator<Item = (v1::ServerFrame, usize)>, messages: &mut VecDeque<(v1::ServerFrames, usize)>) {
     let (mut message, mut units) = (v1::ServerFrames::default(), 0);

@@ -1,5 +1,5 @@
-//! Sessions. Each is a bidirectional stream of frames (D11). One task reads the frames, and the connection fetches the
-//! answers. Requests to the machine have no tasks of their own.
+//! Client sessions. A session is a bidirectional stream of frames with a flow-control window (D11). One task reads the
+//! requests, and the connection polls for the responses. Requests to the state machine need no task of their own.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -51,14 +51,14 @@ impl Sessions {
         stopping: watch::Receiver<bool>,
         leadership: watch::Receiver<Leadership>,
     ) -> Sessions {
-        // 0 is the connection of requests that have none.
+        // Connection id 0 is reserved for requests without a session.
         Sessions { core, resources, next_connection: Arc::new(AtomicU64::new(1)), stopping, leadership }
     }
 
     /// Starts a session over the frames that a client sends. Returns the messages for the client.
     pub fn open(&self, frames: impl ClientFrames, entered: Entered) -> Answers {
         let connection = ConnectionId(self.next_connection.fetch_add(1, Ordering::Relaxed));
-        // Each answer takes at least one unit of the window, so there is room for all of them.
+        // Each response holds at least one unit of the window, so this channel never fills up.
         let (answers, answered) = mpsc::channel(SESSION_UNITS_MAX);
         let window = Arc::new(Semaphore::new(SESSION_UNITS_MAX));
         let version = Arc::new(AtomicU32::new(OLDEST));
@@ -105,8 +105,8 @@ struct Reader {
 }
 
 impl Reader {
-    /// Reads until the client hangs up or breaks the protocol, the leadership ends, or its user has to leave (S6). Then it tells
-    /// the core that the connection is lost. If the server stops, it ends without that.
+    /// Reads requests until the client disconnects or violates the protocol, the leadership ends, or the credential
+    /// becomes invalid (S6). Then reports the disconnect to the core thread, unless the server is stopping.
     async fn run(
         self,
         mut frames: impl ClientFrames,
@@ -118,7 +118,7 @@ impl Reader {
         loop {
             let message = tokio::select! {
                 message = frames.next() => message,
-                // The server leaves, not the client. So no message may count as abandoned (P22).
+                // The client is not at fault for a shutdown, so its messages must not count as abandoned (P22).
                 _ = stopping.wait_for(|stopping| *stopping) => return,
                 _ = leadership.changed() => break,
                 () = &mut expelled => break,
@@ -135,11 +135,11 @@ impl Reader {
     }
 
     async fn lost(&self) {
-        // If the core is gone, nobody needs to know.
+        // If the core thread has ended, there is nothing to clean up.
         self.core.event(Event::Disconnected { connection: self.connection }).await.ok();
     }
 
-    /// Takes one frame. Returns `false` if the core or the client is gone.
+    /// Handles one frame. Returns `false` if the core thread has ended or the client has disconnected.
     async fn take(&self, frame: v1::ClientFrame) -> bool {
         let id = frame.id;
         match self.resources.hear(frame.request.unwrap_or_default()) {
@@ -164,8 +164,8 @@ impl Reader {
         }
     }
 
-    /// Answers a request that does not go to the machine. Resources are asked in a task of their own, so that a slow
-    /// database does not hold up the session.
+    /// Handles a request that does not go to the state machine. Administrative requests run in their own task, so that
+    /// a slow database does not block the session.
     async fn take_shell(&self, id: u64, asked: Asked) {
         match asked {
             Asked::Hello(hello) => {
@@ -197,8 +197,8 @@ impl Reader {
     }
 }
 
-/// Units of the session's window that a request takes. It is at least one, because the answers' channel has one place
-/// for each unit.
+/// Returns the window units that a request holds. The result is at least one, because the response channel has one slot
+/// per unit.
 fn units(ask: &Request) -> u32 {
     let open_at_a_time = match policy::response_size(ask) {
         ResponseSize::Small => SESSION_UNITS_MAX,
@@ -209,7 +209,7 @@ fn units(ask: &Request) -> u32 {
     u32::try_from(SESSION_UNITS_MAX / open_at_a_time).expect("constants, checked by a test")
 }
 
-/// Whether a client is on the server's machine.
+/// Whether a client is on the server's host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Peer {
     Local,
@@ -217,24 +217,24 @@ pub enum Peer {
 }
 
 impl Peer {
-    /// Judges by the client's address. A client with an unknown address counts as remote.
+    /// Classifies a client by its address. An unknown address counts as remote.
     pub fn at(address: Option<SocketAddr>) -> Peer {
         if address.is_some_and(|address| address.ip().is_loopback()) { Peer::Local } else { Peer::Remote }
     }
 }
 
-/// The server's description of itself for its clients.
+/// What the server tells clients about itself.
 #[derive(Debug, Clone)]
 pub struct SessionIdentity {
     pub manager_id: uuid::Uuid,
     pub data_directory: PathBuf,
     pub address: SocketAddr,
-    /// For clients on other machines, with the fingerprint of the server's authority.
+    /// The URL for clients on other hosts, including the fingerprint of the built-in CA.
     pub url: String,
 }
 
 impl SessionIdentity {
-    /// The answer to a session's first request.
+    /// The response to a session's first request.
     fn welcome(&self, version: u32) -> v1::Welcome {
         v1::Welcome {
             version,
@@ -244,11 +244,11 @@ impl SessionIdentity {
         }
     }
 
-    /// Describes the server. Only a client on the same machine learns the data directory and the process id.
+    /// Describes the server. Only a client on the same host gets the data directory and the process id.
     pub fn server(&self, peer: Peer) -> v1::Reply {
         let mut server = v1::Server { manager_id: self.manager_id.into_bytes().to_vec().into(), ..Default::default() };
         if peer == Peer::Local {
-            // A path that is not UTF-8 is left out. The client then asks its user.
+            // A path that is not UTF-8 is omitted, and the client then asks its user for it.
             server.data_directory = self.data_directory.to_str().unwrap_or_default().to_owned();
             server.process_id = std::process::id();
         }

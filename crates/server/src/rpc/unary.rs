@@ -1,4 +1,5 @@
-//! The gRPC service: sessions, and one-request calls for tools.
+//! The `Handfast` gRPC service, with sessions and unary calls, and the administrative requests that the server handles
+//! outside the state machine.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -22,8 +23,8 @@ use crate::runtime::core_thread::Core;
 use crate::runtime::role::Role;
 use crate::storage::backup::back_up;
 
-/// Answers requests that need more than the machine: those that register or test a resource, and those for the server's
-/// status.
+/// Handles the requests that need I/O or randomness and so cannot run in the state machine: registering and testing
+/// resources, generating keys, console logins, backups and the server's status.
 #[derive(Debug)]
 pub struct Resources {
     core: Core,
@@ -38,7 +39,7 @@ impl Resources {
         Resources { core: accounts.core.clone(), drivers, role, accounts, identity }
     }
 
-    /// Reads a request. Refuses it if it is malformed, or if this server does not serve it.
+    /// Decodes a request. Refuses it if it is malformed, or if this server's role does not serve it.
     pub fn hear(&self, request: v1::Request) -> Result<Asked, Box<v1::Reply>> {
         let asked = convert::request(request).map_err(|malformed| Box::new(convert::malformed(&malformed)))?;
         match &asked {
@@ -58,8 +59,8 @@ impl Resources {
         }
     }
 
-    /// Answers a request that does not go to the machine. The leader judges it first, as it does all others (S6): the shell would
-    /// otherwise be faster than the judgement.
+    /// Handles a request that does not go to the state machine. The leader authorizes it first, like any other request
+    /// (S6), so that it cannot overtake a revocation.
     pub async fn answer(&self, asked: Asked, entered: &Entered) -> v1::Reply {
         let needed = match &asked {
             Asked::AddResource { .. } | Asked::TestResource { .. } => {
@@ -67,9 +68,9 @@ impl Resources {
             }
             Asked::ShowStatus => (Rights::GET_PROPERTIES, "see the status"),
             Asked::BackUp { .. } => (Rights::NONE, "back up the server"),
-            // The link has this user's rights.
+            // The login link carries only this user's own permissions.
             Asked::OpenConsole => return self.open_console(entered),
-            // The change that follows is judged.
+            // The leader authorizes the resulting change.
             Asked::MakeKey(wanted) => return self.make_key(wanted.clone(), entered.user).await,
             Asked::Machine(_) | Asked::Hello(_) | Asked::KeepAlive | Asked::ShowServer => {
                 return convert::refused(Code::NotHere, "this request needs a session");
@@ -123,7 +124,7 @@ impl Resources {
     }
 
     fn open_console(&self, entered: &Entered) -> v1::Reply {
-        // The fingerprint of the authority is for clients. A browser would take it for a place in the page.
+        // The CA fingerprint is for Handfast clients. A browser would treat it as a page anchor.
         let url = self.identity.url.split('#').next().unwrap_or_default();
         match self.accounts.entrance.sign_ins.link(entered.clone()) {
             Ok(link) => {
@@ -134,7 +135,8 @@ impl Resources {
         }
     }
 
-    /// The traces of a transaction at a resource now; `None` if that is no database. The caller knows both, so it may see them.
+    /// Queries a resource for the current status of a transaction's branch. Returns `None` if the resource is not a
+    /// database. The caller already knows the resource and the transaction, so no further authorization is needed.
     pub async fn sight(&self, resource: &Resource, id: GlobalId) -> Option<Result<Sighting, CallFailed>> {
         self.drivers.sight(resource, id).await
     }
@@ -231,7 +233,7 @@ impl Resources {
         }
     }
 
-    /// One request outside any session.
+    /// Makes a request outside any session.
     pub async fn ask(&self, request: Request, user: UserId) -> v1::Reply {
         let Ok(messages) = self.accounts.hold_messages(&request).await else { return convert::stopping() };
         match self.core.ask_for(user, request, messages).await {

@@ -1,5 +1,5 @@
-//! Sessions on connections of their own (`docs/design.md`, D11). Handfast's clients ask for them; other clients open
-//! sessions over gRPC.
+//! Sessions on a dedicated connection, opened with an HTTP upgrade (D11). Handfast's own clients use this transport;
+//! other clients open sessions over gRPC.
 
 use axum::extract::{Extension, Request, State};
 use axum::http::StatusCode;
@@ -20,8 +20,8 @@ use super::session::Sessions;
 use crate::auth::authenticator::Entered;
 use crate::limits::MESSAGE_BYTES_MAX;
 
-/// Accepts the upgrade, and gives the connection to a session once the answer has left. A web page cannot make a
-/// browser ask for this upgrade.
+/// Accepts the upgrade, and hands the connection to a session once the response is sent. A web page cannot make a
+/// browser request this upgrade.
 pub async fn upgrade(
     State(sessions): State<Sessions>,
     Extension(entered): Extension<Entered>,
@@ -54,7 +54,7 @@ async fn serve(stream: TokioIo<Upgraded>, sessions: &Sessions, entered: Entered)
         Ok(message.map(|message| (message, (reading, incoming))))
     });
     let answered = write(sessions.open(Box::pin(incoming), entered), &mut writing).await;
-    // This tells the client now. The reading half keeps the connection open until its reader has ended.
+    // Signal the end to the client now. The read half keeps the connection open until its task has finished.
     writing.shutdown().await?;
     answered
 }

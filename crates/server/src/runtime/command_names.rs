@@ -1,4 +1,4 @@
-//! The names of the commands in log entries. Crash points are chosen by such a name.
+//! Names the commands in log entries, so that a crash point can be restricted to one command.
 
 use bytes::Bytes;
 use handfast_access as access;

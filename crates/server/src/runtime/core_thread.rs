@@ -1,7 +1,8 @@
-//! The thread that owns the machine. It takes events, steps the node, and carries out the node's actions.
+//! The core thread, which owns the state machine. Its event loop takes inputs from channels, steps the node, and
+//! dispatches the node's actions.
 //!
-//! The thread has a tokio runtime of its own. The replica's tasks run there too, and on a machine with few processors
-//! also the sessions. So an entry reaches the log and comes back committed without waking any thread but the log's.
+//! The thread has its own tokio runtime. The replica's tasks run there too, and on a host with few processors so do the
+//! sessions. An entry therefore reaches the log and returns committed without waking any thread but the log's.
 
 use std::collections::BTreeMap;
 use std::panic::resume_unwind;
@@ -33,14 +34,14 @@ use crate::limits::{CORE_INPUTS_MAX, ENTRIES_AHEAD_MAX, EVENTS_PER_ROUND, REQUES
 use crate::metrics::histogram::Times;
 use crate::rpc::responses::{Said, SessionAnswer};
 
-/// The receiver of an answer.
+/// Where the response to a request is sent.
 #[derive(Debug)]
 pub enum Waiter {
     Session {
         frame: u64,
         units: u32,
         answers: mpsc::Sender<SessionAnswer>,
-        /// The request's share of the memory for unanswered messages.
+        /// The request's memory reservation for its messages.
         messages: Option<OwnedSemaphorePermit>,
     },
     Once {
@@ -69,7 +70,7 @@ impl Waiter {
     }
 }
 
-/// Whether the request ends a transaction with its work.
+/// Whether the request commits a transaction or a branch.
 fn is_commit(ask: &Request) -> bool {
     matches!(
         ask,
@@ -94,7 +95,7 @@ pub enum Input {
     },
     /// The position of the last applied entry.
     Position(oneshot::Sender<Option<Bytes>>),
-    /// The result of recovery in this leadership, if there is one, and the core's figures.
+    /// The result of recovery in this leadership, if any, and the state machine's gauges.
     Accounts(oneshot::Sender<(Option<Recovery>, Vec<Gauge>)>),
     /// The coordinator's identity in this epoch; `None` until this process has begun an epoch.
     Identity(oneshot::Sender<Option<Identity>>),
@@ -102,23 +103,23 @@ pub enum Input {
     Counts(oneshot::Sender<Option<(Tally, Ended)>>),
     /// The age of a queue's oldest message.
     Oldest(QueueName, oneshot::Sender<Option<Duration>>),
-    /// Whether every registered resource has answered in this epoch, or could not be asked.
+    /// Whether every registered resource has responded in this epoch or proved unreachable.
     HeardResources(oneshot::Sender<bool>),
     Stop,
 }
 
-/// The channels to those who carry out the core thread's actions. The machine limits the actions under way, and the
-/// channels have room for that many, so the core thread never waits for room.
+/// The channels to the tasks that execute the core thread's actions. The state machine limits the actions in flight,
+/// and the channels have that capacity, so the core thread never blocks on them.
 #[derive(Debug)]
 pub struct Effects {
     pub proposals: mpsc::Sender<Bytes>,
     pub calls: mpsc::Sender<Call>,
     pub barriers: mpsc::Sender<u64>,
-    /// The courier bounds what is under way to each remote.
+    /// Unbounded, because the forwarder limits what is in flight to each remote.
     pub errands: mpsc::UnboundedSender<Errand>,
 }
 
-/// The core thread has ended; the process is ending.
+/// The core thread has ended, and the process is stopping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the server is stopping")]
 pub struct Stopped;
@@ -126,9 +127,9 @@ pub struct Stopped;
 /// A handle to the core thread. Each of its channels holds [`CORE_INPUTS_MAX`] inputs; senders wait while it is full.
 #[derive(Debug, Clone)]
 pub struct Core {
-    /// Requests of connections, in their order. They wait here while too many entries are proposed and not applied.
+    /// Client requests, in order. They wait here while too many entries are proposed and not applied.
     asked: mpsc::Sender<Input>,
-    /// Events, and questions of the server itself.
+    /// Events, and the server's own queries.
     events: mpsc::Sender<Input>,
     runtime: Handle,
     /// The number of the next request.
@@ -136,7 +137,7 @@ pub struct Core {
     users: watch::Receiver<Arc<access::State>>,
 }
 
-/// The other ends of a [`Core`].
+/// The receivers of a [`Core`]'s channels.
 struct Inputs {
     asked: mpsc::Receiver<Input>,
     events: mpsc::Receiver<Input>,
@@ -155,8 +156,8 @@ impl Core {
         self.send(Input::Event(event)).await
     }
 
-    /// Runs a task on the core's own thread, until that ends. This suits tasks that exchange much with the core. A task
-    /// that blocks stops the core too, as an append does while the log has no room.
+    /// Runs a task on the core thread, until that thread ends. This suits tasks that communicate heavily with the core.
+    /// A task that blocks also stalls the core, as an append does while the log's buffer is full.
     pub fn spawn<F>(&self, task: F) -> task::JoinHandle<F::Output>
     where
         F: Future<Output: Send> + Send + 'static,
@@ -164,17 +165,17 @@ impl Core {
         self.runtime.spawn(task)
     }
 
-    /// The caller of a new request over this connection.
+    /// Allocates a request id and returns the caller for a request on this connection.
     pub fn caller(&self, connection: ConnectionId, user: UserId) -> Caller {
         Caller { request: RequestId(self.next_request.fetch_add(1, Ordering::Relaxed)), connection, user }
     }
 
-    /// A request of the server itself.
+    /// Makes a request as the local administrator.
     pub async fn ask(&self, ask: Request) -> Result<Result<Answer, Refusal>, Stopped> {
         self.ask_for(UserId::ADMINISTRATOR, ask, None).await
     }
 
-    /// One request of a user outside any session, with the permit for the memory of its messages.
+    /// Makes a request as `user`, outside any session. `messages` is the memory reservation for the request's messages.
     pub async fn ask_for(
         &self,
         user: UserId,
@@ -187,7 +188,7 @@ impl Core {
         answer.await.map_err(|_| Stopped)
     }
 
-    /// The users and their keys, after each change.
+    /// Subscribes to the access state, which is published after each change.
     pub fn users(&self) -> watch::Receiver<Arc<access::State>> {
         self.users.clone()
     }
@@ -238,10 +239,10 @@ impl Core {
     }
 }
 
-/// The connection of requests that have none; it never disconnects.
+/// The connection id of requests without a session. It never disconnects.
 const UNARY: ConnectionId = ConnectionId(0);
 
-/// Starts the thread. It ends on [`Input::Stop`], or with an error if the machine cannot go on (D12).
+/// Starts the thread. It ends on [`Input::Stop`], or with an error if the state machine fails (D12).
 pub fn start<S: Store + 'static>(
     node: Node<Deferred<S>>,
     effects: Effects,
@@ -260,8 +261,8 @@ pub fn start<S: Store + 'static>(
             Err(error) => return drop(built.send(Err(error))),
         };
         built.send(Ok(runtime.handle().clone())).expect("who started the thread waits for it");
-        // As a task, the loop runs in turn with the others. If `block_on` ran it directly, it would wait until all
-        // tasks rest and the sockets were looked at.
+        // As a task, the loop is scheduled fairly with the others. If `block_on` ran it directly, it would wait until
+        // all tasks were idle and the sockets had been polled.
         let running = runtime.spawn(thread.run(inputs));
         let result = runtime.block_on(running).unwrap_or_else(|ended| resume_unwind(ended.into_panic()));
         if let Err(fatal) = &result {
@@ -280,17 +281,17 @@ struct CoreThread<S: Store> {
     began: Instant,
     effects: Effects,
     times: Arc<Times>,
-    /// The receivers of open requests' answers. Each commit has the time at which it was asked for.
+    /// The waiter of each open request. Commits also have their start time, for the latency histogram.
     waiters: BTreeMap<RequestId, (Waiter, Option<Instant>)>,
     actions: Vec<Action>,
-    /// Names of the commands that were applied since actions were last carried out, for the crash points.
+    /// The names of the commands applied since actions were last dispatched, for crash points.
     applied: Vec<&'static str>,
-    /// Senders that report committed entries as applied, once the store has them.
+    /// Acknowledgments of committed entries, to be sent once the entries are written to the store.
     unwritten: Vec<oneshot::Sender<()>>,
     users: watch::Sender<Arc<access::State>>,
 }
 
-/// Whether the thread goes on.
+/// Whether the event loop continues.
 #[derive(PartialEq, Eq)]
 enum Round {
     Next,
@@ -346,9 +347,9 @@ impl<S: Store> CoreThread<S> {
                 self.carry_out();
                 return Ok(self.write_out()?);
             }
-            // Let this thread's other tasks run, even if more inputs wait: proposals go to the log, and committed
-            // entries come back. Answers leave before the store is written, because the log already holds what they
-            // say.
+            // Let this thread's other tasks run even if more inputs are waiting, so that proposals reach the log and
+            // committed entries return. Responses are sent before the store is written, because the log has already
+            // made their effects durable.
             task::yield_now().await;
             self.write_out()?;
         }
@@ -363,13 +364,12 @@ impl<S: Store> CoreThread<S> {
         Ok(())
     }
 
-    /// Whether there is room for more proposed entries. If not, requests wait until committed entries arrive, which are
-    /// events.
+    /// Whether more entries may be proposed. If not, requests wait until committed entries arrive as events.
     fn takes_requests(&self) -> bool {
         self.node.entries_in_flight() <= ENTRIES_AHEAD_MAX
     }
 
-    /// Waits for an input, and takes the events that are there. It takes none if a tick is due first.
+    /// Waits for an input, then takes the pending events. Takes nothing if a tick is due first.
     async fn wait(&mut self, Inputs { asked, events }: &mut Inputs, taken: &mut Vec<Input>) -> Round {
         let (now, takes_requests) = (self.now(), self.takes_requests());
         let first = async {
@@ -402,8 +402,8 @@ impl<S: Store> CoreThread<S> {
         match input {
             Input::Request { caller, ask, mut waiter } => {
                 if matches!(ask, Request::SendCommit { .. }) {
-                    // From here on the messages count towards their branch. The commit may wait long for others, so the
-                    // permit is released now.
+                    // From here on, the messages count towards their branch's memory. The commit may wait a long time
+                    // for other branches, so release the reservation now.
                     waiter.release_messages();
                 }
                 let since = is_commit(&ask).then(Instant::now);
@@ -446,7 +446,7 @@ impl<S: Store> CoreThread<S> {
         Ok(Round::Next)
     }
 
-    /// Tells the doors, before anybody is told that the change is made.
+    /// Publishes the access state to the authenticator, before the change is acknowledged to any client.
     fn publish_users(&self) {
         let users = &self.node.state().access;
         if self.users.borrow().revision() != users.revision() {
@@ -454,7 +454,8 @@ impl<S: Store> CoreThread<S> {
         }
     }
 
-    /// A receiver that is gone is no error: its connection was lost, or the process is ending.
+    /// Dispatches the pending actions. A closed channel is not an error: the connection was lost, or the process is
+    /// stopping.
     fn carry_out(&mut self) {
         for action in self.actions.drain(..) {
             match action {
@@ -465,7 +466,7 @@ impl<S: Store> CoreThread<S> {
                     put(&self.effects.calls, Call { call, resource, ask });
                 }
                 Action::Remote { remote, link, order } => {
-                    // The receiver is gone if the process is ending.
+                    // The channel is closed if the process is stopping.
                     self.effects.errands.send(Errand { remote, link, order }).ok();
                 }
                 Action::Barrier { barrier } => {
@@ -484,7 +485,8 @@ impl<S: Store> CoreThread<S> {
     }
 }
 
-/// Doubt ends by itself, so it is no warning. An operator should look at everything else.
+/// Logs a coordinator note. An in-doubt transaction resolves by itself, so it is not a warning. Every other note needs
+/// an operator's attention.
 fn log(note: &Note, received: Option<&str>) {
     match (note, received) {
         (Note::Doubt { .. }, _) => tracing::info!("{note}"),
@@ -493,8 +495,8 @@ fn log(note: &Note, received: Option<&str>) {
     }
 }
 
-/// Sends to a channel that has room for everything that can be under way. A full channel means that a bound does not
-/// hold, so this panics.
+/// Sends to a channel whose capacity covers everything that can be in flight. Panics if the channel is full, because
+/// that means that a limit was violated.
 pub fn put<T>(channel: &mpsc::Sender<T>, item: T) {
     if let Err(TrySendError::Full(_)) = channel.try_send(item) {
         panic!("more than {} are under way", channel.max_capacity());

@@ -1,7 +1,7 @@
-//! Health checks of resources, and the log lines for each resource or remote that becomes unavailable or returns.
+//! Checks the health of resources, and logs when a resource or a remote becomes unavailable or recovers.
 //!
-//! The coordinator calls an idle last resource hardly ever, so its own calls do not show an outage. Remotes need no check here:
-//! their sessions have heartbeats.
+//! The coordinator rarely calls an idle last resource, so its own calls would not reveal an outage. Remotes need no
+//! check here, because their sessions have heartbeats.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::core_thread::{Core, Stopped};
 use crate::limits::{HEALTH_CHECK_EVERY, OUTAGE_LOGGED_EVERY};
 
-/// Runs until the core is gone.
+/// Runs until the core thread ends.
 pub async fn watch_availability(core: Core, drivers: Arc<Drivers>) {
     let (mut probes, mut running) = (JoinSet::new(), BTreeMap::<ResourceName, AbortHandle>::new());
     let mut outages = Outages::default();
@@ -35,7 +35,7 @@ pub async fn watch_availability(core: Core, drivers: Arc<Drivers>) {
                 LogLine::Return(text) => tracing::info!("{text}"),
             }
         }
-        // A resource that hangs has one check at a time, and delays no other.
+        // Each resource has at most one check in progress, so a hanging resource delays no other.
         while probes.try_join_next().is_some() {}
         running.retain(|_, probe| !probe.is_finished());
         for ResourceView { resource, .. } in resources {
@@ -65,7 +65,7 @@ pub async fn list_remotes(core: &Core) -> Result<Option<Vec<RemoteView>>, Stoppe
 async fn probe(core: Core, drivers: Arc<Drivers>, resource: Resource, identity: Identity) {
     let failure = match drivers.probe(&resource, identity).await {
         Some(Ok(())) => None,
-        // The failure may be that of one stale connection, which is closed now.
+        // The failure may come from one stale connection, which is now closed, so try once more.
         Some(Err(_)) => drivers.probe(&resource, identity).await.and_then(Result::err),
         None => return,
     };
@@ -75,7 +75,7 @@ async fn probe(core: Core, drivers: Arc<Drivers>, resource: Resource, identity: 
 #[derive(Debug)]
 enum Health {
     Available,
-    /// Such as a remote that is paused, or at its first attempt to connect.
+    /// For example, a remote that is paused or is making its first connection attempt.
     Unknown,
     Unavailable {
         state: &'static str,
@@ -112,7 +112,8 @@ enum LogLine {
 struct Outages(BTreeMap<String, (&'static str, Instant)>);
 
 impl Outages {
-    /// Returns the lines that are due. Whatever is missing from `seen` was removed, and is forgotten.
+    /// Returns the log lines that are due. A resource or remote that is missing from `seen` was removed, and is
+    /// forgotten.
     fn update(&mut self, now: Instant, seen: impl Iterator<Item = (String, Health)>) -> Vec<LogLine> {
         let (mut before, mut lines) = (std::mem::take(&mut self.0), Vec::new());
         for (name, health) in seen {

@@ -1,4 +1,7 @@
-//! The thread that runs the state machine, and the tasks that carry out its actions.
+//! The thread that runs the state machine, and the tasks that execute its actions.
+//!
+//! [`core_thread`] is the event loop. [`proposer`] passes its entries to the replicated log, [`resource_calls`] calls
+//! databases, and [`remote_links`] forwards messages to remotes.
 
 pub mod command_names;
 pub mod core_thread;

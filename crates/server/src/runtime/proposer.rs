@@ -1,4 +1,8 @@
-//! Between the core thread and the replica: proposals out, committed entries and leadership in.
+//! Connects the core thread to the Raft replica: passes proposals to the replica, and committed entries and leadership
+//! changes back.
+//!
+//! This is the path of every durable write. The replica appends the entry to the write-ahead log (`handfast-wal`), and
+//! commits it after the fsync. Only then does the core thread apply the entry and respond to the client.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,7 +18,7 @@ use uuid::Uuid;
 use super::command_names::commands_of;
 use super::core_thread::{Core, Input, Stopped};
 
-/// Commands that were applied since the process began.
+/// The number of commands applied since the process started.
 #[derive(Debug, Clone, Default)]
 pub struct Applied(Arc<AtomicU64>);
 
@@ -24,7 +28,7 @@ impl Applied {
     }
 }
 
-/// The replica's state machine: the core thread, over its channel.
+/// Implements the replica's state machine interface by forwarding to the core thread.
 #[derive(Debug)]
 pub struct Machine {
     core: Core,
@@ -54,8 +58,8 @@ impl StateMachine for Machine {
     }
 }
 
-/// Hands proposals to the replica in their order. If too much of the log is not in the store's files yet, it waits for
-/// a flush. Meanwhile new commands gather in fewer, larger entries.
+/// Passes proposals to the replica in order. If the store is too far behind the log, waits for a flush. Meanwhile new
+/// commands accumulate in fewer, larger entries.
 pub async fn propose(replica: Replica, mut proposals: mpsc::Receiver<Bytes>, flush: &Notify, flushed: &Notify) {
     while let Some(entry) = proposals.recv().await {
         reach_about(CrashPoint::Proposing, || commands_of(&entry));
@@ -67,8 +71,7 @@ pub async fn propose(replica: Replica, mut proposals: mpsc::Receiver<Bytes>, flu
                     flush.notify_one();
                     done.await;
                 }
-                // The core learns of the end of this leadership by itself, and the entry belongs to an epoch that is
-                // over.
+                // The entry belongs to an epoch that has ended. The core thread is notified of that separately.
                 Err(error @ (ProposeError::NotLeader { .. } | ProposeError::Stopped(_))) => {
                     tracing::debug!(%error, "an entry was not proposed");
                     break;
@@ -82,7 +85,7 @@ pub async fn propose(replica: Replica, mut proposals: mpsc::Receiver<Bytes>, flu
     }
 }
 
-/// Tells the core when it leads. Returns when the replica has stopped, with its reason.
+/// Reports leadership changes to the core thread. Returns the reason when the replica stops.
 pub async fn follow_leadership(
     mut leadership: watch::Receiver<Leadership>,
     core: Core,
@@ -101,7 +104,7 @@ pub async fn follow_leadership(
     }
 }
 
-/// Answers the core's barriers (P8).
+/// Executes the core thread's read barriers (P8).
 pub async fn pass_barriers(replica: Replica, core: Core, mut barriers: mpsc::Receiver<u64>) {
     while let Some(barrier) = barriers.recv().await {
         match replica.read_barrier().await {
@@ -110,7 +113,7 @@ pub async fn pass_barriers(replica: Replica, core: Core, mut barriers: mpsc::Rec
                     return;
                 }
             }
-            // The coordinator skips this sweep, and asks again at the next one.
+            // The coordinator skips this sweep and requests a new barrier for the next one.
             Err(error) => tracing::debug!(%error, "a read barrier did not pass"),
         }
     }

@@ -1,4 +1,5 @@
-//! The connections to remotes. Each has a task, which carries out the orders of the machine and feeds the answers back.
+//! The connections over which messages are forwarded to remotes. Each link has a task that executes the state machine's
+//! commands and reports the results as events. `handfast-forwarder` decides what to send and when.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use tokio::sync::mpsc;
 use super::core_thread::Core;
 use crate::limits::REMOTE_CONNECT_WITHIN;
 
-/// An order of the machine for one connection.
+/// A command from the state machine for one link.
 #[derive(Debug)]
 pub struct Errand {
     pub remote: RemoteName,
@@ -30,7 +31,7 @@ pub struct Errand {
     pub order: RemoteOrder,
 }
 
-/// Gives each connection its orders, until the core is gone. `name`: this queue manager, as remotes know it.
+/// Routes commands to their links until the core thread ends. `name` is this queue manager's name as remotes know it.
 pub async fn carry_errands(
     core: Core,
     secrets: Arc<Secrets>,
@@ -42,7 +43,7 @@ pub async fn carry_errands(
         match order {
             RemoteOrder::Connect { address } => {
                 links.retain(|_, orders| !orders.is_closed());
-                // The machine bounds what is under way to a remote.
+                // The forwarder limits what is in flight to a remote.
                 let (orders, taken) = mpsc::unbounded_channel();
                 links.insert(link, orders);
                 let (core, secrets, name) = (core.clone(), Arc::clone(&secrets), name.clone());
@@ -55,7 +56,7 @@ pub async fn carry_errands(
             }
             RemoteOrder::Leave => drop(links.remove(&link)),
             order => {
-                // If the connection is lost, the machine hears of it.
+                // If the connection was lost, its task reports that to the state machine.
                 if let Some(orders) = links.get(&link) {
                     orders.send(order).ok();
                 }
@@ -76,7 +77,7 @@ impl Link {
         self.core.event(Event::Remote { remote: self.remote.clone(), link: self.link, word }).await.ok();
     }
 
-    /// Works until the connection is lost, which is an error, or until nobody needs it any more.
+    /// Runs the link until the state machine closes it. A lost connection is an error.
     async fn run(
         &self,
         address: &str,
@@ -120,7 +121,7 @@ impl Link {
         }
     }
 
-    /// The key comes from the same places as the passwords of databases (S14).
+    /// Connects to the remote. Its key is looked up in the same places as database passwords (S14).
     async fn connect(&self, address: &str, secrets: &Secrets) -> Result<DeliverySession, String> {
         let name = ResourceName::new(self.remote.as_str()).map_err(text)?;
         let key = service_key(secrets, &name, address).await.map_err(text)?;
@@ -172,7 +173,7 @@ impl Link {
             Body::Inline(bytes) => (Content::Body(bytes), 0),
             Body::Apart { body, length } => match session.stage(self.read(body, length).await?).await {
                 Ok(staged) => (Content::StagedBody(staged), 0),
-                // The remote is to say so as the result of this message.
+                // Send only the length, so that the remote refuses this message in its response.
                 Err(error) if error.code() == Some(RefusalCode::TooLarge) => (Content::Body(Bytes::new()), length),
                 Err(error) => return Err(text(error)),
             },
@@ -184,7 +185,7 @@ impl Link {
         Ok(v1::DeliveredMessage { id: id.to_string(), message, age_ms, too_large, deliver_in_ms })
     }
 
-    /// The queue for answers is named as the remote sees it.
+    /// Rewrites the name of the response queue so that it is valid at the remote.
     fn complete(&self, properties: &mut Properties) {
         let Some(queue) = &properties.response_queue else { return };
         let there = match queue.at_remote() {
@@ -195,7 +196,7 @@ impl Link {
         properties.response_queue = there.or_else(|| Some(queue.clone()));
     }
 
-    /// A large body from the store. It is there until the remote has answered for its message.
+    /// Reads a large body from the store. The body is kept until the remote has responded for its message.
     async fn read(&self, body: BodyId, length: u64) -> Result<Bytes, String> {
         let mut whole = BytesMut::new();
         for part in 0.. {

@@ -1,4 +1,4 @@
-//! Carries the coordinator's questions to its resources.
+//! Executes the coordinator's requests to its resources through the database drivers.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use super::core_thread::Core;
 use crate::limits::CALLS_UNDER_WAY_MAX;
 
-/// One question to a resource. The coordinator limits the number of open ones.
+/// One request to a resource. The coordinator limits the number in flight.
 #[derive(Debug)]
 pub struct Call {
     pub call: CallId,
@@ -20,7 +20,7 @@ pub struct Call {
     pub ask: Ask,
 }
 
-/// Asks each question in a task of its own and feeds the answers back, until the core is gone.
+/// Runs each call in its own task and reports the result as an event, until the core thread ends.
 pub async fn carry_calls(core: Core, drivers: Arc<Drivers>, mut calls: mpsc::Receiver<Call>) {
     let mut open = JoinSet::new();
     loop {

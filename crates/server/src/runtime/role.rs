@@ -1,6 +1,6 @@
-//! The role of a server: a queue manager with its coordinator, or a coordinator alone (D8).
+//! The role of a server: a queue manager with its coordinator, or a standalone coordinator (D8).
 //!
-//! Both are the same machine behind the same log. A coordinator alone keeps no queues, and refuses requests for them.
+//! Both roles run the same state machine. A standalone coordinator has no queues, and refuses queue requests.
 
 use std::fmt;
 use std::str::FromStr;
@@ -22,7 +22,7 @@ pub enum Role {
 impl Role {
     pub const ALL: [Role; 2] = [Role::QueueManager, Role::Coordinator];
 
-    /// The word in the data directory's identity.
+    /// The name of the role in the data directory's `identity` file.
     pub fn as_str(self) -> &'static str {
         match self {
             Role::QueueManager => "queue-manager",
@@ -30,7 +30,7 @@ impl Role {
         }
     }
 
-    /// The program that serves a data directory of this role.
+    /// The command that serves a data directory of this role.
     pub fn program(self) -> &'static str {
         match self {
             Role::QueueManager => "handfast serve",
@@ -38,7 +38,7 @@ impl Role {
         }
     }
 
-    /// The refusal of a request that this server does not serve.
+    /// Returns a refusal if this role does not serve the request.
     pub fn refusal(self, request: &Request) -> Option<v1::Reply> {
         (self == Role::Coordinator && policy::requires_queue_manager(request)).then(|| {
             let text = "this is a coordinator; it keeps no queues: give --server of a queue manager";

@@ -1,4 +1,4 @@
-//! The time of day.
+//! Reads the system's wall clock.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

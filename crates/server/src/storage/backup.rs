@@ -1,8 +1,9 @@
-//! A copy of the data directory, while the server works.
+//! Online backup of the data directory.
 //!
-//! First the store is copied, at one moment. Then the copy gets a log that begins where its store stands, as after a clean stop.
-//! So the server's own log goes on meanwhile, purges entries and uses its segments again. The identity comes last: a directory
-//! without it is no data directory. Its marks fit no file, so that a server knows that it starts from a copy (P3).
+//! A backup is a point-in-time snapshot of the store, plus a new log that starts at the snapshot's position, as after a
+//! clean shutdown. The server's own log is not copied, so it can be purged and recycled meanwhile. The identity file is
+//! written last, so an incomplete backup is not a valid data directory. Its marks match no file, which tells a server
+//! that it is starting from a copy (P3).
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -70,7 +71,7 @@ pub async fn back_up(
     to: PathBuf,
 ) -> Result<v1::BackedUp, BackupError> {
     let up_to = wall_clock();
-    // Everything that was answered is in the store then.
+    // After the flush, the store contains every acknowledged write.
     flush(&accounts.core, &accounts.replica, &accounts.store).await?;
     let copying = spawn_blocking(move || {
         let [_, store] = &accounts.directories;
@@ -88,13 +89,13 @@ pub async fn back_up(
 fn copy(accounts: &Accounts, to: &BackupDirectory) -> Result<(), BackupError> {
     accounts.store.copy_to(&to.store())?;
     let position = position_of(&to.store())?.ok_or(BackupError::Cut)?;
-    // It holds two records, and is read once.
+    // This log holds two records and is read once, so the smallest segment is enough.
     let options = LogOptions { segment_bytes: SEGMENT_BYTES_MIN, ..LogOptions::default() };
     let mut log = Log::open(RealDisk::open(&to.log())?, options)?;
     Ok(accounts.replica.begin_log_of_copy(&position, &mut log)?)
 }
 
-/// The last entry that is in the store.
+/// Returns the position of the last entry that is in the store.
 fn position_of(store: &Path) -> Result<Option<bytes::Bytes>, BackupError> {
     Ok(State::open(&RocksStore::open_to_read(store)?)?.position().cloned())
 }

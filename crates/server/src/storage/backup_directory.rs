@@ -1,4 +1,4 @@
-//! The directory that a backup is written to.
+//! Validates and prepares the target directory of a backup, and cleans it up if the backup fails.
 
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, ErrorKind};
@@ -9,7 +9,7 @@ use super::data_directory::{DirectoryError, make_private};
 use super::disk_space::free_bytes;
 use crate::metrics::stats::allocated;
 
-/// Why a directory takes no backup.
+/// Why a directory cannot hold the backup.
 #[derive(Debug, thiserror::Error)]
 pub enum Unfit {
     #[error("{} is not an absolute path", .path.display())]
@@ -27,23 +27,23 @@ pub enum Unfit {
     File { path: PathBuf, cause: io::Error },
 }
 
-/// A directory that was new or empty. Dropping this makes it so again, unless the backup is kept.
+/// A directory that was new or empty. Dropping this restores that state, unless [`BackupDirectory::keep`] was called.
 #[derive(Debug)]
 pub struct BackupDirectory {
     path: PathBuf,
-    /// The rights on the directory before; `None` if it was not there.
+    /// The directory's original permissions; `None` if it did not exist.
     before: Option<Permissions>,
     is_kept: bool,
 }
 
-/// Each file system of Linux's own begins with this directory.
+/// Native Linux file systems have this directory in their root even when empty.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// A server writes its identity to a file of this name before it renames it. A file that is left there means nothing.
+/// The temporary name of the identity file. A leftover file with this name is ignored.
 const PROBE: &str = "identity.new";
 
 impl BackupDirectory {
-    /// Makes it if it is not there, for its owner's eyes only. One backup at a time gets it.
+    /// Creates the directory if necessary and restricts it to its owner. Only one backup at a time can claim it.
     pub fn claim(path: PathBuf) -> Result<BackupDirectory, Unfit> {
         if !path.is_absolute() {
             return Err(Unfit::Relative { path });
@@ -78,7 +78,8 @@ impl BackupDirectory {
         self.path.join("store")
     }
 
-    /// Whether a copy of the store has room. Links to its files need none. On the server's own disk the reserve stays free (P18).
+    /// Checks that there is enough free space for a copy of the store. Hard links need none. On the server's own disk,
+    /// the reserve must stay free (P18).
     pub fn check_space(&self, store: &Path, reserve: u64) -> Result<(), Unfit> {
         let failed = |cause| Unfit::File { path: self.path.clone(), cause };
         if self.takes_links_to(store) {
@@ -95,17 +96,17 @@ impl BackupDirectory {
         Ok(())
     }
 
-    /// Files cannot be linked between two mounts of one disk, so only a try tells.
+    /// Tests whether hard links work. They fail even between two mounts of one disk, so only an attempt is conclusive.
     fn takes_links_to(&self, store: &Path) -> bool {
         let probe = self.path.join(PROBE);
         fs::hard_link(store.join("CURRENT"), &probe).and_then(|()| fs::remove_file(&probe)).is_ok()
     }
 
-    /// The backup is whole; answers how many bytes it has.
+    /// Marks the backup as complete and returns its size in bytes.
     pub fn keep(mut self) -> Result<u64, Unfit> {
         self.is_kept = true;
         let failed = |cause| Unfit::File { path: self.path.clone(), cause };
-        // The name of a new directory is durable once its parent is.
+        // A new directory entry is durable only after an fsync of the parent.
         if let Some(parent) = self.path.parent() {
             File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)?;
         }
@@ -118,7 +119,7 @@ impl Drop for BackupDirectory {
         if self.is_kept {
             return;
         }
-        // If something cannot be removed, it is no data directory, and a server refuses to start there.
+        // Leftovers are not a valid data directory, so a server refuses to start on them.
         fs::remove_dir_all(self.log()).ok();
         fs::remove_dir_all(self.store()).ok();
         fs::remove_file(self.path.join(PROBE)).ok();

@@ -1,4 +1,5 @@
-//! The directory that holds everything durable: `lock`, `identity`, `log/`, `store/`, and `tls/` once the server has keys.
+//! The data directory, which holds everything durable: `lock`, `identity`, `name`, `log/`, `store/`, and `tls/` once
+//! the built-in CA exists.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Write};
@@ -43,7 +44,7 @@ pub enum DirectoryError {
 }
 
 impl DataDirectory {
-    /// Opens or makes the directory (0700) and locks it. A copy of another's directory gets an incarnation of its own (P3).
+    /// Opens or creates the directory with mode 0700, and locks it. A copied directory gets a new incarnation.
     pub fn open(path: &Path, role: Role) -> Result<DataDirectory, DirectoryError> {
         make_private(path)?;
         let lock = lock(path)?;
@@ -75,7 +76,8 @@ impl DataDirectory {
         self.identity.incarnation
     }
 
-    /// The name of this queue manager. The first start writes it down: the given one, or that of the machine.
+    /// Returns the name of this queue manager and stores it. Unless a name is given or already stored, the host name is
+    /// used.
     pub fn name(&self, given: Option<RemoteName>) -> Result<Option<RemoteName>, DirectoryError> {
         let file = self.path.join("name");
         let known = fs::read_to_string(&file).ok().and_then(|text| RemoteName::new(text.trim()).ok());
@@ -109,7 +111,7 @@ pub fn failed<'a>(action: &'static str, path: &'a Path) -> impl FnOnce(io::Error
     move |cause| DirectoryError::Io { action, path: path.to_owned(), cause }
 }
 
-/// Makes a directory that only its owner can enter, because queued messages are private.
+/// Creates a directory that only its owner can access, because queued messages are confidential.
 pub fn make_private(path: &Path) -> Result<(), DirectoryError> {
     DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed("create", path))?;
     let mode = fs::metadata(path).map_err(failed("look at", path))?.permissions().mode();
@@ -146,8 +148,7 @@ fn read_identity(path: &Path) -> Result<Option<Identity>, DirectoryError> {
     }
 }
 
-/// Refuses a directory without an identity that holds other files. The identity is written before anything else, so
-/// they cannot be ours.
+/// Refuses a directory that has files but no identity. The identity is written first, so such files are not Handfast's.
 fn refuse_foreign(path: &Path) -> Result<(), DirectoryError> {
     for entry in fs::read_dir(path).map_err(failed("list", path))? {
         let name = entry.map_err(failed("list", path))?.file_name();
@@ -159,8 +160,8 @@ fn refuse_foreign(path: &Path) -> Result<(), DirectoryError> {
     Ok(())
 }
 
-/// Makes a directory with the data of another one a data directory. Its marks fit no file, so that the server that starts there
-/// begins a new incarnation (P3), also if the directory is moved before.
+/// Writes the identity of a backup. Its marks match no file, so a server that starts there begins a new incarnation
+/// (P3), even if the directory was moved.
 pub fn write_identity_of_copy(path: &Path, role: Role, manager_id: Uuid) -> Result<(), DirectoryError> {
     write_identity(path, role, manager_id, |_| Ok(Marks { inode: 0, born: 0 })).map(drop)
 }
@@ -181,15 +182,14 @@ fn write_identity(
     Ok(identity)
 }
 
-/// Writes a file that only its owner can read. After a crash it is there as a whole, or not at all. `text` gets the path of the
-/// new file, before its rename.
+/// Atomically and durably writes a file that only its owner can read. `text` receives the path of the temporary file.
 pub fn write_private(
     directory: &Path,
     name: &str,
     text: impl FnOnce(&Path) -> Result<String, DirectoryError>,
 ) -> Result<(), DirectoryError> {
     let (new, last) = (directory.join(name).with_extension("new"), directory.join(name));
-    // A file that an earlier crash left might be a copy, so begin with a new one.
+    // A file left by an earlier crash might be a copy, so always create a new one.
     match fs::remove_file(&new) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed("remove", &new)(error)),
         Ok(()) | Err(_) => {}

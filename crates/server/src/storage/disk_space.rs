@@ -1,4 +1,4 @@
-//! Watches the free space of the data directory's file system (P18).
+//! Monitors the free space of the data directory's file system (P18).
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,9 +12,9 @@ use tokio::sync::Notify;
 use crate::limits::{FLUSH_ROOM_BYTES, HOUSEKEEPING, LOOKS_PER_FLUSH};
 use crate::runtime::core_thread::Core;
 
-/// Tells the core when less than `reserve` bytes are free, and when space is ample again. While space is low, it asks
-/// for flushes: deleted messages free their space only when the deletions are in the store's files, and without sends
-/// nothing else causes a flush. If the free space cannot be read, nothing changes.
+/// Notifies the core thread when free space falls below its thresholds, and when it recovers. While space is low, this
+/// also requests store flushes: deleted messages free their space only once the deletions are flushed, and without
+/// sends nothing else triggers a flush. If the free space cannot be read, the state is unchanged.
 pub async fn watch_space(core: Core, path: PathBuf, reserve: u64, flush: &Notify) {
     let mut watch = Watch { reserve, known: Space::Ample, looks: 0 };
     loop {
@@ -47,7 +47,7 @@ fn log_change(space: Space, free_bytes: u64, reserve: u64) {
     tracing::warn!(free_bytes, ?space, "disk space: {refused} are refused until more than {needed} are free");
 }
 
-/// Of the file system that the path is on.
+/// Returns the free space of the file system that contains `path`.
 pub fn free_bytes(path: &Path) -> io::Result<u64> {
     let fs = rustix::fs::statvfs(path)?;
     Ok(fs.f_bavail.saturating_mul(fs.f_frsize))
@@ -77,7 +77,7 @@ impl Watch {
         Seen { changed, flush_now }
     }
 
-    /// Each state ends a little above the mark at which it began. With a single mark it would change back and forth around it.
+    /// Classifies the free space with hysteresis, so that the state does not flap around a threshold.
     fn judge(&self, free: u64) -> Space {
         let slack = space_margin(self.reserve);
         let below = |mark: u64, is_there: bool| free < mark || is_there && free <= mark.saturating_add(slack);

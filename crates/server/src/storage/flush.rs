@@ -1,5 +1,5 @@
-//! Makes the store durable before it falls far behind the log, so that a restart replays little and the log can be
-//! purged.
+//! Flushes the store to disk before it falls far behind the log, so that a restart replays little and the log can be
+//! purged. Writes are already durable in the log before this happens.
 
 use handfast_crash_points::{CrashPoint, reach};
 use handfast_replica::Replica;
@@ -22,7 +22,7 @@ pub enum FlushFailed {
     Cut,
 }
 
-/// Flushes now. The position is taken first, so that everything up to it is in the store before the flush begins.
+/// Flushes the store. The position is read first, so that the flush covers everything up to it.
 pub async fn flush(core: &Core, replica: &Replica, flusher: &Flusher) -> Result<(), FlushFailed> {
     let Ok(Some(position)) = core.position().await else { return Ok(()) };
     let flusher = flusher.clone();
@@ -34,7 +34,7 @@ pub async fn flush(core: &Core, replica: &Replica, flusher: &Flusher) -> Result<
     Ok(())
 }
 
-/// Flushes whenever the store's files lack [`FLUSH_AT_BYTES`] of log or [`FLUSH_AT_COMMANDS`], or `wanted` says so.
+/// Flushes whenever the store is [`FLUSH_AT_BYTES`] or [`FLUSH_AT_COMMANDS`] behind the log, or `wanted` is notified.
 /// Returns only if a flush fails.
 pub async fn flush_when_due(
     core: Core,
@@ -44,7 +44,7 @@ pub async fn flush_when_due(
     wanted: &Notify,
     flushed: &Notify,
 ) -> FlushFailed {
-    // Commands that were replayed at the start count too: they are in the store again, but not yet in its files.
+    // Commands that were replayed at startup count too, because they are not flushed yet.
     let mut in_files = 0;
     loop {
         let asked = tokio::select! {

@@ -1,4 +1,4 @@
-//! The identity of a data directory, and the marks that tell the original from a copy (P3).
+//! The `identity` file of a data directory, with the marks that distinguish the original from a copy (P3).
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,8 +8,8 @@ use uuid::Uuid;
 
 use crate::runtime::role::Role;
 
-/// The content of the file `identity`: the role that is served from the directory, its id, its incarnation, and the
-/// file's marks. A copied file has another inode or time of birth, so its marks no longer match.
+/// The content of the `identity` file: the server's role, id and incarnation, and the file's marks. A copied file has a
+/// different inode or creation time, so its marks no longer match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
     pub role: Role,
@@ -22,7 +22,7 @@ pub struct Identity {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Marks {
     pub inode: u64,
-    /// Nanoseconds since 1970; 0 if the file system does not tell.
+    /// The creation time in nanoseconds since 1970; 0 if the file system does not record it.
     pub born: u128,
 }
 

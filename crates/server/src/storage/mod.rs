@@ -1,4 +1,6 @@
-//! The data directory: its identity, flushes of the store, free space and backups.
+//! The data directory: its lock and identity, store flushes, free space and backups.
+//!
+//! The fsync that makes a write durable is not here but in the write-ahead log, `handfast-wal`.
 
 pub mod backup;
 pub mod backup_directory;

@@ -1,5 +1,5 @@
-//! Two requests in one: a transaction that begins with its first message, and a commit that brings the last sends along. Each
-//! saves a round trip and changes nothing else: its parts also exist as requests of their own.
+//! Combined requests: begin with the first receive, and commit with the last sends. Each saves a round trip and
+//! otherwise behaves like the two separate requests.
 
 use std::time::Duration;
 
@@ -44,7 +44,7 @@ impl Leader {
         }
     }
 
-    /// The messages join the transaction only if its commit is accepted. So a repeated request does not send them again.
+    /// The messages join the transaction only if the commit is accepted, so a retried request does not send them twice.
     pub(super) fn send_commit(
         &mut self,
         scene: Scene<'_>,
@@ -68,8 +68,8 @@ impl Leader {
         self.ask_coordinator(scene, caller, coordinator::Request::Commit { id, votes }, out)
     }
 
-    /// Answers the client. If the first receive of a transaction brought no message, the transaction has not begun. Its id is
-    /// then returned, so that it is abandoned.
+    /// Passes a queue response to the client. If a transaction's first receive returned no message, returns the id of
+    /// that transaction, which the caller must discard.
     pub(super) fn queue_answered(
         &mut self,
         scene: Scene<'_>,

@@ -1,4 +1,4 @@
-//! The work that follows a command.
+//! Continuations record what the leader does with a command's result once the command is applied.
 
 use handfast_coordinator as coordinator;
 use handfast_protocol::{RemoteName, RequestId, Xid};
@@ -9,14 +9,14 @@ use handfast_queue::{QueueId, manager};
 #[derive(Debug, Clone)]
 pub(super) enum Continuation {
     Queue(manager::Proposal),
-    /// `blame` counts for the messages of a delegated transaction if that is rolled back. It is only in memory, so a crash loses
-    /// it, as it does for an active transaction.
+    /// `blame` applies to the messages of a delegated transaction if it is rolled back. It is kept only in memory, so a
+    /// crash loses it, as it does for an active transaction.
     Coordinator {
         proposal: coordinator::Proposal,
         blame: Option<queue::Blame>,
     },
-    /// A decision or delegation with the local branch's part in it. If the branch did nothing, it is [`Self::Idle`]. `hold`: the
-    /// branch's sends stay locked (P10).
+    /// A decision or delegation that includes the local branch's work. A branch without work uses [`Self::Idle`].
+    /// `hold`: the branch's sends stay locked (P10).
     Together {
         proposal: coordinator::Proposal,
         xid: Xid,
@@ -29,22 +29,22 @@ pub(super) enum Continuation {
     Attach {
         request: RequestId,
     },
-    /// `request`: the one that asked for the change, if any.
+    /// `request`: the request that caused the change, if any.
     Access {
         request: Option<RequestId>,
     },
     Remote(Followed),
 }
 
-/// The work that follows when a command about remotes was applied.
+/// What the leader does once a command about remotes is applied.
 #[derive(Debug, Clone)]
 pub(super) enum Followed {
-    /// The messages of this queue may leave.
+    /// The messages of this queue may now be sent.
     Opened { remote: RemoteName, link: u64, queue: QueueId },
-    /// The marks of this queue have moved, or messages have left it.
+    /// The queue's delivery marks have moved, or messages were removed from it.
     Marked { queue: QueueId },
     /// A remote was added, changed or removed.
     Changed { name: RemoteName, request: Option<RequestId> },
-    /// It was met. Nothing follows.
+    /// The remote's queue manager id was recorded. No further action is needed.
     Met,
 }

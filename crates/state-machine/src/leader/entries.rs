@@ -1,4 +1,4 @@
-//! The log entries of one leadership: the one that is filling, and those that were proposed and are not applied yet.
+//! Batches commands into log entries, and tracks the entries that are proposed but not yet applied.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -15,9 +15,9 @@ use crate::limits::PATIENCE;
 pub(super) struct Entries {
     writer: BatchWriter,
     filling: Filled,
-    /// In log order, their numbers without a gap.
+    /// In log order, with consecutive numbers.
     in_flight: VecDeque<Filled>,
-    /// The number of the entry that is filling.
+    /// The number of the open entry.
     number: u64,
 }
 
@@ -26,7 +26,7 @@ pub(super) struct Entries {
 struct Filled {
     commands: Vec<Command>,
     continuations: Vec<Continuation>,
-    /// The time since when the first command waits for others. `None` if a client waits for one of the commands.
+    /// When the first command started to linger. `None` if a client is waiting for any of the commands.
     patient_since: Option<Timestamp>,
 }
 
@@ -35,8 +35,8 @@ impl Entries {
         Entries { writer: BatchWriter::new(), filling: Filled::default(), in_flight: VecDeque::new(), number: 1 }
     }
 
-    /// Adds a command to the entry that is filling, and returns the size of the entry. `patient_since`: the present time, if the
-    /// client has gone on.
+    /// Adds a command to the open entry and returns the entry's size. `patient_since` is the current time if no client
+    /// waits for the command.
     pub fn push(&mut self, command: Command, continuation: Continuation, patient_since: Option<Timestamp>) -> usize {
         let is_first = self.filling.commands.is_empty();
         self.filling.patient_since =
@@ -47,13 +47,13 @@ impl Entries {
         self.writer.len()
     }
 
-    /// Whether the entry that is filling has to be proposed now. A clock that was set back ends the wait, too.
+    /// Whether the open entry must be proposed now. A clock that was set back also ends the wait.
     pub fn is_due(&self, now: Timestamp) -> bool {
         let is_patient = |since: Timestamp| (since..since.after(PATIENCE)).contains(&now);
         !self.filling.commands.is_empty() && !self.filling.patient_since.is_some_and(is_patient)
     }
 
-    /// The time at which it has to be proposed, if it needs a timer.
+    /// When the open entry must be proposed, if it is lingering.
     pub fn due(&self) -> Option<Timestamp> {
         self.filling.patient_since.map(|since| since.after(PATIENCE))
     }
@@ -62,11 +62,11 @@ impl Entries {
         self.in_flight.len()
     }
 
-    /// Ends the entry that is filling, and returns its stored form.
+    /// Seals the open entry and returns its encoding.
     pub fn seal(&mut self, epoch: u64, now: Timestamp) -> Bytes {
         let entry = self.writer.finish(epoch, now, self.number);
         self.number += 1;
-        // The next entry will hardly have more commands.
+        // The next entry is unlikely to have more commands.
         let next = Filled {
             commands: Vec::with_capacity(self.filling.commands.len()),
             continuations: Vec::with_capacity(self.filling.continuations.len()),
@@ -76,7 +76,7 @@ impl Entries {
         entry
     }
 
-    /// The commands of an entry that comes back committed, so that it need not be decoded. They are given once.
+    /// Takes the commands of a committed entry, so that it need not be decoded. A second call returns `None`.
     pub fn commands(&mut self, number: u64) -> Option<Vec<Command>> {
         let first = self.number - self.in_flight.len() as u64;
         let index = usize::try_from(number.checked_sub(first)?).ok()?;
@@ -84,7 +84,7 @@ impl Entries {
         (!commands.is_empty()).then_some(commands)
     }
 
-    /// The first entry in flight was applied. It has this `number`.
+    /// Removes the oldest in-flight entry, which must have this `number`, and returns its continuations.
     pub fn applied(&mut self, number: u64) -> Vec<Continuation> {
         let first = self.number - self.in_flight.len() as u64;
         let filled = self.in_flight.pop_front().expect("only proposed entries of this epoch are applied");
@@ -92,7 +92,7 @@ impl Entries {
         filled.continuations
     }
 
-    /// All continuations that still wait, in order.
+    /// Returns all pending continuations in order.
     pub fn into_continuations(self) -> impl Iterator<Item = Continuation> {
         self.in_flight.into_iter().chain([self.filling]).flat_map(|filled| filled.continuations)
     }

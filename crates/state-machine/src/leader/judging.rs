@@ -1,4 +1,5 @@
-//! Judges each request of a user before anything is done for it (S6). An administrator's request costs one comparison.
+//! Authorizes each request before it is executed (S6), according to `crate::policy`. A request of the local
+//! administrator costs only one comparison.
 
 use std::collections::BTreeMap;
 
@@ -21,11 +22,11 @@ use crate::request::{Answer, Denied, Refusal, Request};
 use crate::scene::Scene;
 use crate::state::local_branch;
 
-/// The rights on the dead-letter queue are rights on the queue manager with the same numbers.
+/// Permissions on the dead-letter queue are permissions on the queue manager with the same bits.
 const OF_DEAD_LETTERS: Rights = Rights::RECEIVE_DEAD_LETTER;
 
 impl Leader {
-    /// Every request comes here first.
+    /// The entry point of every request: authorizes it, then executes it.
     pub fn request(
         &mut self,
         scene: Scene<'_>,
@@ -109,7 +110,7 @@ impl Leader {
         })
     }
 
-    /// A transaction of somebody else is refused like one that does not exist (S7).
+    /// Checks ownership. Another user's transaction is refused as if it did not exist (S7).
     fn judge_ownership(&self, scene: Scene<'_>, user: UserId, ownership: &Ownership<'_>) -> Result<(), Refusal> {
         let access = &scene.state.access;
         let is_others = |xid: &Xid| self.manager.user_of(xid).is_some_and(|owner| owner != user);
@@ -147,7 +148,8 @@ impl Leader {
         }
     }
 
-    /// Takes note of what later requests need. A look at the dead letters is narrowed to those that the user may see (S12).
+    /// Records what later requests need for authorization, and restricts a peek at dead letters or a queue search to
+    /// what the user may see (S12).
     fn prepare(&mut self, scene: Scene<'_>, caller: Caller, ask: Request, out: &mut Vec<Action>) -> Request {
         match &ask {
             Request::Attach { visitor, .. } | Request::Remote(RemoteRequest::Attach { visitor, .. }) => {
@@ -182,8 +184,9 @@ impl Leader {
     }
 }
 
-/// Writes the user's name into the messages that the user sends, in place of what they say of it. An administrator at a door that
-/// asks for no key has no name. Its producers have names of their own, so that no user takes them over (S11).
+/// Sets the sender header of each message to the user's name, replacing any value from the client. The local
+/// administrator's messages get no sender. Its producer names are moved to a separate namespace, so that no user can
+/// take them over (S11).
 fn name_sender(scene: Scene<'_>, user: UserId, ask: &mut Request) {
     let messages = match ask {
         Request::Queue(manager::Request::Send { producer, messages, .. }) => {
@@ -223,7 +226,7 @@ fn name_sender(scene: Scene<'_>, user: UserId, ask: &mut Request) {
     }
 }
 
-/// Whether the user has sent this message, which waits for its time.
+/// Whether the user is the sender of this scheduled message.
 fn is_sender(scene: Scene<'_>, user: UserId, id: MessageId) -> Result<bool, StoreError> {
     let queues = &scene.state.queue;
     let Some(key) = queues.place_of(scene.store, id)? else { return Ok(false) };
@@ -233,12 +236,12 @@ fn is_sender(scene: Scene<'_>, user: UserId, id: MessageId) -> Result<bool, Stor
     Ok(headers.any(|(header, sender)| header == SENDER_HEADER && sender == name.as_str().as_bytes()))
 }
 
-/// Whether the coordinator of this branch has attached here. It will end the branch.
+/// Whether the branch's coordinator has attached here, and will therefore complete the branch.
 fn is_led(scene: Scene<'_>, xid: &Xid) -> bool {
     GlobalId::try_from(xid).is_ok_and(|id| scene.state.visitors.has(id.coordinator))
 }
 
-/// Whether this is the coordinator of this very server, which speaks for itself.
+/// Whether this is the server's own coordinator, for which no user may act.
 fn is_own(scene: Scene<'_>, coordinator: CoordinatorId) -> bool {
     Some(coordinator.0) == scene.state.manager_id()
 }
@@ -258,7 +261,7 @@ fn may_look(scene: Scene<'_>, user: UserId, queue: &QueueName) -> bool {
     judge_queue(scene, user, queue, Rights::GET_QUEUE_PROPERTIES, "look at").is_ok()
 }
 
-/// Leaves the queues out of a list that the user may not look at.
+/// Filters a list of queues to those that the user may see.
 fn hide_queues(scene: Scene<'_>, caller: Caller, answers: &mut [Action]) {
     for action in answers {
         if let Action::Answer { request, answer: Ok(Answer::Queue(manager::Answer::Queues(queues))) } = action
@@ -269,8 +272,8 @@ fn hide_queues(scene: Scene<'_>, caller: Caller, answers: &mut [Action]) {
     }
 }
 
-/// A user without any right on a queue gets the same answer as if it did not exist (S7). The queues give that answer. The rights on
-/// a queue hold for its parts.
+/// Checks a permission on a queue or one of its parts. A user with no permission at all gets the same refusal as for a
+/// missing queue (S7). If the queue is missing, the check passes and the queue leader refuses the request.
 pub(super) fn judge_queue(
     scene: Scene<'_>,
     user: UserId,
@@ -279,8 +282,8 @@ pub(super) fn judge_queue(
     verb: &'static str,
 ) -> Result<(), Refusal> {
     let Some(queue) = scene.state.queue.queue_named(&name.whole()) else {
-        // The first send to a queue of a remote creates the outgoing queue. So do settings and grants, which are up to its owners,
-        // the administrators (S25).
+        // The first send to a remote's queue creates the outgoing queue. Settings and grants create it too, but only
+        // its owners, the administrators, may change those (S25).
         return match rights {
             _ if !is_of_remote(scene, name) => Ok(()),
             Rights::WRITE_MESSAGE => judge_manager(scene, user, Rights::CREATE_QUEUE, "create queues"),
@@ -312,7 +315,8 @@ fn judge_target(scene: Scene<'_>, user: UserId, to: Option<&QueueName>) -> Resul
     to.map_or(Ok(()), |to| judge_queue(scene, user, to, Rights::WRITE_MESSAGE, "send to"))
 }
 
-/// A journal has a right of its own. The right to receive from a queue does not show what others have received.
+/// Maps a permission to the one that a part of the queue requires. A journal has its own permission, because receiving
+/// from a queue must not reveal what other users received.
 pub(super) fn rights_on_part(part: Option<QueuePart>, rights: Rights) -> Rights {
     match (part, rights) {
         (Some(QueuePart::Journal), Rights::PEEK_MESSAGE | Rights::RECEIVE_MESSAGE | Rights::DELETE_MESSAGE) => {
@@ -324,9 +328,9 @@ pub(super) fn rights_on_part(part: Option<QueuePart>, rights: Rights) -> Rights 
 
 fn judge_dead_letter_queue(scene: Scene<'_>, user: UserId, rights: Rights, verb: &'static str) -> Result<(), Refusal> {
     match rights {
-        // The queues refuse it to everybody.
+        // The queue leader refuses such a send for every user.
         Rights::WRITE_MESSAGE => Ok(()),
-        // Everybody sees a part of them.
+        // Every user may peek, and the result is filtered.
         Rights::PEEK_MESSAGE => Ok(()),
         Rights::GET_QUEUE_PROPERTIES => judge_manager(scene, user, Rights::PEEK_DEAD_LETTER, "see all dead letters"),
         Rights::RECEIVE_MESSAGE => judge_manager(scene, user, OF_DEAD_LETTERS, "take dead letters"),
@@ -339,7 +343,8 @@ fn judge_manager(scene: Scene<'_>, user: UserId, rights: Rights, verb: &'static 
     if has.include(rights) { Ok(()) } else { Err(denied(scene, user, verb, None, rights & !has)) }
 }
 
-/// A dead letter that the user may not see is refused like one that does not exist (S7).
+/// Checks a permission on the source queue of each dead letter. A dead letter that the user may not see is refused as
+/// if it did not exist (S7).
 fn judge_dead_letters(
     scene: Scene<'_>,
     user: UserId,
@@ -347,7 +352,7 @@ fn judge_dead_letters(
     rights: Rights,
     verb: &'static str,
 ) -> Result<Result<(), Refusal>, StoreError> {
-    // The numbers of both rights are the same on the queue manager.
+    // Both permissions have the same bits on the queue manager.
     if scene.state.access.rights(user, On::MANAGER).include(rights) {
         return Ok(Ok(()));
     }

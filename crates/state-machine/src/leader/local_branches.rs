@@ -1,4 +1,5 @@
-//! Each transaction of the coordinator has a branch at the queues beside it, which begins, ends and fails with it (D8).
+//! The local branch of a transaction: its work on this server's queues. It starts, commits and rolls back together with
+//! the transaction (D8).
 
 use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
@@ -17,7 +18,7 @@ use crate::scene::Scene;
 use crate::state::local_branch;
 
 impl Leader {
-    /// Starts the local branch. It has no timeout and no connection of its own, because the coordinator watches those.
+    /// Starts the local branch. It has no timeout or connection of its own, because the coordinator tracks both.
     pub(super) fn start_local(
         &mut self,
         scene: Scene<'_>,
@@ -32,7 +33,7 @@ impl Leader {
         Ok(started.map_err(Refusal::Queue))
     }
 
-    /// Puts the local branch's part into the entry that decides or delegates its transaction.
+    /// Proposes a coordinator command. A decision or delegation includes the local branch's work in the same command.
     pub(super) fn propose_decision(
         &mut self,
         scene: Scene<'_>,
@@ -75,7 +76,8 @@ impl Leader {
         Ok(())
     }
 
-    /// A client that rolls back without having seen an error cannot rule out an outage, so the coordinator does (P103).
+    /// Drops the blame if a resource outage may explain the rollback. A client that rolls back without having seen an
+    /// error cannot rule out an outage itself (P103).
     pub(super) fn unless_outage(
         &self,
         now: Timestamp,
@@ -91,8 +93,8 @@ impl Leader {
         }
     }
 
-    /// The blame for the messages of a delegated transaction that is rolled back: what its client said, or that it vanished
-    /// (P22).
+    /// Returns the blame for the messages of a delegated transaction that is rolled back: the cause that its client
+    /// reported, or the client's disconnect (P22).
     fn blame_for(&self, command: &coordinator::Command) -> Option<queue::Blame> {
         let coordinator::Command::Conclude { id, outcome: Outcome::RolledBack, .. } = command else { return None };
         let vanished = || self.coordinator.has_vanished(*id).then_some(queue::Blame::Vanished);
@@ -111,8 +113,8 @@ impl Leader {
         self.carry_manager(scene, actions, out)
     }
 
-    /// The state itself ended a local branch, with its transaction: its messages became receivable, or are gone, and there may be
-    /// room for others.
+    /// Wakes waiting requests after an applied entry completed a local branch. Its messages have become receivable, or
+    /// were removed and freed capacity.
     pub(super) fn wake(
         &mut self,
         scene: Scene<'_>,

@@ -1,4 +1,4 @@
-//! A remote as operators see it: its connection, its waiting messages, and the reason why they wait.
+//! Builds the status of a remote for operators: its connection, its waiting messages, and why they wait.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::remotes::outgoing_of;
 use crate::remotes::{RemoteQueueView, RemoteView};
 use crate::scene::Scene;
 
-/// The reasons with which a remote refuses a message for good.
+/// The reasons for which a remote refuses a message permanently.
 const REFUSALS: [DeadLetterReason; 3] =
     [DeadLetterReason::BadDestinationQueue, DeadLetterReason::AccessDenied, DeadLetterReason::BodyTooLarge];
 
@@ -55,7 +55,8 @@ impl Leader {
     }
 }
 
-/// The time for which a delivery has been unanswered, if that is too long. Heartbeats do not show a remote whose disk hangs.
+/// Returns how long a delivery has gone without a response, if that exceeds the limit. Heartbeats do not reveal a
+/// remote whose disk hangs.
 fn silence(now: Timestamp, line: &LineView, queues: &[RemoteQueueView]) -> Option<Duration> {
     let in_flight = queues.iter().filter(|queue| queue.on_the_way > 0).filter_map(|queue| queue.oldest).max()?;
     let silence = now.since(line.last_answer?).min(in_flight);

@@ -1,4 +1,5 @@
-//! Connects the courier with the queues, and with the remotes that the shell reaches.
+//! Store-and-forward in the leader. For outgoing messages, this module connects the forwarder to the queues and to the
+//! runtime's links. For incoming messages, it attaches the source queue manager and authorizes its deliveries.
 
 use handfast_coordinator as coordinator;
 use handfast_forwarder::{Answered, Hand, Handed};
@@ -79,7 +80,7 @@ impl Leader {
         self.propose(scene, command, Continuation::Remote(followed), out);
     }
 
-    /// A command about remotes was applied.
+    /// Handles the result of a command about remotes.
     pub(super) fn remote_applied(
         &mut self,
         scene: Scene<'_>,
@@ -115,7 +116,7 @@ impl Leader {
         }
     }
 
-    /// Begins anew with a remote, over a new connection.
+    /// Resets the link to a remote. Unless the remote is paused, a new connection follows.
     pub(super) fn keep_remote(&mut self, scene: Scene<'_>, name: &RemoteName, paused: bool, out: &mut Vec<Action>) {
         if let Some((link, closed)) = self.courier.keep(scene.now, name, paused) {
             out.extend((link > 0).then(|| leave(name, link)));
@@ -123,7 +124,7 @@ impl Leader {
         }
     }
 
-    /// Messages that have not left belong to this server again (P34).
+    /// Returns the messages that were not sent to this server's control (P34).
     fn close_queues(&mut self, scene: Scene<'_>, closed: Vec<(u32, [u64; 8])>, out: &mut Vec<Action>) {
         for (id, left) in closed {
             let command = RemoteCommand::Clear { queue: QueueId(id), clear: Clear::Close(left) };
@@ -146,7 +147,7 @@ impl Leader {
         self.command(scene, command, Followed::Opened { remote, link, queue: id }, out);
     }
 
-    /// Sends what can leave, and connects to remotes whose time has come.
+    /// Sends the messages that are ready, and connects to remotes whose retry is due.
     pub(super) fn drive(&mut self, scene: Scene<'_>, out: &mut Vec<Action>) -> Result<(), StoreError> {
         if self.courier.is_empty() {
             return Ok(());
@@ -194,7 +195,7 @@ impl Leader {
         if let Some(uncleared) = departing.uncleared
             && self.courier.is_answered(&hand.remote, hand.stream)
         {
-            // Messages before it have ended here, so no answer will clear it.
+            // The preceding messages were removed locally, so no confirmation will clear this message for sending.
             let mut limit = [0; 8];
             limit[usize::from(band)] = uncleared.saturating_add(CLEARED_AHEAD);
             let command = RemoteCommand::Clear { queue: id, clear: Clear::Open(limit) };
@@ -224,7 +225,7 @@ impl Leader {
         Ok(())
     }
 
-    /// A remote has said something, or its connection is lost.
+    /// Handles a response from a remote, or the loss of its connection.
     pub fn heard(
         &mut self,
         scene: Scene<'_>,
@@ -253,7 +254,7 @@ impl Leader {
                 if let Some((stream, through)) = heard.settled {
                     let queue = QueueId(stream.queue);
                     let command = RemoteCommand::Confirm { queue, band: stream.band, through, refused };
-                    // Nobody waits for it. By itself it would keep the next send from the disk.
+                    // No client waits for this command, and an fsync of its own would delay the next send.
                     self.is_patient = true;
                     self.command(scene, command, Followed::Marked { queue }, out);
                     self.is_patient = false;
@@ -351,8 +352,8 @@ impl Leader {
         self.close_queues(scene, closed, out);
     }
 
-    /// Another queue manager delivers over this connection from now on, and its older ones are not heard any more. The answer
-    /// follows everything that came over them, because it passes the log behind them (P40).
+    /// Makes this connection the only one from which the source queue manager's deliveries are accepted. The attach
+    /// goes through the log, so its response follows all deliveries from older connections (P40).
     fn attach_source(
         &mut self,
         scene: Scene<'_>,
@@ -401,8 +402,8 @@ impl Leader {
     }
 }
 
-/// The refusal of a delivery to this queue, if the user may not send to it. A queue that does not exist and one on which the user has
-/// no permission get the same text (S7), so it names both causes.
+/// Returns a refusal if the user may not send to the queue. A missing queue and a queue on which the user has no
+/// permission get the same text (S7), so the text names both causes.
 fn authorize_delivery(scene: Scene<'_>, user: UserId, queue: &QueueName) -> Option<DeliveryRefusal> {
     let exists = scene.state.queue.queue_named(&queue.whole()).is_some();
     let (reason, text) = match exists.then(|| judge_queue(scene, user, queue, Rights::WRITE_MESSAGE, "send to")) {
@@ -434,7 +435,7 @@ pub(super) fn outgoing_of(scene: Scene<'_>, remote: &RemoteName) -> Vec<QueueId>
     queues.filter(|(_, queue)| queue.remote == *remote).map(|(id, _)| id).collect()
 }
 
-/// The streams of a queue begin behind the last confirmed message.
+/// Returns the starting point of each priority level: after the last confirmed message.
 fn starts(scene: Scene<'_>, id: QueueId) -> [(u64, Option<DeliveryPlace>); 8] {
     let (outgoing, record) = (scene.state.queue.outgoing(id), scene.state.queue.queue(id));
     std::array::from_fn(|band| {
@@ -444,14 +445,14 @@ fn starts(scene: Scene<'_>, id: QueueId) -> [(u64, Option<DeliveryPlace>); 8] {
     })
 }
 
-/// Puts messages together that belong to one transaction.
+/// Groups the messages that were sent in the same transaction.
 fn bundles(scene: Scene<'_>, messages: Vec<(u64, queue::StoredMessage)>) -> Vec<OutboundBundle> {
     let mut bundles: Vec<OutboundBundle> = Vec::new();
     let mut current: Option<Departure> = None;
     for (sequence, message) in messages {
         let departure = message.departure();
         let deliver_at = message.deliver_at();
-        // The time to be received begins when the message could be received (Q12).
+        // The time to live starts when the message becomes receivable (Q12).
         let begins = deliver_at.filter(|at| *at <= scene.now).map_or(message.sent_at, |at| at.max(message.sent_at));
         let age = scene.now.since(begins);
         let deliver_in = deliver_at.map(|at| at.since(scene.now)).filter(|span| !span.is_zero());
@@ -472,7 +473,7 @@ fn bundles(scene: Scene<'_>, messages: Vec<(u64, queue::StoredMessage)>) -> Vec<
     bundles
 }
 
-/// The remote has lost messages that it had confirmed (P42).
+/// Describes the loss of messages that the remote had confirmed (P42).
 fn loss(remote: &RemoteName, confirmed: Option<DeliveryPlace>, reached: Option<u64>) -> String {
     let count = confirmed.zip(reached).map(|(confirmed, reached)| confirmed.sequence.saturating_sub(reached));
     let messages = count.map_or("messages".to_owned(), |count| format!("up to {count} messages"));

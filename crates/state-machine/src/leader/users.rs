@@ -1,4 +1,4 @@
-//! Requests about users and rights, and what follows from a change.
+//! Handles requests about users and permissions: resolves names, proposes the change, and revokes waiting receives.
 
 use handfast_access as access;
 use handfast_access::On;
@@ -38,7 +38,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Creates the outgoing queue that a grant names before its first message (S25). The grant follows it in the log.
+    /// Creates the outgoing queue that a grant names, if no message has created it yet (S25). The grant follows in the
+    /// log.
     fn open_for_grant(
         &mut self,
         scene: Scene<'_>,
@@ -58,7 +59,7 @@ impl Leader {
         Ok(opening)
     }
 
-    /// The first user who attaches with a coordinator's id speaks for it from then on (S9).
+    /// Binds a coordinator id to the first user who attaches with it (S9).
     pub(super) fn bind_coordinator(
         &mut self,
         scene: Scene<'_>,
@@ -73,8 +74,8 @@ impl Leader {
         }
     }
 
-    /// Users and rights have changed, or the change was refused. A user who lost the right to receive gets no message any more,
-    /// although it asked before (S6).
+    /// Handles the result of a change to users or permissions. Waiting receives of a user who has lost the permission
+    /// to receive are refused (S6).
     pub(super) fn access_applied(
         &mut self,
         scene: Scene<'_>,
@@ -105,13 +106,13 @@ impl Leader {
     }
 }
 
-/// A request with its names looked up.
+/// A request whose names are resolved to ids.
 enum Understood {
     Change(access::Command),
     Known(access::Answer),
 }
 
-/// `opening`: the queue that the request names, if it is being created.
+/// `opening`: the id of the queue that the request names, if that queue is being created.
 fn understand(
     scene: Scene<'_>,
     caller: UserId,
@@ -124,7 +125,8 @@ fn understand(
         let id = scene.state.access.id_of(name);
         id.ok_or_else(|| Refusal::Access(access::Refused::Unknown { name: name.clone() }))
     };
-    // Administrators are changed by administrators. Otherwise a user who may add keys could add one to them.
+    // Only administrators may change administrators. Otherwise a user who may add keys could add one to an
+    // administrator.
     let changeable = |name: &UserName| match member(name)? {
         id if id == UserId::ADMINISTRATORS || scene.state.access.is_administrator(id) => {
             only_administrators(scene, caller).map(|()| id)
@@ -149,7 +151,7 @@ fn understand(
             Command::RemoveKey { key: found.ok_or(Refusal::Access(access::Refused::UnknownKey))? }
         }
         Request::BindCertificate { name, user } => {
-            // It may have been bound to an administrator.
+            // The certificate may currently be bound to an administrator.
             if let Some(before) = scene.state.access.user_of_certificate(&name) {
                 changeable(&scene.state.access.name_of(before))?;
             }
@@ -208,7 +210,8 @@ fn members(scene: Scene<'_>) -> Vec<access::MemberView> {
     access.members().map(view).collect()
 }
 
-/// The owner comes first. A queue without an owner belongs to the administrators.
+/// Lists the grants on a queue or on the queue manager, owner first. A queue without an owner belongs to the
+/// administrators.
 fn rights(scene: Scene<'_>, on: On) -> Vec<access::RightsView> {
     let access = &scene.state.access;
     let lines = access.lines(on).map(|(member, line)| access::RightsView {

@@ -1,4 +1,4 @@
-//! Log entries as bytes.
+//! The encoding of log entries.
 
 use bytes::Bytes;
 use handfast_coordinator::Identity;

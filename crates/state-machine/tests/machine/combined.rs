@@ -1,4 +1,4 @@
-//! Two requests in one: a transaction that begins with its first message, and a commit that brings the last sends along.
+//! Combined requests: begin with the first receive, and commit with the last sends.
 
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ fn two_requests_and_one_entry_move_a_message() {
     assert_eq!(world.get(send_commit(id, "shipments")), committed);
     assert_eq!(world.log.len(), before + 1, "one forced write");
     assert_eq!((world.count("orders"), world.count("shipments")), (0, 1));
-    // The answer may have been lost. A repeated request sends nothing again.
+    // The response may have been lost. A retried request sends nothing again.
     assert_eq!(world.get(send_commit(id, "shipments")), committed);
     assert_eq!(world.count("shipments"), 1);
     world.check();
@@ -150,8 +150,8 @@ fn a_commit_that_is_refused_has_sent_nothing() {
     assert_eq!((world.count("orders"), world.count("shipments")), (1, 0));
 }
 
-/// A transaction that waits for its first message is in the list, so a stranger may send into it. Its end then proposes a
-/// command, after those that the manager has proposed in the same step.
+/// A transaction that waits for its first message is listed, so another client can send in it. Discarding it then
+/// proposes a command, after those that the queue leader proposed in the same step.
 #[test]
 fn what_strangers_send_into_it_goes_with_it() {
     let mut world = with_queues();
@@ -159,7 +159,7 @@ fn what_strangers_send_into_it_goes_with_it() {
     world.settle();
     let list = coordinator::Request::ListTransactions { in_doubt: false, after: None, limit: 1 };
     let Ok(coordinator::Answer::Transactions(open)) = world.coordinator(list) else { panic!("one is open") };
-    // More than a log entry takes: it is written ahead.
+    // The message exceeds one log entry, so it is staged first.
     for _ in 0..20 {
         world.send(Some(open[0].id), "shipments", &"x".repeat(60 << 10));
     }

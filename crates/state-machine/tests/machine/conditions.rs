@@ -1,4 +1,4 @@
-//! The conditions that the shell reports of its process hold for each of its leaderships.
+//! Process-wide conditions, such as disk space and size limits, apply to every leadership.
 
 use bytes::Bytes;
 use handfast_protocol::Properties;

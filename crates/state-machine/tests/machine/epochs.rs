@@ -27,7 +27,7 @@ fn nothing_is_served_before_the_epoch_has_begun() {
     assert_eq!(world.node.identity().unwrap().epoch, 2);
 }
 
-/// A command that was judged in one epoch has no effect in another. Its caller is told that the result is unknown (P2).
+/// A command that was proposed in one epoch has no effect in another. Its caller gets an unknown result (P2).
 #[test]
 fn p2_what_an_older_epoch_proposed_is_without_effect() {
     let mut world = World::new();
@@ -67,7 +67,7 @@ fn p2_the_second_of_two_leaderships_in_a_row_serves() {
     }
 }
 
-/// A whole machine is set back with its disks, and begins an epoch with a number that has been used before (P1).
+/// A host is restored together with its disks, and begins an epoch whose number was used before (P1).
 #[test]
 fn p1_an_epoch_that_was_lost_gave_other_ids() {
     let [lost, again] = [100, 200].map(|leaderships| {
@@ -79,7 +79,7 @@ fn p1_an_epoch_that_was_lost_gave_other_ids() {
     assert_ne!(lost.sequence, again.sequence);
 }
 
-/// An entry of a newer program stops an older one, which applies nothing of it (P31).
+/// An entry from a newer binary stops an older one, which applies none of it (P31).
 #[test]
 fn p31_an_older_program_stops_before_what_a_newer_one_wrote() {
     let level = FEATURE_LEVEL + 1;

@@ -44,7 +44,7 @@ fn recover(world: &mut World, coordinator: u128, after: Option<&Xid>, limit: usi
     }
 }
 
-/// The last visit is known after any crash, because it was in the log before it was answered (P3).
+/// The last attachment survives any crash, because it is in the log before the response is sent (P3).
 #[test]
 fn p3_a_visit_is_durable_before_it_is_answered() {
     let mut world = World::new();

@@ -1,4 +1,5 @@
-//! The machine as its shell drives it: requests in, log entries out and back, resources answered by the test.
+//! Drives the state machine as the server does. The tests supply requests, commit log entries and respond for
+//! resources.
 
 #![allow(clippy::unwrap_used, reason = "in a test")]
 

@@ -12,7 +12,7 @@ use handfast_state_machine::{Event, Refusal};
 
 use crate::world::{CONNECTION, World, queue, resource};
 
-/// A transaction that has moved an order to the shipments and was told to go.
+/// A transaction that has moved an order to the shipments queue and was delegated to its database.
 fn delegated() -> (World, GlobalId) {
     let mut world = World::new();
     world.create("orders");
@@ -43,7 +43,7 @@ fn the_report_of_a_commit_concludes() {
     world.check();
 }
 
-/// A report whose client has gone on, and which has no answer yet.
+/// A report that its client does not wait for, and that has no response yet.
 fn reported_ahead() -> (World, RequestId, usize) {
     let (mut world, id) = delegated();
     let before = world.log.len();
@@ -133,7 +133,7 @@ fn failures(world: &mut World) -> (u32, u32) {
     }
 }
 
-/// The client was told `go`, and says that its work has failed. The order comes back with that failure noted.
+/// After `go`, the client reports that its work failed. The order is redelivered with that failure recorded.
 #[test]
 fn p11_p22_a_client_gives_its_go_back_with_its_blame() {
     let (mut world, id) = delegated();
@@ -147,8 +147,8 @@ fn p11_p22_a_client_gives_its_go_back_with_its_blame() {
     world.check();
 }
 
-/// A purge passed over the order while it was in doubt. So the order goes to the dead-letter queue when it comes back, and a
-/// receiver that waits there gets it.
+/// A purge skipped the order while it was in doubt. The order is therefore dead-lettered at the rollback, and a
+/// receiver that waits on the dead-letter queue gets it.
 #[test]
 fn p17_p22_a_purge_ends_with_what_is_given_back() {
     let (mut world, id) = delegated();
@@ -181,7 +181,7 @@ fn p11_nobody_else_can_give_it_back() {
     world.check();
 }
 
-/// A message that kills its consumers must not come back for ever.
+/// A message that crashes its consumers must not be redelivered forever.
 #[test]
 fn p22_a_client_that_vanishes_after_go_abandons_what_comes_back() {
     let (mut world, _) = delegated();
@@ -231,7 +231,7 @@ fn d9_recovery_asks_the_database_by_itself() {
     }
 }
 
-/// An answer to an ended leadership decides nothing, whatever the new one has asked since (P2).
+/// A response to a previous leadership decides nothing, whatever the new leader has requested since (P2).
 #[test]
 fn p2_an_answer_to_an_ended_leadership_decides_nothing() {
     let mut world = World::new();

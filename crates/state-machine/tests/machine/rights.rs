@@ -1,4 +1,5 @@
-//! Every request by its owner, by a user with exactly the right that it needs, by any other user, and by one who was removed.
+//! Makes every request as the owner, as a user with exactly the required permission, as another user, and as a removed
+//! user.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use crate::world::{World, message, queue, resource};
 
 const WAIT: Duration = Duration::ZERO;
 
-/// The right that the second user gets.
+/// The permission that the second user gets.
 enum Given {
     Queue(Rights),
     Manager(Rights),
@@ -152,7 +153,7 @@ fn of_queues(things: &Things) -> Vec<Row> {
     all.map(|(name, given, ask, expected)| (name, given, Request::Queue(ask), expected)).into()
 }
 
-/// The owner, a user with the right, and everybody else.
+/// The expected results for the owner, for a user with the permission, and for any other user.
 const ALL: [&str; 3] = ["yes", "yes", "yes"];
 const OWN: [&str; 3] = ["yes", "hidden", "hidden"];
 const Q_ONLY: [&str; 3] = ["yes", "yes", "hidden"];
@@ -259,7 +260,7 @@ fn rows(things: &Things) -> Vec<Row> {
     [of_queues(things), of_coordinator(things), of_machine(things), of_access()].into_iter().flatten().collect()
 }
 
-/// Whether the request was judged allowed. Another refusal comes after that.
+/// Whether the request was authorized. It may still have been refused for another reason.
 fn judged(answer: &Result<Answer, Refusal>) -> &'static str {
     match answer {
         Err(Refusal::Denied(_) | Refusal::OtherUsers) => "no",
@@ -277,7 +278,7 @@ fn judged(answer: &Result<Answer, Refusal>) -> &'static str {
     }
 }
 
-/// Each answer comes from a world of its own, because many requests change it.
+/// Each request runs on a fresh state, because many requests change it.
 fn ask(row: usize, who: &str) -> &'static str {
     let mut world = World::new();
     let (ann, bob, eve, gone) =

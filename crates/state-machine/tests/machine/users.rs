@@ -1,4 +1,4 @@
-//! Users and what belongs to them, across revocations and restarts.
+//! Users and their objects, across revocations and restarts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +29,7 @@ fn bodies(answer: Result<Answer, Refusal>) -> Vec<String> {
     }
 }
 
-/// Sixteen receives wait when the right to them ends. A message that comes later goes to nobody.
+/// Sixteen receives are waiting when their permission is revoked. None of them gets a message that arrives later.
 #[test]
 fn s6_a_receive_that_waits_ends_with_its_right() {
     let mut world = World::new();
@@ -108,7 +108,7 @@ fn a_message_names_the_user_who_sent_it_whatever_it_says_itself() {
     assert_eq!(received, [("till".to_owned(), "4".into()), (SENDER_HEADER.to_owned(), "ann".into())]);
 }
 
-/// The queue manager's own coordinator speaks for itself, also to a user who may lead transactions (S9).
+/// No user can act for the queue manager's own coordinator, even with permission to coordinate (S9).
 #[test]
 fn s9_nobody_ends_a_branch_of_the_servers_own_coordinator() {
     let mut world = World::new();
@@ -147,7 +147,7 @@ fn s11_an_administrators_stream_is_not_taken_over() {
     }
 }
 
-/// A message that comes after a refused one of the same line does not overtake it, although its right has come meanwhile (Q5).
+/// A pipelined send does not overtake an earlier refused one, even if the permission was granted in between (Q5).
 #[test]
 fn q5_a_right_that_comes_late_lets_no_message_overtake() {
     let mut world = World::new();
@@ -159,7 +159,7 @@ fn q5_a_right_that_comes_late_lets_no_message_overtake() {
     assert_eq!(world.get_as(ann, send()), Err(Refusal::Queue(RequestRefused::BehindRefused)));
 }
 
-/// The owner of a queue and all rights outlive a restart, and a queue of an earlier version belongs to the administrators.
+/// Owners and permissions survive a restart. A queue from an earlier version belongs to the administrators.
 #[test]
 fn rights_are_as_durable_as_queues() {
     let mut world = World::new();
@@ -178,7 +178,7 @@ fn rights_are_as_durable_as_queues() {
         });
         assert_eq!(owners, [("administrators".to_owned(), true), ("ann".to_owned(), true)]);
     }
-    // Another queue of the same name has nothing of the first.
+    // A new queue with the same name inherits nothing from the deleted one.
     let delete = manager::Request::DeleteQueue { name: queue("orders"), discard: true, journal: false };
     world.get_as(ann, Request::Queue(delete)).unwrap();
     world.create("orders");
@@ -207,7 +207,7 @@ fn s9_a_coordinator_belongs_to_the_first_user_who_attached_as_it() {
     assert!(matches!(commit(north, &mut world), Err(Refusal::Queue(RequestRefused::TransactionNotActive { .. }))));
 }
 
-/// A new queue of the same name opens nothing of the dead letters of the first one.
+/// A new queue with the same name gives no access to the dead letters of the deleted one.
 #[test]
 fn s12_dead_letters_keep_the_rights_of_their_queue() {
     let mut world = World::new();
@@ -229,7 +229,8 @@ fn s12_dead_letters_keep_the_rights_of_their_queue() {
     assert_eq!(bodies(world.get_as(bob, peek)), [""; 0]);
 }
 
-/// Bodies that rest apart have numbers that count up. Only a message that the session has seen opens one.
+/// The ids of separately stored bodies are sequential, so a session may only read the bodies of messages that it has
+/// seen.
 #[test]
 fn s10_a_body_is_read_through_its_message() {
     let mut world = World::new();

@@ -1,4 +1,4 @@
-//! One member over a store in memory, with a log that the test commits when it likes.
+//! A test harness: one node with an in-memory store, and a log whose entries the test commits explicitly.
 
 use bytes::Bytes;
 use handfast_coordinator as coordinator;
@@ -78,7 +78,8 @@ impl World {
         }
     }
 
-    /// The process dies and starts again: the store keeps its first `kept` unflushed writes, the log all that was committed.
+    /// Simulates a crash and a restart. The store keeps its first `kept` unflushed writes, and the log keeps all
+    /// committed entries.
     pub fn crash(self, kept: usize) -> World {
         let mut next = World::over(self.node.store().crashed(kept), self.log);
         next.now = self.now;
@@ -164,20 +165,20 @@ impl World {
         request
     }
 
-    /// Asks as this user, over a connection of its own, and commits until there is an answer.
+    /// Makes a request as this user on a separate connection, and commits entries until there is a response.
     pub fn get_as(&mut self, user: UserId, ask: Request) -> Result<Answer, Refusal> {
         let request = self.ask_as(user, ConnectionId(u64::from(user.0)), ask);
         self.settle();
         self.answer(request).expect("answered once everything is committed")
     }
 
-    /// The answer that a request has by now.
+    /// Returns the response to a request, if there is one yet.
     pub fn answer(&mut self, request: RequestId) -> Option<Result<Answer, Refusal>> {
         let at = self.answers.iter().position(|(answered, _)| *answered == request)?;
         Some(self.answers.remove(at).1)
     }
 
-    /// Asks and commits until there is an answer.
+    /// Makes a request and commits entries until there is a response.
     pub fn get(&mut self, ask: Request) -> Result<Answer, Refusal> {
         let request = self.ask(ask);
         self.settle();
@@ -245,7 +246,7 @@ impl World {
         }
     }
 
-    /// Answers the oldest open call that `wanted` picks.
+    /// Responds to the oldest open call that `wanted` selects.
     pub fn told(&mut self, wanted: impl Fn(&Ask) -> bool, result: Result<Told, CallFailed>) {
         self.told_unsettled(wanted, result);
         self.settle();

@@ -1,4 +1,4 @@
-//! Users and rights, between the wire and the machine.
+//! Requests, responses and refusal codes for users and permissions.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use handfast_wire::{Malformed, v1};
 use super::Asked;
 use crate::auth::keys::{KeyOwner, KeyWanted};
 
-/// A change of users or rights. The shell makes keys, and the machine does all else.
+/// Decodes a change to users or permissions. The server generates keys, and the state machine does everything else.
 pub fn change(wire: v1::ChangeAccess) -> Result<Asked, Malformed> {
     use v1::change_access::Change;
     let request = match wire.change.ok_or(Malformed::Missing("change"))? {

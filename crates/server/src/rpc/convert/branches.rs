@@ -47,7 +47,8 @@ pub fn list_foreign(wire: v1::ListForeignBranches) -> Result<Request, Malformed>
     })
 }
 
-/// The branch of a transaction: the local branch, if this server's own coordinator leads it, otherwise the given xid.
+/// Returns the xid of the branch to work in: the local branch for a transaction of this server's coordinator, otherwise
+/// the given xid.
 pub fn transaction(wire: Option<v1::Transaction>) -> Result<Option<Xid>, Malformed> {
     use v1::transaction::Name;
     match wire.and_then(|transaction| transaction.name) {

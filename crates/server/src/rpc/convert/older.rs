@@ -1,12 +1,13 @@
-//! Answers for clients that speak an older version of the protocol. Each newer word becomes the nearest one that they know. They
-//! would take a newer code for "it may have happened", and could not read a list with a kind of resource that is new to them.
+//! Translates responses for clients with an older wire version, replacing each newer value with the nearest one that
+//! they know. Such clients would treat an unknown refusal code as an unknown outcome, and could not read a list that
+//! contains an unknown kind of resource.
 
 use handfast_protocol::ResourceKind;
 use handfast_wire::v1;
 use handfast_wire::v1::refusal::Code;
 use handfast_wire::v1::reply::Answer;
 
-/// The version of calls without a session, which state none.
+/// The version assumed for calls without a session, which do not state one.
 pub const OLDEST: u32 = 1;
 
 /// Newer codes, each with the first version whose clients know it, and with the code that older ones get instead.
@@ -18,10 +19,10 @@ const CODES: [(Code, u32, Code); 5] = [
     (Code::IdUsed, 6, Code::Invalid),
 ];
 
-/// Newer kinds of resources, each with the first version whose clients know it. Older ones are told that it is a service.
+/// Newer resource kinds, each with the first version that knows it. Older clients see the kind `service`.
 const KINDS: [(ResourceKind, u32); 1] = [(ResourceKind::MysqlMarker, 3)];
 
-/// The reply as a client of this version knows it.
+/// Translates a reply for a client with this wire version.
 pub fn for_version(version: u32, mut reply: v1::Reply) -> v1::Reply {
     match &mut reply.answer {
         Some(Answer::Refusal(refusal)) => {

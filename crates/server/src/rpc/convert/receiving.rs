@@ -99,7 +99,7 @@ pub fn encode_received(received: Received) -> v1::Received {
         journaled.map(|(at, transaction)| (Some(at.0), transaction)).unwrap_or_default();
     let length = apart.map_or(message.body.len() as u64, |(_, length)| length);
     v1::Received {
-        // Also for a message in a part, because released clients know no parts.
+        // Name the whole queue even for a message in one of its parts, because released clients do not know parts.
         queue: queue.whole().as_str().to_owned(),
         id: message.id.to_string(),
         key: Some(encode_key(key)),

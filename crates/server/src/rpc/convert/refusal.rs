@@ -1,4 +1,4 @@
-//! Refusals to the wire: a code for programs, and a text for people that names the thing, the reason and the remedy.
+//! Encodes refusals. Each has a code for applications, and a message that names the object, the cause and the remedy.
 
 use handfast_queue as queue;
 use handfast_queue::manager;
@@ -8,7 +8,7 @@ use handfast_wire::{Malformed, v1};
 
 use super::{access, transactions};
 
-/// A refusal by the machine.
+/// Encodes a refusal from the state machine.
 pub fn refusal(refusal: &Refusal) -> v1::Reply {
     let code = match refusal {
         Refusal::Queue(refused) => queue_refusal_code(refused),
@@ -27,17 +27,17 @@ pub fn refusal(refusal: &Refusal) -> v1::Reply {
     answer(code, refusal.to_string(), expected)
 }
 
-/// The frame cannot be understood.
+/// The reply to a request that cannot be decoded.
 pub fn malformed(malformed: &Malformed) -> v1::Reply {
     answer(Code::Invalid, malformed.to_string(), 0)
 }
 
-/// A refusal by the shell around the machine.
+/// Encodes a refusal that the server makes without consulting the state machine.
 pub fn refused(code: Code, text: impl std::fmt::Display) -> v1::Reply {
     answer(code, text.to_string(), 0)
 }
 
-/// The server is stopping. The request may have taken effect.
+/// The reply while the server is stopping. The request may have taken effect.
 pub fn stopping() -> v1::Reply {
     answer(Code::Stopping, "the server is stopping; try again when it is back".to_owned(), 0)
 }

@@ -1,4 +1,4 @@
-//! Requests about remotes and from other queue managers, and their answers.
+//! Store-and-forward: the administration of remotes, and deliveries from other queue managers.
 
 use std::time::Duration;
 
@@ -90,7 +90,7 @@ fn incoming(wire: v1::Deliver) -> Result<Incoming, Malformed> {
     })
 }
 
-/// The answer to a queue manager that attaches. Resources are attached over another service.
+/// Encodes the response to a queue manager that attaches as a source. Coordinators attach through `ResourceManager`.
 pub fn encode_attached(attached: Attached) -> Wire {
     use source_attached::Result;
     let result = match attached {

@@ -1,4 +1,4 @@
-//! Requests from the wire.
+//! Decodes client requests, with one match arm for each request of the wire protocol.
 
 use std::path::PathBuf;
 
@@ -12,7 +12,7 @@ use handfast_wire::{Malformed, v1};
 use super::{access, branches, dead_letters, queues, receiving, remotes, resources, sending, transactions};
 use crate::auth::keys::KeyWanted;
 
-/// The request in a frame.
+/// A decoded request. Most requests go to the state machine, and the server handles the others itself.
 #[derive(Debug)]
 pub enum Asked {
     Machine(Request),
@@ -20,7 +20,7 @@ pub enum Asked {
     KeepAlive,
     ShowServer,
     ShowStatus,
-    /// The shell lets a driver check and prepare the resource, and then registers it at the coordinator.
+    /// A driver checks and prepares the resource, and the server then registers it with the coordinator.
     AddResource {
         name: ResourceName,
         kind: ResourceKind,
@@ -34,7 +34,7 @@ pub enum Asked {
     BackUp {
         directory: PathBuf,
     },
-    /// The shell draws the key, and tells the machine its hash.
+    /// The server generates the key, and passes only its hash to the state machine.
     MakeKey(KeyWanted),
 }
 

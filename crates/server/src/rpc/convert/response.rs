@@ -1,4 +1,4 @@
-//! Answers to the wire.
+//! Encodes the state machine's responses.
 
 use handfast_queue::manager;
 use handfast_queue::state::ProducerPlace;
@@ -12,7 +12,7 @@ use super::receiving::encode_received;
 use super::transactions::{encode_begun, encode_foreign};
 use super::{access, branches, remotes, transactions};
 
-/// An answer of the machine, on the wire.
+/// Encodes a response from the state machine.
 pub fn reply(answer: Answer) -> v1::Reply {
     let answer = match answer {
         Answer::Queue(answer) => encode_queue_response(answer),

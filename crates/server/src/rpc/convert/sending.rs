@@ -67,7 +67,7 @@ fn new_message(mut wire: v1::NewMessage) -> Result<NewMessage, Malformed> {
     Ok(NewMessage { queue, properties, body, deliver })
 }
 
-/// All but its queue and its time of delivery.
+/// Decodes the properties and the body of a message.
 pub fn content_of(wire: v1::NewMessage) -> Result<(Properties, NewBody), Malformed> {
     use v1::new_message::Content;
     let body = match wire.content {
@@ -79,7 +79,7 @@ pub fn content_of(wire: v1::NewMessage) -> Result<(Properties, NewBody), Malform
     Ok((properties, body))
 }
 
-/// Larger bodies come in parts (D11).
+/// Checks the size of an inline body or a part. Larger bodies must be sent in parts (D11).
 fn chunk(bytes: Bytes) -> Result<Bytes, Malformed> {
     if bytes.len() > CHUNK_BYTES_MAX {
         return Err(MessageInvalid::BodyTooLong { bytes: bytes.len() }.into());

@@ -137,7 +137,7 @@ fn encode_untold(outcome: Outcome, branches: Vec<coordinator::BranchView>) -> v1
     }
 }
 
-/// MSDTC's names of the states.
+/// Returns the name that MSDTC uses for the state.
 fn state_text(state: TransactionState) -> &'static str {
     match state {
         TransactionState::Active => "active",
