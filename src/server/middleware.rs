@@ -12,7 +12,7 @@ use axum::response::Response;
 use handfast_server::net::refusals::{Refused, answer};
 use handfast_wire::{NO_PAGE_HEADER, SESSION_PATH};
 
-use handfast_server::auth::authenticator::{Arrival, Entered, Entrance, NotEntered};
+use handfast_server::auth::authenticator::{Arrival, Authenticator, Entered, NotEntered};
 use handfast_server::net::host_names::HostNames;
 
 /// Paths that need no authentication. Health probes have no key, and clients fetch the CA certificate before they have
@@ -20,21 +20,20 @@ use handfast_server::net::host_names::HostNames;
 const OPEN_TO_ALL: [&str; 2] = ["/health", "/ca.pem"];
 
 #[derive(Debug)]
-pub struct Gate {
+pub struct MiddlewareState {
     pub names: HostNames,
-    pub entrance: Entrance,
+    pub entrance: Authenticator,
 }
 
 /// Attaches the authenticated principal to the request and passes it on, or rejects it.
-pub async fn guard(State(gate): State<Arc<Gate>>, mut request: Request, next: Next) -> Response {
-    let (is_for_programs, is_for_people) =
-        (handfast_http::has(request.uri().path()), handfast_console::has(request.uri().path()));
-    let answer = match (is_for_programs, is_for_people) {
+pub async fn guard(State(state): State<Arc<MiddlewareState>>, mut request: Request, next: Next) -> Response {
+    let (is_api, is_console) = (handfast_http::has(request.uri().path()), handfast_console::has(request.uri().path()));
+    let answer = match (is_api, is_console) {
         (true, _) => handfast_http::not_entered,
         (_, true) => handfast_console::not_entered,
         (false, false) => answer,
     };
-    if let Err(refused) = judge(&gate.names, request.uri(), request.headers()) {
+    if let Err(refused) = validate(&state.names, request.uri(), request.headers()) {
         if refused == Refused::Origin
             && let Some(page) = handfast_http::ForeignPage::of(&request)
         {
@@ -45,8 +44,8 @@ pub async fn guard(State(gate): State<Arc<Gate>>, mut request: Request, next: Ne
         return answer(StatusCode::FORBIDDEN, &refused);
     }
     if !OPEN_TO_ALL.contains(&request.uri().path()) && !handfast_console::is_open_to_all(request.uri().path()) {
-        let admit_by = if is_for_people { Entrance::admit_person } else { Entrance::admit };
-        match admit(&gate.entrance, admit_by, &request) {
+        let admit_by = if is_console { Authenticator::admit_person } else { Authenticator::admit };
+        match admit(&state.entrance, admit_by, &request) {
             Ok(entered) => drop(request.extensions_mut().insert(entered)),
             Err(stranger) => return answer(StatusCode::UNAUTHORIZED, &stranger),
         }
@@ -54,9 +53,9 @@ pub async fn guard(State(gate): State<Arc<Gate>>, mut request: Request, next: Ne
     next.run(request).await
 }
 
-type AdmitBy = fn(&Entrance, &Arrival, &HeaderMap) -> Result<Entered, NotEntered>;
+type AdmitBy = fn(&Authenticator, &Arrival, &HeaderMap) -> Result<Entered, NotEntered>;
 
-fn admit(entrance: &Entrance, admit_by: AdmitBy, request: &Request) -> Result<Entered, NotEntered> {
+fn admit(entrance: &Authenticator, admit_by: AdmitBy, request: &Request) -> Result<Entered, NotEntered> {
     // The listener adds this extension to every request.
     let arrival = request.extensions().get::<Arrival>().ok_or(NotEntered::Nameless)?;
     let entered = admit_by(entrance, arrival, request.headers())?;
@@ -67,7 +66,7 @@ fn admit(entrance: &Entrance, admit_by: AdmitBy, request: &Request) -> Result<En
 }
 
 /// Checks the host, origin and content type of a request.
-fn judge(names: &HostNames, uri: &Uri, headers: &HeaderMap) -> Result<(), Refused> {
+fn validate(names: &HostNames, uri: &Uri, headers: &HeaderMap) -> Result<(), Refused> {
     // A web page can neither request the session upgrade nor send this header.
     if uri.path() == SESSION_PATH || headers.contains_key(NO_PAGE_HEADER) {
         return Ok(());
@@ -119,14 +118,14 @@ mod tests {
 
     const CALL: &str = "/handfast.v1.Handfast/Call";
 
-    fn judged(uri: &str, headers: &[(&str, &str)]) -> Result<(), Refused> {
+    fn validated(uri: &str, headers: &[(&str, &str)]) -> Result<(), Refused> {
         let names = HostNames::of_machine(vec!["queue.example.org".parse().unwrap()]);
         let mut request = Request::builder().uri(uri);
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
         let (parts, ()) = request.body(()).unwrap().into_parts();
-        judge(&names, &parts.uri, &parts.headers)
+        validate(&names, &parts.uri, &parts.headers)
     }
 
     #[test]
@@ -136,45 +135,45 @@ mod tests {
             ["127.0.0.1:1801", "127.0.0.1", "192.0.2.7:80", "[::1]:1801", "[::1]", "localhost", "LocalHost.:9999"];
         let named = ["app.localhost:1", "queue.example.org", "QUEUE.example.org.:1801", own.as_str()];
         for host in known.into_iter().chain(named) {
-            assert_eq!(judged("/metrics", &[("host", host)]), Ok(()), "{host}");
-            assert_eq!(judged(&format!("http://{host}/metrics"), &[]), Ok(()), ":authority {host}");
+            assert_eq!(validated("/metrics", &[("host", host)]), Ok(()), "{host}");
+            assert_eq!(validated(&format!("http://{host}/metrics"), &[]), Ok(()), ":authority {host}");
         }
         let foreign = ["rebound.example", "localhost.rebound.example:1801", "127.0.0.1.rebound.example", "example.org"];
         for host in foreign {
             let refused = Err(Refused::Host(host.trim_end_matches(":1801").to_owned()));
-            assert_eq!(judged("/metrics", &[("host", host)]), refused, "{host}");
-            assert_eq!(judged(&format!("http://{host}/metrics"), &[]), refused, ":authority {host}");
-            assert_eq!(judged("/health", &[("host", "localhost"), ("host", host)]), refused, "the second of two");
-            assert_eq!(judged(&format!("http://{host}/"), &[("host", "localhost")]), refused, "{host} and a header");
+            assert_eq!(validated("/metrics", &[("host", host)]), refused, "{host}");
+            assert_eq!(validated(&format!("http://{host}/metrics"), &[]), refused, ":authority {host}");
+            assert_eq!(validated("/health", &[("host", "localhost"), ("host", host)]), refused, "the second of two");
+            assert_eq!(validated(&format!("http://{host}/"), &[("host", "localhost")]), refused, "{host} and a header");
         }
-        assert_eq!(judged("/metrics", &[]), Ok(()), "HTTP/1.0 needs no Host");
-        assert_eq!(judged("/metrics", &[("host", "a b")]), Err(Refused::UnreadableHost));
+        assert_eq!(validated("/metrics", &[]), Ok(()), "HTTP/1.0 needs no Host");
+        assert_eq!(validated("/metrics", &[("host", "a b")]), Err(Refused::UnreadableHost));
         assert!(Refused::Host("x.example".to_owned()).to_string().ends_with("--host-name x.example"));
     }
 
     #[test]
     fn s2_a_page_comes_from_this_server() {
         let host = ("host", "localhost:1801");
-        assert_eq!(judged("/metrics", &[host, ("origin", "http://LOCALHOST:1801")]), Ok(()));
+        assert_eq!(validated("/metrics", &[host, ("origin", "http://LOCALHOST:1801")]), Ok(()));
         for origin in
             ["https://evil.example", "null", "", "http://localhost:3000", "http://localhost", "localhost:1801"]
         {
-            assert_eq!(judged("/metrics", &[host, ("origin", origin)]), Err(Refused::Origin), "{origin}");
+            assert_eq!(validated("/metrics", &[host, ("origin", origin)]), Err(Refused::Origin), "{origin}");
             let two = [host, ("origin", "http://localhost:1801"), ("origin", origin)];
-            assert_eq!(judged("/metrics", &two), Err(Refused::Origin), "the second of two: {origin}");
+            assert_eq!(validated("/metrics", &two), Err(Refused::Origin), "the second of two: {origin}");
         }
     }
 
     #[test]
     fn s2_grpc_has_its_content_type() {
         for kind in ["application/grpc", "application/grpc+proto", "Application/GRPC; charset=utf-8"] {
-            assert_eq!(judged(CALL, &[("content-type", kind)]), Ok(()), "{kind}");
+            assert_eq!(validated(CALL, &[("content-type", kind)]), Ok(()), "{kind}");
         }
         for kind in ["text/plain", "application/x-www-form-urlencoded", "application/grpc-web", "application", ""] {
-            assert_eq!(judged(CALL, &[("content-type", kind)]), Err(Refused::NotGrpc), "{kind}");
+            assert_eq!(validated(CALL, &[("content-type", kind)]), Err(Refused::NotGrpc), "{kind}");
         }
-        assert_eq!(judged(CALL, &[]), Err(Refused::NotGrpc));
-        assert_eq!(judged("/health", &[]), Ok(()));
+        assert_eq!(validated(CALL, &[]), Err(Refused::NotGrpc));
+        assert_eq!(validated("/health", &[]), Ok(()));
     }
 
     proptest::proptest! {
@@ -189,7 +188,7 @@ mod tests {
             ];
             let headers: HeaderMap = page.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
             let is_grpc = kind.starts_with("application/grpc");
-            let passes = judge(&HostNames::default(), &Uri::from_static(CALL), &headers).is_ok();
+            let passes = validate(&HostNames::default(), &Uri::from_static(CALL), &headers).is_ok();
             proptest::prop_assert!(!passes || is_grpc && !headers.contains_key(header::ORIGIN));
         }
     }
@@ -197,7 +196,7 @@ mod tests {
     #[test]
     fn s2_our_own_clients_use_every_name() {
         let foreign = ("host", "tunnel.example");
-        assert_eq!(judged(SESSION_PATH, &[foreign]), Ok(()));
-        assert_eq!(judged(CALL, &[foreign, (NO_PAGE_HEADER, "1")]), Ok(()));
+        assert_eq!(validated(SESSION_PATH, &[foreign]), Ok(()));
+        assert_eq!(validated(CALL, &[foreign, (NO_PAGE_HEADER, "1")]), Ok(()));
     }
 }

@@ -8,7 +8,7 @@ use handfast_tls::Fingerprint;
 
 use super::builder::ServerBuilder;
 use handfast_server::auth::authenticator::Door;
-use handfast_server::net::builtin_ca::Authority;
+use handfast_server::net::builtin_ca::BuiltInCa;
 use handfast_server::net::certificates::{Certificates, Source};
 use handfast_server::net::handshakes::Handshakes;
 use handfast_server::net::host_names::HostNames;
@@ -17,7 +17,7 @@ use handfast_server::net::tls_error::TlsError;
 /// Names that every certificate from the built-in CA includes, for clients on the same host.
 const NEAR: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
-pub struct Front {
+pub struct PublicEndpoint {
     pub names: HostNames,
     /// The URL for clients on other hosts. Its fragment is the fingerprint of the built-in CA.
     pub url: String,
@@ -32,17 +32,22 @@ pub struct Protection {
     pin: Option<Fingerprint>,
 }
 
-impl Front {
+impl PublicEndpoint {
     /// A non-loopback address always requires TLS (S4). A loopback address accepts TLS in addition to plain HTTP if the
     /// server has a certificate or verifies client certificates.
-    pub fn open(data: &Path, address: SocketAddr, door: Door, settings: &ServerBuilder) -> Result<Front, TlsError> {
+    pub fn open(
+        data: &Path,
+        address: SocketAddr,
+        door: Door,
+        settings: &ServerBuilder,
+    ) -> Result<PublicEndpoint, TlsError> {
         let advertised = settings.advertised.as_ref();
         let mut names = HostNames::of_machine(settings.host_names.clone());
         names.add(advertised.map(|address| address.host()));
         let speaks_tls = door == Door::Network
             || settings.certificate.is_some()
             || settings.client_authority.is_some()
-            || Authority::exists(data);
+            || BuiltInCa::exists(data);
         let usual = match advertised {
             Some(address) => address.host().to_owned(),
             None if address.ip().is_unspecified() => names.of_this_machine().to_owned(),
@@ -63,7 +68,7 @@ impl Front {
             (Door::Own | Door::Loopback, _) if advertised.is_some() => format!("https://{host}:{port}"),
             (Door::Own | Door::Loopback, _) => format!("http://{address}"),
         };
-        Ok(Front { names, url, tls })
+        Ok(PublicEndpoint { names, url, tls })
     }
 }
 
@@ -77,7 +82,7 @@ fn protect(
     let (source, authority, pin) = match &settings.certificate {
         Some((certificate, key)) => (Source::Files { certificate: certificate.clone(), key: key.clone() }, None, None),
         None => {
-            let authority = Authority::open(data)?;
+            let authority = BuiltInCa::open(data)?;
             let (pem, pin) = (authority.pem(), authority.fingerprint()?);
             let own = Some(address.to_string()).filter(|_| !address.is_unspecified());
             let known = names.iter().map(str::to_owned).chain(own).chain(NEAR.map(str::to_owned));
@@ -87,7 +92,7 @@ fn protect(
                     all.push(name);
                 }
             }
-            (Source::Authority { authority: Box::new(authority), names: all }, Some(pem), Some(pin))
+            (Source::BuiltInCa { authority: Box::new(authority), names: all }, Some(pem), Some(pin))
         }
     };
     let certificates = Arc::new(Certificates::new(source)?);
@@ -102,7 +107,7 @@ mod tests {
     fn url(address: &str, settings: &ServerBuilder) -> String {
         let (data, address) = (tempfile::tempdir().unwrap(), address.parse::<SocketAddr>().unwrap());
         let door = if address.ip().is_loopback() { Door::Loopback } else { Door::Network };
-        Front::open(data.path(), address, door, settings).unwrap().url
+        PublicEndpoint::open(data.path(), address, door, settings).unwrap().url
     }
 
     #[test]

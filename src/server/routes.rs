@@ -14,11 +14,11 @@ use handfast_wire::v1::handfast_server::HandfastServer;
 use handfast_wire::v1::resource_manager_server::ResourceManagerServer;
 use tonic::service::Routes;
 
-use super::middleware::{Gate, guard};
+use super::middleware::{MiddlewareState, guard};
 use handfast_server::auth::authenticator::Entered;
 use handfast_server::limits::MESSAGE_BYTES_MAX;
 use handfast_server::metrics::endpoint;
-use handfast_server::metrics::stats::Accounts;
+use handfast_server::metrics::stats::ServerStats;
 use handfast_server::net::connections::Routers;
 use handfast_server::net::refusals::speaks_tls;
 use handfast_server::rpc::grpc_tools;
@@ -29,7 +29,13 @@ use handfast_server::runtime::role::Role;
 
 /// Builds the routers. `authority` is the certificate of the built-in CA, if the server uses it. `body_bytes_max`
 /// limits the size of a message body.
-pub fn pages(role: Role, service: Service, gate: Gate, authority: Option<Arc<str>>, body_bytes_max: usize) -> Routers {
+pub fn pages(
+    role: Role,
+    service: Service,
+    state: MiddlewareState,
+    authority: Option<Arc<str>>,
+    body_bytes_max: usize,
+) -> Routers {
     let sessions = service.sessions.clone();
     let accounts = Arc::clone(&service.sessions.resources.accounts);
     let manager_id = service.sessions.resources.identity.manager_id;
@@ -53,7 +59,7 @@ pub fn pages(role: Role, service: Service, gate: Gate, authority: Option<Arc<str
     let session = Router::new().route(SESSION_PATH, get(upgrade)).with_state(sessions);
     let pages = pages.merge(authority).merge(queues).merge(session).merge(console);
     let all = pages.merge(grpc.into_axum_router()).fallback(nothing_here);
-    let served = all.layer(from_fn_with_state(Arc::new(gate), guard));
+    let served = all.layer(from_fn_with_state(Arc::new(state), guard));
     Routers { served, plain: Router::new().fallback(speaks_tls) }
 }
 
@@ -78,7 +84,7 @@ async fn nothing_here(headers: HeaderMap) -> Response {
 }
 
 /// 200 while requests are served, 503 while the server starts or stops.
-async fn health(State((accounts, _)): State<(Arc<Accounts>, Role)>) -> Response {
+async fn health(State((accounts, _)): State<(Arc<ServerStats>, Role)>) -> Response {
     match accounts.core.is_leading().await {
         Ok(true) => (StatusCode::OK, "serving\n").into_response(),
         Ok(false) => (StatusCode::SERVICE_UNAVAILABLE, "starting\n").into_response(),
@@ -88,7 +94,7 @@ async fn health(State((accounts, _)): State<(Arc<Accounts>, Role)>) -> Response 
 
 /// The Prometheus text format, version 0.0.4.
 async fn scrape(
-    State((accounts, role)): State<(Arc<Accounts>, Role)>,
+    State((accounts, role)): State<(Arc<ServerStats>, Role)>,
     Extension(entered): Extension<Entered>,
 ) -> Response {
     match endpoint::render(&accounts, role, entered.user).await {

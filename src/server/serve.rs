@@ -28,26 +28,26 @@ use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
 use super::builder::{FirstUser, ServerBuilder};
-use super::middleware::Gate;
-use super::public_endpoint::Front;
+use super::middleware::MiddlewareState;
+use super::public_endpoint::PublicEndpoint;
 use super::routes::pages;
-use handfast_server::auth::authenticator::Entrance;
+use handfast_server::auth::authenticator::Authenticator;
 use handfast_server::auth::keys;
 use handfast_server::limits::{
-    BARRIERS_MAX, CALLS_UNDER_WAY_MAX, CORE_ENDED_WITHIN, EPOCH_LOOK, PROPOSALS_MAX, REQUESTED_KIB_MAX,
-    RESOURCES_HEARD_WITHIN, SHARED_CORE_PROCESSORS_MAX, STOP_GRACE,
+    BARRIERS_MAX, CALLS_IN_FLIGHT_MAX, CORE_ENDED_WITHIN, EPOCH_LOOK, PROPOSALS_MAX, REQUESTED_KIB_MAX,
+    RESOURCE_STARTUP_TIMEOUT, SHARED_CORE_PROCESSORS_MAX, STOP_GRACE,
 };
 use handfast_server::metrics::histogram::Times;
-use handfast_server::metrics::stats::Accounts;
+use handfast_server::metrics::stats::ServerStats;
 use handfast_server::net::connections::{Listeners, Routers};
 use handfast_server::net::handshakes::Handshakes;
 use handfast_server::net::tls_error::TlsError;
 use handfast_server::rpc::session::{OwnProcess, SessionIdentity, Sessions};
-use handfast_server::rpc::unary::{Resources, Service};
+use handfast_server::rpc::unary::{AdminService, Service};
 use handfast_server::runtime::core_thread::{self, Core, Effects, Input};
 use handfast_server::runtime::health_checks::watch_availability;
-use handfast_server::runtime::proposer::{Applied, Machine, follow_leadership, pass_barriers, propose};
-use handfast_server::runtime::remote_links::{Errand, carry_errands};
+use handfast_server::runtime::proposer::{Applied, CoreStateMachine, follow_leadership, pass_barriers, propose};
+use handfast_server::runtime::remote_links::{LinkCommand, run_links};
 use handfast_server::runtime::resource_calls::{Call, carry_calls};
 use handfast_server::runtime::role::Role;
 use handfast_server::storage::data_directory::{DataDirectory, DirectoryError};
@@ -119,7 +119,7 @@ pub struct Server {
     tasks: JoinSet<ServeError>,
     sessions: Arc<Sessions>,
     url: String,
-    entrance: Entrance,
+    entrance: Authenticator,
     /// The key that the server generated for its first user.
     first_key: Option<String>,
     stopping: watch::Sender<bool>,
@@ -145,10 +145,11 @@ impl Server {
         if let Some(path) = &settings.socket {
             listeners.bind_file(path).map_err(|cause| ServeError::Socket { path: path.clone(), cause })?;
         }
-        let Front { names, url, tls } = Front::open(directory.path(), listeners.address, listeners.door, &settings)?;
+        let PublicEndpoint { names, url, tls } =
+            PublicEndpoint::open(directory.path(), listeners.address, listeners.door, &settings)?;
         let (times, (effects, wanted)) = (Arc::new(Times::default()), effects());
         let Started { core, thread, core_ended, replica, flusher, applied } =
-            start_machine(&directory, sizes(&options, settings.max_stored), &times, effects).await?;
+            start_core(&directory, sizes(&options, settings.max_stored), &times, effects).await?;
 
         let drivers = Arc::new(Drivers::new(Secrets::from_environment()));
         let (stopping, stop) = watch::channel(false);
@@ -160,8 +161,8 @@ impl Server {
         let data = std::path::absolute(directory.path()).unwrap_or_else(|_| directory.path().to_owned());
         let (address, manager_id) = (listeners.address, directory.manager_id());
         let identity = SessionIdentity { manager_id, data_directory: data.clone(), address, url: url.clone() };
-        let entrance = Entrance::new(core.users());
-        let accounts = Accounts {
+        let entrance = Authenticator::new(core.users());
+        let accounts = ServerStats {
             core: core.clone(),
             replica: replica.clone(),
             store: flusher.clone(),
@@ -174,12 +175,12 @@ impl Server {
             certificates: tls.as_ref().map(|tls| Arc::clone(&tls.certificates)),
             requested: Arc::new(Semaphore::new(REQUESTED_KIB_MAX)),
         };
-        let resources = Arc::new(Resources::new(Arc::new(accounts), drivers, identity, options.role));
+        let resources = Arc::new(AdminService::new(Arc::new(accounts), drivers, identity, options.role));
         let sessions = Sessions::new(core.clone(), resources, stop.clone(), replica.leadership());
         let service = Service { sessions: sessions.clone() };
         let authority = tls.as_ref().and_then(|tls| tls.authority.clone());
-        let gate = Gate { names, entrance: entrance.clone() };
-        let pages = pages(options.role, service, gate, authority, options.max_body);
+        let state = MiddlewareState { names, entrance: entrance.clone() };
+        let pages = pages(options.role, service, state, authority, options.max_body);
         let listening = listen(listeners, pages, tls.map(|tls| tls.handshakes), stop);
         let sessions = Arc::new(sessions);
         let mut server = Server {
@@ -286,7 +287,7 @@ impl Server {
                 tokio::time::sleep(EPOCH_LOOK).await;
             }
         };
-        if tokio::time::timeout(RESOURCES_HEARD_WITHIN, heard).await.is_err() {
+        if tokio::time::timeout(RESOURCE_STARTUP_TIMEOUT, heard).await.is_err() {
             tracing::warn!("a registered resource has not answered yet; see: handfast resource list");
         }
     }
@@ -345,7 +346,7 @@ struct Started {
 }
 
 /// Recovers the log and the store, and starts the core thread and the replica.
-async fn start_machine(
+async fn start_core(
     directory: &DataDirectory,
     sizes: Sizes,
     times: &Arc<Times>,
@@ -360,7 +361,7 @@ async fn start_machine(
     let (ended, mut core_ended) = oneshot::channel();
     let (core, thread) = core_thread::start(node, effects, Arc::clone(times), ended).map_err(ServeError::Thread)?;
     let applied = Applied::default();
-    let machine = Machine::new(core.clone(), applied.clone());
+    let machine = CoreStateMachine::new(core.clone(), applied.clone());
     let replica = core.spawn(Replica::start(ReplicaConfig::default(), log, machine));
     let replica = match replica.await {
         Ok(Ok(replica)) => replica,
@@ -396,7 +397,7 @@ fn sizes(options: &ServeOptions, quota: Option<u64>) -> Sizes {
 
 fn open_log(directory: &DataDirectory, times: Arc<Times>) -> Result<LogWriter, ServeError> {
     let salt = getrandom::u64().map_err(ServeError::Random)?;
-    let disk = RealDisk::open(&directory.log())?.observed_by(move |took| times.forced_writes.record(took));
+    let disk = RealDisk::open(&directory.log())?.observed_by(move |took| times.fsyncs.record(took));
     Ok(LogWriter::start(Log::open(disk, LogOptions { salt, ..LogOptions::default() })?))
 }
 
@@ -405,16 +406,16 @@ struct Wanted {
     proposals: mpsc::Receiver<Bytes>,
     calls: mpsc::Receiver<Call>,
     barriers: mpsc::Receiver<u64>,
-    errands: mpsc::UnboundedReceiver<Errand>,
+    link_commands: mpsc::UnboundedReceiver<LinkCommand>,
 }
 
 fn effects() -> (Effects, Wanted) {
     let (proposals, proposed) = mpsc::channel(PROPOSALS_MAX);
-    let (calls, called) = mpsc::channel(CALLS_UNDER_WAY_MAX);
+    let (calls, called) = mpsc::channel(CALLS_IN_FLIGHT_MAX);
     let (barriers, asked) = mpsc::channel(BARRIERS_MAX);
-    let (errands, wanted) = mpsc::unbounded_channel();
-    let effects = Effects { proposals, calls, barriers, errands };
-    (effects, Wanted { proposals: proposed, calls: called, barriers: asked, errands: wanted })
+    let (link_commands, wanted) = mpsc::unbounded_channel();
+    let effects = Effects { proposals, calls, barriers, link_commands };
+    (effects, Wanted { proposals: proposed, calls: called, barriers: asked, link_commands: wanted })
 }
 
 /// Starts the tasks that carry out the core thread's actions, flush the store, and check resources and remotes.
@@ -426,7 +427,7 @@ fn spawn_effects(
     (flusher, applied, flush_wanted): (&Flusher, Applied, &Arc<Notify>),
     wanted: Wanted,
 ) {
-    let Wanted { proposals, calls, barriers, errands } = wanted;
+    let Wanted { proposals, calls, barriers, link_commands } = wanted;
     let (due, flushed) = (Arc::clone(flush_wanted), Arc::new(Notify::new()));
     let (proposing, asked, done) = (replica.clone(), Arc::clone(&due), Arc::clone(&flushed));
     let proposer = core.spawn(async move { propose(proposing, proposals, &asked, &done).await });
@@ -448,7 +449,7 @@ fn spawn_effects(
     });
     let (delivering, secrets) = (core.clone(), Arc::new(Secrets::from_environment()));
     tasks.spawn(async move {
-        carry_errands(delivering, secrets, name, errands).await;
+        run_links(delivering, secrets, name, link_commands).await;
         ServeError::Ended("the courier")
     });
     let (waiting, reading) = (core.clone(), replica.clone());

@@ -65,7 +65,7 @@ struct KeyForm {
 }
 
 #[derive(Serialize, Deserialize)]
-struct LineForm {
+struct GrantForm {
     rights: u32,
     owns: bool,
 }
@@ -180,12 +180,12 @@ pub(crate) fn decode_key(bytes: &[u8]) -> Result<Key, Unreadable> {
     Ok(Key { user: UserId(user), label, ends: ends.map(Timestamp) })
 }
 
-pub(crate) fn encode_line(line: Line) -> Bytes {
-    write(&LineForm { rights: line.rights.0, owns: line.owns })
+pub(crate) fn encode_grant(line: Line) -> Bytes {
+    write(&GrantForm { rights: line.rights.0, owns: line.owns })
 }
 
-pub(crate) fn decode_line(bytes: &[u8]) -> Result<Line, Unreadable> {
-    let LineForm { rights, owns } = read(bytes)?;
+pub(crate) fn decode_grant(bytes: &[u8]) -> Result<Line, Unreadable> {
+    let GrantForm { rights, owns } = read(bytes)?;
     Ok(Line { rights: Rights(rights), owns })
 }
 

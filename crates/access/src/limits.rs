@@ -13,7 +13,7 @@ pub const KEYS_MAX: usize = 100_000;
 pub const GROUPS_OF_MEMBER_MAX: usize = 100;
 
 /// The number of grants: pairs of a queue and a user or group with permissions on it.
-pub const LINES_MAX: usize = 100_000;
+pub const GRANTS_MAX: usize = 100_000;
 
 /// The number of coordinators that are bound to a user.
 pub const COORDINATORS_MAX: usize = 1_000;

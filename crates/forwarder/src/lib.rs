@@ -1,6 +1,6 @@
 //! Store-and-forward scheduling: decides when to connect to each remote, and which messages to send next.
 //!
-//! The [`Courier`] lives for one leadership. It has no access to messages, the store, sockets or a clock. The leader in
+//! The [`Forwarder`] lives for one leadership. It has no access to messages, the store, sockets or a clock. The leader in
 //! `handfast-state-machine` calls it and reads the messages, and `handfast-server` owns the connections.
 //!
 //! ```text
@@ -11,15 +11,15 @@
 
 #![cfg_attr(not(test), deny(clippy::disallowed_types, clippy::disallowed_methods, clippy::disallowed_macros))]
 
-mod courier;
-mod lane;
+mod forwarder;
 mod limits;
-mod line;
+mod link;
+mod outgoing_stream;
 
 #[cfg(test)]
-mod courier_test;
+mod forwarder_test;
 
-pub use courier::{Courier, Hand};
-pub use lane::{Handed, StreamId};
+pub use forwarder::{Forwarder, NextDelivery};
 pub use limits::UNANSWERED_MAX;
-pub use line::{Answered, Heard, LineView, Phase};
+pub use link::{DeliveryOutcome, DeliveryResponse, LinkView, Phase};
+pub use outgoing_stream::{SentDelivery, StreamId};

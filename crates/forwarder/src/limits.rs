@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 /// The window of unconfirmed messages and bytes per remote. It allows 80 MB/s at a round-trip time of 100 ms.
-pub const MESSAGES_UNDER_WAY_MAX: usize = 10_000;
-pub const BYTES_UNDER_WAY_MAX: u64 = 8 << 20;
+pub const MESSAGES_IN_FLIGHT_MAX: usize = 10_000;
+pub const BYTES_IN_FLIGHT_MAX: u64 = 8 << 20;
 
 /// The size limits of one delivery, which becomes one command in the destination's log.
 pub const DELIVERY_MESSAGES: usize = 500;

@@ -10,7 +10,7 @@ use handfast_state_machine::limits::ENTRIES_IN_FLIGHT_MAX;
 pub const EPOCH_LOOK: Duration = Duration::from_millis(1);
 
 /// How long startup waits for the registered resources. A slower resource must not delay clients that do not need it.
-pub const RESOURCES_HEARD_WITHIN: Duration = Duration::from_secs(1);
+pub const RESOURCE_STARTUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long the server waits for the core thread's error. When that thread fails, dependent tasks may be seen to end
 /// first.
@@ -37,8 +37,8 @@ pub const BODY_PARTS_OPEN_MAX: usize = 128;
 pub const LISTS_OPEN_MAX: usize = 8;
 
 /// The maximum number of responses in one wire message, and the target size of that message in bytes.
-pub const ANSWERS_PER_MESSAGE: usize = 256;
-pub const ANSWERS_BYTES_AIM: usize = 1 << 20;
+pub const RESPONSES_PER_MESSAGE: usize = 256;
+pub const RESPONSE_BYTES_TARGET: usize = 1 << 20;
 
 /// The total size, in KiB, of the messages in all open requests: what a fast disk writes in a quarter of a second.
 /// Until a message is durable, memory holds up to four copies: as received, in its entry, in the log record and in the
@@ -80,7 +80,7 @@ pub const PROPOSALS_MAX: usize = 512;
 
 /// The number of concurrent calls to resources: the coordinator's limit for the maximum number of resources. After a
 /// change of leadership, calls of the old leader may still be open, and new calls then wait.
-pub const CALLS_UNDER_WAY_MAX: usize = RESOURCES_MAX * (CALLS_MAX + 2);
+pub const CALLS_IN_FLIGHT_MAX: usize = RESOURCES_MAX * (CALLS_MAX + 2);
 
 /// The number of pending read barriers: one per resource, plus as many left over from an earlier leadership.
 pub const BARRIERS_MAX: usize = 2 * RESOURCES_MAX;
@@ -102,18 +102,18 @@ pub const HTTP2_FRAME_BYTES: u32 = 64 << 10;
 
 /// The number of unauthenticated connections from other hosts that are served concurrently, in total and per address
 /// (S17). A connection pool may complete all its handshakes before it sends the first request.
-pub const STRANGERS_MAX: usize = 2048;
-pub const STRANGERS_OF_ADDRESS_MAX: usize = 512;
+pub const UNAUTHENTICATED_SLOTS: usize = 2048;
+pub const UNAUTHENTICATED_SLOTS_PER_ADDRESS: usize = 512;
 
 /// The number of unauthenticated connections per address, including those that wait for a slot and cost only a
 /// descriptor.
 pub const UNAUTHENTICATED_OF_ADDRESS_MAX: u64 = 4096;
 
 /// How long an unauthenticated connection waits for a slot.
-pub const TURN_AWAITED_FOR: Duration = Duration::from_secs(30);
+pub const SLOT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The timeout for each step of an unauthenticated connection: first byte, TLS handshake and first request.
-pub const ENTERED_WITHIN: Duration = Duration::from_secs(5);
+pub const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The number of such timeouts that a step may take while other connections from the same address make progress. A busy
 /// client that opens a large pool needs longer for each connection.
@@ -181,7 +181,7 @@ pub const LOOKS_PER_FLUSH: u32 = 25;
 
 /// The free space that such a flush needs to write the memtables. Without it, the store would fail and stop the server
 /// (D12).
-pub const FLUSH_ROOM_BYTES: u64 = 64 << 20;
+pub const FLUSH_SPACE_BYTES: u64 = 64 << 20;
 
 /// How long a clean shutdown waits for open requests before it closes their connections.
 pub const STOP_GRACE: Duration = Duration::from_secs(5);

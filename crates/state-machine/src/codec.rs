@@ -8,10 +8,10 @@ use handfast_protocol::{CoordinatorId, Incarnation, MessageId, Timestamp};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::attachment::{Approach, Visit};
 use crate::command::{Batch, Command};
 use crate::identity::Identity;
-use crate::limits::{ENTRY_ROOM_MAX, RECORD_BYTES_MAX};
-use crate::visit::{Approach, Visit};
+use crate::limits::{ENTRY_CAPACITY_MAX, RECORD_BYTES_MAX};
 
 const VERSION: u8 = 1;
 
@@ -70,7 +70,7 @@ enum ApproachV1 {
 }
 
 #[derive(Serialize, Deserialize)]
-struct VisitV1 {
+struct AttachmentV1 {
     incarnation: u64,
     epoch: u64,
 }
@@ -118,7 +118,7 @@ impl BatchWriter {
     pub fn finish(&mut self, epoch: u64, now: Timestamp, number: u64) -> Bytes {
         // The next entry is unlikely to exceed the largest recent one. Reserving that capacity avoids reallocation.
         let longest = self.bytes.len().max(self.bytes.capacity() / 8 * 7);
-        let next = BatchWriter::with_capacity(longest.min(ENTRY_ROOM_MAX));
+        let next = BatchWriter::with_capacity(longest.min(ENTRY_CAPACITY_MAX));
         let BatchWriter { mut bytes, commands } = std::mem::replace(self, next);
         let head = &mut bytes[..HEAD_BYTES];
         head[0] = VERSION;
@@ -319,32 +319,32 @@ pub(crate) fn decode_identity(bytes: &Bytes) -> Result<Identity, BatchUnreadable
 }
 
 #[derive(Serialize, Deserialize)]
-struct ConcernedV1 {
+struct ReceivedMessagesV1 {
     /// The queue manager id, ordinal and queue name of each message.
     named: Vec<([u8; 16], u64, String)>,
     more: u64,
 }
 
-pub(crate) fn encode_concerned(named: Vec<(MessageId, String)>, more: u64) -> Bytes {
+pub(crate) fn encode_received_messages(named: Vec<(MessageId, String)>, more: u64) -> Bytes {
     let named = named.into_iter().map(|(id, queue)| (id.manager.into_bytes(), id.ordinal, queue)).collect();
     let mut bytes = vec![VERSION];
-    put(&mut bytes, &ConcernedV1 { named, more });
+    put(&mut bytes, &ReceivedMessagesV1 { named, more });
     bytes.into()
 }
 
-pub(crate) fn decode_concerned(bytes: &Bytes) -> Result<(Vec<(MessageId, String)>, u64), BatchUnreadable> {
-    let (ConcernedV1 { named, more }, _) = take(&versioned(bytes)?)?;
+pub(crate) fn decode_received_messages(bytes: &Bytes) -> Result<(Vec<(MessageId, String)>, u64), BatchUnreadable> {
+    let (ReceivedMessagesV1 { named, more }, _) = take(&versioned(bytes)?)?;
     let message = |(manager, ordinal, queue)| (MessageId { manager: Uuid::from_bytes(manager), ordinal }, queue);
     Ok((named.into_iter().map(message).collect(), more))
 }
 
-pub(crate) fn encode_visit(visit: &Visit) -> Bytes {
+pub(crate) fn encode_attachment(attachment: &Visit) -> Bytes {
     let mut bytes = vec![VERSION];
-    put(&mut bytes, &VisitV1 { incarnation: visit.incarnation.0, epoch: visit.epoch });
+    put(&mut bytes, &AttachmentV1 { incarnation: attachment.incarnation.0, epoch: attachment.epoch });
     bytes.into()
 }
 
-pub(crate) fn decode_visit(bytes: &Bytes) -> Result<Visit, BatchUnreadable> {
-    let (record, _) = take::<VisitV1>(&versioned(bytes)?)?;
+pub(crate) fn decode_attachment(bytes: &Bytes) -> Result<Visit, BatchUnreadable> {
+    let (record, _) = take::<AttachmentV1>(&versioned(bytes)?)?;
     Ok(Visit { incarnation: Incarnation(record.incarnation), epoch: record.epoch })
 }

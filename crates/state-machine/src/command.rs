@@ -6,7 +6,7 @@ use handfast_protocol::{Incarnation, Timestamp};
 use handfast_queue as queue;
 use uuid::Uuid;
 
-use crate::visit::{Approach, Attached};
+use crate::attachment::{Approach, Attached};
 
 /// One log entry: commands that were validated in one epoch and are applied together with one timestamp.
 #[derive(Debug, Clone, PartialEq, Eq)]

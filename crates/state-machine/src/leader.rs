@@ -7,31 +7,31 @@ use std::mem;
 use std::time::Duration;
 
 use handfast_coordinator as coordinator;
-use handfast_forwarder::Courier;
+use handfast_forwarder::Forwarder;
 use handfast_protocol::{Caller, ConnectionId, Gauge, GlobalId, Outcome, RemoteName, RequestId, Timestamp, UserId};
 use handfast_queue as queue;
 use handfast_queue::manager::{self, Manager, Resolved, Space};
 use handfast_store::StoreError;
 use uuid::Uuid;
 
+use crate::attachment::{Approach, Attached};
 use crate::command::{Applied, Command};
 use crate::event::{Action, Recovery};
 use crate::foreign::Via;
 use crate::limits::ID_START_MAX;
 use crate::local;
+use crate::readable_bodies::ReadableBodies;
 use crate::remotes::RemoteOrder;
 use crate::request::{Answer, Refusal, Request};
-use crate::scene::Scene;
-use crate::shown::Shown;
 use crate::sizes::Sizes;
-use crate::visit::{Approach, Attached};
-use continuation::{Continuation, Followed};
+use crate::step_context::StepContext;
+use continuation::{Continuation, RemoteContinuation};
 use entries::Entries;
 
+mod authorization;
 mod combined;
 mod continuation;
 mod entries;
-mod judging;
 mod local_branches;
 mod remote_views;
 mod remotes;
@@ -50,14 +50,14 @@ pub(crate) struct Leader {
     /// The user of the coordinator request that is being handled. A new transaction belongs to this user (S8).
     user: UserId,
     /// The client of the current request does not wait for the response, so its commands may linger for batching.
-    is_patient: bool,
+    lingers: bool,
     /// Transactions that wait for their first message, each with the timeout that starts then. No client knows their
     /// ids yet.
     beginning: BTreeMap<RequestId, (GlobalId, Duration)>,
-    shown: Shown,
+    shown: ReadableBodies,
     /// A reusable buffer for the queue leader's actions. It is empty between steps.
     spare: Vec<manager::Action>,
-    courier: Courier,
+    forwarder: Forwarder,
     /// By link: the id of the queue manager at the other end, until the link has attached.
     meeting: BTreeMap<u64, Uuid>,
     /// By source queue manager: the only connection from which deliveries are accepted (P40).
@@ -67,13 +67,13 @@ pub(crate) struct Leader {
 impl Leader {
     /// The leader of the epoch that has just begun.
     pub fn new(
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         leadership: Uuid,
         sizes: Sizes,
         recovery: Recovery,
         out: &mut Vec<Action>,
     ) -> Result<Leader, StoreError> {
-        let identity = scene.state.identity.expect("an epoch has begun, so the identity is known");
+        let identity = context.state.identity.expect("an epoch has begun, so the identity is known");
         let before_first = leadership.as_u128() as u64 & ID_START_MAX;
         let mut leader = Leader {
             epoch: identity.epoch,
@@ -84,20 +84,20 @@ impl Leader {
             entries: Entries::new(),
             blame: None,
             user: UserId::ADMINISTRATOR,
-            is_patient: false,
+            lingers: false,
             beginning: BTreeMap::new(),
-            shown: Shown::default(),
+            shown: ReadableBodies::default(),
             spare: Vec::new(),
-            courier: Courier::new(identity.epoch, identity.manager_id.as_u128() as u64 ^ identity.incarnation.0),
+            forwarder: Forwarder::new(identity.epoch, identity.manager_id.as_u128() as u64 ^ identity.incarnation.0),
             meeting: BTreeMap::new(),
             sources: BTreeMap::new(),
         };
-        for (name, remote) in scene.state.queue.remotes() {
-            leader.courier.keep(scene.now, name, remote.paused);
+        for (name, remote) in context.state.queue.remotes() {
+            leader.forwarder.keep(context.now, name, remote.paused);
         }
         let mut actions = Vec::new();
-        leader.coordinator.start(&scene.state.coordinator, scene.now, &mut actions);
-        leader.carry_coordinator(scene, actions, out)?;
+        leader.coordinator.start(&context.state.coordinator, context.now, &mut actions);
+        leader.carry_coordinator(context, actions, out)?;
         Ok(leader)
     }
 
@@ -131,143 +131,145 @@ impl Leader {
     /// Executes a request that has been authorized.
     fn carry_out(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         caller: Caller,
         ask: Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         match ask {
-            Request::Queue(ask) => self.ask_queues(scene, caller, ask, Via::Session, out),
-            Request::Participant(ask) => self.ask_queues(scene, caller, ask, Via::ResourceManager, out),
-            Request::Coordinator(ask) => self.ask_coordinator(scene, caller, ask, out),
-            Request::Access(ask) => self.ask_access(scene, caller, ask, out),
+            Request::Queue(ask) => self.handle_queue(context, caller, ask, Via::Session, out),
+            Request::Participant(ask) => self.handle_queue(context, caller, ask, Via::ResourceManager, out),
+            Request::Coordinator(ask) => self.handle_coordinator(context, caller, ask, out),
+            Request::Access(ask) => self.handle_access(context, caller, ask, out),
             Request::BeginReceive { timeout, queue, wait } => {
-                self.begin_receive(scene, caller, timeout, queue, wait, out)
+                self.begin_receive(context, caller, timeout, queue, wait, out)
             }
-            Request::SendCommit { id, votes, messages } => self.send_commit(scene, caller, (id, votes), messages, out),
+            Request::SendCommit { id, votes, messages } => {
+                self.send_commit(context, caller, (id, votes), messages, out)
+            }
             Request::ReportAhead { id } => {
-                self.is_patient = true;
+                self.lingers = true;
                 let ask = coordinator::Request::Report { id, report: coordinator::Report::Committed };
-                let result = self.ask_coordinator(scene, caller, ask, out);
-                self.is_patient = false;
+                let result = self.handle_coordinator(context, caller, ask, out);
+                self.lingers = false;
                 result
             }
             Request::Rollback { id, blame } => {
-                self.blame = self.unless_outage(scene.now, id, blame);
+                self.blame = self.unless_outage(context.now, id, blame);
                 let ask = coordinator::Request::Rollback { id };
-                let result = self.ask_coordinator(scene, caller, ask, out);
+                let result = self.handle_coordinator(context, caller, ask, out);
                 self.blame = None;
                 result
             }
             Request::Attach { visitor, approach } => {
-                self.attach(scene, caller.request, visitor, approach, out);
+                self.attach(context, caller.request, visitor, approach, out);
                 Ok(())
             }
             Request::Recover { coordinator, after, limit } => {
-                let answer = Ok(Answer::Recovered(scene.state.recover(coordinator, after, limit)));
+                let answer = Ok(Answer::Recovered(context.state.recover(coordinator, after, limit)));
                 out.push(Action::Answer { request: caller.request, answer });
                 Ok(())
             }
             Request::ListForeign { after, limit } => {
-                let found = scene.state.foreign_branches(scene.now, after.as_ref(), limit);
+                let found = context.state.foreign_branches(context.now, after.as_ref(), limit);
                 out.push(Action::Answer { request: caller.request, answer: Ok(Answer::Foreign(found)) });
                 Ok(())
             }
-            Request::Remote(ask) => self.ask_remotes(scene, caller, ask, out),
+            Request::Remote(ask) => self.handle_remote(context, caller, ask, out),
         }
     }
 
     /// Makes an attachment durable before responding (P3). If it is already recorded, responds at once.
     fn attach(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         request: RequestId,
         visitor: coordinator::Identity,
         approach: Approach,
         out: &mut Vec<Action>,
     ) {
-        let visitors = &scene.state.visitors;
-        let answer = match visitors.judge(visitor, approach) {
-            _ if Some(visitor.coordinator.0) == scene.state.manager_id() => Err(Refusal::OwnCoordinator),
-            Attached::Recorded if !visitors.knows(visitor) => {
+        let attachments = &context.state.attachments;
+        let answer = match attachments.check(visitor, approach) {
+            _ if Some(visitor.coordinator.0) == context.state.manager_id() => Err(Refusal::OwnCoordinator),
+            Attached::Recorded if !attachments.knows(visitor) => {
                 let continuation = Continuation::Attach { request };
-                return self.propose(scene, Command::Attach { visitor, approach }, continuation, out);
+                return self.propose(context, Command::Attach { visitor, approach }, continuation, out);
             }
-            judged => Ok(Answer::Attached(judged)),
+            checked => Ok(Answer::Attached(checked)),
         };
         out.push(Action::Answer { request, answer });
     }
 
     /// Passes a request to the queues, unless it is an XA request for a branch that the caller may not complete (P100).
-    fn ask_queues(
+    fn handle_queue(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         caller: Caller,
         ask: manager::Request,
         via: Via,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        if let Some(xid) = scene.state.reserved_xid(&ask, via) {
+        if let Some(xid) = context.state.reserved_xid(&ask, via) {
             out.push(Action::Answer {
                 request: caller.request,
                 answer: Err(Refusal::ReservedXid { xid: xid.clone() }),
             });
             return Ok(());
         }
-        self.ask_manager(scene, caller, ask, out)
+        self.submit_to_queues(context, caller, ask, out)
     }
 
-    fn ask_manager(
+    fn submit_to_queues(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         caller: Caller,
         ask: manager::Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        self.step_manager(scene, manager::Event::Request { caller, ask }, out)
+        self.step_manager(context, manager::Event::Request { caller, ask }, out)
     }
 
-    fn ask_coordinator(
+    fn handle_coordinator(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         caller: Caller,
         ask: coordinator::Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         self.user = caller.user;
-        self.step_coordinator(scene, coordinator::Event::Request { caller, ask }, out)
+        self.step_coordinator(context, coordinator::Event::Request { caller, ask }, out)
     }
 
     /// Rolls back the transactions of a lost connection. Their received messages count as abandoned (P22).
     pub fn disconnected(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         connection: ConnectionId,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         self.blame = Some(queue::Blame::Vanished);
         let event = coordinator::Event::Disconnected { connection };
-        let result = self.step_coordinator(scene, event, out);
+        let result = self.step_coordinator(context, event, out);
         self.blame = None;
         result?;
         self.shown.disconnected(connection);
         self.sources.retain(|_, heard| *heard != connection);
-        self.step_manager(scene, manager::Event::Disconnected { connection }, out)
+        self.step_manager(context, manager::Event::Disconnected { connection }, out)
     }
 
     pub fn keep_alive(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         connection: ConnectionId,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        self.step_manager(scene, manager::Event::KeepAlive { connection }, out)
+        self.step_manager(context, manager::Event::KeepAlive { connection }, out)
     }
 
-    pub fn tick(&mut self, scene: Scene<'_>, out: &mut Vec<Action>) -> Result<(), StoreError> {
-        self.step_manager(scene, manager::Event::Tick, out)?;
-        self.step_coordinator(scene, coordinator::Event::Tick, out)?;
-        self.drive(scene, out)
+    pub fn tick(&mut self, context: StepContext<'_>, out: &mut Vec<Action>) -> Result<(), StoreError> {
+        self.step_manager(context, manager::Event::Tick, out)?;
+        self.step_coordinator(context, coordinator::Event::Tick, out)?;
+        self.drive(context, out)
     }
 
     pub fn manager(&self) -> &Manager {
@@ -276,8 +278,8 @@ impl Leader {
 
     /// When the next tick is due.
     pub fn next_tick(&self) -> Option<Timestamp> {
-        let due = self.entries.due().filter(|_| self.has_room());
-        let ticks = [self.manager.next_tick(), self.coordinator.next_tick(), self.courier.next_tick(), due];
+        let due = self.entries.due().filter(|_| self.has_capacity());
+        let ticks = [self.manager.next_tick(), self.coordinator.next_tick(), self.forwarder.next_tick(), due];
         ticks.into_iter().flatten().min()
     }
 
@@ -291,11 +293,11 @@ impl Leader {
         self.manager.falls_behind();
     }
 
-    pub fn caught_up(&mut self, scene: Scene<'_>, out: &mut Vec<Action>) -> Result<(), StoreError> {
+    pub fn caught_up(&mut self, context: StepContext<'_>, out: &mut Vec<Action>) -> Result<(), StoreError> {
         let mut actions = Vec::new();
-        self.manager.caught_up(&scene.state.queue, scene.store, scene.now, &mut actions)?;
-        self.carry_manager(scene, actions, out)?;
-        self.drive(scene, out)
+        self.manager.caught_up(&context.state.queue, context.store, context.now, &mut actions)?;
+        self.carry_manager(context, actions, out)?;
+        self.drive(context, out)
     }
 
     /// Returns the commands of an entry that this leader proposed.
@@ -306,7 +308,7 @@ impl Leader {
     /// Delivers the results of an entry that this leader proposed.
     pub fn applied(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         number: u64,
         results: Vec<Applied>,
         out: &mut Vec<Action>,
@@ -314,31 +316,31 @@ impl Leader {
         let continuations = self.entries.applied(number);
         assert_eq!(results.len(), continuations.len(), "every command of an entry has one result");
         for (continuation, result) in continuations.into_iter().zip(results) {
-            self.resume(scene, continuation, result, out)?;
+            self.resume(context, continuation, result, out)?;
         }
         Ok(())
     }
 
     fn resume(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         continuation: Continuation,
         applied: Applied,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         match (continuation, applied) {
             (Continuation::Queue(proposal), Applied::Queue(result)) => {
-                self.step_manager(scene, manager::Event::Applied { proposal, result }, out)
+                self.step_manager(context, manager::Event::Applied { proposal, result }, out)
             }
             (Continuation::Coordinator { proposal, blame }, Applied::Coordinator { result, freed }) => {
                 let has_failed = matches!(result, Ok(coordinator::Done::Decided(Outcome::RolledBack)));
-                self.wake(scene, &freed, blame.filter(|_| has_failed), out)?;
-                self.step_coordinator(scene, coordinator::Event::Applied { proposal, result }, out)
+                self.wake(context, &freed, blame.filter(|_| has_failed), out)?;
+                self.step_coordinator(context, coordinator::Event::Applied { proposal, result }, out)
             }
             (Continuation::Idle { proposal, xid }, Applied::Coordinator { result, .. }) => {
                 let how = if result.is_ok() { Resolved::Committed(Vec::new()) } else { Resolved::RolledBack };
-                self.resolve_local(scene, &xid, how, out)?;
-                self.step_coordinator(scene, coordinator::Event::Applied { proposal, result }, out)
+                self.resolve_local(context, &xid, how, out)?;
+                self.step_coordinator(context, coordinator::Event::Applied { proposal, result }, out)
             }
             (Continuation::Together { proposal, xid, hold }, Applied::Together { queue, coordinator: result }) => {
                 let how = match queue {
@@ -349,18 +351,18 @@ impl Leader {
                     Ok(other) => unreachable!("a branch ends committed or prepared, not {other:?}"),
                     Err(_) => Resolved::RolledBack,
                 };
-                self.resolve_local(scene, &xid, how, out)?;
-                self.step_coordinator(scene, coordinator::Event::Applied { proposal, result }, out)
+                self.resolve_local(context, &xid, how, out)?;
+                self.step_coordinator(context, coordinator::Event::Applied { proposal, result }, out)
             }
             (Continuation::Attach { request }, Applied::Attach(attached)) => {
                 out.push(Action::Answer { request, answer: Ok(Answer::Attached(attached)) });
                 Ok(())
             }
             (Continuation::Access { request }, Applied::Access(result)) => {
-                self.access_applied(scene, request, result, out)
+                self.access_applied(context, request, result, out)
             }
             (Continuation::Remote(followed), Applied::Queue(result)) => {
-                self.remote_applied(scene, followed, result, out);
+                self.remote_applied(context, followed, result, out);
                 Ok(())
             }
             (continuation, applied) => unreachable!("{continuation:?} waits for another result than {applied:?}"),
@@ -369,18 +371,18 @@ impl Leader {
 
     fn step_manager(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         event: manager::Event,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let mut actions = mem::take(&mut self.spare);
-        self.manager.step(&scene.state.queue, scene.store, scene.now, event, &mut actions)?;
-        self.carry_manager(scene, actions, out)
+        self.manager.step(&context.state.queue, context.store, context.now, event, &mut actions)?;
+        self.carry_manager(context, actions, out)
     }
 
     fn carry_manager(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         mut actions: Vec<manager::Action>,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
@@ -388,53 +390,53 @@ impl Leader {
         for action in actions.drain(..) {
             match action {
                 manager::Action::Propose { proposal, command } => {
-                    self.propose(scene, Command::Queue(command), Continuation::Queue(proposal), out);
+                    self.propose(context, Command::Queue(command), Continuation::Queue(proposal), out);
                 }
                 manager::Action::Answer { request, answer } => {
-                    unbegun.extend(self.queue_answered(scene, request, answer, out));
+                    unbegun.extend(self.queue_answered(context, request, answer, out));
                 }
             }
         }
         self.spare = actions;
         // The queue leader expects results in the order of its proposals, so this must follow all of them.
-        unbegun.into_iter().try_for_each(|id| self.abandon(scene, id, out))
+        unbegun.into_iter().try_for_each(|id| self.abandon(context, id, out))
     }
 
     pub fn step_coordinator(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         event: coordinator::Event,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let mut actions = Vec::new();
-        self.coordinator.step(&scene.state.coordinator, scene.store, scene.now, event, &mut actions)?;
-        self.carry_coordinator(scene, actions, out)
+        self.coordinator.step(&context.state.coordinator, context.store, context.now, event, &mut actions)?;
+        self.carry_coordinator(context, actions, out)
     }
 
     fn carry_coordinator(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         actions: Vec<coordinator::Action>,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         for action in actions {
             match action {
                 coordinator::Action::Propose { proposal, command } => {
-                    self.propose_decision(scene, proposal, command, out)?;
+                    self.propose_decision(context, proposal, command, out)?;
                 }
                 coordinator::Action::Answer { request, answer } => {
                     let answer = match answer {
-                        Ok(answer) => self.answer_of_coordinator(scene, answer, out)?,
+                        Ok(answer) => self.answer_of_coordinator(context, answer, out)?,
                         Err(refused) => Err(refused.into()),
                     };
                     out.push(Action::Answer { request, answer });
                 }
                 coordinator::Action::Call { call, resource, ask } => out.push(Action::Call { call, resource, ask }),
                 coordinator::Action::Barrier { barrier } => out.push(Action::Barrier { barrier }),
-                coordinator::Action::Note(note) => Leader::note(scene, note, out)?,
+                coordinator::Action::Note(note) => Leader::note(context, note, out)?,
                 coordinator::Action::RollbackLocal { id, reason, is_client_late } => {
                     let blame = if is_client_late { Some(queue::Blame::timed_out()) } else { self.blame.clone() };
-                    self.rollback_local(scene, id, reason, blame, out)?;
+                    self.rollback_local(context, id, reason, blame, out)?;
                 }
             }
         }
@@ -442,10 +444,13 @@ impl Leader {
     }
 
     /// Emits a note for the log. Heuristic damage and forced decisions include the affected messages.
-    fn note(scene: Scene<'_>, note: coordinator::Note, out: &mut Vec<Action>) -> Result<(), StoreError> {
+    fn note(context: StepContext<'_>, note: coordinator::Note, out: &mut Vec<Action>) -> Result<(), StoreError> {
         let mut received = None;
         if let coordinator::Note::Damage { id, .. } | coordinator::Note::Forced { id, .. } = &note {
-            received = scene.state.concerned(scene.store, *id)?.map(|concerned| concerned.to_string());
+            received = context
+                .state
+                .received_messages(context.store, *id)?
+                .map(|received_messages| received_messages.to_string());
         }
         out.push(Action::Note { note, received });
         Ok(())
@@ -454,34 +459,40 @@ impl Leader {
     /// Completes a coordinator response. For a new transaction, this starts its local branch.
     fn answer_of_coordinator(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         mut answer: coordinator::Answer,
         out: &mut Vec<Action>,
     ) -> Result<Result<Answer, Refusal>, StoreError> {
         if let coordinator::Answer::Begun { id, .. } = &answer
-            && let Err(refused) = self.start_local(scene, self.user, *id, out)?
+            && let Err(refused) = self.start_local(context, self.user, *id, out)?
         {
             return Ok(Err(refused));
         }
-        local::complete(&mut answer, scene, &self.manager)?;
+        local::complete(&mut answer, context, &self.manager)?;
         Ok(Ok(Answer::Coordinator(answer)))
     }
 
     /// Discards a transaction whose id no client knows.
-    fn abandon(&mut self, scene: Scene<'_>, id: GlobalId, out: &mut Vec<Action>) -> Result<(), StoreError> {
+    fn abandon(&mut self, context: StepContext<'_>, id: GlobalId, out: &mut Vec<Action>) -> Result<(), StoreError> {
         let mut actions = Vec::new();
-        self.coordinator.abandon(&scene.state.coordinator, scene.store, scene.now, id, &mut actions);
-        self.carry_coordinator(scene, actions, out)
+        self.coordinator.abandon(&context.state.coordinator, context.store, context.now, id, &mut actions);
+        self.carry_coordinator(context, actions, out)
     }
 
-    fn propose(&mut self, scene: Scene<'_>, command: Command, continuation: Continuation, out: &mut Vec<Action>) {
-        let patient_since = self.is_patient.then_some(scene.now);
-        if self.entries.push(command, continuation, patient_since) >= self.sizes.batch_bytes {
-            self.seal(scene.now, out);
+    fn propose(
+        &mut self,
+        context: StepContext<'_>,
+        command: Command,
+        continuation: Continuation,
+        out: &mut Vec<Action>,
+    ) {
+        let lingering_since = self.lingers.then_some(context.now);
+        if self.entries.push(command, continuation, lingering_since) >= self.sizes.batch_bytes {
+            self.seal(context.now, out);
         }
     }
 
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         self.entries.in_flight() < self.sizes.entries_in_flight_max
     }
 
@@ -490,7 +501,7 @@ impl Leader {
     /// If the limit of in-flight entries is reached, commands keep accumulating until an entry is applied (adaptive
     /// batching). Only commands that no client waits for are delayed by a timer.
     pub fn flush(&mut self, now: Timestamp, out: &mut Vec<Action>) {
-        if self.entries.is_due(now) && self.has_room() {
+        if self.entries.is_due(now) && self.has_capacity() {
             self.seal(now, out);
         }
     }
@@ -506,7 +517,7 @@ impl Leader {
             link,
             order: RemoteOrder::Leave,
         };
-        out.extend(self.courier.links().map(leave));
+        out.extend(self.forwarder.links().map(leave));
         let mut actions = Vec::new();
         self.manager.settle(&mut actions);
         let mut answers = Vec::new();
@@ -518,7 +529,7 @@ impl Leader {
                     out.push(Action::Answer { request, answer: Err(Refusal::NotLeader) });
                 }
                 Continuation::Access { request: Some(request) }
-                | Continuation::Remote(Followed::Changed { request: Some(request), .. }) => {
+                | Continuation::Remote(RemoteContinuation::Changed { request: Some(request), .. }) => {
                     out.push(Action::Answer { request, answer: Err(Refusal::Unknown) });
                 }
                 _ => {}

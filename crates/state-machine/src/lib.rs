@@ -16,10 +16,11 @@
 
 #![cfg_attr(not(test), deny(clippy::disallowed_types, clippy::disallowed_methods, clippy::disallowed_macros))]
 
+mod attachment;
+mod attachments;
 mod clock;
 mod codec;
 mod command;
-mod concerned;
 mod event;
 mod fatal;
 mod foreign;
@@ -30,18 +31,18 @@ mod local;
 mod node;
 pub mod participant;
 pub mod policy;
+mod readable_bodies;
+mod received_messages;
 mod remotes;
 mod request;
-mod scene;
-mod shown;
 mod sizes;
 mod state;
-mod visit;
-mod visitors;
+mod step_context;
 
 /// Whether this build contains the mutants that the simulation can activate.
 pub use handfast_mutants::BUILT_IN as MISTAKES_BUILT_IN;
 
+pub use attachment::{Approach, Attached, Visit};
 pub use clock::Clock;
 pub use codec::{BatchUnreadable, commands_in, decode_batch, encode_batch};
 pub use command::{Applied, Batch, Command};
@@ -55,4 +56,3 @@ pub use remotes::{
 pub use request::{Answer, Denied, ForeignBranch, Refusal, Request};
 pub use sizes::Sizes;
 pub use state::{AppliedBatch, State, local_branch};
-pub use visit::{Approach, Attached, Visit};

@@ -12,7 +12,7 @@ pub const FEATURE_LEVEL: u16 = 8;
 pub const BATCH_BYTES: usize = 1 << 20;
 
 /// The largest buffer that is preallocated for an entry: a full entry plus the command that filled it.
-pub const ENTRY_ROOM_MAX: usize = BATCH_BYTES + (64 << 10);
+pub const ENTRY_CAPACITY_MAX: usize = BATCH_BYTES + (64 << 10);
 
 /// The maximum number of log entries that are proposed and not yet applied. Further commands accumulate in the next
 /// entry, so a slow disk results in larger entries rather than more entries.
@@ -20,7 +20,7 @@ pub const ENTRIES_IN_FLIGHT_MAX: usize = 8;
 
 /// How long a command that no client waits for may be delayed to share an fsync with other commands. This covers the
 /// client's next transaction, and adds little latency for a waiting receiver.
-pub const PATIENCE: Duration = Duration::from_millis(2);
+pub const LINGER: Duration = Duration::from_millis(2);
 
 /// The transaction ids of an epoch start at a random number up to this value (P1). Two epochs are very unlikely to
 /// overlap, and 18 quintillion ids remain above it.
@@ -34,7 +34,7 @@ pub const MESSAGES_NAMED_MAX: usize = 10;
 
 /// The number of coordinators and queue managers that may ever attach. All are mirrored in memory. This is enough for a
 /// head office with its branch offices; more would indicate forged ids.
-pub const VISITORS_MAX: usize = 10_000;
+pub const ATTACHMENTS_MAX: usize = 10_000;
 
 /// The number of recently returned bodies that a user's session may read: one page of peeked messages.
 pub const BODIES_SHOWN_MAX: usize = 1_000;

@@ -5,18 +5,18 @@ use handfast_protocol::ResourceName;
 use handfast_queue::manager::Manager;
 use handfast_store::StoreError;
 
-use crate::scene::Scene;
 use crate::state::{State, local_branch};
+use crate::step_context::StepContext;
 
 /// The resource name under which the local branch is shown.
 const QUEUES: &str = "queues";
 
 /// Adds the local branch to each transaction in the response. For a transaction with a mixed or forced outcome, also
 /// lists the affected messages.
-pub(crate) fn complete(answer: &mut Answer, scene: Scene<'_>, manager: &Manager) -> Result<(), StoreError> {
+pub(crate) fn complete(answer: &mut Answer, context: StepContext<'_>, manager: &Manager) -> Result<(), StoreError> {
     let complete = |view: &mut TransactionView| {
-        add(view, scene.state, manager);
-        name_messages(view, scene)
+        add(view, context.state, manager);
+        name_messages(view, context)
     };
     match answer {
         Answer::Transaction(view) => complete(view),
@@ -48,9 +48,9 @@ fn add(view: &mut TransactionView, state: &State, manager: &Manager) {
     view.branches.push(BranchView { resource, state: text, error: None, heuristic: None });
 }
 
-fn name_messages(view: &mut TransactionView, scene: Scene<'_>) -> Result<(), StoreError> {
+fn name_messages(view: &mut TransactionView, context: StepContext<'_>) -> Result<(), StoreError> {
     if view.state == TransactionState::Forced {
-        view.suggestion += &match scene.state.concerned(scene.store, view.id)? {
+        view.suggestion += &match context.state.received_messages(context.store, view.id)? {
             Some(received) => format!(" The transaction had received message {received}."),
             // It received none, or it finished before the damage was found, or an older version decided it.
             None => " If it had received messages, the server's log may name them.".to_owned(),

@@ -18,9 +18,9 @@ use crate::fatal::Fatal;
 use crate::leader::Leader;
 use crate::limits::FEATURE_LEVEL;
 use crate::request::Refusal;
-use crate::scene::Scene;
 use crate::sizes::Sizes;
 use crate::state::State;
+use crate::step_context::StepContext;
 
 #[derive(Clone)]
 pub struct Node<S: Store> {
@@ -143,8 +143,8 @@ impl<S: Store> Node<S> {
             }
             Event::Request { caller, ask } => match &mut self.leader {
                 Some(leader) => {
-                    let scene = Scene { state: &self.state, store: &self.store, now };
-                    Ok(leader.request(scene, caller, ask, out)?)
+                    let context = StepContext { state: &self.state, store: &self.store, now };
+                    Ok(leader.request(context, caller, ask, out)?)
                 }
                 None => {
                     out.push(Action::Answer { request: caller.request, answer: Err(Refusal::NotLeader) });
@@ -165,21 +165,21 @@ impl<S: Store> Node<S> {
     /// Handles the events that a follower ignores.
     fn lead(&mut self, now: Timestamp, event: Event, out: &mut Vec<Action>) -> Result<(), Fatal> {
         let Some(leader) = &mut self.leader else { return Ok(()) };
-        let scene = Scene { state: &self.state, store: &self.store, now };
+        let context = StepContext { state: &self.state, store: &self.store, now };
         match event {
-            Event::KeepAlive { connection } => leader.keep_alive(scene, connection, out)?,
-            Event::Disconnected { connection } => leader.disconnected(scene, connection, out)?,
+            Event::KeepAlive { connection } => leader.keep_alive(context, connection, out)?,
+            Event::Disconnected { connection } => leader.disconnected(context, connection, out)?,
             Event::Called { call, result } => {
-                leader.step_coordinator(scene, coordinator::Event::Called { call, result }, out)?;
+                leader.step_coordinator(context, coordinator::Event::Called { call, result }, out)?;
             }
             Event::Probed { resource, failure } => {
-                leader.step_coordinator(scene, coordinator::Event::Probed { resource, failure }, out)?;
+                leader.step_coordinator(context, coordinator::Event::Probed { resource, failure }, out)?;
             }
             Event::BarrierPassed { barrier } => {
-                leader.step_coordinator(scene, coordinator::Event::BarrierPassed { barrier }, out)?;
+                leader.step_coordinator(context, coordinator::Event::BarrierPassed { barrier }, out)?;
             }
-            Event::Remote { remote, link, word } => leader.heard(scene, (remote, link), word, out)?,
-            Event::Tick => leader.tick(scene, out)?,
+            Event::Remote { remote, link, word } => leader.link_event(context, (remote, link), word, out)?,
+            Event::Tick => leader.tick(context, out)?,
             Event::Committed { .. } | Event::Lead { .. } | Event::Follow | Event::Request { .. } | Event::Space(_) => {
                 unreachable!("handled by step")
             }
@@ -211,14 +211,14 @@ impl<S: Store> Node<S> {
             } else if let Some(leader) = self.leader.as_mut().filter(|leader| leader.epoch() == batch.epoch)
                 && !batch.results.is_empty()
             {
-                let scene = Scene { state: &self.state, store: &self.store, now };
-                leader.applied(scene, batch.number, batch.results, out)?;
+                let context = StepContext { state: &self.state, store: &self.store, now };
+                leader.applied(context, batch.number, batch.results, out)?;
             } else if self.leader.is_none() {
                 self.replayed += 1;
             }
         }
         if let Some(leader) = &mut self.leader {
-            leader.caught_up(Scene { state: &self.state, store: &self.store, now }, out)?;
+            leader.caught_up(StepContext { state: &self.state, store: &self.store, now }, out)?;
         }
         Ok(())
     }
@@ -229,13 +229,13 @@ impl<S: Store> Node<S> {
         self.end_epoch(out);
         if self.awaited == Some(leadership) {
             self.awaited = None;
-            let scene = Scene { state: &self.state, store: &self.store, now };
+            let context = StepContext { state: &self.state, store: &self.store, now };
             let recovery = Recovery {
                 entries: self.replayed,
                 transactions: self.state.coordinator.transactions().len() as u64,
                 branches: self.state.queue.branches().count() as u64,
             };
-            let mut leader = Leader::new(scene, leadership, self.sizes, recovery, out)?;
+            let mut leader = Leader::new(context, leadership, self.sizes, recovery, out)?;
             leader.set_space(self.space);
             self.leader = Some(leader);
         }

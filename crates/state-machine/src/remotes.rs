@@ -1,7 +1,7 @@
 //! Types for store-and-forward: requests that manage remotes, and the actions and events on a link between two queue
 //! managers.
 
-use handfast_forwarder::{LineView, Phase};
+use handfast_forwarder::{LinkView, Phase};
 use handfast_protocol::{DeliveryPlace, MessageId, Properties, QueueName, RemoteName};
 use handfast_queue::Body;
 use handfast_queue::manager::Incoming;
@@ -9,7 +9,7 @@ use handfast_queue::remote::{BundleRefused, Gap};
 use std::time::Duration;
 use uuid::Uuid;
 
-use crate::visit::{Approach, Attached};
+use crate::attachment::{Approach, Attached};
 use handfast_coordinator as coordinator;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +60,7 @@ pub enum RemoteAnswer {
 pub struct RemoteView {
     pub name: RemoteName,
     pub address: String,
-    pub line: LineView,
+    pub line: LinkView,
     pub queues: Vec<RemoteQueueView>,
     /// The number of messages that the remote has accepted, and permanently refused, since this leadership began.
     pub delivered: u64,

@@ -10,8 +10,8 @@ use handfast_protocol::{CoordinatorId, GlobalId, QueueName, Rights, RightsOn, Ti
 use handfast_queue as queue;
 use handfast_queue::manager as queues;
 
+use crate::attachment::{Approach, Attached};
 use crate::remotes::{RemoteAnswer, RemoteRequest};
-use crate::visit::{Approach, Attached};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {

@@ -12,14 +12,14 @@ use handfast_queue::remote::RemoteCommand;
 use handfast_store::{Family, Overlay, Store, StoreError, WriteBatch};
 use uuid::Uuid;
 
+use crate::attachments::Attachments;
 use crate::codec::{decode_batch_knowing, decode_identity, encode_identity};
 use crate::command::{Applied, Batch, Command};
-use crate::concerned::Concerned;
 use crate::event::Entry;
 use crate::fatal::{Fatal, unreadable};
 use crate::identity::Identity;
 use crate::limits::FEATURE_LEVEL;
-use crate::visitors::Visitors;
+use crate::received_messages::ReceivedMessages;
 
 /// This crate's own keys in `Family::State`. The cores use other prefixes.
 const IDENTITY_KEY: &[u8] = &[0xF0];
@@ -46,7 +46,7 @@ pub struct State {
     pub coordinator: coordinator::state::State,
     pub access: access::State,
     pub(crate) identity: Option<Identity>,
-    pub(crate) visitors: Visitors,
+    pub(crate) attachments: Attachments,
     position: Option<Bytes>,
 }
 
@@ -75,7 +75,7 @@ impl State {
             coordinator: coordinator::state::State::open(store)?,
             access: access::State::open(store)?,
             identity,
-            visitors: Visitors::open(store)?,
+            attachments: Attachments::open(store)?,
             position: store.get(Family::State, POSITION_KEY)?,
         })
     }
@@ -100,11 +100,15 @@ impl State {
     }
 
     /// Returns the messages that a transaction has received. They are known while the coordinator has a record of it.
-    pub(crate) fn concerned(&self, store: &dyn Store, id: GlobalId) -> Result<Option<Concerned>, StoreError> {
+    pub(crate) fn received_messages(
+        &self,
+        store: &dyn Store,
+        id: GlobalId,
+    ) -> Result<Option<ReceivedMessages>, StoreError> {
         let overlay = Overlay::new(store);
         match self.queue.branch(&local_branch(id)) {
-            Some(branch) => Concerned::name(&self.queue, &overlay, &branch.receives),
-            None => Concerned::read(&overlay, id),
+            Some(branch) => ReceivedMessages::name(&self.queue, &overlay, &branch.receives),
+            None => ReceivedMessages::read(&overlay, id),
         }
     }
 
@@ -112,7 +116,7 @@ impl State {
     /// the same state as they did originally (P31).
     fn keeps_names_of(&self, id: GlobalId) -> bool {
         self.coordinator.transaction(id).is_some()
-            && self.identity.is_some_and(|identity| identity.level >= Concerned::LEVEL)
+            && self.identity.is_some_and(|identity| identity.level >= ReceivedMessages::LEVEL)
     }
 
     /// Applies committed entries, in order, as one atomic write.
@@ -186,7 +190,9 @@ impl State {
             Command::Queue(command) => Applied::Queue(self.apply_queue(overlay, now, command)?),
             Command::Coordinator(command) => self.apply_coordinator(overlay, now, command)?,
             Command::Together { queue, coordinator } => self.apply_together(overlay, now, queue, coordinator)?,
-            Command::Attach { visitor, approach } => Applied::Attach(self.visitors.attach(overlay, visitor, approach)),
+            Command::Attach { visitor, approach } => {
+                Applied::Attach(self.attachments.attach(overlay, visitor, approach))
+            }
             Command::Access(command) => Applied::Access(self.access.apply(overlay, command)),
         })
     }
@@ -243,7 +249,7 @@ impl State {
         let may_end = matches!(command, coordinator::Command::Acknowledge { .. } | coordinator::Command::Forget { .. });
         let result = self.coordinator.apply(overlay, now, command)?;
         if let Some(ended) = id.filter(|id| may_end && result.is_ok() && self.coordinator.transaction(*id).is_none()) {
-            Concerned::forget(overlay, ended);
+            ReceivedMessages::forget(overlay, ended);
         }
         let mut freed = Vec::new();
         if let (Some(id), Ok(done)) = (id, &result)
@@ -266,9 +272,9 @@ impl State {
         let branch = self.queue.branch(&local_branch(id));
         let mut freed = branch.map_or_else(Vec::new, |branch| branch.receives.clone());
         if self.keeps_names_of(id)
-            && let Some(concerned) = Concerned::name(&self.queue, overlay, &freed)?
+            && let Some(received_messages) = ReceivedMessages::name(&self.queue, overlay, &freed)?
         {
-            concerned.keep(overlay, id);
+            received_messages.keep(overlay, id);
         }
         match self.queue.apply(overlay, now, command)? {
             Ok(queue::Done::Committed(places)) if !held_back => freed.extend(places),
@@ -307,8 +313,10 @@ impl State {
             return Ok(Applied::Together { queue: Err(queue::Refused::Conflict), coordinator: Err(refused) });
         }
         let id = transaction_of(&coordinator);
-        let concerned = match &queue {
-            queue::Command::Commit { work, hold: true, .. } => Concerned::name(&self.queue, overlay, &work.receives)?,
+        let received_messages = match &queue {
+            queue::Command::Commit { work, hold: true, .. } => {
+                ReceivedMessages::name(&self.queue, overlay, &work.receives)?
+            }
             _ => None,
         };
         let queue = self.queue.apply(overlay, now, queue)?;
@@ -322,10 +330,10 @@ impl State {
             coordinator.is_ok(),
             "both halves of a one-log command take effect or neither does (P17)"
         );
-        if let Some((concerned, id)) = concerned.zip(id)
+        if let Some((received_messages, id)) = received_messages.zip(id)
             && self.keeps_names_of(id)
         {
-            concerned.keep(overlay, id);
+            received_messages.keep(overlay, id);
         }
         Ok(Applied::Together { queue, coordinator })
     }

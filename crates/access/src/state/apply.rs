@@ -6,7 +6,7 @@ use handfast_store::Overlay;
 use super::State;
 use crate::command::{Command, Done, Refused};
 use crate::limits::{
-    COORDINATORS_MAX, GROUPS_OF_MEMBER_MAX, KEYS_MAX, KEYS_OF_USER_MAX, LINES_MAX, MEMBERS_MAX, TEXT_BYTES_MAX,
+    COORDINATORS_MAX, GRANTS_MAX, GROUPS_OF_MEMBER_MAX, KEYS_MAX, KEYS_OF_USER_MAX, MEMBERS_MAX, TEXT_BYTES_MAX,
 };
 use crate::record::{Key, Kind, Line, Member, NewKey, On};
 
@@ -18,8 +18,8 @@ impl State {
             Command::Join { member, group } => self.join(overlay, member, group)?,
             Command::Leave { member, group } => self.leave(overlay, member, group)?,
             Command::AddKey { user, key } => {
-                self.judge_user(user)?;
-                self.judge_key(Some(user), &key)?;
+                self.check_user(user)?;
+                self.check_key(Some(user), &key)?;
                 self.give_key(overlay, user, key)
             }
             Command::RemoveKey { key } => {
@@ -30,9 +30,9 @@ impl State {
                 Done::Changed
             }
             Command::BindCertificate { name, user } => {
-                judge_text(&name)?;
+                check_text(&name)?;
                 if let Some(user) = user {
-                    self.judge_user(user)?;
+                    self.check_user(user)?;
                     too_many("names of certificates", self.certificates.len(), KEYS_MAX)?;
                 }
                 self.set_certificate(overlay, name, user);
@@ -41,7 +41,7 @@ impl State {
             Command::Grant { on, to, give, take } => self.grant(overlay, on, to, give, take)?,
             Command::SetOwner { on, owner } => self.set_owner(overlay, on, owner)?,
             Command::BindCoordinator { coordinator, user } => {
-                self.judge_user(user)?;
+                self.check_user(user)?;
                 if !self.coordinators.contains_key(&coordinator) {
                     too_many("coordinators", self.coordinators.len(), COORDINATORS_MAX)?;
                     self.set_coordinator(overlay, coordinator, Some(user));
@@ -57,7 +57,7 @@ impl State {
     /// administrators.
     pub fn queue_created(&mut self, overlay: &mut Overlay<'_>, on: On, owner: UserId) {
         if self.living(owner).is_some() {
-            self.set_line(overlay, on, owner, Line { rights: Rights::FULL_CONTROL, owns: true });
+            self.set_grant(overlay, on, owner, Line { rights: Rights::FULL_CONTROL, owns: true });
             self.revision.0 += 1;
         }
     }
@@ -67,7 +67,7 @@ impl State {
     pub fn outgoing_queue_created(&mut self, overlay: &mut Overlay<'_>, on: On, sender: Option<UserId>) {
         self.queue_deleted(overlay, on);
         if let Some(sender) = sender.filter(|sender| self.living(*sender).is_some()) {
-            self.set_line(overlay, on, sender, Line { rights: Rights::WRITE_MESSAGE, owns: false });
+            self.set_grant(overlay, on, sender, Line { rights: Rights::WRITE_MESSAGE, owns: false });
         }
     }
 
@@ -75,7 +75,7 @@ impl State {
     pub fn queue_deleted(&mut self, overlay: &mut Overlay<'_>, on: On) {
         let members: Vec<UserId> = self.lines(on).map(|(member, _)| member).collect();
         for member in members {
-            self.set_line(overlay, on, member, Line::default());
+            self.set_grant(overlay, on, member, Line::default());
         }
         self.revision.0 += 1;
     }
@@ -100,13 +100,13 @@ impl State {
             return Err(Refused::NotAUser { name });
         }
         if let Some(key) = &key {
-            self.judge_key(None, key)?;
+            self.check_key(None, key)?;
         }
         if self.members.is_empty() {
             // This is the first member ever. All users may create queues until an administrator revokes that
             // permission.
             let line = Line { rights: Rights::CREATE_QUEUE, owns: false };
-            self.set_line(overlay, On::MANAGER, UserId::EVERYONE, line);
+            self.set_grant(overlay, On::MANAGER, UserId::EVERYONE, line);
         }
         let id = self.next_id;
         self.put_next_id(overlay, UserId(id.0 + 1));
@@ -119,7 +119,7 @@ impl State {
     }
 
     fn remove(&mut self, overlay: &mut Overlay<'_>, id: UserId, heir: Option<UserId>) -> Result<Done, Refused> {
-        self.judge_member(id)?;
+        self.check_member(id)?;
         let heir_is_there =
             |heir: UserId| heir != id && (heir == UserId::ADMINISTRATORS || self.living(heir).is_some());
         if heir.is_some_and(|heir| !heir_is_there(heir)) {
@@ -132,10 +132,10 @@ impl State {
             return Err(Refused::OwnsQueues { name: self.name_of(id), count });
         }
         for (on, line) in lines {
-            self.set_line(overlay, on, id, Line::default());
+            self.set_grant(overlay, on, id, Line::default());
             // A queue that belongs to the administrators has no owner record.
             if let Some(heir) = heir.filter(|heir| line.owns && *heir != UserId::ADMINISTRATORS) {
-                self.set_line(overlay, on, heir, Line { rights: Rights::FULL_CONTROL, owns: true });
+                self.set_grant(overlay, on, heir, Line { rights: Rights::FULL_CONTROL, owns: true });
             }
         }
         let keys: Vec<_> = self.keys.iter().filter(|(_, key)| key.user == id).map(|(hash, _)| *hash).collect();
@@ -159,7 +159,7 @@ impl State {
     }
 
     fn join(&mut self, overlay: &mut Overlay<'_>, id: UserId, group: UserId) -> Result<Done, Refused> {
-        self.judge_user(id)?;
+        self.check_user(id)?;
         if !self.is_group(group) {
             return Err(Refused::NotAGroup { name: self.name_of(group) });
         }
@@ -173,7 +173,7 @@ impl State {
     }
 
     fn leave(&mut self, overlay: &mut Overlay<'_>, id: UserId, group: UserId) -> Result<Done, Refused> {
-        self.judge_user(id)?;
+        self.check_user(id)?;
         let mut member = self.members[&id].clone();
         member.groups.retain(|other| *other != group);
         self.put_member(overlay, id, member);
@@ -195,47 +195,47 @@ impl State {
         take: Rights,
     ) -> Result<Done, Refused> {
         if to != UserId::EVERYONE {
-            self.judge_member(to)?;
+            self.check_member(to)?;
         }
         let before = self.lines.get(&(on, to)).copied();
         if before.is_none() {
-            too_many("lines of rights", self.lines.len(), LINES_MAX)?;
+            too_many("lines of rights", self.lines.len(), GRANTS_MAX)?;
         }
         let before = before.unwrap_or_default();
-        self.set_line(overlay, on, to, Line { rights: (before.rights & !take) | give, ..before });
+        self.set_grant(overlay, on, to, Line { rights: (before.rights & !take) | give, ..before });
         Ok(Done::Changed)
     }
 
     /// Transfers ownership. The former owner keeps its permissions until they are revoked.
     fn set_owner(&mut self, overlay: &mut Overlay<'_>, on: On, owner: UserId) -> Result<Done, Refused> {
         if owner != UserId::ADMINISTRATORS {
-            self.judge_member(owner)?;
+            self.check_member(owner)?;
         }
         if let Some(before) = self.owner(on) {
             let line = self.lines[&(on, before)];
-            self.set_line(overlay, on, before, Line { owns: false, ..line });
+            self.set_grant(overlay, on, before, Line { owns: false, ..line });
         }
         if owner != UserId::ADMINISTRATORS {
-            self.set_line(overlay, on, owner, Line { rights: Rights::FULL_CONTROL, owns: true });
+            self.set_grant(overlay, on, owner, Line { rights: Rights::FULL_CONTROL, owns: true });
         }
         Ok(Done::Changed)
     }
 
     /// Checks that the user or group exists and is not built in.
-    fn judge_member(&self, id: UserId) -> Result<(), Refused> {
+    fn check_member(&self, id: UserId) -> Result<(), Refused> {
         if [UserId::ADMINISTRATOR, UserId::EVERYONE, UserId::ADMINISTRATORS].contains(&id) {
             return Err(Refused::BuiltIn { name: self.name_of(id) });
         }
         self.living(id).map(drop).ok_or(Refused::Gone)
     }
 
-    fn judge_user(&self, id: UserId) -> Result<(), Refused> {
-        self.judge_member(id)?;
+    fn check_user(&self, id: UserId) -> Result<(), Refused> {
+        self.check_member(id)?;
         if self.is_group(id) { Err(Refused::NotAUser { name: self.name_of(id) }) } else { Ok(()) }
     }
 
-    fn judge_key(&self, user: Option<UserId>, key: &NewKey) -> Result<(), Refused> {
-        judge_text(&key.label)?;
+    fn check_key(&self, user: Option<UserId>, key: &NewKey) -> Result<(), Refused> {
+        check_text(&key.label)?;
         if self.keys.contains_key(&key.hash) {
             return Err(Refused::KeyTaken);
         }
@@ -245,7 +245,7 @@ impl State {
     }
 }
 
-fn judge_text(text: &str) -> Result<(), Refused> {
+fn check_text(text: &str) -> Result<(), Refused> {
     if text.len() > TEXT_BYTES_MAX { Err(Refused::TextTooLong { limit: TEXT_BYTES_MAX }) } else { Ok(()) }
 }
 

@@ -15,7 +15,7 @@ use crate::record::{Key, KeyHash, Line, Member, On};
 const MEMBER: u8 = 0x60;
 const KEY: u8 = 0x61;
 const CERTIFICATE: u8 = 0x62;
-const LINE: u8 = 0x63;
+const GRANT: u8 = 0x63;
 /// This byte alone is the key of the next user id. Followed by a coordinator's id, it is the key of that coordinator's
 /// user.
 const NEXT_ID: u8 = 0x65;
@@ -47,10 +47,10 @@ impl State {
             let user = codec::decode_id(&value).map_err(|cause| unreadable(&rest, &cause))?;
             state.certificates.insert(name, user);
         }
-        for (rest, value) in all(&overlay, LINE)? {
+        for (rest, value) in all(&overlay, GRANT)? {
             let (on, member) = rest.split_at_checked(4).ok_or_else(|| unreadable(&rest, &"it ends in the middle"))?;
-            let place = (On(number(LINE, on)?), UserId(number(LINE, member)?));
-            let line = codec::decode_line(&value).map_err(|cause| unreadable(&rest, &cause))?;
+            let place = (On(number(GRANT, on)?), UserId(number(GRANT, member)?));
+            let line = codec::decode_grant(&value).map_err(|cause| unreadable(&rest, &cause))?;
             state.lines.insert(place, line);
         }
         for (rest, value) in all(&overlay, NEXT_ID)?.into_iter().filter(|(rest, _)| !rest.is_empty()) {
@@ -128,13 +128,13 @@ impl State {
     }
 
     /// Stores a grant. An empty grant is deleted.
-    pub(super) fn set_line(&mut self, overlay: &mut Overlay<'_>, on: On, member: UserId, line: Line) {
-        let place = key(LINE, &[on.0.to_be_bytes(), member.0.to_be_bytes()].concat());
+    pub(super) fn set_grant(&mut self, overlay: &mut Overlay<'_>, on: On, member: UserId, line: Line) {
+        let place = key(GRANT, &[on.0.to_be_bytes(), member.0.to_be_bytes()].concat());
         if line == Line::default() {
             overlay.delete(Family::State, place);
             self.lines.remove(&(on, member));
         } else {
-            overlay.put(Family::State, place, codec::encode_line(line));
+            overlay.put(Family::State, place, codec::encode_grant(line));
             self.lines.insert((on, member), line);
         }
     }

@@ -13,8 +13,8 @@ use handfast_wire::ShownKey;
 use tokio::sync::watch;
 use tonic::Status;
 
-use super::console_sessions::SignIns;
-use crate::net::unauthenticated::Stranger;
+use super::console_sessions::ConsoleSessions;
+use crate::net::unauthenticated::UnauthenticatedConnection;
 use crate::rpc::session::Peer;
 use crate::runtime::wall_clock::wall_clock;
 
@@ -46,7 +46,7 @@ pub struct Arrival {
     /// The certificate that the client presented.
     pub certificate: Option<Arc<ClientCertificate>>,
     /// Counts the connection as unauthenticated until one of its requests authenticates (S17).
-    pub stranger: Option<Arc<Stranger>>,
+    pub stranger: Option<Arc<UnauthenticatedConnection>>,
 }
 
 /// An authenticated user.
@@ -54,19 +54,19 @@ pub struct Arrival {
 pub struct Entered {
     pub user: UserId,
     pub peer: Peer,
-    proof: Proof,
+    credential: Credential,
 }
 
 impl Entered {
     /// The principal of clients in the server's own process.
     pub fn own() -> Entered {
-        Entered { user: UserId::ADMINISTRATOR, peer: Peer::Local, proof: Proof::Own }
+        Entered { user: UserId::ADMINISTRATOR, peer: Peer::Local, credential: Credential::Own }
     }
 }
 
 /// How a principal authenticated.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Proof {
+enum Credential {
     Own,
     /// Authentication was not required, because no user existed.
     Open,
@@ -103,15 +103,15 @@ pub enum NotEntered {
 /// Authenticates requests against the copy of the access state that the core thread publishes. This avoids a round trip
 /// to the core thread.
 #[derive(Debug, Clone)]
-pub struct Entrance {
+pub struct Authenticator {
     users: watch::Receiver<Arc<State>>,
     /// The login sessions of the web console.
-    pub sign_ins: Arc<SignIns>,
+    pub sign_ins: Arc<ConsoleSessions>,
 }
 
-impl Entrance {
-    pub fn new(users: watch::Receiver<Arc<State>>) -> Entrance {
-        Entrance { users, sign_ins: Arc::default() }
+impl Authenticator {
+    pub fn new(users: watch::Receiver<Arc<State>>) -> Authenticator {
+        Authenticator { users, sign_ins: Arc::default() }
     }
 
     /// Whether a user has ever been added, so that clients can authenticate with a key or a certificate.
@@ -132,7 +132,7 @@ impl Entrance {
     pub fn admit_person(&self, arrival: &Arrival, headers: &HeaderMap) -> Result<Entered, NotEntered> {
         let signed_in = self.sign_ins.user_of(headers).filter(|entered| {
             // The credential used for the login may have been revoked or have expired since (S6).
-            let held = holds(&self.users.borrow(), &entered.proof, wall_clock());
+            let held = holds(&self.users.borrow(), &entered.credential, wall_clock());
             held.is_some_and(|(user, _)| user == entered.user)
         });
         match signed_in {
@@ -143,31 +143,31 @@ impl Entrance {
 
     pub fn admit(&self, arrival: &Arrival, headers: &HeaderMap) -> Result<Entered, NotEntered> {
         let users = Arc::clone(&self.users.borrow());
-        let proof = match arrival.door {
+        let credential = match arrival.door {
             // A local client that presents a key acts as that key's user.
             Door::Own if users.has_users() && headers.contains_key(header::AUTHORIZATION) => {
                 shown(&users, arrival, headers)?
             }
-            Door::Own => Proof::Own,
-            Door::Loopback if !users.has_users() => Proof::Open,
+            Door::Own => Credential::Own,
+            Door::Loopback if !users.has_users() => Credential::Open,
             Door::Network if !users.has_users() => return Err(NotEntered::NobodyYet),
             Door::Loopback | Door::Network => shown(&users, arrival, headers)?,
         };
-        let (user, _) = holds(&users, &proof, wall_clock()).ok_or_else(|| wrong(&proof))?;
-        Ok(Entered { user, peer: arrival.peer, proof })
+        let (user, _) = holds(&users, &credential, wall_clock()).ok_or_else(|| wrong(&credential))?;
+        Ok(Entered { user, peer: arrival.peer, credential })
     }
 
     /// Returns the principal that sends the web forms of a queue. There is no other way to authenticate as this user.
     pub fn admit_form(&self, arrival: &Arrival, queue: &QueueName) -> Option<Entered> {
         let user = self.users.borrow().id_of(&UserName::new(&WebForm::user(queue)).ok()?)?;
-        Some(Entered { user, peer: arrival.peer, proof: Proof::Form(user) })
+        Some(Entered { user, peer: arrival.peer, credential: Credential::Form(user) })
     }
 
     /// Waits until the principal's credential is revoked or expires (S6).
     pub async fn expelled(mut self, entered: Entered) {
         loop {
             let now = wall_clock();
-            let held = holds(&self.users.borrow_and_update(), &entered.proof, now);
+            let held = holds(&self.users.borrow_and_update(), &entered.credential, now);
             let Some((_, ends)) = held.filter(|(user, _)| *user == entered.user) else { return };
             let ended = async {
                 match ends {
@@ -189,43 +189,43 @@ impl Entrance {
 }
 
 /// Returns the credential that a request presents: its key, or else the certificate of its connection.
-fn shown(users: &State, arrival: &Arrival, headers: &HeaderMap) -> Result<Proof, NotEntered> {
+fn shown(users: &State, arrival: &Arrival, headers: &HeaderMap) -> Result<Credential, NotEntered> {
     let mut proofs = headers.get_all(header::AUTHORIZATION).iter();
     match (proofs.next(), proofs.next(), &arrival.certificate) {
         (Some(header), None, _) => key(users, header).ok_or(NotEntered::WrongKey),
         (Some(_), Some(_), _) => Err(NotEntered::WrongKey),
-        (None, _, Some(certificate)) => Ok(Proof::Certificate(Arc::clone(certificate))),
+        (None, _, Some(certificate)) => Ok(Credential::Certificate(Arc::clone(certificate))),
         (None, _, None) => Err(NotEntered::Nameless),
     }
 }
 
 /// Validates the key in an `Authorization` header. If the header also names a user, that must be the key's user.
-fn key(users: &State, header: &HeaderValue) -> Option<Proof> {
+fn key(users: &State, header: &HeaderValue) -> Option<Credential> {
     let shown = ShownKey::read(header.as_bytes())?;
     let hash = KeyHash(sha256(shown.key.as_bytes()));
     let user = users.key(&hash, wall_clock())?.user;
     let is_right = shown.name.is_none_or(|name| users.name_of(user).as_str() == name);
-    is_right.then_some(Proof::Key(hash))
+    is_right.then_some(Credential::Key(hash))
 }
 
 /// Returns the user of a credential that is currently valid, and when the credential expires.
-fn holds(users: &State, proof: &Proof, now: Timestamp) -> Option<(UserId, Option<Timestamp>)> {
-    match proof {
-        Proof::Own => Some((UserId::ADMINISTRATOR, None)),
-        Proof::Open => (!users.has_users()).then_some((UserId::ADMINISTRATOR, None)),
-        Proof::Form(user) => users.knows(*user).then_some((*user, None)),
-        Proof::Key(hash) => users.key(hash, now).map(|key| (key.user, key.ends)),
-        Proof::Certificate(shown) => {
+fn holds(users: &State, credential: &Credential, now: Timestamp) -> Option<(UserId, Option<Timestamp>)> {
+    match credential {
+        Credential::Own => Some((UserId::ADMINISTRATOR, None)),
+        Credential::Open => (!users.has_users()).then_some((UserId::ADMINISTRATOR, None)),
+        Credential::Form(user) => users.knows(*user).then_some((*user, None)),
+        Credential::Key(hash) => users.key(hash, now).map(|key| (key.user, key.ends)),
+        Credential::Certificate(shown) => {
             let user = users.user_of_certificate(&shown.name).filter(|_| now < shown.ends);
             user.map(|user| (user, Some(shown.ends)))
         }
     }
 }
 
-fn wrong(proof: &Proof) -> NotEntered {
-    match proof {
-        Proof::Certificate(shown) => NotEntered::WrongCertificate { name: Arc::clone(&shown.name) },
-        Proof::Own | Proof::Open | Proof::Key(_) | Proof::Form(_) => NotEntered::WrongKey,
+fn wrong(credential: &Credential) -> NotEntered {
+    match credential {
+        Credential::Certificate(shown) => NotEntered::WrongCertificate { name: Arc::clone(&shown.name) },
+        Credential::Own | Credential::Open | Credential::Key(_) | Credential::Form(_) => NotEntered::WrongKey,
     }
 }
 
@@ -247,11 +247,11 @@ mod tests {
     }
 
     impl World {
-        fn new() -> (World, Entrance) {
+        fn new() -> (World, Authenticator) {
             let store = MemStore::default();
             let state = State::open(&store).unwrap();
             let (published, users) = watch::channel(Arc::new(state.clone()));
-            (World { store, state, published }, Entrance::new(users))
+            (World { store, state, published }, Authenticator::new(users))
         }
 
         fn apply(&mut self, command: Command) {

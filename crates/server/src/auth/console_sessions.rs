@@ -13,56 +13,56 @@ use super::authenticator::Entered;
 use super::keys;
 
 /// The lifetime of a console session.
-const SIGN_IN_LASTS: Duration = Duration::from_secs(12 * 3600);
+const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3600);
 
 /// The lifetime of a login link.
-const LINK_LASTS: Duration = Duration::from_secs(600);
+const LINK_LIFETIME: Duration = Duration::from_secs(600);
 
 /// The number of tokens per user. A new token evicts the oldest.
-const TICKETS_OF_USER_MAX: usize = 100;
+const TOKENS_PER_USER_MAX: usize = 100;
 
 /// The total number of tokens of one kind. A new token evicts the oldest.
-const TICKETS_MAX: usize = 10_000;
+const TOKENS_MAX: usize = 10_000;
 
 /// The prefix of cookie names. The suffix is unique per session, because a browser sends the cookies of all servers on
 /// one host to each of them.
 const COOKIE: &str = "handfast-";
 
 #[derive(Debug, Default)]
-pub struct SignIns(Mutex<Tables>);
+pub struct ConsoleSessions(Mutex<Tables>);
 
 #[derive(Debug, Default)]
 struct Tables {
     /// Login links that have not been used yet.
-    links: Tickets,
-    open: Tickets,
+    links: Tokens,
+    open: Tokens,
 }
 
 /// Tokens by the hash of their secret.
-type Tickets = BTreeMap<[u8; 32], Ticket>;
+type Tokens = BTreeMap<[u8; 32], Token>;
 
 #[derive(Debug)]
-struct Ticket {
+struct Token {
     entered: Entered,
     ends: Instant,
 }
 
-impl SignIns {
+impl ConsoleSessions {
     /// Creates a one-time login link and returns its secret.
     pub fn link(&self, entered: Entered) -> Result<String, getrandom::Error> {
-        issue(&mut self.lock().links, entered, LINK_LASTS)
+        issue(&mut self.lock().links, entered, LINK_LIFETIME)
     }
 
     /// Consumes a login link and returns its principal.
     pub fn open_link(&self, secret: &str) -> Option<Entered> {
-        let ticket = self.lock().links.remove(&sha256(secret.as_bytes()))?;
-        (Instant::now() < ticket.ends).then_some(ticket.entered)
+        let token = self.lock().links.remove(&sha256(secret.as_bytes()))?;
+        (Instant::now() < token.ends).then_some(token.entered)
     }
 
     /// Starts a console session. Returns the value of the `Set-Cookie` header.
     pub fn sign_in(&self, entered: Entered, by_tls: bool) -> Result<String, getrandom::Error> {
-        let secret = issue(&mut self.lock().open, entered, SIGN_IN_LASTS)?;
-        let (name, lasts) = (cookie_name(&secret), SIGN_IN_LASTS.as_secs());
+        let secret = issue(&mut self.lock().open, entered, SESSION_LIFETIME)?;
+        let (name, lasts) = (cookie_name(&secret), SESSION_LIFETIME.as_secs());
         let secure = if by_tls { "; Secure" } else { "" };
         Ok(format!("{name}={secret}; Path=/; HttpOnly; SameSite=Strict; Max-Age={lasts}{secure}"))
     }
@@ -70,9 +70,9 @@ impl SignIns {
     /// Returns the principal of a valid session cookie in the request.
     pub fn user_of(&self, headers: &HeaderMap) -> Option<Entered> {
         let tables = self.lock();
-        let mut tickets = secrets(headers).filter_map(|secret| tables.open.get(&sha256(secret.as_bytes())));
+        let mut tokens = secrets(headers).filter_map(|secret| tables.open.get(&sha256(secret.as_bytes())));
         let now = Instant::now();
-        tickets.find(|ticket| now < ticket.ends).map(|ticket| ticket.entered.clone())
+        tokens.find(|token| now < token.ends).map(|token| token.entered.clone())
     }
 
     /// Ends the sessions of a browser. Returns a `Set-Cookie` value for each, which deletes its cookie.
@@ -87,24 +87,24 @@ impl SignIns {
     }
 }
 
-fn issue(tickets: &mut Tickets, entered: Entered, lasts: Duration) -> Result<String, getrandom::Error> {
+fn issue(tokens: &mut Tokens, entered: Entered, lasts: Duration) -> Result<String, getrandom::Error> {
     let secret = keys::draw()?;
     let now = Instant::now();
-    tickets.retain(|_, ticket| now < ticket.ends);
-    let own = |ticket: &&Ticket| ticket.entered.user == entered.user;
-    if tickets.values().filter(own).count() >= TICKETS_OF_USER_MAX {
-        remove_oldest(tickets, Some(entered.user));
-    } else if tickets.len() >= TICKETS_MAX {
-        remove_oldest(tickets, None);
+    tokens.retain(|_, token| now < token.ends);
+    let own = |token: &&Token| token.entered.user == entered.user;
+    if tokens.values().filter(own).count() >= TOKENS_PER_USER_MAX {
+        remove_oldest(tokens, Some(entered.user));
+    } else if tokens.len() >= TOKENS_MAX {
+        remove_oldest(tokens, None);
     }
-    tickets.insert(sha256(secret.as_bytes()), Ticket { entered, ends: now + lasts });
+    tokens.insert(sha256(secret.as_bytes()), Token { entered, ends: now + lasts });
     Ok(secret)
 }
 
-fn remove_oldest(tickets: &mut Tickets, of: Option<UserId>) {
-    let counted = tickets.iter().filter(|(_, ticket)| of.is_none_or(|user| ticket.entered.user == user));
-    let oldest = counted.min_by_key(|(_, ticket)| ticket.ends).map(|(hash, _)| *hash);
-    oldest.and_then(|hash| tickets.remove(&hash));
+fn remove_oldest(tokens: &mut Tokens, of: Option<UserId>) {
+    let counted = tokens.iter().filter(|(_, token)| of.is_none_or(|user| token.entered.user == user));
+    let oldest = counted.min_by_key(|(_, token)| token.ends).map(|(hash, _)| *hash);
+    oldest.and_then(|hash| tokens.remove(&hash));
 }
 
 fn cookie_name(secret: &str) -> String {
@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_link_works_once_and_a_cookie_until_its_end() {
-        let sign_ins = SignIns::default();
+        let sign_ins = ConsoleSessions::default();
         let link = sign_ins.link(Entered::own()).unwrap();
         assert_eq!(sign_ins.open_link("another"), None);
         assert_eq!(sign_ins.open_link(&link), Some(Entered::own()));
@@ -150,12 +150,12 @@ mod tests {
 
     #[test]
     fn s16_one_user_cannot_sign_in_without_bound() {
-        let sign_ins = SignIns::default();
+        let sign_ins = ConsoleSessions::default();
         let first = with_cookie(&sign_ins.sign_in(Entered::own(), false).unwrap());
-        for _ in 0..TICKETS_OF_USER_MAX {
+        for _ in 0..TOKENS_PER_USER_MAX {
             sign_ins.sign_in(Entered::own(), false).unwrap();
         }
-        assert_eq!(sign_ins.lock().open.len(), TICKETS_OF_USER_MAX);
+        assert_eq!(sign_ins.lock().open.len(), TOKENS_PER_USER_MAX);
         assert_eq!(sign_ins.user_of(&first), None);
     }
 }

@@ -13,7 +13,7 @@ use crate::runtime::wall_clock::wall_clock;
 
 /// A request to generate a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeyWanted {
+pub struct KeyRequest {
     pub whose: KeyOwner,
     pub label: String,
     /// The key's lifetime. `None`: the key never expires.

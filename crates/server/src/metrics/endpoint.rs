@@ -11,7 +11,7 @@ use handfast_queue::manager::{Answer as Queued, QueueView, Request as QueueAsk};
 use handfast_state_machine::{Answer, ForeignBranch, RemoteView, Request};
 
 use super::exposition::{MetricKind, Page};
-use super::stats::Accounts;
+use super::stats::ServerStats;
 use crate::runtime::core_thread::Core;
 use crate::runtime::health_checks::{list_remotes, list_resources};
 use crate::runtime::role::Role;
@@ -24,7 +24,7 @@ const QUEUES_SHOWN_MAX: usize = 1000;
 const IN_DOUBT_MAX: usize = 10_000;
 
 /// Renders the metrics that this user may see. Returns `None` while the server is not serving.
-pub async fn render(accounts: &Accounts, role: Role, user: UserId) -> Option<String> {
+pub async fn render(accounts: &ServerStats, role: Role, user: UserId) -> Option<String> {
     let core = &accounts.core;
     let mut page = Page::default();
     let sees_all = Access::May { rights: Rights::GET_PROPERTIES, verb: "see all figures" };
@@ -97,7 +97,7 @@ async fn ask_queues(core: &Core, user: UserId) -> Option<Vec<QueueView>> {
     }
 }
 
-fn write_server(page: &mut Page, accounts: &Accounts) {
+fn write_server(page: &mut Page, accounts: &ServerStats) {
     page.head(MetricKind::Gauge, "handfast_build_info", "The version of the server, with the value 1");
     page.line("handfast_build_info", &[("version", env!("CARGO_PKG_VERSION"))], 1);
     let started = seconds(accounts.started);
@@ -126,7 +126,7 @@ fn write_server(page: &mut Page, accounts: &Accounts) {
     let commits = "Time from a request to commit to its answer";
     page.histogram("handfast_commit_seconds", commits, &accounts.times.commits);
     let forced = "Time of a forced write of the log";
-    page.histogram("handfast_forced_write_seconds", forced, &accounts.times.forced_writes);
+    page.histogram("handfast_forced_write_seconds", forced, &accounts.times.fsyncs);
 }
 
 fn seconds(time: SystemTime) -> u64 {

@@ -20,7 +20,7 @@ pub struct Histogram {
 #[derive(Debug, Default)]
 pub struct Times {
     pub commits: Histogram,
-    pub forced_writes: Histogram,
+    pub fsyncs: Histogram,
 }
 
 /// A snapshot of a histogram.

@@ -1,6 +1,6 @@
 //! Observability: the gauges of `handfast status` in [`stats`], and the Prometheus `/metrics` page in [`endpoint`].
 
 pub mod endpoint;
-pub mod exposition;
+mod exposition;
 pub mod histogram;
 pub mod stats;

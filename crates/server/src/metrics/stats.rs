@@ -11,7 +11,7 @@ use handfast_state_machine::{Recovery, RemoteRequest, Request};
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
 use super::histogram::Times;
-use crate::auth::authenticator::Entrance;
+use crate::auth::authenticator::Authenticator;
 use crate::limits::REQUESTED_KIB_MAX;
 use crate::net::certificates::Certificates;
 use crate::runtime::core_thread::Core;
@@ -20,7 +20,7 @@ use handfast_store_rocksdb::Flusher;
 
 /// Handles to the server's components, from which statistics are read.
 #[derive(Debug)]
-pub struct Accounts {
+pub struct ServerStats {
     pub core: Core,
     pub replica: Replica,
     pub store: Flusher,
@@ -32,14 +32,14 @@ pub struct Accounts {
     pub sessions: Arc<()>,
     pub started: SystemTime,
     pub times: Arc<Times>,
-    pub entrance: Entrance,
+    pub entrance: Authenticator,
     /// `None` without TLS.
     pub certificates: Option<Arc<Certificates>>,
     /// One permit per KiB of messages that open requests may hold.
     pub requested: Arc<Semaphore>,
 }
 
-impl Accounts {
+impl ServerStats {
     /// Reserves memory for the request's messages, waiting if the server-wide limit is reached. Dropping the permit
     /// releases the reservation.
     pub async fn hold_messages(&self, ask: &Request) -> Result<Option<OwnedSemaphorePermit>, AcquireError> {

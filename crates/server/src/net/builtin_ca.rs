@@ -28,21 +28,21 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 /// The CA's validity period. Clients can pin its fingerprint for this long.
 const LIFE: Duration = Duration::from_secs(20 * 365 * 24 * 3600);
 
-pub struct Authority {
+pub struct BuiltInCa {
     /// The certificate as clients may fetch it.
     pem: Arc<str>,
     certificate: CertificateDer<'static>,
     issuer: Issuer<'static, KeyPair>,
 }
 
-impl Authority {
+impl BuiltInCa {
     /// Whether the data directory already has a CA.
     pub fn exists(data: &Path) -> bool {
         data.join(DIRECTORY).join(FILE).exists()
     }
 
     /// Loads the CA, or creates it on first use.
-    pub fn open(data: &Path) -> Result<Authority, TlsError> {
+    pub fn open(data: &Path) -> Result<BuiltInCa, TlsError> {
         let directory = data.join(DIRECTORY);
         make_private(&directory)?;
         let file = directory.join(FILE);
@@ -60,7 +60,7 @@ impl Authority {
         let key = KeyPair::try_from(&key)?;
         // The private key precedes the certificate in the file, and must not be published.
         let pem = text.find(CERTIFICATE).and_then(|begin| text.get(begin..)).unwrap_or_default().into();
-        Ok(Authority { pem, certificate, issuer: Issuer::new(params(&key)?, key) })
+        Ok(BuiltInCa { pem, certificate, issuer: Issuer::new(params(&key)?, key) })
     }
 
     pub fn pem(&self) -> Arc<str> {
@@ -120,10 +120,10 @@ mod tests {
     #[test]
     fn an_authority_is_made_once_and_is_private() {
         let data = tempfile::tempdir().unwrap();
-        assert!(!Authority::exists(data.path()));
-        let first = Authority::open(data.path()).unwrap();
-        assert!(Authority::exists(data.path()));
-        let again = Authority::open(data.path()).unwrap();
+        assert!(!BuiltInCa::exists(data.path()));
+        let first = BuiltInCa::open(data.path()).unwrap();
+        assert!(BuiltInCa::exists(data.path()));
+        let again = BuiltInCa::open(data.path()).unwrap();
         assert_eq!(again.certificate(), first.certificate());
         assert!(again.pem().starts_with(CERTIFICATE) && !again.pem().contains("PRIVATE"));
         assert_eq!(again.fingerprint().unwrap(), first.fingerprint().unwrap());
@@ -132,6 +132,6 @@ mod tests {
             assert_eq!(found & 0o777, mode, "{path}");
         }
         fs::write(data.path().join("tls/authority.pem"), "x").unwrap();
-        assert!(matches!(Authority::open(data.path()), Err(TlsError::Unreadable { .. })));
+        assert!(matches!(BuiltInCa::open(data.path()), Err(TlsError::Unreadable { .. })));
     }
 }

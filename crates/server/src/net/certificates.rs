@@ -18,7 +18,7 @@ use x509_cert::der::{Decode, Encode};
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 
-use super::builtin_ca::{Authority, date};
+use super::builtin_ca::{BuiltInCa, date};
 use super::host_names::HostName;
 use super::log_throttle::LogThrottle;
 use super::pem_files;
@@ -38,7 +38,7 @@ const COMMON_NAME_BYTES_MAX: usize = 64;
 
 pub enum Source {
     /// The built-in CA issues a certificate for these names at each start.
-    Authority { authority: Box<Authority>, names: Vec<String> },
+    BuiltInCa { authority: Box<BuiltInCa>, names: Vec<String> },
     /// The operator provides these files, and replaces them before the certificate expires.
     Files { certificate: PathBuf, key: PathBuf },
 }
@@ -124,7 +124,7 @@ impl ResolvesServerCert for Certificates {
 impl Source {
     fn is_due(&self, current: &Current, now: SystemTime) -> bool {
         match self {
-            Source::Authority { .. } => now + RENEWED_BEFORE > current.ends,
+            Source::BuiltInCa { .. } => now + RENEWED_BEFORE > current.ends,
             Source::Files { .. } => {
                 self.changed() != current.changed
                     || current.failed_at.is_some_and(|failed| now >= failed + RETRIED_AFTER)
@@ -136,7 +136,7 @@ impl Source {
         let changed =
             |file: &Path| fs::metadata(file).ok().map(|file| (file.ino(), file.len(), file.ctime(), file.ctime_nsec()));
         match self {
-            Source::Authority { .. } => [None, None],
+            Source::BuiltInCa { .. } => [None, None],
             Source::Files { certificate, key } => [changed(certificate), changed(key)],
         }
     }
@@ -145,14 +145,14 @@ impl Source {
         // If a file changes while it is read, it is read again.
         let changed = self.changed();
         let (shown, ends) = match self {
-            Source::Authority { authority, names } => issue(authority, names, now)?,
+            Source::BuiltInCa { authority, names } => issue(authority, names, now)?,
             Source::Files { certificate, key } => read(certificate, key)?,
         };
         Ok(Current { shown: Arc::new(shown), ends, changed, failed_at: None })
     }
 }
 
-fn issue(authority: &Authority, names: &[String], now: SystemTime) -> Result<(CertifiedKey, SystemTime), TlsError> {
+fn issue(authority: &BuiltInCa, names: &[String], now: SystemTime) -> Result<(CertifiedKey, SystemTime), TlsError> {
     let (key, ends) = (KeyPair::generate()?, now + LIFE);
     let mut params = CertificateParams::new(names.to_vec())?;
     let mut subject = DistinguishedName::new();
@@ -201,9 +201,9 @@ mod tests {
 
     fn own(names: &[&str]) -> (tempfile::TempDir, Certificates) {
         let data = tempfile::tempdir().unwrap();
-        let authority = Box::new(Authority::open(data.path()).unwrap());
+        let authority = Box::new(BuiltInCa::open(data.path()).unwrap());
         let names = names.iter().map(ToString::to_string).collect();
-        (data, Certificates::new(Source::Authority { authority, names }).unwrap())
+        (data, Certificates::new(Source::BuiltInCa { authority, names }).unwrap())
     }
 
     #[test]

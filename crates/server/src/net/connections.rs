@@ -24,7 +24,7 @@ use super::handshakes::Handshakes;
 use super::local_listener::{Listening, LocalListener};
 use super::log_throttle::LogThrottle;
 use super::refusals::too_many_connections;
-use super::unauthenticated::{Stranger, Strangers};
+use super::unauthenticated::{UnauthenticatedConnection, UnauthenticatedConnections};
 use super::unread_body::drained;
 use crate::auth::authenticator::{Arrival, Door};
 use crate::limits::{
@@ -140,7 +140,7 @@ async fn accept(local: Option<&Listening>) -> io::Result<(UnixStream, Door)> {
 /// The decision about an accepted connection.
 struct Admission {
     arrival: Arrival,
-    stranger: Arc<Stranger>,
+    stranger: Arc<UnauthenticatedConnection>,
     /// Present if the connection only gets a "too many connections" response.
     refusal: Option<OwnedSemaphorePermit>,
 }
@@ -175,7 +175,7 @@ async fn greet(
 ) -> Option<(Greeted, Admission)> {
     let Some(tls) = tls else { return Some((Greeted::Plain(stream), admission)) };
     let from = admission.arrival.from.map(tracing::field::display);
-    if admission.refusal.is_none() && admission.stranger.await_turn().await.is_none() {
+    if admission.refusal.is_none() && admission.stranger.await_slot().await.is_none() {
         if let Some(suppressed) = warnings.pass("turn") {
             tracing::warn!(from, suppressed, "a connection is closed: too many others have not authenticated yet");
         }
@@ -208,7 +208,7 @@ struct Connections {
     pages: Routers,
     /// The router that is used while the server has too many connections.
     full: Router,
-    strangers: Strangers,
+    connections: UnauthenticatedConnections,
     warnings: Arc<LogThrottle>,
     graceful: GracefulShutdown,
 }
@@ -219,7 +219,7 @@ impl Connections {
             http: http(door),
             pages,
             full: Router::new().fallback(too_many_connections),
-            strangers: Strangers::new(),
+            connections: UnauthenticatedConnections::new(),
             warnings: Arc::default(),
             graceful: GracefulShutdown::new(),
         }
@@ -236,11 +236,11 @@ impl Connections {
     ) -> Option<Admission> {
         let stranger = Arc::new(match from {
             Some(from) if door == Door::Network => self.count_remote(from)?,
-            _ => self.strangers.local(),
+            _ => self.connections.local(),
         });
         let refusal = (!descriptors::can_keep(stream, door)).then_some(permit);
         if refusal.is_some() {
-            self.strangers.report_shortage();
+            self.connections.report_shortage();
             if let Some(suppressed) = self.warnings.pass("descriptors") {
                 tracing::warn!(
                     open_files_limit = descriptors::limit(),
@@ -257,9 +257,9 @@ impl Connections {
     }
 
     /// Counts a connection from another host. One address can never take all descriptors without authenticating.
-    fn count_remote(&self, from: SocketAddr) -> Option<Stranger> {
+    fn count_remote(&self, from: SocketAddr) -> Option<UnauthenticatedConnection> {
         let most = UNAUTHENTICATED_OF_ADDRESS_MAX.min(descriptors::ceiling(descriptors::limit()) / 4 * 3);
-        let stranger = self.strangers.remote(from.ip(), most);
+        let stranger = self.connections.remote(from.ip(), most);
         if stranger.is_none()
             && let Some(suppressed) = self.warnings.pass("address")
         {

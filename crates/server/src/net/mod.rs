@@ -3,13 +3,13 @@
 pub mod builtin_ca;
 pub mod certificates;
 pub mod connections;
-pub mod descriptors;
+mod descriptors;
 pub mod handshakes;
 pub mod host_names;
-pub mod local_listener;
-pub mod log_throttle;
-pub mod pem_files;
+mod local_listener;
+mod log_throttle;
+mod pem_files;
 pub mod refusals;
 pub mod tls_error;
 pub mod unauthenticated;
-pub mod unread_body;
+mod unread_body;

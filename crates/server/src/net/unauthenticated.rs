@@ -11,11 +11,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{sleep, timeout};
 
 use crate::limits::{
-    AUTHENTICATION_ROUNDS_MAX, ENTERED_WITHIN, STRANGERS_MAX, STRANGERS_OF_ADDRESS_MAX, TURN_AWAITED_FOR,
+    AUTHENTICATION_ROUNDS_MAX, AUTHENTICATION_TIMEOUT, SLOT_TIMEOUT, UNAUTHENTICATED_SLOTS,
+    UNAUTHENTICATED_SLOTS_PER_ADDRESS,
 };
 
 #[derive(Debug, Clone)]
-pub struct Strangers {
+pub struct UnauthenticatedConnections {
     turns: Arc<Semaphore>,
     addresses: Arc<Mutex<BTreeMap<IpAddr, Address>>>,
     shortage: watch::Sender<()>,
@@ -30,14 +31,14 @@ struct Address {
     progress: Arc<AtomicU64>,
 }
 
-impl Strangers {
-    pub fn new() -> Strangers {
-        let turns = Arc::new(Semaphore::new(STRANGERS_MAX));
-        Strangers { turns, addresses: Arc::default(), shortage: watch::Sender::new(()) }
+impl UnauthenticatedConnections {
+    pub fn new() -> UnauthenticatedConnections {
+        let turns = Arc::new(Semaphore::new(UNAUTHENTICATED_SLOTS));
+        UnauthenticatedConnections { turns, addresses: Arc::default(), shortage: watch::Sender::new(()) }
     }
 
     /// Registers a connection from another host. Returns `None` if its address already has `connections_max`.
-    pub fn remote(&self, from: IpAddr, connections_max: u64) -> Option<Stranger> {
+    pub fn remote(&self, from: IpAddr, connections_max: u64) -> Option<UnauthenticatedConnection> {
         let from = from.to_canonical();
         let mut addresses = lock(&self.addresses);
         if addresses.get(&from).is_some_and(|address| address.connections >= connections_max) {
@@ -45,19 +46,22 @@ impl Strangers {
         }
         let first = || Address {
             connections: 0,
-            turns: Arc::new(Semaphore::new(STRANGERS_OF_ADDRESS_MAX)),
+            turns: Arc::new(Semaphore::new(UNAUTHENTICATED_SLOTS_PER_ADDRESS)),
             progress: Arc::default(),
         };
         let address = addresses.entry(from).or_insert_with(first);
         address.connections += 1;
         let queues = [Arc::clone(&address.turns), Arc::clone(&self.turns)];
-        let counted = AddressCount { strangers: self.clone(), from };
-        Some(Stranger::new(Kind::Remote { queues, progress: Arc::clone(&address.progress) }, Some(counted)))
+        let counted = AddressCount { connections: self.clone(), from };
+        Some(UnauthenticatedConnection::new(
+            Kind::Remote { queues, progress: Arc::clone(&address.progress) },
+            Some(counted),
+        ))
     }
 
     /// Registers a connection over loopback or a Unix socket. Applications open hundreds of these before using them.
-    pub fn local(&self) -> Stranger {
-        Stranger::new(Kind::Local { shortage: self.shortage.subscribe() }, None)
+    pub fn local(&self) -> UnauthenticatedConnection {
+        UnauthenticatedConnection::new(Kind::Local { shortage: self.shortage.subscribe() }, None)
     }
 
     /// Closes the local connections that are open now, unless they authenticate in time.
@@ -69,13 +73,13 @@ impl Strangers {
 /// Counts a connection towards its address until it is dropped.
 #[derive(Debug)]
 struct AddressCount {
-    strangers: Strangers,
+    connections: UnauthenticatedConnections,
     from: IpAddr,
 }
 
 impl Drop for AddressCount {
     fn drop(&mut self) {
-        let mut addresses = lock(&self.strangers.addresses);
+        let mut addresses = lock(&self.connections.addresses);
         match addresses.get_mut(&self.from) {
             Some(address) if address.connections > 1 => address.connections -= 1,
             _ => drop(addresses.remove(&self.from)),
@@ -85,7 +89,7 @@ impl Drop for AddressCount {
 
 /// A connection that counts towards the limits until it authenticates or closes.
 #[derive(Debug)]
-pub struct Stranger {
+pub struct UnauthenticatedConnection {
     kind: Kind,
     /// `None` once the connection has authenticated.
     held: Mutex<Option<Slots>>,
@@ -109,13 +113,13 @@ struct Slots {
     turns: Vec<OwnedSemaphorePermit>,
 }
 
-impl Stranger {
-    fn new(kind: Kind, counted: Option<AddressCount>) -> Stranger {
-        Stranger { kind, held: Mutex::new(Some(Slots { _counted: counted, turns: Vec::new() })) }
+impl UnauthenticatedConnection {
+    fn new(kind: Kind, counted: Option<AddressCount>) -> UnauthenticatedConnection {
+        UnauthenticatedConnection { kind, held: Mutex::new(Some(Slots { _counted: counted, turns: Vec::new() })) }
     }
 
     /// Waits for a slot. Returns `None` on timeout.
-    pub async fn await_turn(&self) -> Option<()> {
+    pub async fn await_slot(&self) -> Option<()> {
         let Kind::Remote { queues, .. } = &self.kind else { return Some(()) };
         let turn = async {
             for queue in queues {
@@ -124,7 +128,7 @@ impl Stranger {
             }
             Some(())
         };
-        timeout(TURN_AWAITED_FOR, turn).await.ok()?
+        timeout(SLOT_TIMEOUT, turn).await.ok()?
     }
 
     /// Gives the other connections of this address more time.
@@ -147,7 +151,7 @@ impl Stranger {
             Kind::Remote { progress, .. } => {
                 for _ in 0..AUTHENTICATION_ROUNDS_MAX {
                     let before = progress.load(Ordering::Relaxed);
-                    sleep(ENTERED_WITHIN).await;
+                    sleep(AUTHENTICATION_TIMEOUT).await;
                     if progress.load(Ordering::Relaxed) == before {
                         break;
                     }
@@ -155,7 +159,7 @@ impl Stranger {
                 true
             }
             Kind::Local { shortage } => {
-                sleep(ENTERED_WITHIN).await;
+                sleep(AUTHENTICATION_TIMEOUT).await;
                 shortage.clone().changed().await.is_ok()
             }
         };
@@ -175,25 +179,26 @@ mod tests {
 
     use super::*;
 
-    fn has_turn(stranger: &Stranger) -> bool {
-        tokio::task::unconstrained(stranger.await_turn()).now_or_never().is_some()
+    fn has_turn(stranger: &UnauthenticatedConnection) -> bool {
+        tokio::task::unconstrained(stranger.await_slot()).now_or_never().is_some()
     }
 
     #[tokio::test]
     async fn s17_unauthenticated_connections_are_bounded_and_further_ones_wait() {
-        let (strangers, most) = (Strangers::new(), STRANGERS_OF_ADDRESS_MAX as u64 + 1);
+        let (connections, most) = (UnauthenticatedConnections::new(), UNAUTHENTICATED_SLOTS_PER_ADDRESS as u64 + 1);
         let one: IpAddr = "192.0.2.1".parse().unwrap();
-        let from_one: Vec<Stranger> = std::iter::from_fn(|| strangers.remote(one, most)).collect();
+        let from_one: Vec<UnauthenticatedConnection> = std::iter::from_fn(|| connections.remote(one, most)).collect();
         assert_eq!(from_one.len() as u64, most);
-        assert!(strangers.remote("::ffff:192.0.2.1".parse().unwrap(), most).is_none(), "the same address");
-        assert_eq!(from_one.iter().filter(|stranger| has_turn(stranger)).count(), STRANGERS_OF_ADDRESS_MAX);
+        assert!(connections.remote("::ffff:192.0.2.1".parse().unwrap(), most).is_none(), "the same address");
+        assert_eq!(from_one.iter().filter(|stranger| has_turn(stranger)).count(), UNAUTHENTICATED_SLOTS_PER_ADDRESS);
         from_one[0].has_entered();
         assert!(has_turn(from_one.last().unwrap()));
         let others = (0..).map(|number: u32| IpAddr::from((0x0a00_0000 | number).to_be_bytes()));
-        let others: Vec<Stranger> = others.map_while(|from| strangers.remote(from, most).filter(has_turn)).collect();
-        assert_eq!(others.len(), STRANGERS_MAX - STRANGERS_OF_ADDRESS_MAX);
+        let others: Vec<UnauthenticatedConnection> =
+            others.map_while(|from| connections.remote(from, most).filter(has_turn)).collect();
+        assert_eq!(others.len(), UNAUTHENTICATED_SLOTS - UNAUTHENTICATED_SLOTS_PER_ADDRESS);
         drop((from_one, others));
-        assert!(lock(&strangers.addresses).is_empty());
-        assert_eq!(strangers.turns.available_permits(), STRANGERS_MAX);
+        assert!(lock(&connections.addresses).is_empty());
+        assert_eq!(connections.turns.available_permits(), UNAUTHENTICATED_SLOTS);
     }
 }

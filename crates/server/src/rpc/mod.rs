@@ -3,7 +3,7 @@
 //! Most traffic uses a [`session`], opened over gRPC or through an HTTP [`upgrade`]. [`unary`] serves single calls and
 //! administrative requests, and [`resource_manager`] serves other coordinators.
 
-pub mod convert;
+pub(crate) mod convert;
 pub mod grpc_tools;
 pub mod remote_address;
 pub mod resource_manager;

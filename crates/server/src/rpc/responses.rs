@@ -15,32 +15,32 @@ use tokio_stream::Stream;
 use tonic::Status;
 
 use super::convert;
-use crate::limits::{ANSWERS_BYTES_AIM, ANSWERS_PER_MESSAGE};
+use crate::limits::{RESPONSE_BYTES_TARGET, RESPONSES_PER_MESSAGE};
 
 /// A response that is queued for a session.
 #[derive(Debug)]
-pub struct SessionAnswer {
+pub struct SessionResponse {
     /// The id that the client gave its request.
     pub frame: u64,
     /// Units of the session's window that the request took.
     pub units: u32,
     /// Boxed to keep this type small, because even an idle session allocates space for several responses.
-    pub said: Box<Said>,
+    pub response: Box<Response>,
 }
 
 /// A response from the state machine, or one that the server produced itself.
 #[derive(Debug)]
-pub enum Said {
-    Machine(Result<Answer, Refusal>),
+pub enum Response {
+    StateMachine(Result<Answer, Refusal>),
     Shell(v1::Reply),
 }
 
 /// The stream of responses to one client. `window` limits the client's open requests, and each sent response releases
 /// its units. Dropping the stream closes the window, which ends the task that reads requests.
 #[derive(Debug)]
-pub struct Answers {
-    answers: mpsc::Receiver<SessionAnswer>,
-    taken: Vec<SessionAnswer>,
+pub struct ResponseStream {
+    answers: mpsc::Receiver<SessionResponse>,
+    taken: Vec<SessionResponse>,
     /// Encoded batches, each with the window units that its requests hold.
     messages: VecDeque<(v1::ServerFrames, usize)>,
     /// The units of the last message, which are released at the next poll.
@@ -50,20 +50,24 @@ pub struct Answers {
     version: Arc<AtomicU32>,
 }
 
-impl Answers {
-    pub fn new(answers: mpsc::Receiver<SessionAnswer>, window: Arc<Semaphore>, version: Arc<AtomicU32>) -> Answers {
-        Answers { answers, taken: Vec::new(), messages: VecDeque::new(), units: 0, window, version }
+impl ResponseStream {
+    pub fn new(
+        answers: mpsc::Receiver<SessionResponse>,
+        window: Arc<Semaphore>,
+        version: Arc<AtomicU32>,
+    ) -> ResponseStream {
+        ResponseStream { answers, taken: Vec::new(), messages: VecDeque::new(), units: 0, window, version }
     }
 }
 
-impl Stream for Answers {
+impl Stream for ResponseStream {
     type Item = Result<v1::ServerFrames, Status>;
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = self.get_mut();
         this.window.add_permits(std::mem::take(&mut this.units));
         if this.messages.is_empty() {
-            if ready!(this.answers.poll_recv_many(context, &mut this.taken, ANSWERS_PER_MESSAGE)) == 0 {
+            if ready!(this.answers.poll_recv_many(context, &mut this.taken, RESPONSES_PER_MESSAGE)) == 0 {
                 return Poll::Ready(None);
             }
             let version = this.version.load(Ordering::Relaxed);
@@ -77,30 +81,30 @@ impl Stream for Answers {
     }
 }
 
-impl Drop for Answers {
+impl Drop for ResponseStream {
     fn drop(&mut self) {
         self.window.close();
     }
 }
 
 /// Encodes a response, and returns it with the units of its request.
-fn frame(SessionAnswer { frame: id, units, said }: SessionAnswer, version: u32) -> (v1::ServerFrame, usize) {
-    let reply = match *said {
-        Said::Machine(Ok(answer)) => convert::reply(answer),
-        Said::Machine(Err(refusal)) => convert::refusal(&refusal),
-        Said::Shell(reply) => reply,
+fn frame(SessionResponse { frame: id, units, response }: SessionResponse, version: u32) -> (v1::ServerFrame, usize) {
+    let reply = match *response {
+        Response::StateMachine(Ok(answer)) => convert::reply(answer),
+        Response::StateMachine(Err(refusal)) => convert::refusal(&refusal),
+        Response::Shell(reply) => reply,
     };
     (v1::ServerFrame { id, reply: Some(convert::for_version(version, reply)) }, units as usize)
 }
 
-/// Groups responses into messages of at most [`ANSWERS_BYTES_AIM`]. A single larger response gets its own message,
+/// Groups responses into messages of at most [`RESPONSE_BYTES_TARGET`]. A single larger response gets its own message,
 /// which clients still accept.
 fn cut(answers: impl Iterator<Item = (v1::ServerFrame, usize)>, messages: &mut VecDeque<(v1::ServerFrames, usize)>) {
     let (mut message, mut units) = (v1::ServerFrames::default(), 0);
     let mut bytes = 0;
     for (frame, taken) in answers {
         let length = frame.encoded_len();
-        if bytes + length > ANSWERS_BYTES_AIM && bytes > 0 {
+        if bytes + length > RESPONSE_BYTES_TARGET && bytes > 0 {
             messages.push_back((std::mem::take(&mut message), std::mem::take(&mut units)));
             bytes = 0;
         }
@@ -118,19 +122,20 @@ mod tests {
 
     use super::*;
 
-    fn said(frame: u64, units: u32, bytes: usize) -> SessionAnswer {
+    fn response(frame: u64, units: u32, bytes: usize) -> SessionResponse {
         let welcome = v1::Welcome { manager_id: Bytes::from(vec![0; bytes]), ..v1::Welcome::default() };
         let reply = v1::Reply { answer: Some(v1::reply::Answer::Welcome(welcome)) };
-        SessionAnswer { frame, units, said: Box::new(Said::Shell(reply)) }
+        SessionResponse { frame, units, response: Box::new(Response::Shell(reply)) }
     }
 
     #[tokio::test]
     async fn what_is_pending_leaves_in_messages_of_bounded_size_and_its_units_come_back_once_it_left() {
         let (answers, receiver) = mpsc::channel(8);
         let window = Arc::new(Semaphore::new(0));
-        let mut messages = Answers::new(receiver, Arc::clone(&window), Arc::default());
-        for (frame, bytes) in [(1, 10), (2, ANSWERS_BYTES_AIM - 10), (3, 2 * ANSWERS_BYTES_AIM), (4, 0), (5, 0)] {
-            answers.try_send(said(frame, 3, bytes)).unwrap();
+        let mut messages = ResponseStream::new(receiver, Arc::clone(&window), Arc::default());
+        for (frame, bytes) in [(1, 10), (2, RESPONSE_BYTES_TARGET - 10), (3, 2 * RESPONSE_BYTES_TARGET), (4, 0), (5, 0)]
+        {
+            answers.try_send(response(frame, 3, bytes)).unwrap();
         }
         let mut seen = Vec::new();
         for _ in 0..4 {
@@ -139,7 +144,7 @@ mod tests {
         }
         assert_eq!(seen, [(vec![1], 0), (vec![2], 3), (vec![3], 6), (vec![4, 5], 9)]);
 
-        answers.try_send(said(6, 1, 0)).unwrap();
+        answers.try_send(response(6, 1, 0)).unwrap();
         drop(answers);
         assert_eq!(messages.next().await.unwrap().unwrap().frames[0].id, 6);
         assert_eq!(window.available_permits(), 15);
@@ -151,7 +156,7 @@ mod tests {
     fn a_client_that_is_gone_closes_the_window() {
         let (_answers, receiver) = mpsc::channel(1);
         let window = Arc::new(Semaphore::new(1));
-        drop(Answers::new(receiver, Arc::clone(&window), Arc::default()));
+        drop(ResponseStream::new(receiver, Arc::clone(&window), Arc::default()));
         assert!(window.is_closed());
     }
 }

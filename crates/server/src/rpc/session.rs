@@ -17,9 +17,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
 use tonic::Status;
 
-use super::convert::{Asked, OLDEST};
-use super::responses::{Answers, Said, SessionAnswer};
-use super::unary::Resources;
+use super::convert::{Decoded, OLDEST};
+use super::responses::{Response, ResponseStream, SessionResponse};
+use super::unary::AdminService;
 use crate::auth::authenticator::Entered;
 use crate::limits::{
     BODY_PARTS_OPEN_MAX, KEEP_ALIVE, LISTS_OPEN_MAX, RECEIVES_OPEN_MAX, SESSION_UNITS_MAX, STAGING_WINDOW,
@@ -35,7 +35,7 @@ impl<S: Stream<Item = Result<v1::ClientFrames, Status>> + Send + Unpin + 'static
 #[derive(Debug, Clone)]
 pub struct Sessions {
     pub core: Core,
-    pub resources: Arc<Resources>,
+    pub resources: Arc<AdminService>,
     next_connection: Arc<AtomicU64>,
     /// Becomes `true` when the server stops. Then the sessions end.
     pub stopping: watch::Receiver<bool>,
@@ -47,7 +47,7 @@ pub struct Sessions {
 impl Sessions {
     pub fn new(
         core: Core,
-        resources: Arc<Resources>,
+        resources: Arc<AdminService>,
         stopping: watch::Receiver<bool>,
         leadership: watch::Receiver<Leadership>,
     ) -> Sessions {
@@ -56,7 +56,7 @@ impl Sessions {
     }
 
     /// Starts a session over the frames that a client sends. Returns the messages for the client.
-    pub fn open(&self, frames: impl ClientFrames, entered: Entered) -> Answers {
+    pub fn open(&self, frames: impl ClientFrames, entered: Entered) -> ResponseStream {
         let connection = ConnectionId(self.next_connection.fetch_add(1, Ordering::Relaxed));
         // Each response holds at least one unit of the window, so this channel never fills up.
         let (answers, answered) = mpsc::channel(SESSION_UNITS_MAX);
@@ -75,7 +75,7 @@ impl Sessions {
         let (stopping, mut leadership) = (self.stopping.clone(), self.leadership.clone());
         leadership.mark_unchanged();
         tokio::spawn(async move { reader.run(frames, stopping, leadership).await });
-        Answers::new(answered, window, version)
+        ResponseStream::new(answered, window, version)
     }
 }
 
@@ -95,11 +95,11 @@ impl InProcess for OwnProcess {
 
 struct Reader {
     core: Core,
-    resources: Arc<Resources>,
+    resources: Arc<AdminService>,
     _counted: Arc<()>,
     connection: ConnectionId,
     entered: Entered,
-    answers: mpsc::Sender<SessionAnswer>,
+    answers: mpsc::Sender<SessionResponse>,
     window: Arc<Semaphore>,
     version: Arc<AtomicU32>,
 }
@@ -142,9 +142,9 @@ impl Reader {
     /// Handles one frame. Returns `false` if the core thread has ended or the client has disconnected.
     async fn take(&self, frame: v1::ClientFrame) -> bool {
         let id = frame.id;
-        match self.resources.hear(frame.request.unwrap_or_default()) {
-            Ok(Asked::KeepAlive) => self.core.event(Event::KeepAlive { connection: self.connection }).await.is_ok(),
-            Ok(Asked::Machine(ask)) => {
+        match self.resources.decode(frame.request.unwrap_or_default()) {
+            Ok(Decoded::KeepAlive) => self.core.event(Event::KeepAlive { connection: self.connection }).await.is_ok(),
+            Ok(Decoded::StateMachine(ask)) => {
                 let units = units(&ask);
                 let Ok(permit) = self.window.acquire_many(units).await else { return false };
                 permit.forget();
@@ -166,24 +166,24 @@ impl Reader {
 
     /// Handles a request that does not go to the state machine. Administrative requests run in their own task, so that
     /// a slow database does not block the session.
-    async fn take_shell(&self, id: u64, asked: Asked) {
+    async fn take_shell(&self, id: u64, asked: Decoded) {
         match asked {
-            Asked::Hello(hello) => {
+            Decoded::Hello(hello) => {
                 tracing::debug!(client = hello.client, version = hello.version, "session");
                 let version = hello.version.clamp(OLDEST, VERSION);
                 self.version.store(version, Ordering::Relaxed);
                 let welcome = self.resources.identity.welcome(version);
                 self.reply(id, v1::Reply { answer: Some(v1::reply::Answer::Welcome(welcome)) }).await;
             }
-            Asked::ShowServer => self.reply(id, self.resources.identity.server(self.entered.peer)).await,
+            Decoded::ShowServer => self.reply(id, self.resources.identity.server(self.entered.peer)).await,
             asked => {
                 let (resources, answers) = (Arc::clone(&self.resources), self.answers.clone());
                 let entered = self.entered.clone();
                 let Ok(permit) = self.window.acquire().await else { return };
                 permit.forget();
                 tokio::spawn(async move {
-                    let said = Box::new(Said::Shell(resources.answer(asked, &entered).await));
-                    put(&answers, SessionAnswer { frame: id, units: 1, said });
+                    let response = Box::new(Response::Shell(resources.answer(asked, &entered).await));
+                    put(&answers, SessionResponse { frame: id, units: 1, response });
                 });
             }
         }
@@ -192,7 +192,7 @@ impl Reader {
     async fn reply(&self, id: u64, reply: v1::Reply) {
         if let Ok(permit) = self.window.acquire().await {
             permit.forget();
-            put(&self.answers, SessionAnswer { frame: id, units: 1, said: Box::new(Said::Shell(reply)) });
+            put(&self.answers, SessionResponse { frame: id, units: 1, response: Box::new(Response::Shell(reply)) });
         }
     }
 }

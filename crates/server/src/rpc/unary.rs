@@ -13,12 +13,12 @@ use handfast_wire::v1;
 use handfast_wire::v1::refusal::Code;
 use tonic::{Status, Streaming};
 
-use super::convert::{self, Asked, OLDEST};
-use super::responses::Answers;
+use super::convert::{self, Decoded, OLDEST};
+use super::responses::ResponseStream;
 use super::session::{Peer, SessionIdentity, Sessions};
 use crate::auth::authenticator::{Entered, entered};
-use crate::auth::keys::{self, KeyOwner, KeyWanted};
-use crate::metrics::stats::Accounts;
+use crate::auth::keys::{self, KeyOwner, KeyRequest};
+use crate::metrics::stats::ServerStats;
 use crate::runtime::core_thread::Core;
 use crate::runtime::role::Role;
 use crate::storage::backup::back_up;
@@ -26,70 +26,75 @@ use crate::storage::backup::back_up;
 /// Handles the requests that need I/O or randomness and so cannot run in the state machine: registering and testing
 /// resources, generating keys, console logins, backups and the server's status.
 #[derive(Debug)]
-pub struct Resources {
+pub struct AdminService {
     core: Core,
     drivers: Arc<Drivers>,
     role: Role,
-    pub accounts: Arc<Accounts>,
+    pub accounts: Arc<ServerStats>,
     pub identity: SessionIdentity,
 }
 
-impl Resources {
-    pub fn new(accounts: Arc<Accounts>, drivers: Arc<Drivers>, identity: SessionIdentity, role: Role) -> Resources {
-        Resources { core: accounts.core.clone(), drivers, role, accounts, identity }
+impl AdminService {
+    pub fn new(
+        accounts: Arc<ServerStats>,
+        drivers: Arc<Drivers>,
+        identity: SessionIdentity,
+        role: Role,
+    ) -> AdminService {
+        AdminService { core: accounts.core.clone(), drivers, role, accounts, identity }
     }
 
     /// Decodes a request. Refuses it if it is malformed, or if this server's role does not serve it.
-    pub fn hear(&self, request: v1::Request) -> Result<Asked, Box<v1::Reply>> {
+    pub fn decode(&self, request: v1::Request) -> Result<Decoded, Box<v1::Reply>> {
         let asked = convert::request(request).map_err(|malformed| Box::new(convert::malformed(&malformed)))?;
         match &asked {
-            Asked::Machine(request) => match self.role.refusal(request) {
+            Decoded::StateMachine(request) => match self.role.refusal(request) {
                 Some(refusal) => Err(Box::new(refusal)),
                 None => Ok(asked),
             },
-            Asked::Hello(_)
-            | Asked::KeepAlive
-            | Asked::ShowServer
-            | Asked::ShowStatus
-            | Asked::AddResource { .. }
-            | Asked::TestResource { .. }
-            | Asked::BackUp { .. }
-            | Asked::OpenConsole
-            | Asked::MakeKey(_) => Ok(asked),
+            Decoded::Hello(_)
+            | Decoded::KeepAlive
+            | Decoded::ShowServer
+            | Decoded::ShowStatus
+            | Decoded::AddResource { .. }
+            | Decoded::TestResource { .. }
+            | Decoded::BackUp { .. }
+            | Decoded::OpenConsole
+            | Decoded::MakeKey(_) => Ok(asked),
         }
     }
 
     /// Handles a request that does not go to the state machine. The leader authorizes it first, like any other request
     /// (S6), so that it cannot overtake a revocation.
-    pub async fn answer(&self, asked: Asked, entered: &Entered) -> v1::Reply {
+    pub async fn answer(&self, asked: Decoded, entered: &Entered) -> v1::Reply {
         let needed = match &asked {
-            Asked::AddResource { .. } | Asked::TestResource { .. } => {
+            Decoded::AddResource { .. } | Decoded::TestResource { .. } => {
                 (Rights::SET_PROPERTIES, "change or test resources")
             }
-            Asked::ShowStatus => (Rights::GET_PROPERTIES, "see the status"),
-            Asked::BackUp { .. } => (Rights::NONE, "back up the server"),
+            Decoded::ShowStatus => (Rights::GET_PROPERTIES, "see the status"),
+            Decoded::BackUp { .. } => (Rights::NONE, "back up the server"),
             // The login link carries only this user's own permissions.
-            Asked::OpenConsole => return self.open_console(entered),
+            Decoded::OpenConsole => return self.open_console(entered),
             // The leader authorizes the resulting change.
-            Asked::MakeKey(wanted) => return self.make_key(wanted.clone(), entered.user).await,
-            Asked::Machine(_) | Asked::Hello(_) | Asked::KeepAlive | Asked::ShowServer => {
+            Decoded::MakeKey(wanted) => return self.make_key(wanted.clone(), entered.user).await,
+            Decoded::StateMachine(_) | Decoded::Hello(_) | Decoded::KeepAlive | Decoded::ShowServer => {
                 return convert::refused(Code::NotHere, "this request needs a session");
             }
         };
-        if let Err(refused) = self.judge(entered.user, needed).await {
+        if let Err(refused) = self.authorize(entered.user, needed).await {
             return *refused;
         }
         match asked {
-            Asked::AddResource { name, kind, address, foreign_keys } => {
+            Decoded::AddResource { name, kind, address, foreign_keys } => {
                 self.add(name, kind, &address, foreign_keys).await
             }
-            Asked::TestResource { name } => self.test(&name).await,
-            Asked::BackUp { directory } => self.back_up(directory, entered.peer).await,
+            Decoded::TestResource { name } => self.test(&name).await,
+            Decoded::BackUp { directory } => self.back_up(directory, entered.peer).await,
             _ => self.status().await,
         }
     }
 
-    async fn judge(&self, user: UserId, (rights, verb): (Rights, &'static str)) -> Result<(), Box<v1::Reply>> {
+    async fn authorize(&self, user: UserId, (rights, verb): (Rights, &'static str)) -> Result<(), Box<v1::Reply>> {
         if user == UserId::ADMINISTRATOR {
             return Ok(());
         }
@@ -100,7 +105,7 @@ impl Resources {
         }
     }
 
-    async fn make_key(&self, KeyWanted { whose, label, lives }: KeyWanted, user: UserId) -> v1::Reply {
+    async fn make_key(&self, KeyRequest { whose, label, lives }: KeyRequest, user: UserId) -> v1::Reply {
         let key = match keys::draw() {
             Ok(key) => key,
             Err(error) => return convert::refused(Code::NotHere, format!("random numbers cannot be drawn: {error}")),
@@ -252,7 +257,7 @@ pub struct Service {
 
 #[tonic::async_trait]
 impl v1::handfast_server::Handfast for Service {
-    type SessionStream = Answers;
+    type SessionStream = ResponseStream;
 
     async fn session(
         &self,
@@ -265,12 +270,12 @@ impl v1::handfast_server::Handfast for Service {
     async fn call(&self, request: tonic::Request<v1::Request>) -> Result<tonic::Response<v1::Reply>, Status> {
         let resources = Arc::clone(&self.sessions.resources);
         let entered = entered(&request)?;
-        let reply = match resources.hear(request.into_inner()) {
-            Ok(Asked::ShowServer) => resources.identity.server(entered.peer),
-            Ok(Asked::Machine(request)) if policy::requires_session(&request) => {
+        let reply = match resources.decode(request.into_inner()) {
+            Ok(Decoded::ShowServer) => resources.identity.server(entered.peer),
+            Ok(Decoded::StateMachine(request)) if policy::requires_session(&request) => {
                 convert::refused(Code::NotHere, "this request needs the lifetime of a session")
             }
-            Ok(Asked::Machine(request)) => resources.ask(request, entered.user).await,
+            Ok(Decoded::StateMachine(request)) => resources.ask(request, entered.user).await,
             Ok(asked) => resources.answer(asked, &entered).await,
             Err(refused) => *refused,
         };

@@ -15,7 +15,7 @@ use tokio::time::{Instant, interval_at};
 use tokio_stream::StreamExt;
 use tonic::Status;
 
-use super::responses::Answers;
+use super::responses::ResponseStream;
 use super::session::Sessions;
 use crate::auth::authenticator::Entered;
 use crate::limits::MESSAGE_BYTES_MAX;
@@ -59,7 +59,7 @@ async fn serve(stream: TokioIo<Upgraded>, sessions: &Sessions, entered: Entered)
     answered
 }
 
-async fn write(mut answers: Answers, writing: &mut WriteHalf<TokioIo<Upgraded>>) -> Result<(), Status> {
+async fn write(mut answers: ResponseStream, writing: &mut WriteHalf<TokioIo<Upgraded>>) -> Result<(), Status> {
     let mut heartbeat = interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
     loop {
         let message = tokio::select! {

@@ -27,12 +27,12 @@ use tokio::task;
 use tokio::time::timeout;
 
 use super::command_names::commands_of_all;
-use super::remote_links::Errand;
+use super::remote_links::LinkCommand;
 use super::resource_calls::Call;
 use super::wall_clock::wall_clock;
 use crate::limits::{CORE_INPUTS_MAX, ENTRIES_AHEAD_MAX, EVENTS_PER_ROUND, REQUESTS_PER_ROUND};
 use crate::metrics::histogram::Times;
-use crate::rpc::responses::{Said, SessionAnswer};
+use crate::rpc::responses::{Response, SessionResponse};
 
 /// Where the response to a request is sent.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ pub enum Waiter {
     Session {
         frame: u64,
         units: u32,
-        answers: mpsc::Sender<SessionAnswer>,
+        answers: mpsc::Sender<SessionResponse>,
         /// The request's memory reservation for its messages.
         messages: Option<OwnedSemaphorePermit>,
     },
@@ -60,7 +60,7 @@ impl Waiter {
         match self {
             Waiter::Session { frame, units, answers, messages } => {
                 drop(messages);
-                put(&answers, SessionAnswer { frame, units, said: Box::new(Said::Machine(answer)) });
+                put(&answers, SessionResponse { frame, units, response: Box::new(Response::StateMachine(answer)) });
             }
             Waiter::Once { reply, messages } => {
                 drop(messages);
@@ -96,7 +96,7 @@ pub enum Input {
     /// The position of the last applied entry.
     Position(oneshot::Sender<Option<Bytes>>),
     /// The result of recovery in this leadership, if any, and the state machine's gauges.
-    Accounts(oneshot::Sender<(Option<Recovery>, Vec<Gauge>)>),
+    Gauges(oneshot::Sender<(Option<Recovery>, Vec<Gauge>)>),
     /// The coordinator's identity in this epoch; `None` until this process has begun an epoch.
     Identity(oneshot::Sender<Option<Identity>>),
     /// Counts of messages and transactions since the epoch began.
@@ -116,7 +116,7 @@ pub struct Effects {
     pub calls: mpsc::Sender<Call>,
     pub barriers: mpsc::Sender<u64>,
     /// Unbounded, because the forwarder limits what is in flight to each remote.
-    pub errands: mpsc::UnboundedSender<Errand>,
+    pub link_commands: mpsc::UnboundedSender<LinkCommand>,
 }
 
 /// The core thread has ended, and the process is stopping.
@@ -225,10 +225,10 @@ impl Core {
         heard.await.map_err(|_| Stopped)
     }
 
-    /// See [`Input::Accounts`].
+    /// See [`Input::Gauges`].
     pub async fn accounts(&self) -> Result<(Option<Recovery>, Vec<Gauge>), Stopped> {
         let (reply, accounts) = oneshot::channel();
-        self.send(Input::Accounts(reply)).await?;
+        self.send(Input::Gauges(reply)).await?;
         accounts.await.map_err(|_| Stopped)
     }
 
@@ -426,7 +426,7 @@ impl<S: Store> CoreThread<S> {
                 self.write_out()?;
                 reply.send(self.node.state().position().cloned()).ok();
             }
-            Input::Accounts(reply) => {
+            Input::Gauges(reply) => {
                 reply.send((self.node.recovery(), self.node.gauges())).ok();
             }
             Input::Identity(reply) => {
@@ -467,7 +467,7 @@ impl<S: Store> CoreThread<S> {
                 }
                 Action::Remote { remote, link, order } => {
                     // The channel is closed if the process is stopping.
-                    self.effects.errands.send(Errand { remote, link, order }).ok();
+                    self.effects.link_commands.send(LinkCommand { remote, link, order }).ok();
                 }
                 Action::Barrier { barrier } => {
                     put(&self.effects.barriers, barrier);
@@ -516,7 +516,7 @@ mod tests {
             proposals: mpsc::channel(1).0,
             calls: mpsc::channel(1).0,
             barriers: mpsc::channel(1).0,
-            errands: mpsc::unbounded_channel().0,
+            link_commands: mpsc::unbounded_channel().0,
         };
         let node = Node::open(Deferred::new(MemStore::default())).unwrap();
         let users = watch::channel(Arc::new(node.state().access.clone())).0;

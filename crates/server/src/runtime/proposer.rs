@@ -30,18 +30,18 @@ impl Applied {
 
 /// Implements the replica's state machine interface by forwarding to the core thread.
 #[derive(Debug)]
-pub struct Machine {
+pub struct CoreStateMachine {
     core: Core,
     applied: Applied,
 }
 
-impl Machine {
-    pub fn new(core: Core, applied: Applied) -> Machine {
-        Machine { core, applied }
+impl CoreStateMachine {
+    pub fn new(core: Core, applied: Applied) -> CoreStateMachine {
+        CoreStateMachine { core, applied }
     }
 }
 
-impl StateMachine for Machine {
+impl StateMachine for CoreStateMachine {
     async fn position(&mut self) -> Result<Option<Bytes>, StateMachineError> {
         self.core.position().await.map_err(StateMachineError::new)
     }

@@ -25,21 +25,21 @@ use crate::limits::REMOTE_CONNECT_WITHIN;
 
 /// A command from the state machine for one link.
 #[derive(Debug)]
-pub struct Errand {
+pub struct LinkCommand {
     pub remote: RemoteName,
     pub link: u64,
     pub order: RemoteOrder,
 }
 
 /// Routes commands to their links until the core thread ends. `name` is this queue manager's name as remotes know it.
-pub async fn carry_errands(
+pub async fn run_links(
     core: Core,
     secrets: Arc<Secrets>,
     name: Option<RemoteName>,
-    mut errands: mpsc::UnboundedReceiver<Errand>,
+    mut link_commands: mpsc::UnboundedReceiver<LinkCommand>,
 ) {
     let mut links: BTreeMap<u64, mpsc::UnboundedSender<RemoteOrder>> = BTreeMap::new();
-    while let Some(Errand { remote, link, order }) = errands.recv().await {
+    while let Some(LinkCommand { remote, link, order }) = link_commands.recv().await {
         match order {
             RemoteOrder::Connect { address } => {
                 links.retain(|_, orders| !orders.is_closed());
@@ -86,11 +86,11 @@ impl Link {
     ) -> Result<(), String> {
         let session = in_time(self.connect(address, secrets)).await??;
         self.say(RemoteWord::Met { manager: session.manager_id() }).await;
-        let mut under_way = FuturesOrdered::new();
+        let mut in_flight = FuturesOrdered::new();
         loop {
             tokio::select! {
                 biased;
-                Some(answer) = under_way.next() => {
+                Some(answer) = in_flight.next() => {
                     let answer: Result<v1::Delivered, RequestError> = answer;
                     self.say(answered(answer.map_err(text)?)?).await;
                 }
@@ -112,7 +112,7 @@ impl Link {
                     }
                     Some(RemoteOrder::Deliver(outbound)) => {
                         let deliver = self.deliver(&session, *outbound).await?;
-                        under_way.push_back(session.deliver(deliver).await.map_err(text)?);
+                        in_flight.push_back(session.deliver(deliver).await.map_err(text)?);
                     }
                     Some(RemoteOrder::Connect { .. } | RemoteOrder::Leave) | None => return Ok(()),
                 },

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::core_thread::Core;
-use crate::limits::CALLS_UNDER_WAY_MAX;
+use crate::limits::CALLS_IN_FLIGHT_MAX;
 
 /// One request to a resource. The coordinator limits the number in flight.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub async fn carry_calls(core: Core, drivers: Arc<Drivers>, mut calls: mpsc::Rec
     let mut open = JoinSet::new();
     loop {
         tokio::select! {
-            call = calls.recv(), if open.len() < CALLS_UNDER_WAY_MAX => {
+            call = calls.recv(), if open.len() < CALLS_IN_FLIGHT_MAX => {
                 let Some(Call { call, resource, ask }) = call else { return };
                 let drivers = Arc::clone(&drivers);
                 open.spawn(async move {

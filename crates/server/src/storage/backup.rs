@@ -23,7 +23,7 @@ use uuid::Uuid;
 use super::backup_directory::{BackupDirectory, Unfit};
 use super::data_directory::{DirectoryError, write_identity_of_copy};
 use super::flush::{FlushFailed, flush};
-use crate::metrics::stats::Accounts;
+use crate::metrics::stats::ServerStats;
 use crate::runtime::role::Role;
 use crate::runtime::wall_clock::wall_clock;
 use handfast_store_rocksdb::{OpenError, RocksStore};
@@ -65,7 +65,7 @@ impl BackupError {
 
 /// Copies the data of this server to a new or empty directory.
 pub async fn back_up(
-    accounts: Arc<Accounts>,
+    accounts: Arc<ServerStats>,
     role: Role,
     manager_id: Uuid,
     to: PathBuf,
@@ -86,7 +86,7 @@ pub async fn back_up(
     Ok(v1::BackedUp { bytes, up_to_ms: up_to.0 })
 }
 
-fn copy(accounts: &Accounts, to: &BackupDirectory) -> Result<(), BackupError> {
+fn copy(accounts: &ServerStats, to: &BackupDirectory) -> Result<(), BackupError> {
     accounts.store.copy_to(&to.store())?;
     let position = position_of(&to.store())?.ok_or(BackupError::Cut)?;
     // This log holds two records and is read once, so the smallest segment is enough.

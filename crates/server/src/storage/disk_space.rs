@@ -9,7 +9,7 @@ use handfast_queue::manager::limits::space_margin;
 use handfast_state_machine::Event;
 use tokio::sync::Notify;
 
-use crate::limits::{FLUSH_ROOM_BYTES, HOUSEKEEPING, LOOKS_PER_FLUSH};
+use crate::limits::{FLUSH_SPACE_BYTES, HOUSEKEEPING, LOOKS_PER_FLUSH};
 use crate::runtime::core_thread::Core;
 
 /// Notifies the core thread when free space falls below its thresholds, and when it recovers. While space is low, this
@@ -69,16 +69,16 @@ struct Seen {
 
 impl Watch {
     fn look(&mut self, free: u64) -> Seen {
-        let space = self.judge(free);
+        let space = self.classify(free);
         let changed = (space != self.known).then_some(space);
         self.known = space;
         self.looks = if space == Space::Low { self.looks + 1 } else { 0 };
-        let flush_now = self.looks > 0 && self.looks.is_multiple_of(LOOKS_PER_FLUSH) && free >= FLUSH_ROOM_BYTES;
+        let flush_now = self.looks > 0 && self.looks.is_multiple_of(LOOKS_PER_FLUSH) && free >= FLUSH_SPACE_BYTES;
         Seen { changed, flush_now }
     }
 
     /// Classifies the free space with hysteresis, so that the state does not flap around a threshold.
-    fn judge(&self, free: u64) -> Space {
+    fn classify(&self, free: u64) -> Space {
         let slack = space_margin(self.reserve);
         let below = |mark: u64, is_there: bool| free < mark || is_there && free <= mark.saturating_add(slack);
         if below(self.reserve, self.known == Space::Low) {
@@ -110,17 +110,17 @@ mod tests {
             (1 << 40, Space::Low, (1 << 40) + (256 << 20) + 1, Space::Scarce),
         ];
         for (reserve, known, free, expected) in table {
-            assert_eq!(Watch { reserve, known, looks: 0 }.judge(free), expected, "{reserve} {known:?} {free}");
+            assert_eq!(Watch { reserve, known, looks: 0 }.classify(free), expected, "{reserve} {known:?} {free}");
         }
     }
 
     #[test]
     fn p18_low_space_asks_for_flushes_as_long_as_there_is_room_for_them() {
-        let mut watch = Watch { reserve: 2 * FLUSH_ROOM_BYTES, known: Space::Ample, looks: 0 };
+        let mut watch = Watch { reserve: 2 * FLUSH_SPACE_BYTES, known: Space::Ample, looks: 0 };
         let mut flushes = |free: u64, looks: u32| (0..looks).filter(|_| watch.look(free).flush_now).count();
         assert_eq!(flushes(u64::MAX, 3 * LOOKS_PER_FLUSH), 0);
-        assert_eq!(flushes(FLUSH_ROOM_BYTES, 3 * LOOKS_PER_FLUSH), 3);
-        assert_eq!(flushes(FLUSH_ROOM_BYTES - 1, 3 * LOOKS_PER_FLUSH), 0);
+        assert_eq!(flushes(FLUSH_SPACE_BYTES, 3 * LOOKS_PER_FLUSH), 3);
+        assert_eq!(flushes(FLUSH_SPACE_BYTES - 1, 3 * LOOKS_PER_FLUSH), 0);
         assert_eq!(flushes(u64::MAX, 3 * LOOKS_PER_FLUSH), 0);
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! The fsync that makes a write durable is not here but in the write-ahead log, `handfast-wal`.
 
-pub mod backup;
-pub mod backup_directory;
+pub(crate) mod backup;
+mod backup_directory;
 pub mod data_directory;
 pub mod disk_space;
 pub mod flush;

@@ -12,13 +12,13 @@ use handfast_store::StoreError;
 use super::Leader;
 use crate::event::Action;
 use crate::request::{Answer, Refusal};
-use crate::scene::Scene;
 use crate::state::local_branch;
+use crate::step_context::StepContext;
 
 impl Leader {
     pub(super) fn begin_receive(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         caller: Caller,
         timeout: Duration,
         queue: QueueName,
@@ -26,16 +26,16 @@ impl Leader {
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         // While the transaction waits for its first message, only `wait` limits its time.
-        let begun = self.coordinator.begin(scene.now, caller.connection, Duration::MAX);
+        let begun = self.coordinator.begin(context.now, caller.connection, Duration::MAX);
         let started = match begun {
-            Ok((id, _)) => self.start_local(scene, caller.user, id, out)?.map(|()| id),
+            Ok((id, _)) => self.start_local(context, caller.user, id, out)?.map(|()| id),
             Err(refused) => Err(refused.into()),
         };
         match started {
             Ok(id) => {
                 self.beginning.insert(caller.request, (id, timeout));
                 let ask = manager::Request::Receive { xid: Some(local_branch(id)), queue, wait };
-                self.ask_manager(scene, caller, ask, out)
+                self.submit_to_queues(context, caller, ask, out)
             }
             Err(refusal) => {
                 out.push(Action::Answer { request: caller.request, answer: Err(refusal) });
@@ -47,7 +47,7 @@ impl Leader {
     /// The messages join the transaction only if the commit is accepted, so a retried request does not send them twice.
     pub(super) fn send_commit(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         caller: Caller,
         (id, votes): (GlobalId, coordinator::Votes),
         messages: Vec<manager::NewMessage>,
@@ -55,9 +55,9 @@ impl Leader {
     ) -> Result<(), StoreError> {
         if self.coordinator.takes_commit(id, caller.connection, &votes) {
             let (sender, xid, mut actions) = (caller.connection, local_branch(id), Vec::new());
-            let Scene { state, store, now } = scene;
+            let StepContext { state, store, now } = context;
             let sent = self.manager.send_in(&state.queue, store, now, sender, &xid, messages, &mut actions)?;
-            self.carry_manager(scene, actions, out)?;
+            self.carry_manager(context, actions, out)?;
             if let Err(refused) = sent
                 && !is(Mutant::CommitsUnsent)
             {
@@ -65,14 +65,14 @@ impl Leader {
                 return Ok(());
             }
         }
-        self.ask_coordinator(scene, caller, coordinator::Request::Commit { id, votes }, out)
+        self.handle_coordinator(context, caller, coordinator::Request::Commit { id, votes }, out)
     }
 
     /// Passes a queue response to the client. If a transaction's first receive returned no message, returns the id of
     /// that transaction, which the caller must discard.
     pub(super) fn queue_answered(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         request: RequestId,
         answer: Result<manager::Answer, manager::RequestRefused>,
         out: &mut Vec<Action>,
@@ -81,7 +81,7 @@ impl Leader {
         let mut unbegun = None;
         let answer = match (self.beginning.remove(&request), answer) {
             (Some((id, timeout)), Ok(manager::Answer::Received(received))) => {
-                let deadline = self.coordinator.restart_clock(scene.now, id, timeout);
+                let deadline = self.coordinator.restart_clock(context.now, id, timeout);
                 Ok(Answer::Begun { id, deadline, received })
             }
             (beginning, answer) => {

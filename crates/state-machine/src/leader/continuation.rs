@@ -33,12 +33,12 @@ pub(super) enum Continuation {
     Access {
         request: Option<RequestId>,
     },
-    Remote(Followed),
+    Remote(RemoteContinuation),
 }
 
 /// What the leader does once a command about remotes is applied.
 #[derive(Debug, Clone)]
-pub(super) enum Followed {
+pub(super) enum RemoteContinuation {
     /// The messages of this queue may now be sent.
     Opened { remote: RemoteName, link: u64, queue: QueueId },
     /// The queue's delivery marks have moved, or messages were removed from it.

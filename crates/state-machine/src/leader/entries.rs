@@ -9,7 +9,7 @@ use handfast_protocol::Timestamp;
 use super::continuation::Continuation;
 use crate::codec::BatchWriter;
 use crate::command::Command;
-use crate::limits::PATIENCE;
+use crate::limits::LINGER;
 
 #[derive(Debug, Clone)]
 pub(super) struct Entries {
@@ -27,7 +27,7 @@ struct Filled {
     commands: Vec<Command>,
     continuations: Vec<Continuation>,
     /// When the first command started to linger. `None` if a client is waiting for any of the commands.
-    patient_since: Option<Timestamp>,
+    lingering_since: Option<Timestamp>,
 }
 
 impl Entries {
@@ -35,12 +35,12 @@ impl Entries {
         Entries { writer: BatchWriter::new(), filling: Filled::default(), in_flight: VecDeque::new(), number: 1 }
     }
 
-    /// Adds a command to the open entry and returns the entry's size. `patient_since` is the current time if no client
+    /// Adds a command to the open entry and returns the entry's size. `lingering_since` is the current time if no client
     /// waits for the command.
-    pub fn push(&mut self, command: Command, continuation: Continuation, patient_since: Option<Timestamp>) -> usize {
+    pub fn push(&mut self, command: Command, continuation: Continuation, lingering_since: Option<Timestamp>) -> usize {
         let is_first = self.filling.commands.is_empty();
-        self.filling.patient_since =
-            patient_since.and_then(|now| if is_first { Some(now) } else { self.filling.patient_since });
+        self.filling.lingering_since =
+            lingering_since.and_then(|now| if is_first { Some(now) } else { self.filling.lingering_since });
         self.writer.push(&command);
         self.filling.commands.push(command);
         self.filling.continuations.push(continuation);
@@ -49,13 +49,13 @@ impl Entries {
 
     /// Whether the open entry must be proposed now. A clock that was set back also ends the wait.
     pub fn is_due(&self, now: Timestamp) -> bool {
-        let is_patient = |since: Timestamp| (since..since.after(PATIENCE)).contains(&now);
-        !self.filling.commands.is_empty() && !self.filling.patient_since.is_some_and(is_patient)
+        let lingers = |since: Timestamp| (since..since.after(LINGER)).contains(&now);
+        !self.filling.commands.is_empty() && !self.filling.lingering_since.is_some_and(lingers)
     }
 
     /// When the open entry must be proposed, if it is lingering.
     pub fn due(&self) -> Option<Timestamp> {
-        self.filling.patient_since.map(|since| since.after(PATIENCE))
+        self.filling.lingering_since.map(|since| since.after(LINGER))
     }
 
     pub fn in_flight(&self) -> usize {
@@ -70,7 +70,7 @@ impl Entries {
         let next = Filled {
             commands: Vec::with_capacity(self.filling.commands.len()),
             continuations: Vec::with_capacity(self.filling.continuations.len()),
-            patient_since: None,
+            lingering_since: None,
         };
         self.in_flight.push_back(mem::replace(&mut self.filling, next));
         entry

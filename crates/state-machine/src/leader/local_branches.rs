@@ -14,21 +14,21 @@ use super::continuation::Continuation;
 use crate::command::Command;
 use crate::event::Action;
 use crate::request::Refusal;
-use crate::scene::Scene;
 use crate::state::local_branch;
+use crate::step_context::StepContext;
 
 impl Leader {
     /// Starts the local branch. It has no timeout or connection of its own, because the coordinator tracks both.
     pub(super) fn start_local(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         user: UserId,
         id: GlobalId,
         out: &mut Vec<Action>,
     ) -> Result<Result<(), Refusal>, StoreError> {
         let started = self.manager.start(local_branch(id), user, None, Timestamp::MAX);
         if started.is_err() {
-            self.abandon(scene, id, out)?;
+            self.abandon(context, id, out)?;
         }
         Ok(started.map_err(Refusal::Queue))
     }
@@ -36,7 +36,7 @@ impl Leader {
     /// Proposes a coordinator command. A decision or delegation includes the local branch's work in the same command.
     pub(super) fn propose_decision(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         proposal: coordinator::Proposal,
         command: coordinator::Command,
         out: &mut Vec<Action>,
@@ -49,21 +49,21 @@ impl Leader {
             _ => {
                 let blame = self.blame_for(&command);
                 let continuation = Continuation::Coordinator { proposal, blame };
-                self.propose(scene, Command::Coordinator(command), continuation, out);
+                self.propose(context, Command::Coordinator(command), continuation, out);
                 return Ok(());
             }
         };
         let xid = local_branch(id);
         let mut actions = Vec::new();
-        let ended = self.manager.end(&scene.state.queue, scene.store, scene.now, &xid, &mut actions);
-        self.carry_manager(scene, actions, out)?;
+        let ended = self.manager.end(&context.state.queue, context.store, context.now, &xid, &mut actions);
+        self.carry_manager(context, actions, out)?;
         let Ok(work) = ended else {
             // The branch ended before its transaction was decided: the transaction cannot commit (P17).
             let result = Err(coordinator::Refused::LocalBranch { id });
-            return self.step_coordinator(scene, coordinator::Event::Applied { proposal, result }, out);
+            return self.step_coordinator(context, coordinator::Event::Applied { proposal, result }, out);
         };
         if work == queue::Work::default() {
-            self.propose(scene, Command::Coordinator(command), Continuation::Idle { proposal, xid }, out);
+            self.propose(context, Command::Coordinator(command), Continuation::Idle { proposal, xid }, out);
             return Ok(());
         }
         let queue = if prepare {
@@ -72,7 +72,7 @@ impl Leader {
             queue::Command::Commit { xid: xid.clone(), work, hold }
         };
         let together = Command::Together { queue, coordinator: command };
-        self.propose(scene, together, Continuation::Together { proposal, xid, hold }, out);
+        self.propose(context, together, Continuation::Together { proposal, xid, hold }, out);
         Ok(())
     }
 
@@ -103,21 +103,21 @@ impl Leader {
 
     pub(super) fn resolve_local(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         xid: &Xid,
         how: Resolved,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let mut actions = Vec::new();
-        self.manager.resolved(&scene.state.queue, scene.store, scene.now, xid, how, &mut actions)?;
-        self.carry_manager(scene, actions, out)
+        self.manager.resolved(&context.state.queue, context.store, context.now, xid, how, &mut actions)?;
+        self.carry_manager(context, actions, out)
     }
 
     /// Wakes waiting requests after an applied entry completed a local branch. Its messages have become receivable, or
     /// were removed and freed capacity.
     pub(super) fn wake(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         freed: &[MessageKey],
         blame: Option<queue::Blame>,
         out: &mut Vec<Action>,
@@ -126,13 +126,13 @@ impl Leader {
             return Ok(());
         }
         let mut actions = Vec::new();
-        self.manager.released(&scene.state.queue, scene.store, scene.now, freed, blame, &mut actions)?;
-        self.carry_manager(scene, actions, out)
+        self.manager.released(&context.state.queue, context.store, context.now, freed, blame, &mut actions)?;
+        self.carry_manager(context, actions, out)
     }
 
     pub(super) fn rollback_local(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         id: GlobalId,
         reason: RollbackReason,
         blame: Option<queue::Blame>,
@@ -143,7 +143,7 @@ impl Leader {
             return Ok(());
         }
         let mut actions = Vec::new();
-        self.manager.rollback(&scene.state.queue, scene.store, scene.now, &xid, reason, blame, &mut actions)?;
-        self.carry_manager(scene, actions, out)
+        self.manager.rollback(&context.state.queue, context.store, context.now, &xid, reason, blame, &mut actions)?;
+        self.carry_manager(context, actions, out)
     }
 }

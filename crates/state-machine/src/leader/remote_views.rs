@@ -2,43 +2,43 @@
 
 use std::time::Duration;
 
-use handfast_forwarder::{LineView, Phase, UNANSWERED_MAX};
+use handfast_forwarder::{LinkView, Phase, UNANSWERED_MAX};
 use handfast_protocol::{DeadLetterReason, RemoteName, Timestamp};
 use handfast_store::StoreError;
 
 use super::Leader;
 use super::remotes::outgoing_of;
 use crate::remotes::{RemoteQueueView, RemoteView};
-use crate::scene::Scene;
+use crate::step_context::StepContext;
 
 /// The reasons for which a remote refuses a message permanently.
 const REFUSALS: [DeadLetterReason; 3] =
     [DeadLetterReason::BadDestinationQueue, DeadLetterReason::AccessDenied, DeadLetterReason::BodyTooLarge];
 
 impl Leader {
-    pub(super) fn view_remote(&self, scene: Scene<'_>, name: &RemoteName) -> Result<RemoteView, StoreError> {
-        let state = &scene.state.queue;
-        let mut line = self.courier.view(name).expect("the courier has every remote");
+    pub(super) fn view_remote(&self, context: StepContext<'_>, name: &RemoteName) -> Result<RemoteView, StoreError> {
+        let state = &context.state.queue;
+        let mut line = self.forwarder.view(name).expect("the courier has every remote");
         let (mut queues, mut delivered, mut refused) = (Vec::new(), 0, 0);
-        for id in outgoing_of(scene, name) {
+        for id in outgoing_of(context, name) {
             let (Some(record), Some(outgoing)) = (state.queue(id), state.outgoing(id)) else { continue };
             let tally = state.tally_of(id);
             delivered += tally.delivered;
             refused += REFUSALS.into_iter().map(|reason| tally.dead_lettered(reason)).sum::<u64>();
-            let oldest = if record.messages > 0 { state.oldest(scene.store, &record.name)? } else { None };
+            let oldest = if record.messages > 0 { state.oldest(context.store, &record.name)? } else { None };
             let reason = match record.settings.closed.to_receives() {
                 true => Some("the outgoing queue is closed to receives"),
-                false => self.courier.backpressure(name, id.0),
+                false => self.forwarder.backpressure(name, id.0),
             };
             queues.push(RemoteQueueView {
                 name: outgoing.name.clone(),
                 waiting: record.messages,
                 on_the_way: state.on_the_way(id),
-                oldest: oldest.map(|arrived| scene.now.since(arrived)),
+                oldest: oldest.map(|arrived| context.now.since(arrived)),
                 reason: reason.map(str::to_owned),
             });
         }
-        if let Some(silence) = silence(scene.now, &line, &queues) {
+        if let Some(silence) = silence(context.now, &line, &queues) {
             line.problem = Some(format!("it is connected, but has answered no delivery for {} s", silence.as_secs()));
         }
         let of_all = match line.phase {
@@ -57,8 +57,8 @@ impl Leader {
 
 /// Returns how long a delivery has gone without a response, if that exceeds the limit. Heartbeats do not reveal a
 /// remote whose disk hangs.
-fn silence(now: Timestamp, line: &LineView, queues: &[RemoteQueueView]) -> Option<Duration> {
+fn silence(now: Timestamp, line: &LinkView, queues: &[RemoteQueueView]) -> Option<Duration> {
     let in_flight = queues.iter().filter(|queue| queue.on_the_way > 0).filter_map(|queue| queue.oldest).max()?;
     let silence = now.since(line.last_answer?).min(in_flight);
-    (line.under_way > 0 && silence >= UNANSWERED_MAX).then_some(silence)
+    (line.in_flight > 0 && silence >= UNANSWERED_MAX).then_some(silence)
 }

@@ -7,7 +7,7 @@ use handfast_protocol::{
     ConnectionId, GlobalId, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason, Timestamp,
 };
 use handfast_queue::manager;
-use handfast_state_machine::limits::PATIENCE;
+use handfast_state_machine::limits::LINGER;
 use handfast_state_machine::{Event, Refusal};
 
 use crate::world::{CONNECTION, World, queue, resource};
@@ -70,7 +70,7 @@ fn what_nobody_waits_for_shares_a_forced_write_with_what_comes_next() {
 #[test]
 fn what_nobody_waits_for_is_written_soon_if_nothing_comes() {
     let (mut world, report, before) = reported_ahead();
-    let due = world.now.after(PATIENCE);
+    let due = world.now.after(LINGER);
     assert_eq!(world.node.next_tick(), Some(due));
     world.now = Timestamp(due.0 - 1);
     world.settle();

@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use handfast_access::{Answer, KeyView, Kind, MemberView, Refused, Request, RightsView};
 use handfast_protocol::{QueueName, Rights, UserName};
-use handfast_state_machine::Request as Machine;
+use handfast_state_machine::Request as StateMachine;
 use handfast_wire::v1::refusal::Code;
 use handfast_wire::v1::reply::Answer as Wire;
 use handfast_wire::{Malformed, v1};
 
-use super::Asked;
-use crate::auth::keys::{KeyOwner, KeyWanted};
+use super::Decoded;
+use crate::auth::keys::{KeyOwner, KeyRequest};
 
 /// Decodes a change to users or permissions. The server generates keys, and the state machine does everything else.
-pub fn change(wire: v1::ChangeAccess) -> Result<Asked, Malformed> {
+pub fn change(wire: v1::ChangeAccess) -> Result<Decoded, Malformed> {
     use v1::change_access::Change;
     let request = match wire.change.ok_or(Malformed::Missing("change"))? {
         Change::AddUser(add) if add.is_group => {
@@ -41,16 +41,16 @@ pub fn change(wire: v1::ChangeAccess) -> Result<Asked, Malformed> {
         },
         Change::SetOwner(set) => Request::SetOwner { queue: QueueName::new(set.queue)?, owner: user(&set.owner)? },
     };
-    Ok(Asked::Machine(Machine::Access(request)))
+    Ok(Decoded::StateMachine(StateMachine::Access(request)))
 }
 
-pub fn show_rights(wire: v1::ShowRights) -> Result<Machine, Malformed> {
-    Ok(Machine::Access(Request::ShowRights { on: wire.queue.map(QueueName::new).transpose()? }))
+pub fn show_rights(wire: v1::ShowRights) -> Result<StateMachine, Malformed> {
+    Ok(StateMachine::Access(Request::ShowRights { on: wire.queue.map(QueueName::new).transpose()? }))
 }
 
-fn key(whose: KeyOwner, wanted: Option<v1::NewKey>) -> Asked {
+fn key(whose: KeyOwner, wanted: Option<v1::NewKey>) -> Decoded {
     let v1::NewKey { label, lives_ms } = wanted.unwrap_or_default();
-    Asked::MakeKey(KeyWanted { whose, label, lives: lives_ms.map(Duration::from_millis) })
+    Decoded::MakeKey(KeyRequest { whose, label, lives: lives_ms.map(Duration::from_millis) })
 }
 
 fn user(name: &str) -> Result<UserName, Malformed> {

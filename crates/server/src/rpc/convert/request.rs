@@ -10,12 +10,12 @@ use handfast_wire::v1::request::Ask;
 use handfast_wire::{Malformed, v1};
 
 use super::{access, branches, dead_letters, queues, receiving, remotes, resources, sending, transactions};
-use crate::auth::keys::KeyWanted;
+use crate::auth::keys::KeyRequest;
 
 /// A decoded request. Most requests go to the state machine, and the server handles the others itself.
 #[derive(Debug)]
-pub enum Asked {
-    Machine(Request),
+pub enum Decoded {
+    StateMachine(Request),
     Hello(v1::Hello),
     KeepAlive,
     ShowServer,
@@ -35,17 +35,17 @@ pub enum Asked {
         directory: PathBuf,
     },
     /// The server generates the key, and passes only its hash to the state machine.
-    MakeKey(KeyWanted),
+    MakeKey(KeyRequest),
 }
 
 /// Validates and decodes a request from a client.
-pub fn request(wire: v1::Request) -> Result<Asked, Malformed> {
+pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
     let request = match wire.ask.ok_or(Malformed::Missing("ask"))? {
-        Ask::Hello(hello) => return Ok(Asked::Hello(hello)),
-        Ask::KeepAlive(_) => return Ok(Asked::KeepAlive),
-        Ask::ShowServer(_) => return Ok(Asked::ShowServer),
-        Ask::ShowStatus(_) => return Ok(Asked::ShowStatus),
-        Ask::BackUp(wire) => return Ok(Asked::BackUp { directory: wire.directory.into() }),
+        Ask::Hello(hello) => return Ok(Decoded::Hello(hello)),
+        Ask::KeepAlive(_) => return Ok(Decoded::KeepAlive),
+        Ask::ShowServer(_) => return Ok(Decoded::ShowServer),
+        Ask::ShowStatus(_) => return Ok(Decoded::ShowStatus),
+        Ask::BackUp(wire) => return Ok(Decoded::BackUp { directory: wire.directory.into() }),
 
         Ask::CreateQueue(wire) => Request::Queue(queues::create(wire)?),
         Ask::SetQueue(wire) => Request::Queue(queues::set(wire)?),
@@ -111,7 +111,7 @@ pub fn request(wire: v1::Request) -> Result<Asked, Malformed> {
         Ask::ChangeAccess(wire) => return access::change(wire),
         Ask::ListUsers(_) => Request::Access(handfast_access::Request::ListMembers),
         Ask::ShowRights(wire) => access::show_rights(wire)?,
-        Ask::OpenConsole(_) => return Ok(Asked::OpenConsole),
+        Ask::OpenConsole(_) => return Ok(Decoded::OpenConsole),
     };
-    Ok(Asked::Machine(request))
+    Ok(Decoded::StateMachine(request))
 }

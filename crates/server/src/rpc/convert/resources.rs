@@ -4,15 +4,15 @@ use handfast_coordinator as coordinator;
 use handfast_protocol::ResourceName;
 use handfast_wire::{Malformed, v1};
 
-use super::Asked;
+use super::Decoded;
 
-pub fn add(wire: v1::AddResource) -> Result<Asked, Malformed> {
+pub fn add(wire: v1::AddResource) -> Result<Decoded, Malformed> {
     let (name, kind) = (ResourceName::new(wire.name)?, wire.kind.parse()?);
-    Ok(Asked::AddResource { name, kind, address: wire.address, foreign_keys: wire.foreign_keys })
+    Ok(Decoded::AddResource { name, kind, address: wire.address, foreign_keys: wire.foreign_keys })
 }
 
-pub fn test(wire: v1::TestResource) -> Result<Asked, Malformed> {
-    Ok(Asked::TestResource { name: ResourceName::new(wire.name)? })
+pub fn test(wire: v1::TestResource) -> Result<Decoded, Malformed> {
+    Ok(Decoded::TestResource { name: ResourceName::new(wire.name)? })
 }
 
 pub fn remove(wire: v1::RemoveResource) -> Result<coordinator::Request, Malformed> {

@@ -7,7 +7,7 @@ use crate::state::State;
 
 /// The state, the store and the time that the cores see during one step.
 #[derive(Clone, Copy)]
-pub(crate) struct Scene<'a> {
+pub(crate) struct StepContext<'a> {
     pub state: &'a State,
     pub store: &'a dyn Store,
     pub now: Timestamp,

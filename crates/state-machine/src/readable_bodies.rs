@@ -14,13 +14,13 @@ type Reader = (ConnectionId, UserId);
 
 /// The bodies of the messages that each session has most recently received or peeked.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Shown {
+pub(crate) struct ReadableBodies {
     /// Open requests whose response may contain messages.
     asked: BTreeMap<RequestId, Reader>,
     bodies: BTreeMap<Reader, VecDeque<BodyId>>,
 }
 
-impl Shown {
+impl ReadableBodies {
     pub fn expect(&mut self, caller: Caller) {
         self.asked.insert(caller.request, (caller.connection, caller.user));
     }

@@ -12,7 +12,7 @@ pub struct StreamId {
 
 /// Messages that were sent to a remote with one request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Handed {
+pub struct SentDelivery {
     pub leadership: Uuid,
     /// The sequence of the last one.
     pub last: u64,
@@ -21,7 +21,7 @@ pub struct Handed {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LanePhase {
+pub enum StreamPhase {
     /// Waiting for the log entry that clears the queue's messages for sending.
     Opening,
     Open,
@@ -32,11 +32,11 @@ pub enum LanePhase {
 }
 
 #[derive(Debug, Clone)]
-pub struct Lane {
-    pub phase: LanePhase,
+pub struct OutgoingStream {
+    pub phase: StreamPhase,
     /// The base priority of its queue.
     pub rank: i32,
-    pub streams: [Stream; 8],
+    pub streams: [PriorityCursor; 8],
     /// The number of consecutive deliveries from which the remote accepted nothing.
     pub refusals: u32,
     /// The reason that the remote gave for backpressure. It is cleared when a whole delivery is accepted.
@@ -45,7 +45,7 @@ pub struct Lane {
 
 /// The delivery progress of one priority level.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Stream {
+pub struct PriorityCursor {
     /// The next sequence to send, and the position of the last message sent.
     pub next: u64,
     pub last: Option<DeliveryPlace>,
@@ -58,16 +58,22 @@ pub struct Stream {
     pub turn: Option<u64>,
 }
 
-impl Lane {
-    pub fn new(rank: i32) -> Lane {
-        Lane { phase: LanePhase::Opening, rank, streams: [Stream::default(); 8], refusals: 0, backpressure: None }
+impl OutgoingStream {
+    pub fn new(rank: i32) -> OutgoingStream {
+        OutgoingStream {
+            phase: StreamPhase::Opening,
+            rank,
+            streams: [PriorityCursor::default(); 8],
+            refusals: 0,
+            backpressure: None,
+        }
     }
 
     /// Starts each priority level after its last confirmed message.
     pub fn open(&mut self, starts: [(u64, Option<DeliveryPlace>); 8]) {
-        self.phase = LanePhase::Open;
+        self.phase = StreamPhase::Open;
         for (stream, (next, last)) in self.streams.iter_mut().zip(starts) {
-            *stream = Stream { next, last, settled: next, confirmed: last, open: 0, turn: None };
+            *stream = PriorityCursor { next, last, settled: next, confirmed: last, open: 0, turn: None };
         }
     }
 

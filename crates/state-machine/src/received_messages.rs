@@ -8,7 +8,7 @@ use handfast_protocol::{GlobalId, MessageId};
 use handfast_queue::{self as queue, MessageKey};
 use handfast_store::{Family, Overlay, StoreError};
 
-use crate::codec::{decode_concerned, encode_concerned};
+use crate::codec::{decode_received_messages, encode_received_messages};
 use crate::fatal::unreadable;
 use crate::limits::MESSAGES_NAMED_MAX;
 
@@ -17,13 +17,13 @@ const KEY: u8 = 0xF3;
 
 /// The messages that one transaction has received.
 #[derive(Debug, Clone)]
-pub(crate) struct Concerned {
+pub(crate) struct ReceivedMessages {
     /// Each id is stored with the queue's name, because the queue may be deleted.
     named: Vec<(MessageId, String)>,
     more: u64,
 }
 
-impl Concerned {
+impl ReceivedMessages {
     /// The first feature level that stores these records.
     pub const LEVEL: u16 = 7;
 
@@ -32,7 +32,7 @@ impl Concerned {
         state: &queue::state::State,
         overlay: &Overlay<'_>,
         received: &[MessageKey],
-    ) -> Result<Option<Concerned>, StoreError> {
+    ) -> Result<Option<ReceivedMessages>, StoreError> {
         let mut named = Vec::new();
         for key in received.iter().take(MESSAGES_NAMED_MAX) {
             if let (Some(message), Some(queue)) = (state.message_id(overlay, key)?, state.queue(key.queue)) {
@@ -40,18 +40,19 @@ impl Concerned {
             }
         }
         let more = (received.len() - named.len()) as u64;
-        Ok((!named.is_empty()).then_some(Concerned { named, more }))
+        Ok((!named.is_empty()).then_some(ReceivedMessages { named, more }))
     }
 
     pub fn keep(self, overlay: &mut Overlay<'_>, id: GlobalId) {
-        overlay.put(Family::State, key(id), encode_concerned(self.named, self.more));
+        overlay.put(Family::State, key(id), encode_received_messages(self.named, self.more));
     }
 
-    pub fn read(overlay: &Overlay<'_>, id: GlobalId) -> Result<Option<Concerned>, StoreError> {
+    pub fn read(overlay: &Overlay<'_>, id: GlobalId) -> Result<Option<ReceivedMessages>, StoreError> {
         let key = key(id);
         let Some(bytes) = overlay.get(Family::State, &key)? else { return Ok(None) };
-        let (named, more) = decode_concerned(&bytes).map_err(|cause| unreadable("received messages", &key, &cause))?;
-        Ok(Some(Concerned { named, more }))
+        let (named, more) =
+            decode_received_messages(&bytes).map_err(|cause| unreadable("received messages", &key, &cause))?;
+        Ok(Some(ReceivedMessages { named, more }))
     }
 
     pub fn forget(overlay: &mut Overlay<'_>, id: GlobalId) {
@@ -60,7 +61,7 @@ impl Concerned {
 }
 
 /// `ID in queue orders, ID in queue orders and 7 more`
-impl fmt::Display for Concerned {
+impl fmt::Display for ReceivedMessages {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<String> =
             self.named.iter().map(|(message, queue)| format!("{message} in queue {queue}")).collect();
@@ -82,8 +83,8 @@ mod tests {
     #[test]
     fn the_stored_form_stays() {
         let named = vec![(MessageId { manager: Uuid::from_bytes([7; 16]), ordinal: 9 }, "in".to_owned())];
-        let bytes = encode_concerned(named.clone(), 3);
+        let bytes = encode_received_messages(named.clone(), 3);
         assert_eq!(bytes, [&[1, 1][..], &[7; 16], &[9, 2, b'i', b'n', 3]].concat());
-        assert_eq!(decode_concerned(&bytes), Ok((named, 3)));
+        assert_eq!(decode_received_messages(&bytes), Ok((named, 3)));
     }
 }

@@ -12,26 +12,26 @@ use handfast_protocol::CoordinatorId;
 use handfast_store::{Family, Overlay, Store, StoreError};
 use uuid::Uuid;
 
-use crate::codec::{decode_visit, encode_visit};
+use crate::attachment::{Approach, Attached, Visit};
+use crate::codec::{decode_attachment, encode_attachment};
 use crate::fatal::unreadable;
-use crate::limits::VISITORS_MAX;
-use crate::visit::{Approach, Attached, Visit};
+use crate::limits::ATTACHMENTS_MAX;
 
 /// The key prefix. The 16 bytes of the coordinator's id follow.
 const KEY: u8 = 0xF2;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Visitors {
+pub(crate) struct Attachments {
     last: BTreeMap<CoordinatorId, Visit>,
 }
 
-impl Visitors {
-    pub fn open(store: &dyn Store) -> Result<Visitors, StoreError> {
-        let mut visitors = Visitors::default();
+impl Attachments {
+    pub fn open(store: &dyn Store) -> Result<Attachments, StoreError> {
+        let mut attachments = Attachments::default();
         let mut failed = None;
         store.scan(Family::State, &[KEY], &[KEY + 1], &mut |key, value| match read(key, value) {
-            Ok((coordinator, visit)) => {
-                visitors.last.insert(coordinator, visit);
+            Ok((coordinator, attachment)) => {
+                attachments.last.insert(coordinator, attachment);
                 ControlFlow::Continue(())
             }
             Err(error) => {
@@ -39,12 +39,12 @@ impl Visitors {
                 ControlFlow::Break(())
             }
         })?;
-        failed.map_or(Ok(visitors), Err)
+        failed.map_or(Ok(attachments), Err)
     }
 
     /// Returns the result that an attach would have now. Incarnations are random and unordered, so any other
     /// incarnation counts as ahead.
-    pub fn judge(&self, visitor: Identity, approach: Approach) -> Attached {
+    pub fn check(&self, visitor: Identity, approach: Approach) -> Attached {
         match (self.last.get(&visitor.coordinator), approach) {
             (Some(_), Approach::Adopt) => Attached::Recorded,
             (Some(last), _) if last.incarnation != visitor.incarnation || last.epoch > visitor.epoch => {
@@ -52,7 +52,7 @@ impl Visitors {
             }
             (Some(_), _) => Attached::Recorded,
             (None, Approach::Again) => Attached::Unknown,
-            (None, Approach::First | Approach::Adopt) if self.last.len() >= VISITORS_MAX => Attached::TooMany,
+            (None, Approach::First | Approach::Adopt) if self.last.len() >= ATTACHMENTS_MAX => Attached::TooMany,
             (None, Approach::First | Approach::Adopt) => Attached::Recorded,
         }
     }
@@ -64,22 +64,22 @@ impl Visitors {
 
     /// Whether exactly this attachment is already recorded.
     pub fn knows(&self, visitor: Identity) -> bool {
-        self.last.get(&visitor.coordinator) == Some(&visit_of(visitor))
+        self.last.get(&visitor.coordinator) == Some(&attachment_of(visitor))
     }
 
     /// Applies an attach. It is checked again, because two attaches may have been in flight.
     pub fn attach(&mut self, overlay: &mut Overlay<'_>, visitor: Identity, approach: Approach) -> Attached {
-        let judged = self.judge(visitor, approach);
-        if judged == Attached::Recorded {
-            let visit = visit_of(visitor);
-            overlay.put(Family::State, key_of(visitor.coordinator), encode_visit(&visit));
-            self.last.insert(visitor.coordinator, visit);
+        let checked = self.check(visitor, approach);
+        if checked == Attached::Recorded {
+            let attachment = attachment_of(visitor);
+            overlay.put(Family::State, key_of(visitor.coordinator), encode_attachment(&attachment));
+            self.last.insert(visitor.coordinator, attachment);
         }
-        judged
+        checked
     }
 }
 
-fn visit_of(visitor: Identity) -> Visit {
+fn attachment_of(visitor: Identity) -> Visit {
     Visit { incarnation: visitor.incarnation, epoch: visitor.epoch }
 }
 
@@ -89,8 +89,9 @@ fn key_of(coordinator: CoordinatorId) -> Bytes {
 
 fn read(key: &[u8], value: &[u8]) -> Result<(CoordinatorId, Visit), StoreError> {
     let coordinator = Uuid::from_slice(&key[1..]).map_err(|cause| unreadable("visitor's key", key, &cause))?;
-    let visit = decode_visit(&Bytes::copy_from_slice(value)).map_err(|cause| unreadable("visitor", key, &cause))?;
-    Ok((CoordinatorId(coordinator), visit))
+    let attachment =
+        decode_attachment(&Bytes::copy_from_slice(value)).map_err(|cause| unreadable("visitor", key, &cause))?;
+    Ok((CoordinatorId(coordinator), attachment))
 }
 
 #[cfg(test)]
@@ -104,10 +105,10 @@ mod tests {
         Identity { coordinator, incarnation: Incarnation(incarnation), epoch }
     }
 
-    fn visitors(count: usize) -> Visitors {
-        let visit = Visit { incarnation: Incarnation(7), epoch: 5 };
-        let last = (1..=count as u128).map(|id| (CoordinatorId(Uuid::from_u128(id)), visit)).collect();
-        Visitors { last }
+    fn attachments(count: usize) -> Attachments {
+        let attachment = Visit { incarnation: Incarnation(7), epoch: 5 };
+        let last = (1..=count as u128).map(|id| (CoordinatorId(Uuid::from_u128(id)), attachment)).collect();
+        Attachments { last }
     }
 
     #[test]
@@ -126,28 +127,28 @@ mod tests {
             (visitor(9, 7, 5), Adopt, Attached::Recorded),
         ];
         for (visitor, approach, expected) in table {
-            assert_eq!(visitors(1).judge(visitor, approach), expected, "{visitor:?} {approach:?}");
+            assert_eq!(attachments(1).check(visitor, approach), expected, "{visitor:?} {approach:?}");
         }
     }
 
     #[test]
     fn a_visit_reads_back_and_a_damaged_one_is_refused() {
-        let visit = Visit { incarnation: Incarnation(u64::MAX), epoch: 300 };
-        let bytes = encode_visit(&visit);
-        assert_eq!(decode_visit(&bytes), Ok(visit));
+        let attachment = Visit { incarnation: Incarnation(u64::MAX), epoch: 300 };
+        let bytes = encode_attachment(&attachment);
+        assert_eq!(decode_attachment(&bytes), Ok(attachment));
         for kept in 0..bytes.len() {
-            assert!(decode_visit(&bytes.slice(..kept)).is_err(), "{kept} bytes of it");
+            assert!(decode_attachment(&bytes.slice(..kept)).is_err(), "{kept} bytes of it");
         }
         let newer = Bytes::from([&[9], &bytes[1..]].concat());
-        assert_eq!(decode_visit(&newer), Err(crate::codec::BatchUnreadable::Version(9)));
+        assert_eq!(decode_attachment(&newer), Err(crate::codec::BatchUnreadable::Version(9)));
     }
 
     #[test]
     fn one_more_coordinator_than_is_remembered_is_refused() {
-        let full = visitors(VISITORS_MAX);
+        let full = attachments(ATTACHMENTS_MAX);
         let stranger = visitor(u128::MAX, 1, 1);
-        assert_eq!(full.judge(stranger, Approach::First), Attached::TooMany);
-        assert_eq!(full.judge(stranger, Approach::Adopt), Attached::TooMany);
-        assert_eq!(full.judge(visitor(1, 7, 6), Approach::Again), Attached::Recorded);
+        assert_eq!(full.check(stranger, Approach::First), Attached::TooMany);
+        assert_eq!(full.check(stranger, Approach::Adopt), Attached::TooMany);
+        assert_eq!(full.check(visitor(1, 7, 6), Approach::Again), Attached::Recorded);
     }
 }

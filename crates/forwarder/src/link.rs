@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use handfast_protocol::{DeliveryPlace, Timestamp};
 
-use crate::lane::{Handed, Lane, LanePhase, StreamId};
-use crate::limits::{BYTES_UNDER_WAY_MAX, EVENTS_MAX, MESSAGES_UNDER_WAY_MAX, RETRY_MAX, RETRY_MIN, WAIT_MAX};
+use crate::limits::{BYTES_IN_FLIGHT_MAX, EVENTS_MAX, MESSAGES_IN_FLIGHT_MAX, RETRY_MAX, RETRY_MIN, WAIT_MAX};
+use crate::outgoing_stream::{OutgoingStream, SentDelivery, StreamId, StreamPhase};
 
 /// Queues that may have sent messages, each with the first unsent sequence of every priority level.
 pub type Closed = Vec<(u32, [u64; 8])>;
@@ -44,19 +44,19 @@ impl Phase {
 }
 
 #[derive(Debug, Clone)]
-pub struct Line {
+pub struct Link {
     pub phase: Phase,
     /// The id of the current connection. Events from other connections are ignored.
     pub link: u64,
     /// The number of consecutive failed connection attempts.
     pub failures: u32,
-    pub lanes: BTreeMap<u32, Lane>,
+    pub queues: BTreeMap<u32, OutgoingStream>,
     /// Streams that may have messages to send, ordered by priority and then round-robin.
     ready: BTreeSet<(Reverse<i32>, u64, StreamId)>,
     turns: u64,
     /// In-flight deliveries, oldest first. The flag is set if everything before the delivery was confirmed when it was
     /// sent.
-    under_way: VecDeque<(StreamId, Handed, bool)>,
+    in_flight: VecDeque<(StreamId, SentDelivery, bool)>,
     messages: usize,
     bytes: u64,
     pub last_answer: Option<Timestamp>,
@@ -66,7 +66,7 @@ pub struct Line {
 
 /// A remote's response to the oldest in-flight delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Answered {
+pub struct DeliveryResponse {
     /// The sequence of the last message that the remote has processed.
     pub through: Option<u64>,
     /// The remote has not received the message that precedes this delivery.
@@ -77,7 +77,7 @@ pub struct Answered {
 
 /// What the leader must do after a response to a delivery.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Heard {
+pub struct DeliveryOutcome {
     /// The remote has confirmed the stream's messages up to this position.
     pub settled: Option<(StreamId, DeliveryPlace)>,
     /// This queue stops sending for now. Messages from these sequences on were not delivered.
@@ -88,25 +88,25 @@ pub struct Heard {
 
 /// A remote as an operator sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LineView {
+pub struct LinkView {
     pub phase: Phase,
     /// The number of messages in flight.
-    pub under_way: usize,
+    pub in_flight: usize,
     pub last_answer: Option<Timestamp>,
     pub problem: Option<String>,
     pub events: Vec<(Timestamp, String)>,
 }
 
-impl Line {
-    pub fn new(now: Timestamp, paused: bool) -> Line {
-        Line {
+impl Link {
+    pub fn new(now: Timestamp, paused: bool) -> Link {
+        Link {
             phase: if paused { Phase::Paused } else { Phase::Away(now) },
             link: 0,
             failures: 0,
-            lanes: BTreeMap::new(),
+            queues: BTreeMap::new(),
             ready: BTreeSet::new(),
             turns: 0,
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             messages: 0,
             bytes: 0,
             last_answer: None,
@@ -126,11 +126,11 @@ impl Line {
     pub fn end(&mut self, phase: Phase) -> Closed {
         self.phase = phase;
         self.ready.clear();
-        self.under_way.clear();
+        self.in_flight.clear();
         (self.messages, self.bytes) = (0, 0);
-        let lanes = std::mem::take(&mut self.lanes).into_iter();
-        let were_open = lanes.filter(|(_, lane)| !matches!(lane.phase, LanePhase::Waiting(_)));
-        were_open.map(|(queue, lane)| (queue, lane.left())).collect()
+        let queues = std::mem::take(&mut self.queues).into_iter();
+        let were_open = queues.filter(|(_, outgoing)| !matches!(outgoing.phase, StreamPhase::Waiting(_)));
+        were_open.map(|(queue, outgoing)| (queue, outgoing.left())).collect()
     }
 
     /// Returns the time of the next connection attempt. `spread` adds jitter, so that servers do not all reconnect at
@@ -144,25 +144,28 @@ impl Line {
 
     /// Schedules a stream that may have messages to send.
     pub fn get_ready(&mut self, id: StreamId) {
-        let Some(lane) = self.lanes.get_mut(&id.queue).filter(|lane| lane.phase == LanePhase::Open) else { return };
-        let stream = &mut lane.streams[usize::from(id.band)];
+        let Some(outgoing) = self.queues.get_mut(&id.queue).filter(|outgoing| outgoing.phase == StreamPhase::Open)
+        else {
+            return;
+        };
+        let stream = &mut outgoing.streams[usize::from(id.band)];
         if stream.turn.is_none() {
             self.turns += 1;
             stream.turn = Some(self.turns);
-            self.ready.insert((Reverse(lane.rank - i32::from(id.band)), self.turns, id));
+            self.ready.insert((Reverse(outgoing.rank - i32::from(id.band)), self.turns, id));
         }
     }
 
     /// Returns the next stream to send from, unless the window is full.
     pub fn pop_ready(&mut self) -> Option<StreamId> {
-        let has_room = self.messages < MESSAGES_UNDER_WAY_MAX && self.bytes < BYTES_UNDER_WAY_MAX;
-        if self.phase != Phase::Connected || !has_room {
+        let has_capacity = self.messages < MESSAGES_IN_FLIGHT_MAX && self.bytes < BYTES_IN_FLIGHT_MAX;
+        if self.phase != Phase::Connected || !has_capacity {
             return None;
         }
         while let Some((_, _, id)) = self.ready.pop_first() {
-            if let Some(lane) = self.lanes.get_mut(&id.queue) {
-                lane.streams[usize::from(id.band)].turn = None;
-                if lane.phase == LanePhase::Open {
+            if let Some(outgoing) = self.queues.get_mut(&id.queue) {
+                outgoing.streams[usize::from(id.band)].turn = None;
+                if outgoing.phase == StreamPhase::Open {
                     return Some(id);
                 }
             }
@@ -170,67 +173,68 @@ impl Line {
         None
     }
 
-    pub fn handed(&mut self, id: StreamId, handed: Handed) {
-        let lane = self.lanes.get_mut(&id.queue).expect("only an open lane hands out");
-        let stream = &mut lane.streams[usize::from(id.band)];
+    pub fn sent(&mut self, id: StreamId, sent: SentDelivery) {
+        let outgoing = self.queues.get_mut(&id.queue).expect("only an open lane hands out");
+        let stream = &mut outgoing.streams[usize::from(id.band)];
         let is_first = stream.next == stream.settled;
-        (stream.next, stream.open) = (handed.last + 1, stream.open + 1);
-        stream.last = Some(DeliveryPlace { leadership: handed.leadership, sequence: handed.last });
-        self.messages += handed.messages;
-        self.bytes += handed.bytes;
-        self.under_way.push_back((id, handed, is_first));
+        (stream.next, stream.open) = (sent.last + 1, stream.open + 1);
+        stream.last = Some(DeliveryPlace { leadership: sent.leadership, sequence: sent.last });
+        self.messages += sent.messages;
+        self.bytes += sent.bytes;
+        self.in_flight.push_back((id, sent, is_first));
         self.get_ready(id);
     }
 
     /// Records why the remote did not accept the oldest in-flight delivery.
     pub fn note_backpressure(&mut self, reason: String) {
-        let lane = self.under_way.front().and_then(|(id, _, _)| self.lanes.get_mut(&id.queue));
+        let outgoing = self.in_flight.front().and_then(|(id, _, _)| self.queues.get_mut(&id.queue));
         // Later deliveries are refused only because the first one was, so keep the first reason.
-        if let Some(lane) = lane.filter(|lane| lane.phase != LanePhase::Halted) {
-            lane.backpressure = Some(reason);
+        if let Some(outgoing) = outgoing.filter(|outgoing| outgoing.phase != StreamPhase::Halted) {
+            outgoing.backpressure = Some(reason);
         }
     }
 
-    pub fn answered(&mut self, now: Timestamp, answer: Answered) -> Heard {
-        let mut heard = Heard::default();
-        let Some((id, handed, is_first)) = self.under_way.pop_front() else { return heard };
-        self.messages -= handed.messages;
-        self.bytes -= handed.bytes;
+    pub fn answered(&mut self, now: Timestamp, answer: DeliveryResponse) -> DeliveryOutcome {
+        let mut outcome = DeliveryOutcome::default();
+        let Some((id, sent, is_first)) = self.in_flight.pop_front() else { return outcome };
+        self.messages -= sent.messages;
+        self.bytes -= sent.bytes;
         self.last_answer = Some(now);
-        let lane = self.lanes.get_mut(&id.queue).expect("a lane stays as long as its connection");
-        let stream = &mut lane.streams[usize::from(id.band)];
+        let outgoing = self.queues.get_mut(&id.queue).expect("a lane stays as long as its connection");
+        let stream = &mut outgoing.streams[usize::from(id.band)];
         stream.open -= 1;
         if let Some(through) = answer.through {
-            let place = DeliveryPlace { leadership: handed.leadership, sequence: through };
+            let place = DeliveryPlace { leadership: sent.leadership, sequence: through };
             (stream.settled, stream.confirmed) = (through + 1, Some(place));
-            heard.settled = Some((id, place));
-            lane.refusals = 0;
+            outcome.settled = Some((id, place));
+            outgoing.refusals = 0;
         }
         if answer.gap && is_first {
-            heard.lost = Some(id);
-            return heard;
+            outcome.lost = Some(id);
+            return outcome;
         }
         if answer.gap || answer.waits {
-            lane.phase = LanePhase::Halted;
-        } else if lane.phase != LanePhase::Halted {
-            lane.backpressure = None;
+            outgoing.phase = StreamPhase::Halted;
+        } else if outgoing.phase != StreamPhase::Halted {
+            outgoing.backpressure = None;
         }
-        if lane.phase == LanePhase::Halted && lane.is_answered() {
-            lane.rewind();
-            let pause = WAIT_MAX.min(RETRY_MIN * 2_u32.saturating_pow(lane.refusals.min(16)));
-            lane.refusals += 1;
-            lane.phase = LanePhase::Waiting(now.after(pause));
-            heard.closed = Some((id.queue, lane.left()));
+        if outgoing.phase == StreamPhase::Halted && outgoing.is_answered() {
+            outgoing.rewind();
+            let pause = WAIT_MAX.min(RETRY_MIN * 2_u32.saturating_pow(outgoing.refusals.min(16)));
+            outgoing.refusals += 1;
+            outgoing.phase = StreamPhase::Waiting(now.after(pause));
+            outcome.closed = Some((id.queue, outgoing.left()));
         }
-        heard
+        outcome
     }
 
     /// Returns the queues whose backoff has expired, and starts to reopen them.
     pub fn waited(&mut self, now: Timestamp) -> Vec<u32> {
-        let is_over = |lane: &&mut Lane| matches!(lane.phase, LanePhase::Waiting(until) if until <= now);
-        let over = self.lanes.iter_mut().filter(|(_, lane)| is_over(lane));
-        let begin = |(queue, lane): (&u32, &mut Lane)| {
-            lane.phase = LanePhase::Opening;
+        let is_over =
+            |outgoing: &&mut OutgoingStream| matches!(outgoing.phase, StreamPhase::Waiting(until) if until <= now);
+        let over = self.queues.iter_mut().filter(|(_, outgoing)| is_over(outgoing));
+        let begin = |(queue, outgoing): (&u32, &mut OutgoingStream)| {
+            outgoing.phase = StreamPhase::Opening;
             *queue
         };
         over.map(begin).collect()
@@ -238,9 +242,9 @@ impl Line {
 
     /// When the next reconnect or backoff expiry is due.
     pub fn next_tick(&self) -> Option<Timestamp> {
-        let waits = self.lanes.values().filter_map(|lane| match lane.phase {
-            LanePhase::Waiting(until) => Some(until),
-            LanePhase::Opening | LanePhase::Open | LanePhase::Halted => None,
+        let waits = self.queues.values().filter_map(|outgoing| match outgoing.phase {
+            StreamPhase::Waiting(until) => Some(until),
+            StreamPhase::Opening | StreamPhase::Open | StreamPhase::Halted => None,
         });
         match self.phase {
             Phase::Away(next) => Some(next),
@@ -249,10 +253,10 @@ impl Line {
         }
     }
 
-    pub fn view(&self) -> LineView {
-        LineView {
+    pub fn view(&self) -> LinkView {
+        LinkView {
             phase: self.phase,
-            under_way: self.messages,
+            in_flight: self.messages,
             last_answer: self.last_answer,
             problem: self.problem.clone(),
             events: self.events.iter().cloned().collect(),

@@ -19,8 +19,8 @@ use crate::event::Action;
 use crate::policy::{Ownership, Permission, Requirements, holds_memory, required_permissions};
 use crate::remotes::RemoteRequest;
 use crate::request::{Answer, Denied, Refusal, Request};
-use crate::scene::Scene;
 use crate::state::local_branch;
+use crate::step_context::StepContext;
 
 /// Permissions on the dead-letter queue are permissions on the queue manager with the same bits.
 const OF_DEAD_LETTERS: Rights = Rights::RECEIVE_DEAD_LETTER;
@@ -29,34 +29,46 @@ impl Leader {
     /// The entry point of every request: authorizes it, then executes it.
     pub fn request(
         &mut self,
-        scene: Scene<'_>,
+        context: StepContext<'_>,
         caller: Caller,
         mut ask: Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         if caller.user == UserId::ADMINISTRATOR {
-            name_sender(scene, caller.user, &mut ask);
-            return self.carry_out(scene, caller, ask, out);
+            name_sender(context, caller.user, &mut ask);
+            return self.carry_out(context, caller, ask, out);
         }
-        if let Err(refusal) = self.judge(scene, caller, &ask)? {
+        if let Err(refusal) = self.authorize(context, caller, &ask)? {
             out.push(Action::Answer { request: caller.request, answer: Err(refusal) });
             if let Request::Queue(manager::Request::SendInLine { line, messages }) = &ask {
-                let (mut actions, queues) = (Vec::new(), &scene.state.queue);
-                self.manager.refuse_line(queues, scene.store, scene.now, &caller, (*line, messages), &mut actions)?;
-                self.carry_manager(scene, actions, out)?;
+                let (mut actions, queues) = (Vec::new(), &context.state.queue);
+                self.manager.refuse_line(
+                    queues,
+                    context.store,
+                    context.now,
+                    &caller,
+                    (*line, messages),
+                    &mut actions,
+                )?;
+                self.carry_manager(context, actions, out)?;
             }
             return Ok(());
         }
-        name_sender(scene, caller.user, &mut ask);
+        name_sender(context, caller.user, &mut ask);
         let first = out.len();
-        let ask = self.prepare(scene, caller, ask, out);
-        self.carry_out(scene, caller, ask, out)?;
-        hide_queues(scene, caller, &mut out[first..]);
+        let ask = self.prepare(context, caller, ask, out);
+        self.carry_out(context, caller, ask, out)?;
+        hide_queues(context, caller, &mut out[first..]);
         Ok(())
     }
 
-    fn judge(&self, scene: Scene<'_>, caller: Caller, ask: &Request) -> Result<Result<(), Refusal>, StoreError> {
-        let access = &scene.state.access;
+    fn authorize(
+        &self,
+        context: StepContext<'_>,
+        caller: Caller,
+        ask: &Request,
+    ) -> Result<Result<(), Refusal>, StoreError> {
+        let access = &context.state.access;
         if !access.knows(caller.user) && !is(Mutant::JudgesAtTheDoor) {
             return Ok(Err(Refusal::NoUser));
         }
@@ -69,41 +81,45 @@ impl Leader {
             return Ok(Ok(()));
         }
         let Requirements { permission, ownership } = required_permissions(ask);
-        if let Err(refusal) = self.judge_ownership(scene, caller.user, &ownership) {
+        if let Err(refusal) = self.check_ownership(context, caller.user, &ownership) {
             return Ok(Err(refusal));
         }
         Ok(match permission {
             Permission::Authenticated => Ok(()),
             Permission::Queue { rights: Rights::RECEIVE_MESSAGE, .. } if is(Mutant::ForgetsARight) => Ok(()),
-            Permission::Queue { name, rights, verb } => judge_queue(scene, caller.user, name, rights, verb),
+            Permission::Queue { name, rights, verb } => authorize_queue(context, caller.user, name, rights, verb),
             Permission::Send(messages) => messages.iter().try_for_each(|message| {
-                judge_queue(scene, caller.user, &message.queue, Rights::WRITE_MESSAGE, "send to")
+                authorize_queue(context, caller.user, &message.queue, Rights::WRITE_MESSAGE, "send to")
             }),
             Permission::Settings { of, letters } => {
                 let sets = match of {
-                    Some(of) => {
-                        judge_queue(scene, caller.user, of, Rights::SET_QUEUE_PROPERTIES, "change the settings of")
-                    }
-                    None => judge_manager(scene, caller.user, Rights::CREATE_QUEUE, "create queues"),
+                    Some(of) => authorize_queue(
+                        context,
+                        caller.user,
+                        of,
+                        Rights::SET_QUEUE_PROPERTIES,
+                        "change the settings of",
+                    ),
+                    None => authorize_manager(context, caller.user, Rights::CREATE_QUEUE, "create queues"),
                 };
-                sets.and_then(|()| judge_target(scene, caller.user, letters.as_ref()))
+                sets.and_then(|()| authorize_target(context, caller.user, letters.as_ref()))
             }
-            Permission::Manager { rights, verb } => judge_manager(scene, caller.user, rights, verb),
-            Permission::Administrators { verb } => Err(denied(scene, caller.user, verb, None, Rights::NONE)),
+            Permission::Manager { rights, verb } => authorize_manager(context, caller.user, rights, verb),
+            Permission::Administrators { verb } => Err(denied(context, caller.user, verb, None, Rights::NONE)),
             Permission::DeadLetters { ids, rights, verb, to } => {
-                let judged = judge_dead_letters(scene, caller.user, ids, rights, verb)?;
-                judged.and_then(|()| judge_target(scene, caller.user, to))
+                let checked = authorize_dead_letters(context, caller.user, ids, rights, verb)?;
+                checked.and_then(|()| authorize_target(context, caller.user, to))
             }
             Permission::Move { from, to } => {
                 let taken = match from {
-                    Some(from) => judge_queue(scene, caller.user, from, Rights::RECEIVE_MESSAGE, "receive from"),
-                    None => judge_manager(scene, caller.user, OF_DEAD_LETTERS, "take dead letters"),
+                    Some(from) => authorize_queue(context, caller.user, from, Rights::RECEIVE_MESSAGE, "receive from"),
+                    None => authorize_manager(context, caller.user, OF_DEAD_LETTERS, "take dead letters"),
                 };
-                taken.and_then(|()| judge_target(scene, caller.user, to))
+                taken.and_then(|()| authorize_target(context, caller.user, to))
             }
-            Permission::Cancel { id, .. } if is_sender(scene, caller.user, id)? => Ok(()),
+            Permission::Cancel { id, .. } if is_sender(context, caller.user, id)? => Ok(()),
             Permission::Cancel { queue, .. } => {
-                judge_queue(scene, caller.user, queue, Rights::RECEIVE_MESSAGE, "cancel messages of")
+                authorize_queue(context, caller.user, queue, Rights::RECEIVE_MESSAGE, "cancel messages of")
             }
             Permission::Body(body) if self.shown.includes(caller, body) => Ok(()),
             Permission::Body(body) => Err(Refusal::Queue(RequestRefused::BodyNotStaged { body })),
@@ -111,8 +127,13 @@ impl Leader {
     }
 
     /// Checks ownership. Another user's transaction is refused as if it did not exist (S7).
-    fn judge_ownership(&self, scene: Scene<'_>, user: UserId, ownership: &Ownership<'_>) -> Result<(), Refusal> {
-        let access = &scene.state.access;
+    fn check_ownership(
+        &self,
+        context: StepContext<'_>,
+        user: UserId,
+        ownership: &Ownership<'_>,
+    ) -> Result<(), Refusal> {
+        let access = &context.state.access;
         let is_others = |xid: &Xid| self.manager.user_of(xid).is_some_and(|owner| owner != user);
         match ownership {
             Ownership::Nothing => Ok(()),
@@ -123,16 +144,16 @@ impl Leader {
                 Err(Refusal::Queue(RequestRefused::TransactionNotActive { xid: (*xid).clone() }))
             }
             Ownership::Transaction(_) | Ownership::Branch(_) => Ok(()),
-            Ownership::Start(xid) if is_led(scene, xid) => Ok(()),
-            Ownership::Start(_) => judge_manager(scene, user, Rights::COORDINATE, "lead transactions here"),
-            Ownership::End { xid, .. } if GlobalId::try_from(*xid).is_ok_and(|id| is_own(scene, id.coordinator)) => {
+            Ownership::Start(xid) if is_led(context, xid) => Ok(()),
+            Ownership::Start(_) => authorize_manager(context, user, Rights::COORDINATE, "lead transactions here"),
+            Ownership::End { xid, .. } if GlobalId::try_from(*xid).is_ok_and(|id| is_own(context, id.coordinator)) => {
                 Err(Refusal::OtherUsers)
             }
-            Ownership::Coordinator(coordinator) if is_own(scene, *coordinator) => Err(Refusal::OwnCoordinator),
+            Ownership::Coordinator(coordinator) if is_own(context, *coordinator) => Err(Refusal::OwnCoordinator),
             Ownership::End { xid, rolls_back } => {
                 let speaker = GlobalId::try_from(*xid).ok().and_then(|id| access.user_of_coordinator(id.coordinator));
                 let has_started = self.manager.user_of(xid) == Some(user);
-                let leads = || judge_manager(scene, user, Rights::COORDINATE, "end branches that others started");
+                let leads = || authorize_manager(context, user, Rights::COORDINATE, "end branches that others started");
                 match speaker {
                     Some(speaker) if speaker == user => leads(),
                     Some(_) if has_started && *rolls_back => Ok(()),
@@ -150,10 +171,10 @@ impl Leader {
 
     /// Records what later requests need for authorization, and restricts a peek at dead letters or a queue search to
     /// what the user may see (S12).
-    fn prepare(&mut self, scene: Scene<'_>, caller: Caller, ask: Request, out: &mut Vec<Action>) -> Request {
+    fn prepare(&mut self, context: StepContext<'_>, caller: Caller, ask: Request, out: &mut Vec<Action>) -> Request {
         match &ask {
             Request::Attach { visitor, .. } | Request::Remote(RemoteRequest::Attach { visitor, .. }) => {
-                self.bind_coordinator(scene, caller.user, visitor.coordinator, out)
+                self.bind_coordinator(context, caller.user, visitor.coordinator, out)
             }
             Request::BeginReceive { .. }
             | Request::Queue(
@@ -167,15 +188,15 @@ impl Leader {
         }
         match ask {
             Request::Queue(manager::Request::Peek { queue, after, limit, body_bytes, held: _ })
-                if queue == QueueName::dead_letter() && !sees_all_dead_letters(scene, caller.user) =>
+                if queue == QueueName::dead_letter() && !sees_all_dead_letters(context, caller.user) =>
             {
-                let origins = origins(scene, caller.user);
+                let origins = origins(context, caller.user);
                 Request::Queue(manager::Request::PeekDeadLettersOf { origins, after, limit, body_bytes })
             }
             Request::Queue(manager::Request::FindQueues(search))
-                if !scene.state.access.is_administrator(caller.user) =>
+                if !context.state.access.is_administrator(caller.user) =>
             {
-                let among = scene.state.queue.queues().filter(|queue| may_look(scene, caller.user, &queue.name));
+                let among = context.state.queue.queues().filter(|queue| may_look(context, caller.user, &queue.name));
                 let among = Some(among.map(|queue| queue.id).collect());
                 Request::Queue(manager::Request::FindQueues(QueueSearch { among, ..search }))
             }
@@ -187,24 +208,24 @@ impl Leader {
 /// Sets the sender header of each message to the user's name, replacing any value from the client. The local
 /// administrator's messages get no sender. Its producer names are moved to a separate namespace, so that no user can
 /// take them over (S11).
-fn name_sender(scene: Scene<'_>, user: UserId, ask: &mut Request) {
+fn name_sender(context: StepContext<'_>, user: UserId, ask: &mut Request) {
     let messages = match ask {
         Request::Queue(manager::Request::Send { producer, messages, .. }) => {
             if let Some(at) =
-                producer.as_mut().filter(|_| user == UserId::ADMINISTRATOR && scene.state.access.has_users())
+                producer.as_mut().filter(|_| user == UserId::ADMINISTRATOR && context.state.access.has_users())
             {
                 at.producer = at.producer.clone().of_administrator();
             }
             messages
         }
         Request::Queue(manager::Request::SendOnce { id, messages }) => {
-            if user == UserId::ADMINISTRATOR && scene.state.access.has_users() {
+            if user == UserId::ADMINISTRATOR && context.state.access.has_users() {
                 *id = id.clone().of_administrator();
             }
             messages
         }
         Request::Queue(manager::Request::ShowProducer { producer }) => {
-            if user == UserId::ADMINISTRATOR && scene.state.access.has_users() {
+            if user == UserId::ADMINISTRATOR && context.state.access.has_users() {
                 *producer = producer.clone().of_administrator();
             }
             return;
@@ -214,7 +235,7 @@ fn name_sender(scene: Scene<'_>, user: UserId, ask: &mut Request) {
         }
         _ => return,
     };
-    let name = (user != UserId::ADMINISTRATOR).then(|| scene.state.access.name_of(user));
+    let name = (user != UserId::ADMINISTRATOR).then(|| context.state.access.name_of(user));
     for message in messages {
         let headers = &mut message.properties.extension;
         if !headers.is_empty() {
@@ -227,74 +248,74 @@ fn name_sender(scene: Scene<'_>, user: UserId, ask: &mut Request) {
 }
 
 /// Whether the user is the sender of this scheduled message.
-fn is_sender(scene: Scene<'_>, user: UserId, id: MessageId) -> Result<bool, StoreError> {
-    let queues = &scene.state.queue;
-    let Some(key) = queues.place_of(scene.store, id)? else { return Ok(false) };
-    let Some(message) = queues.message(scene.store, &key)? else { return Ok(false) };
-    let name = scene.state.access.name_of(user);
+fn is_sender(context: StepContext<'_>, user: UserId, id: MessageId) -> Result<bool, StoreError> {
+    let queues = &context.state.queue;
+    let Some(key) = queues.place_of(context.store, id)? else { return Ok(false) };
+    let Some(message) = queues.message(context.store, &key)? else { return Ok(false) };
+    let name = context.state.access.name_of(user);
     let mut headers = message.properties.extension.iter();
     Ok(headers.any(|(header, sender)| header == SENDER_HEADER && sender == name.as_str().as_bytes()))
 }
 
 /// Whether the branch's coordinator has attached here, and will therefore complete the branch.
-fn is_led(scene: Scene<'_>, xid: &Xid) -> bool {
-    GlobalId::try_from(xid).is_ok_and(|id| scene.state.visitors.has(id.coordinator))
+fn is_led(context: StepContext<'_>, xid: &Xid) -> bool {
+    GlobalId::try_from(xid).is_ok_and(|id| context.state.attachments.has(id.coordinator))
 }
 
 /// Whether this is the server's own coordinator, for which no user may act.
-fn is_own(scene: Scene<'_>, coordinator: CoordinatorId) -> bool {
-    Some(coordinator.0) == scene.state.manager_id()
+fn is_own(context: StepContext<'_>, coordinator: CoordinatorId) -> bool {
+    Some(coordinator.0) == context.state.manager_id()
 }
 
-fn sees_all_dead_letters(scene: Scene<'_>, user: UserId) -> bool {
-    scene.state.access.rights(user, On::MANAGER).include(Rights::PEEK_DEAD_LETTER)
+fn sees_all_dead_letters(context: StepContext<'_>, user: UserId) -> bool {
+    context.state.access.rights(user, On::MANAGER).include(Rights::PEEK_DEAD_LETTER)
 }
 
 /// The queues whose dead letters the user may see.
-fn origins(scene: Scene<'_>, user: UserId) -> BTreeMap<QueueName, Timestamp> {
-    let rights = |queue: &QueueRecord| scene.state.access.rights(user, On(queue.id.0));
-    let seen = scene.state.queue.queues().filter(|queue| rights(queue).include(Rights::PEEK_MESSAGE));
+fn origins(context: StepContext<'_>, user: UserId) -> BTreeMap<QueueName, Timestamp> {
+    let rights = |queue: &QueueRecord| context.state.access.rights(user, On(queue.id.0));
+    let seen = context.state.queue.queues().filter(|queue| rights(queue).include(Rights::PEEK_MESSAGE));
     seen.map(|queue| (queue.name.clone(), queue.created_at)).collect()
 }
 
-fn may_look(scene: Scene<'_>, user: UserId, queue: &QueueName) -> bool {
-    judge_queue(scene, user, queue, Rights::GET_QUEUE_PROPERTIES, "look at").is_ok()
+fn may_look(context: StepContext<'_>, user: UserId, queue: &QueueName) -> bool {
+    authorize_queue(context, user, queue, Rights::GET_QUEUE_PROPERTIES, "look at").is_ok()
 }
 
 /// Filters a list of queues to those that the user may see.
-fn hide_queues(scene: Scene<'_>, caller: Caller, answers: &mut [Action]) {
+fn hide_queues(context: StepContext<'_>, caller: Caller, answers: &mut [Action]) {
     for action in answers {
         if let Action::Answer { request, answer: Ok(Answer::Queue(manager::Answer::Queues(queues))) } = action
             && *request == caller.request
         {
-            queues.retain(|view| may_look(scene, caller.user, &view.name));
+            queues.retain(|view| may_look(context, caller.user, &view.name));
         }
     }
 }
 
 /// Checks a permission on a queue or one of its parts. A user with no permission at all gets the same refusal as for a
 /// missing queue (S7). If the queue is missing, the check passes and the queue leader refuses the request.
-pub(super) fn judge_queue(
-    scene: Scene<'_>,
+pub(super) fn authorize_queue(
+    context: StepContext<'_>,
     user: UserId,
     name: &QueueName,
     rights: Rights,
     verb: &'static str,
 ) -> Result<(), Refusal> {
-    let Some(queue) = scene.state.queue.queue_named(&name.whole()) else {
+    let Some(queue) = context.state.queue.queue_named(&name.whole()) else {
         // The first send to a remote's queue creates the outgoing queue. Settings and grants create it too, but only
         // its owners, the administrators, may change those (S25).
         return match rights {
-            _ if !is_of_remote(scene, name) => Ok(()),
-            Rights::WRITE_MESSAGE => judge_manager(scene, user, Rights::CREATE_QUEUE, "create queues"),
+            _ if !is_of_remote(context, name) => Ok(()),
+            Rights::WRITE_MESSAGE => authorize_manager(context, user, Rights::CREATE_QUEUE, "create queues"),
             Rights::GET_QUEUE_PROPERTIES | Rights::PEEK_MESSAGE | Rights::RECEIVE_MESSAGE => Ok(()),
             _ => Err(Refusal::Queue(RequestRefused::QueueNotFound { name: name.clone() })),
         };
     };
     if queue.id == QueueId::DEAD_LETTER {
-        return judge_dead_letter_queue(scene, user, rights, verb);
+        return authorize_dead_letter_queue(context, user, rights, verb);
     }
-    let has = scene.state.access.rights(user, On(queue.id.0));
+    let has = context.state.access.rights(user, On(queue.id.0));
     let rights = rights_on_part(name.part(), rights);
     if has.include(rights) {
         return Ok(());
@@ -302,17 +323,17 @@ pub(super) fn judge_queue(
     if has.is_empty() {
         return Err(Refusal::Queue(RequestRefused::QueueNotFound { name: name.clone() }));
     }
-    Err(denied(scene, user, verb, Some(queue), rights & !has))
+    Err(denied(context, user, verb, Some(queue), rights & !has))
 }
 
 /// Whether the name is that of a queue at a registered remote.
-pub(super) fn is_of_remote(scene: Scene<'_>, name: &QueueName) -> bool {
-    name.at_remote().is_some_and(|(_, remote)| scene.state.queue.remote(&remote).is_some())
+pub(super) fn is_of_remote(context: StepContext<'_>, name: &QueueName) -> bool {
+    name.at_remote().is_some_and(|(_, remote)| context.state.queue.remote(&remote).is_some())
 }
 
 /// Whether the user may send to the queue that a request names as a target, if it names one.
-fn judge_target(scene: Scene<'_>, user: UserId, to: Option<&QueueName>) -> Result<(), Refusal> {
-    to.map_or(Ok(()), |to| judge_queue(scene, user, to, Rights::WRITE_MESSAGE, "send to"))
+fn authorize_target(context: StepContext<'_>, user: UserId, to: Option<&QueueName>) -> Result<(), Refusal> {
+    to.map_or(Ok(()), |to| authorize_queue(context, user, to, Rights::WRITE_MESSAGE, "send to"))
 }
 
 /// Maps a permission to the one that a part of the queue requires. A journal has its own permission, because receiving
@@ -326,62 +347,80 @@ pub(super) fn rights_on_part(part: Option<QueuePart>, rights: Rights) -> Rights 
     }
 }
 
-fn judge_dead_letter_queue(scene: Scene<'_>, user: UserId, rights: Rights, verb: &'static str) -> Result<(), Refusal> {
+fn authorize_dead_letter_queue(
+    context: StepContext<'_>,
+    user: UserId,
+    rights: Rights,
+    verb: &'static str,
+) -> Result<(), Refusal> {
     match rights {
         // The queue leader refuses such a send for every user.
         Rights::WRITE_MESSAGE => Ok(()),
         // Every user may peek, and the result is filtered.
         Rights::PEEK_MESSAGE => Ok(()),
-        Rights::GET_QUEUE_PROPERTIES => judge_manager(scene, user, Rights::PEEK_DEAD_LETTER, "see all dead letters"),
-        Rights::RECEIVE_MESSAGE => judge_manager(scene, user, OF_DEAD_LETTERS, "take dead letters"),
-        _ => Err(denied(scene, user, verb, None, Rights::NONE)),
+        Rights::GET_QUEUE_PROPERTIES => {
+            authorize_manager(context, user, Rights::PEEK_DEAD_LETTER, "see all dead letters")
+        }
+        Rights::RECEIVE_MESSAGE => authorize_manager(context, user, OF_DEAD_LETTERS, "take dead letters"),
+        _ => Err(denied(context, user, verb, None, Rights::NONE)),
     }
 }
 
-fn judge_manager(scene: Scene<'_>, user: UserId, rights: Rights, verb: &'static str) -> Result<(), Refusal> {
-    let has = scene.state.access.rights(user, On::MANAGER);
-    if has.include(rights) { Ok(()) } else { Err(denied(scene, user, verb, None, rights & !has)) }
+fn authorize_manager(
+    context: StepContext<'_>,
+    user: UserId,
+    rights: Rights,
+    verb: &'static str,
+) -> Result<(), Refusal> {
+    let has = context.state.access.rights(user, On::MANAGER);
+    if has.include(rights) { Ok(()) } else { Err(denied(context, user, verb, None, rights & !has)) }
 }
 
 /// Checks a permission on the source queue of each dead letter. A dead letter that the user may not see is refused as
 /// if it did not exist (S7).
-fn judge_dead_letters(
-    scene: Scene<'_>,
+fn authorize_dead_letters(
+    context: StepContext<'_>,
     user: UserId,
     ids: &[MessageId],
     rights: Rights,
     verb: &'static str,
 ) -> Result<Result<(), Refusal>, StoreError> {
     // Both permissions have the same bits on the queue manager.
-    if scene.state.access.rights(user, On::MANAGER).include(rights) {
+    if context.state.access.rights(user, On::MANAGER).include(rights) {
         return Ok(Ok(()));
     }
     for id in ids {
-        let Some(origin) = origin_of(scene, *id)? else {
+        let Some(origin) = origin_of(context, *id)? else {
             return Ok(Err(Refusal::Queue(RequestRefused::DeadLetterNotFound { id: *id })));
         };
-        let has = scene.state.access.rights(user, On(origin.id.0));
+        let has = context.state.access.rights(user, On(origin.id.0));
         if !has.include(Rights::PEEK_MESSAGE) {
             return Ok(Err(Refusal::Queue(RequestRefused::DeadLetterNotFound { id: *id })));
         }
         if !has.include(rights) {
-            return Ok(Err(denied(scene, user, verb, Some(origin), rights & !has)));
+            return Ok(Err(denied(context, user, verb, Some(origin), rights & !has)));
         }
     }
     Ok(Ok(()))
 }
 
 /// The queue that a dead letter came from, if it still exists.
-fn origin_of(scene: Scene<'_>, id: MessageId) -> Result<Option<&QueueRecord>, StoreError> {
-    let queues = &scene.state.queue;
-    let Some(key) = queues.dead_letter_key(scene.store, id)? else { return Ok(None) };
-    let Some(message) = queues.message(scene.store, &key)? else { return Ok(None) };
+fn origin_of(context: StepContext<'_>, id: MessageId) -> Result<Option<&QueueRecord>, StoreError> {
+    let queues = &context.state.queue;
+    let Some(key) = queues.dead_letter_key(context.store, id)? else { return Ok(None) };
+    let Some(message) = queues.message(context.store, &key)? else { return Ok(None) };
     let origin = message.dead_letter.as_ref().and_then(|letter| queues.queue_named(&letter.queue));
     Ok(origin.filter(|queue| message.died_in(&queue.name, queue.created_at)))
 }
 
-fn denied(scene: Scene<'_>, user: UserId, verb: &'static str, queue: Option<&QueueRecord>, missing: Rights) -> Refusal {
-    let access = &scene.state.access;
+fn denied(
+    context: StepContext<'_>,
+    user: UserId,
+    verb: &'static str,
+    queue: Option<&QueueRecord>,
+    missing: Rights,
+) -> Refusal {
+    let access = &context.state.access;
     let owner = queue.and_then(|queue| access.owner(On(queue.id.0))).map(|owner| access.name_of(owner));
     let on = queue.map(|queue| queue.name.clone());
     Refusal::Denied(Box::new(Denied { user: access.name_of(user), verb, on, missing, owner }))

@@ -1,0 +1,149 @@
+//! The tests use one remote, `berlin`, with the queues 1 and 2. The log and the remote respond at once unless a test
+//! says otherwise.
+
+use std::time::Duration;
+
+use handfast_protocol::{DeliveryPlace, RemoteName, Timestamp};
+use uuid::Uuid;
+
+use crate::{DeliveryOutcome, DeliveryResponse, Forwarder, NextDelivery, Phase, SentDelivery, StreamId};
+
+const LEADERSHIP: Uuid = Uuid::from_u128(7);
+const ENDS: [u64; 8] = [0, 0, 0, 0, 1_000_000, 0, 0, 0];
+const TAKEN: fn(u64) -> DeliveryResponse =
+    |through| DeliveryResponse { through: Some(through), gap: false, waits: false };
+
+fn berlin() -> RemoteName {
+    RemoteName::new("berlin").unwrap()
+}
+
+fn place(sequence: u64) -> DeliveryPlace {
+    DeliveryPlace { leadership: LEADERSHIP, sequence }
+}
+
+/// Connected, with these queues open.
+fn connected(queues: &[(u32, i32)]) -> Forwarder {
+    let mut forwarder = Forwarder::new(1, 0);
+    forwarder.keep(Timestamp(0), &berlin(), false);
+    let due = forwarder.due(Timestamp(0));
+    forwarder.attached(Timestamp(1), &berlin());
+    for (queue, rank) in queues {
+        assert!(forwarder.queue_changed(&berlin(), *queue, *rank, ENDS), "its messages are to be cleared");
+        assert!(forwarder.opened(&berlin(), due[0].1, *queue, [(0, None); 8]));
+        assert!(!forwarder.queue_changed(&berlin(), *queue, *rank, ENDS));
+    }
+    forwarder
+}
+
+/// Sends a delivery of `count` messages.
+fn send(forwarder: &mut Forwarder, count: u64) -> Option<NextDelivery> {
+    let delivery = forwarder.next_delivery()?;
+    let sent = SentDelivery {
+        leadership: LEADERSHIP,
+        last: delivery.from + count - 1,
+        messages: count as usize,
+        bytes: count,
+    };
+    forwarder.sent(&delivery, sent);
+    Some(delivery)
+}
+
+#[test]
+fn deliveries_follow_each_other_and_their_answers_settle_them() {
+    let mut forwarder = connected(&[(1, 0)]);
+    let first = send(&mut forwarder, 10).unwrap();
+    let second = send(&mut forwarder, 5).unwrap();
+    assert_eq!((first.from, first.follows, second.from, second.follows), (0, None, 10, Some(place(9))));
+    let settled = |outcome: DeliveryOutcome| outcome.settled.unwrap().1;
+    assert_eq!(settled(forwarder.answered(Timestamp(2), &berlin(), TAKEN(9))), place(9));
+    assert_eq!(settled(forwarder.answered(Timestamp(2), &berlin(), TAKEN(14))), place(14));
+}
+
+#[test]
+fn a_window_bounds_what_is_under_way() {
+    let mut forwarder = connected(&[(1, 0)]);
+    let mut sent = 0;
+    while send(&mut forwarder, 500).is_some() {
+        sent += 500;
+    }
+    assert_eq!(sent, 10_000);
+    forwarder.answered(Timestamp(2), &berlin(), TAKEN(499));
+    assert!(send(&mut forwarder, 500).is_some());
+}
+
+#[test]
+fn a_higher_base_priority_goes_first_and_equals_take_turns() {
+    let mut forwarder = connected(&[(1, 0), (2, 0), (3, 10)]);
+    let queues: Vec<u32> = (0..3).map(|_| send(&mut forwarder, 1).unwrap().stream.queue).collect();
+    assert_eq!(queues, [3, 3, 3]);
+    let mut equal = connected(&[(1, 0), (2, 0)]);
+    let queues: Vec<u32> = (0..4).map(|_| send(&mut equal, 1).unwrap().stream.queue).collect();
+    assert_eq!(queues, [1, 2, 1, 2]);
+}
+
+#[test]
+fn p38_a_queue_that_takes_nothing_for_now_waits_and_the_others_go_on() {
+    let mut forwarder = connected(&[(1, 0), (2, 0)]);
+    for _ in 0..4 {
+        send(&mut forwarder, 10);
+    }
+    // The destination of queue 1 accepts 4 of its first ten messages, so the next delivery finds a gap.
+    let waits = DeliveryResponse { through: Some(3), gap: false, waits: true };
+    assert_eq!(forwarder.answered(Timestamp(2), &berlin(), waits).closed, None);
+    assert_eq!(forwarder.answered(Timestamp(2), &berlin(), TAKEN(9)).closed, None);
+    let outcome =
+        forwarder.answered(Timestamp(2), &berlin(), DeliveryResponse { through: None, gap: true, waits: false });
+    assert_eq!(outcome, DeliveryOutcome { closed: Some((1, [0, 0, 0, 0, 4, 0, 0, 0])), ..DeliveryOutcome::default() });
+    assert!((0..5).all(|_| send(&mut forwarder, 1).unwrap().stream.queue == 2));
+    assert_eq!(forwarder.waited(Timestamp(3)), [0; 0]);
+    assert_eq!(forwarder.waited(forwarder.next_tick().unwrap()), [1]);
+}
+
+#[test]
+fn p42_a_remote_that_lost_what_it_had_confirmed_is_told_from_one_that_waits() {
+    let mut forwarder = connected(&[]);
+    let link = forwarder.links().next().unwrap().1;
+    forwarder.queue_changed(&berlin(), 1, 0, ENDS);
+    forwarder.opened(&berlin(), link, 1, [(41, Some(place(40))); 8]);
+    forwarder.queue_changed(&berlin(), 1, 0, ENDS);
+    assert_eq!(send(&mut forwarder, 1).unwrap().follows, Some(place(40)));
+    let outcome =
+        forwarder.answered(Timestamp(2), &berlin(), DeliveryResponse { through: None, gap: true, waits: false });
+    assert_eq!(outcome.lost, Some(StreamId { queue: 1, band: 4 }));
+}
+
+#[test]
+fn p34_a_lost_connection_tells_what_may_have_left() {
+    let mut forwarder = connected(&[(1, 0)]);
+    send(&mut forwarder, 10);
+    let closed = forwarder.lost(Timestamp(5), &berlin(), "gone".to_owned());
+    assert_eq!(closed, [(1, [0, 0, 0, 0, 10, 0, 0, 0])]);
+    assert!(forwarder.next_delivery().is_none());
+}
+
+#[test]
+fn attempts_come_later_each_time_up_to_half_a_minute() {
+    let mut forwarder = Forwarder::new(1, 99);
+    forwarder.keep(Timestamp(0), &berlin(), false);
+    let mut now = Timestamp(0);
+    let mut pauses = Vec::new();
+    for _ in 0..14 {
+        assert_eq!(forwarder.due(now).len(), 1);
+        forwarder.lost(now, &berlin(), "connection refused".to_owned());
+        let next = forwarder.next_tick().unwrap();
+        pauses.push(next.since(now));
+        now = next;
+    }
+    assert!(pauses[0] <= Duration::from_millis(50) && pauses[0] >= Duration::from_millis(25), "{pauses:?}");
+    assert!(pauses[13] <= Duration::from_secs(30) && pauses[13] >= Duration::from_secs(15), "{pauses:?}");
+    assert_eq!(forwarder.view(&berlin()).unwrap().events.len(), 1);
+}
+
+#[test]
+fn a_paused_remote_is_left_alone() {
+    let mut forwarder = connected(&[(1, 0)]);
+    let (link, closed) = forwarder.keep(Timestamp(9), &berlin(), true).unwrap();
+    assert!(link > 0 && closed.len() == 1);
+    assert_eq!((forwarder.view(&berlin()).unwrap().phase, forwarder.next_tick()), (Phase::Paused, None));
+    assert!(forwarder.due(Timestamp(u64::MAX)).is_empty());
+}
