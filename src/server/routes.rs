@@ -69,7 +69,7 @@ async fn show_authority(State(authority): State<Option<Arc<str>>>) -> Response {
         Some(authority) => {
             ([(header::CONTENT_TYPE, "application/x-pem-file")], authority.as_ref().to_owned()).into_response()
         }
-        None => (StatusCode::NOT_FOUND, "this server has no authority of its own\n").into_response(),
+        None => (StatusCode::NOT_FOUND, "this server does not use its built-in CA\n").into_response(),
     }
 }
 
@@ -79,7 +79,8 @@ async fn nothing_here(headers: HeaderMap) -> Response {
     if kind.is_some_and(|kind| kind.starts_with("application/grpc")) {
         return tonic::Status::unimplemented("this server has no such service").into_http::<axum::body::Body>();
     }
-    let text = "this is a Handfast server: people find its console at /, programs its queues at /v1/queues, all else is gRPC\n";
+    let text =
+        "this is a Handfast server: the console is at /, the REST API is at /v1/queues, and everything else is gRPC\n";
     (StatusCode::NOT_FOUND, text).into_response()
 }
 

@@ -93,7 +93,7 @@ pub enum ServeError {
     Store(#[from] StoreOpenError),
     #[error("a thread cannot be started: {0}")]
     Thread(std::io::Error),
-    #[error("random numbers cannot be drawn: {0}")]
+    #[error("cannot generate random numbers: {0}")]
     Random(getrandom::Error),
     #[error(transparent)]
     Start(#[from] StartError),
@@ -450,7 +450,7 @@ fn spawn_effects(
     let (delivering, secrets) = (core.clone(), Arc::new(Secrets::from_environment()));
     tasks.spawn(async move {
         run_links(delivering, secrets, name, link_commands).await;
-        ServeError::Ended("the courier")
+        ServeError::Ended("the forwarder")
     });
     let (waiting, reading) = (core.clone(), replica.clone());
     tasks.spawn(async move {

@@ -70,15 +70,15 @@ pub enum Refused {
     NameTaken { name: UserName },
     #[error("there is no user or group named {name}; see: handfast user list")]
     Unknown { name: UserName },
-    #[error("the user or group is gone")]
+    #[error("the user or group no longer exists")]
     Gone,
-    #[error("{name} is a group of every server and stays")]
+    #[error("{name} is built in and cannot be changed")]
     BuiltIn { name: UserName },
-    #[error("{name} is no group")]
+    #[error("{name} is not a group")]
     NotAGroup { name: UserName },
     #[error("{name} is a group, and has neither keys nor groups")]
     NotAUser { name: UserName },
-    #[error("{name} owns {count} queues; name an heir with --heir")]
+    #[error("{name} owns {count} queues; name their new owner with --heir")]
     OwnsQueues { name: UserName, count: usize },
     #[error("there is no such key; see: handfast user list")]
     UnknownKey,

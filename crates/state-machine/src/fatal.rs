@@ -13,7 +13,7 @@ pub enum Fatal {
     Store(#[from] StoreError),
     /// The data requires a newer binary (P31).
     #[error(
-        "the data is of a newer version: its feature level is {level}, and this program knows {FEATURE_LEVEL}; start it with a newer program"
+        "the data is from a newer version: its feature level is {level}, and this binary supports up to {FEATURE_LEVEL}; use a newer binary"
     )]
     Newer { level: u16 },
     #[error("log entry {index} cannot be read: {cause}")]

@@ -112,7 +112,7 @@ impl<S: Store> Node<S> {
 
     /// Returns the sizes of in-memory structures with their limits (G7), and the number of prepared branches.
     pub fn gauges(&self) -> Vec<Gauge> {
-        let prepared = "Branches that are prepared here, whoever decides them";
+        let prepared = "Prepared branches of any coordinator";
         let prepared = Gauge::new("branches_prepared", prepared, self.state.queue.branches().count());
         let low = "1 while all new messages are refused for lack of disk space";
         let low = Gauge::new("disk_refuses_messages", low, u64::from(self.space == Space::Low));

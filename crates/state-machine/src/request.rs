@@ -119,7 +119,7 @@ pub enum Refusal {
     )]
     ReservedXid { xid: Xid },
     /// The connection has not attached, or a newer connection of the same queue manager has replaced it (P40).
-    #[error("this connection does not deliver for that queue manager (any more); attach first")]
+    #[error("this connection is not attached for that queue manager; attach first")]
     NotAttached,
     /// The leadership ended before the result was known. The request may have taken effect.
     #[error("the server restarted before it could say whether this was done")]

@@ -86,12 +86,12 @@ pub fn entered<T>(request: &tonic::Request<T>) -> Result<Entered, Status> {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotEntered {
     #[error(
-        "this server wants to know who asks: set HANDFAST_KEY; an administrator makes one with: handfast user add NAME"
+        "authentication required: set HANDFAST_KEY; an administrator can create a key with: handfast user add NAME"
     )]
     Nameless,
-    #[error("nobody may enter yet; the first user is made on the server's own machine with: handfast user add NAME")]
+    #[error("this server has no users yet; create the first user on the server's host with: handfast user add NAME")]
     NobodyYet,
-    #[error("this key opens nothing here: it was removed, it has ended, or it is another server's")]
+    #[error("authentication failed: the key was removed, has expired, or belongs to another server")]
     WrongKey,
     #[error(
         "the certificate of {name} belongs to no user; an administrator binds it with: handfast user certificate NAME '{}'",

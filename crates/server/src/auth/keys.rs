@@ -49,7 +49,7 @@ pub enum NoKeyThere {
     #[error("{} cannot be read: {cause}", file.display())]
     Read { file: PathBuf, cause: io::Error },
     #[error(
-        "{} has no key; write one there with: echo hfk_$(openssl rand -hex 32)", file.display()
+        "{} does not contain a valid key; generate one with: echo hfk_$(openssl rand -hex 32)", file.display()
     )]
     Form { file: PathBuf },
 }

@@ -104,12 +104,12 @@ fn write_server(page: &mut Page, accounts: &ServerStats) {
     page.single(
         MetricKind::Gauge,
         "handfast_start_time_seconds",
-        "When the server started, in seconds since 1970",
+        "Start time of the server, in seconds since the Unix epoch",
         started,
     );
     // An unnoticed expiry would lock out all clients at once (S19).
-    let certificate = "When the server's certificate ends, in seconds since 1970";
-    let key = "When the key of a user ends that ends first, in seconds since 1970";
+    let certificate = "Expiry time of the server's certificate, in seconds since the Unix epoch";
+    let key = "Earliest expiry time of any user's key, in seconds since the Unix epoch";
     let ends = [
         (
             "handfast_certificate_ends_seconds",
@@ -123,9 +123,9 @@ fn write_server(page: &mut Page, accounts: &ServerStats) {
             page.single(MetricKind::Gauge, name, help, ends);
         }
     }
-    let commits = "Time from a request to commit to its answer";
+    let commits = "Commit latency, from request to response";
     page.histogram("handfast_commit_seconds", commits, &accounts.times.commits);
-    let forced = "Time of a forced write of the log";
+    let forced = "Latency of an fsync of the log";
     page.histogram("handfast_forced_write_seconds", forced, &accounts.times.fsyncs);
 }
 
@@ -157,7 +157,7 @@ fn write_messages(page: &mut Page, tally: &Tally) {
         page.single(MetricKind::Counter, name, help, value(tally));
     }
     let name = "handfast_messages_dead_lettered_total";
-    page.head(MetricKind::Counter, name, "Messages that went to the dead-letter queue");
+    page.head(MetricKind::Counter, name, "Messages that were dead-lettered, by reason");
     for reason in DeadLetterReason::ALL {
         page.line(name, &[("reason", reason.as_str())], tally.dead_lettered(reason));
     }
@@ -235,11 +235,7 @@ async fn write_busiest(page: &mut Page, core: &Core, mut queues: Vec<QueueView>)
         }
     }
     let name = "handfast_queue_dead_lettered_total";
-    page.head(
-        MetricKind::Counter,
-        name,
-        "Messages of the queue that went to the dead-letter queue, by reasons that there were",
-    );
+    page.head(MetricKind::Counter, name, "Messages from the queue that were dead-lettered, by reason");
     for queue in &queues {
         for reason in DeadLetterReason::ALL.into_iter().filter(|reason| queue.tally.dead_lettered(*reason) > 0) {
             let labels = [("queue", queue.name.as_str()), ("reason", reason.as_str())];
@@ -247,7 +243,7 @@ async fn write_busiest(page: &mut Page, core: &Core, mut queues: Vec<QueueView>)
         }
     }
     let name = "handfast_queue_oldest_message_seconds";
-    page.head(MetricKind::Gauge, name, "Time since the queue's oldest message came; 0 without messages");
+    page.head(MetricKind::Gauge, name, "Age of the queue's oldest message; 0 if the queue is empty");
     for queue in &queues {
         // Query the queues one at a time, so that other requests are not delayed.
         let age = if queue.messages == 0 { None } else { core.oldest(queue.name.clone()).await.ok()? };
@@ -270,9 +266,14 @@ fn write_transactions(page: &mut Page, in_doubt: &[TransactionView], resources: 
 
 fn write_foreign(page: &mut Page, branches: &[ForeignBranch]) {
     let oldest = branches.iter().map(|branch| branch.age.as_secs()).max().unwrap_or(0);
-    let what = "Prepared branches of other coordinators' transactions, which decide them";
+    let what = "Prepared branches that wait for another coordinator's decision";
     page.single(MetricKind::Gauge, "handfast_branches_in_doubt", what, branches.len() as u64);
-    page.single(MetricKind::Gauge, "handfast_branches_in_doubt_oldest_seconds", "Age of the oldest of them", oldest);
+    page.single(
+        MetricKind::Gauge,
+        "handfast_branches_in_doubt_oldest_seconds",
+        "Age of the oldest such prepared branch",
+        oldest,
+    );
 }
 
 const OF_REMOTES: [(MetricKind, Series<RemoteView>); 7] = [
@@ -300,7 +301,7 @@ const OF_REMOTES: [(MetricKind, Series<RemoteView>); 7] = [
     ),
     (
         MetricKind::Gauge,
-        ("handfast_remote_oldest_seconds", "Age of the oldest of them; 0 without messages", |remote| {
+        ("handfast_remote_oldest_seconds", "Age of the oldest unconfirmed message; 0 if none", |remote| {
             remote.queues.iter().filter_map(|queue| queue.oldest).max().unwrap_or_default().as_secs()
         }),
     ),

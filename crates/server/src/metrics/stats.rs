@@ -56,13 +56,13 @@ impl ServerStats {
     pub async fn gauges(&self) -> Option<Vec<Gauge>> {
         let mut gauges = vec![Gauge::new("sessions", "Open sessions", Arc::strong_count(&self.sessions) - 1)];
         let held = REQUESTED_KIB_MAX.saturating_sub(self.requested.available_permits()) << 10;
-        let held = Gauge::new("requested_bytes", "Messages of requests that have no answer yet", held);
+        let held = Gauge::new("requested_bytes", "Size of the messages in open requests", held);
         gauges.push(held.of(REQUESTED_KIB_MAX << 10));
         gauges.extend(memory().map(|bytes| Gauge::new("memory_bytes", "Memory of the process", bytes)));
         let unflushed =
-            Gauge::new("log_unflushed_bytes", "Log that rests on the store", self.replica.unflushed_bytes());
+            Gauge::new("log_unflushed_bytes", "Log not yet flushed to the store", self.replica.unflushed_bytes());
         gauges.push(unflushed.of(UNFLUSHED_BYTES_MAX));
-        let latest = "The log's latest entries in memory, and those on their way to the disk";
+        let latest = "Recent and unwritten log entries in memory";
         let latest = Gauge::new("log_memory_bytes", latest, self.replica.log_memory_bytes());
         gauges.push(latest.of(LOG_MEMORY_BYTES_MAX));
         gauges.extend(self.store.gauges());
@@ -83,10 +83,10 @@ impl ServerStats {
             let room = free.map(|free| gauge.value + free.saturating_sub(self.reserve));
             Some(Gauge { limit: room, ..gauge })
         };
-        let log = taken("log_disk_bytes", "The log on disk, room ahead included", log);
+        let log = taken("log_disk_bytes", "Size of the log, including preallocation", log);
         let store = taken("store_disk_bytes", "The store on disk", store);
         let free = free.map(|free| Gauge::new("disk_free_bytes", "Free space of the file system", free));
-        let reserve = Gauge::new("disk_reserve_bytes", "Free space below which nothing new is taken", self.reserve);
+        let reserve = Gauge::new("disk_reserve_bytes", "Free space below which sends are refused", self.reserve);
         log.into_iter().chain(store).chain(free).chain([reserve])
     }
 }

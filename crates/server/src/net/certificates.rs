@@ -99,7 +99,7 @@ impl Certificates {
                 Err(error) => {
                     // Certificate and key are often replaced one after the other, so the update may be incomplete.
                     if self.warnings.pass(&error.to_string()).is_some() {
-                        tracing::warn!(%error, "the certificate is not exchanged");
+                        tracing::warn!(%error, "could not renew or reload the certificate; the old one stays in use");
                     }
                     (current.changed, current.failed_at) = (self.source.changed(), Some(now));
                 }

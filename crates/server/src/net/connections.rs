@@ -110,7 +110,7 @@ impl Listeners {
             };
             if let Err(error) = accepted {
                 if let Some(suppressed) = connections.warnings.pass("accept") {
-                    tracing::warn!(%error, suppressed, "a connection could not be taken");
+                    tracing::warn!(%error, suppressed, "could not accept a connection");
                 }
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }

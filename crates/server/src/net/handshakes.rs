@@ -101,7 +101,7 @@ fn cause(error: &io::Error) -> String {
             | AlertDescription::HandshakeFailure
             | AlertDescription::CertificateExpired
             | AlertDescription::CertificateUnknown,
-        )) => "the client does not accept the server's certificate; check its authority, its names and its end",
+        )) => "the client does not accept the server's certificate; check its CA, its host names and its expiry date",
         Some(rustls::Error::PeerIncompatible(_)) => {
             "the client needs TLS 1.2 or 1.3, with ECDHE and AES-GCM or ChaCha20"
         }

@@ -15,7 +15,7 @@ const LOOPBACK: [&str; 3] = ["localhost", "ip6-localhost", "ip6-loopback"];
 pub struct HostName(String);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("it is no host name; write it like queue.example.org, without http:// and without a port")]
+#[error("not a valid host name; write it like queue.example.org, without http:// and without a port")]
 pub struct NotAHostName;
 
 impl FromStr for HostName {

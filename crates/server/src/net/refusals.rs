@@ -14,11 +14,11 @@ pub const TOO_MANY_CONNECTIONS: &str =
 /// Why a request is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    #[error("{0} is no name of this server; if it should be one, start the server with: --host-name {0}")]
+    #[error("{0} is not a host name of this server; to allow it, start the server with: --host-name {0}")]
     Host(String),
     #[error("the header Host names no host; this server's names are given with --host-name")]
     UnreadableHost,
-    #[error("this server takes no requests of other web pages")]
+    #[error("this server rejects cross-origin requests")]
     Origin,
     #[error("this is gRPC, and its requests have the content type application/grpc")]
     NotGrpc,
@@ -26,7 +26,7 @@ pub enum Refused {
 
 /// Responds to plain HTTP on a non-loopback address (S4).
 pub async fn speaks_tls() -> Response {
-    answer(StatusCode::FORBIDDEN, &"this server speaks TLS: use https://")
+    answer(StatusCode::FORBIDDEN, &"this server requires TLS: use https://")
 }
 
 /// Responds on a connection for which the server has no file descriptor to spare (S17).

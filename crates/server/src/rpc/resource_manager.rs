@@ -177,7 +177,7 @@ impl ResourceManager for Participant {
             Ok(Answer::Attached(Attached::Ahead(found))) => (Kind::Ahead, Some(found)),
             Ok(Answer::Attached(Attached::Unknown)) => (Kind::UnknownCoordinator, None),
             Ok(Answer::Attached(Attached::TooMany)) => {
-                let text = "as many coordinators as this queue manager remembers have attached to it; use one of them";
+                let text = "this queue manager has reached its limit of attached coordinators; use one of them";
                 return Err(Status::resource_exhausted(text));
             }
             Ok(other) => return Err(Status::internal(format!("not an answer to attach: {other:?}"))),

@@ -108,7 +108,7 @@ impl AdminService {
     async fn make_key(&self, KeyRequest { whose, label, lives }: KeyRequest, user: UserId) -> v1::Reply {
         let key = match keys::draw() {
             Ok(key) => key,
-            Err(error) => return convert::refused(Code::NotHere, format!("random numbers cannot be drawn: {error}")),
+            Err(error) => return convert::refused(Code::NotHere, format!("cannot generate random numbers: {error}")),
         };
         let stored = keys::stored(&key, label, lives);
         let ask = match whose {
@@ -121,9 +121,8 @@ impl AdminService {
             return reply;
         }
         let SessionIdentity { url, address, .. } = &self.identity;
-        let closes = format!(
-            "From now on {address} asks for a key. Programs of your own user on this machine go on as they are."
-        );
+        let closes =
+            format!("{address} now requires a key. Processes of the server's OS user on this host still need none.");
         let notes = if is_first && address.ip().is_loopback() { vec![closes] } else { Vec::new() };
         v1::Reply { answer: Some(v1::reply::Answer::KeyMade(v1::KeyMade { key, server: url.clone(), notes })) }
     }
@@ -136,7 +135,7 @@ impl AdminService {
                 let url = format!("{url}/sign-in?link={link}");
                 v1::Reply { answer: Some(v1::reply::Answer::ConsoleOpened(v1::ConsoleOpened { url })) }
             }
-            Err(error) => convert::refused(Code::NotHere, format!("random numbers cannot be drawn: {error}")),
+            Err(error) => convert::refused(Code::NotHere, format!("cannot generate random numbers: {error}")),
         }
     }
 
@@ -189,7 +188,7 @@ impl AdminService {
 
     async fn back_up(&self, directory: PathBuf, peer: Peer) -> v1::Reply {
         if peer == Peer::Remote {
-            return convert::refused(Code::NotHere, "a backup is written on the server's machine: ask for it there");
+            return convert::refused(Code::NotHere, "a backup is written on the server's host; run the command there");
         }
         match back_up(Arc::clone(&self.accounts), self.role, self.identity.manager_id, directory).await {
             Ok(backed_up) => v1::Reply { answer: Some(v1::reply::Answer::BackedUp(backed_up)) },
@@ -273,7 +272,7 @@ impl v1::handfast_server::Handfast for Service {
         let reply = match resources.decode(request.into_inner()) {
             Ok(Decoded::ShowServer) => resources.identity.server(entered.peer),
             Ok(Decoded::StateMachine(request)) if policy::requires_session(&request) => {
-                convert::refused(Code::NotHere, "this request needs the lifetime of a session")
+                convert::refused(Code::NotHere, "this request requires a session")
             }
             Ok(Decoded::StateMachine(request)) => resources.ask(request, entered.user).await,
             Ok(asked) => resources.answer(asked, &entered).await,

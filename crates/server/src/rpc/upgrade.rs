@@ -29,7 +29,7 @@ pub async fn upgrade(
 ) -> Response {
     let upgrade = [(CONNECTION, "upgrade"), (UPGRADE, SESSION_PROTOCOL)];
     if request.headers().get(UPGRADE).is_none_or(|protocol| protocol != SESSION_PROTOCOL) {
-        return (StatusCode::UPGRADE_REQUIRED, upgrade, "a session is asked for by clients of Handfast\n")
+        return (StatusCode::UPGRADE_REQUIRED, upgrade, "this path is for the session upgrade of Handfast clients\n")
             .into_response();
     }
     let upgraded = hyper::upgrade::on(&mut request);

@@ -266,7 +266,7 @@ pub fn start<S: Store + 'static>(
         let running = runtime.spawn(thread.run(inputs));
         let result = runtime.block_on(running).unwrap_or_else(|ended| resume_unwind(ended.into_panic()));
         if let Err(fatal) = &result {
-            tracing::error!(%fatal, "the machine cannot go on");
+            tracing::error!(%fatal, "the state machine failed");
         }
         // This fails only if the process is ending anyway.
         ended.send(result).ok();

@@ -231,7 +231,7 @@ fn attached(result: AttachResult) -> Result<Attached, String> {
         AttachResult::Ahead => Ok(Attached::Ahead(Visit { incarnation: Incarnation(0), epoch: 0 })),
         AttachResult::Unknown => Ok(Attached::Unknown),
         AttachResult::TooMany => Ok(Attached::TooMany),
-        AttachResult::Unspecified => Err("it answers what this version does not know".to_owned()),
+        AttachResult::Unspecified => Err("the remote sent a response that this version does not support".to_owned()),
     }
 }
 

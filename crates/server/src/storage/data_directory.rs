@@ -31,7 +31,7 @@ pub enum DirectoryError {
     Io { action: &'static str, path: PathBuf, cause: io::Error },
     #[error("{path} is in use by another process; stop that one, or choose another --data")]
     InUse { path: PathBuf },
-    #[error("{path} is not empty and is no data directory of Handfast; choose an empty or a new one")]
+    #[error("{path} is not empty and is not a Handfast data directory; choose an empty or new directory")]
     Foreign { path: PathBuf },
     #[error("{path} belongs to a {found}, not to a {wanted}; serve it with {}, or choose another --data", found.program())]
     OtherRole { path: PathBuf, found: Role, wanted: Role },
@@ -39,7 +39,7 @@ pub enum DirectoryError {
     Identity { path: PathBuf, cause: IdentityUnreadable },
     #[error("{path} cannot be used: {cause}; start a newer version")]
     Newer { path: PathBuf, cause: IdentityUnreadable },
-    #[error("random numbers cannot be drawn: {0}")]
+    #[error("cannot generate random numbers: {0}")]
     Random(getrandom::Error),
 }
 

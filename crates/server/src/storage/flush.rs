@@ -16,7 +16,7 @@ use handfast_store_rocksdb::Flusher;
 pub enum FlushFailed {
     #[error(transparent)]
     Store(#[from] handfast_store::StoreError),
-    #[error("the flushed position could not be told to the log: {0}")]
+    #[error("could not record the flushed position in the log: {0}")]
     Replica(#[from] handfast_replica::FlushError),
     #[error("the flush did not finish")]
     Cut,

@@ -317,7 +317,7 @@ impl Leader {
             Some(known) if known == manager => Approach::Again,
             Some(_) => {
                 return Err(format!(
-                    "another queue manager than before answers there; to deliver to it: handfast remote adopt {remote}"
+                    "the address now belongs to a different queue manager; to deliver to it: handfast remote adopt {remote}"
                 ));
             }
         };
@@ -333,7 +333,7 @@ impl Leader {
         attached: Attached,
         out: &mut Vec<Action>,
     ) {
-        let adopt = format!("to go on from here: handfast remote adopt {remote}");
+        let adopt = format!("to resume delivery: handfast remote adopt {remote}");
         let problem = match attached {
             Attached::Recorded => {
                 self.forwarder.attached(context.now, remote);
@@ -350,10 +350,12 @@ impl Leader {
                 return;
             }
             Attached::Ahead(_) => {
-                format!("{remote} knows a later state of this server, so this is a copy, or was set back; {adopt}")
+                format!(
+                    "{remote} knows a later state of this server, so this server is a copy or was restored; {adopt}"
+                )
             }
-            Attached::Unknown => format!("{remote} does not know this server any more, so it was set back; {adopt}"),
-            Attached::TooMany => format!("{remote} has no room for one more queue manager"),
+            Attached::Unknown => format!("{remote} no longer knows this server, so it was restored or reset; {adopt}"),
+            Attached::TooMany => format!("{remote} has reached its limit of attached queue managers"),
         };
         self.stop_remote(context, remote, link, problem, out);
     }
@@ -497,5 +499,7 @@ fn bundles(context: StepContext<'_>, messages: Vec<(u64, queue::StoredMessage)>)
 fn loss(remote: &RemoteName, confirmed: Option<DeliveryPlace>, reached: Option<u64>) -> String {
     let count = confirmed.zip(reached).map(|(confirmed, reached)| confirmed.sequence.saturating_sub(reached));
     let messages = count.map_or("messages".to_owned(), |count| format!("up to {count} messages"));
-    format!("{remote} has lost {messages} that it had confirmed; to go on without them: handfast remote adopt {remote}")
+    format!(
+        "{remote} has lost {messages} that it had confirmed; to resume without them: handfast remote adopt {remote}"
+    )
 }
