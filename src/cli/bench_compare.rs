@@ -6,7 +6,7 @@ use handfast_bench::{COMPARISONS_MAX, Display, Figures, Load};
 use serde::Serialize;
 
 use super::bench::{Run, measure, measure_limit};
-use super::bench_opponent::Opponent;
+use super::bench_opponent::BaselineDatabase;
 use super::output::print_report;
 use super::stop_signal::stop_signal;
 use super::{CommandError, Ended, Options, ServerPlace};
@@ -86,28 +86,29 @@ impl Args {
         let handfast = &subject.handfast;
         let place = ServerPlace::of(&handfast.server().await?);
         let display = Display::start();
-        let opponent = match &self.sqlite {
-            Some(database) => Opponent::sqlite(database)?,
+        let baseline_database = match &self.sqlite {
+            Some(database) => BaselineDatabase::sqlite(database)?,
             None => {
                 display.say(|| "starting PostgreSQL".to_owned());
-                Opponent::postgres(self.postgres.clone(), self.two_phase)?
+                BaselineDatabase::postgres(self.postgres.clone(), self.two_phase)?
             }
         };
-        let kind = opponent.kind(self.work)?;
+        let kind = baseline_database.kind(self.work)?;
         load.check(&kind)?;
-        let database = opponent.describe().await?;
+        let database = baseline_database.describe().await?;
         let stopped = stop_signal().map_err(CommandError::Process)?;
         tokio::pin!(stopped);
         let (limit, _) = measure_limit(&self.run, &load, &place, &display, &mut stopped).await?;
 
-        let sides = opponent.sides(self.work);
+        let sides = baseline_database.sides(self.work);
         let mut ours = Vec::new();
         let mut theirs = vec![Vec::new(); sides.len()];
         let mut workers = vec![0; sides.len()];
         for _ in 0..self.runs {
             ours.push(measure(handfast, kind.clone(), &load, &display, &mut stopped).await?.figures);
             for side in 0..sides.len() {
-                let (count, figures) = opponent.measure((self.work, side), &load, &display, &mut stopped).await?;
+                let (count, figures) =
+                    baseline_database.measure((self.work, side), &load, &display, &mut stopped).await?;
                 workers[side] = count;
                 theirs[side].push(figures);
             }

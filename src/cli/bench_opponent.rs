@@ -13,7 +13,7 @@ use super::bench_compare::ComparedWork;
 use super::database::absolute;
 
 #[derive(Debug)]
-pub enum Opponent {
+pub enum BaselineDatabase {
     Postgres {
         url: String,
         two_phase: bool,
@@ -28,32 +28,32 @@ pub enum Opponent {
     },
 }
 
-impl Opponent {
+impl BaselineDatabase {
     /// Starts a temporary PostgreSQL server if `url` is `None`.
-    pub fn postgres(url: Option<String>, two_phase: bool) -> Result<Opponent, BenchError> {
+    pub fn postgres(url: Option<String>, two_phase: bool) -> Result<BaselineDatabase, BenchError> {
         let private = match url {
             Some(_) => None,
             None => Some(Box::new(PostgresServer::start(PostgresOptions::default())?)),
         };
         let url = url.or(private.as_ref().map(|server| server.url())).unwrap_or_default();
-        Ok(Opponent::Postgres { url, two_phase, _private: private })
+        Ok(BaselineDatabase::Postgres { url, two_phase, _private: private })
     }
 
-    pub fn sqlite(database: &std::path::Path) -> Result<Opponent, CommandError> {
-        Ok(Opponent::Sqlite { database: absolute(database)?, file: SqliteRival::file_beside(database) })
+    pub fn sqlite(database: &std::path::Path) -> Result<BaselineDatabase, CommandError> {
+        Ok(BaselineDatabase::Sqlite { database: absolute(database)?, file: SqliteRival::file_beside(database) })
     }
 
     /// Returns the benchmark that Handfast runs in this comparison.
     pub fn kind(&self, work: ComparedWork) -> Result<Kind, BenchError> {
         let database = match self {
-            Opponent::Postgres { url, two_phase: false, .. } => (ResourceKind::PostgresMarker, url),
-            Opponent::Postgres { url, two_phase: true, .. } => (ResourceKind::PostgresTwoPhase, url),
-            Opponent::Sqlite { database, .. } => (ResourceKind::SqliteMarker, database),
+            BaselineDatabase::Postgres { url, two_phase: false, .. } => (ResourceKind::PostgresMarker, url),
+            BaselineDatabase::Postgres { url, two_phase: true, .. } => (ResourceKind::PostgresTwoPhase, url),
+            BaselineDatabase::Sqlite { database, .. } => (ResourceKind::SqliteMarker, database),
         };
         let (kind, address) = database;
         Ok(match work {
             ComparedWork::Pair => Kind::Pair(Database { kind, address: address.clone() }),
-            _ if matches!(self, Opponent::Sqlite { .. }) => return Err(BenchError::PairsOnly),
+            _ if matches!(self, BaselineDatabase::Sqlite { .. }) => return Err(BenchError::PairsOnly),
             ComparedWork::Send => Kind::Send,
             ComparedWork::Receive => Kind::Receive { journal: false },
             ComparedWork::Transfer => Kind::Transfer,
@@ -63,18 +63,18 @@ impl Opponent {
     /// Describes the database and its durability settings.
     pub async fn describe(&self) -> Result<String, BenchError> {
         match self {
-            Opponent::Postgres { url, .. } => describe(url).await,
-            Opponent::Sqlite { .. } => Ok(SqliteRival::describe()),
+            BaselineDatabase::Postgres { url, .. } => describe(url).await,
+            BaselineDatabase::Sqlite { .. } => Ok(SqliteRival::describe()),
         }
     }
 
     /// The name and the description of each side of the comparison.
     pub fn sides(&self, work: ComparedWork) -> Vec<(&'static str, &'static str)> {
         match self {
-            Opponent::Postgres { two_phase, .. } => {
-                rivalries(work, *two_phase).iter().map(|rivalry| (rivalry.name(), rivalry.what())).collect()
+            BaselineDatabase::Postgres { two_phase, .. } => {
+                baseline_workloads(work, *two_phase).iter().map(|rivalry| (rivalry.name(), rivalry.what())).collect()
             }
-            Opponent::Sqlite { .. } => vec![(SqliteRival::NAME, SqliteRival::WHAT)],
+            BaselineDatabase::Sqlite { .. } => vec![(SqliteRival::NAME, SqliteRival::WHAT)],
         }
     }
 
@@ -87,12 +87,12 @@ impl Opponent {
         stopped: impl Future<Output = ()> + Unpin,
     ) -> Result<(usize, Figures), BenchError> {
         match self {
-            Opponent::Postgres { url, two_phase, .. } => {
-                measure_postgres(url, rivalries(work, *two_phase)[side], load, display, stopped).await
+            BaselineDatabase::Postgres { url, two_phase, .. } => {
+                measure_postgres(url, baseline_workloads(work, *two_phase)[side], load, display, stopped).await
             }
-            Opponent::Sqlite { file, .. } => {
+            BaselineDatabase::Sqlite { file, .. } => {
                 let measured = match SqliteRival::prepare(file) {
-                    Ok(rival) => run_load(vec![rival], load, display, stopped).await,
+                    Ok(baseline) => run_load(vec![baseline], load, display, stopped).await,
                     Err(error) => Err(error),
                 };
                 let cleared = SqliteRival::clear_up(file);
@@ -103,7 +103,7 @@ impl Opponent {
     }
 }
 
-fn rivalries(work: ComparedWork, two_phase: bool) -> &'static [Rivalry] {
+fn baseline_workloads(work: ComparedWork, two_phase: bool) -> &'static [Rivalry] {
     match work {
         ComparedWork::Send => &[Rivalry::Send],
         ComparedWork::Receive => &[Rivalry::Receive],
@@ -120,16 +120,16 @@ async fn measure_postgres(
     display: &Display,
     mut stopped: impl Future<Output = ()> + Unpin,
 ) -> Result<(usize, Figures), BenchError> {
-    let rival = tokio::select! {
-        rival = Rival::prepare(url, rivalry, load, display) => rival?,
+    let baseline = tokio::select! {
+        baseline = Rival::prepare(url, rivalry, load, display) => baseline?,
         () = &mut stopped => {
             Rival::clear_up(url).await?;
             return Err(BenchError::Interrupted);
         }
     };
-    let measured = run_load(rival.clients(), load, display, stopped).await;
-    let workers = rival.workers();
-    drop(rival);
+    let measured = run_load(baseline.clients(), load, display, stopped).await;
+    let workers = baseline.workers();
+    drop(baseline);
     let cleared = Rival::clear_up(url).await;
     let measured = measured?;
     cleared.map(|()| (workers, measured.figures))

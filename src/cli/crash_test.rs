@@ -118,9 +118,9 @@ impl Args {
         };
         let run = Run::prepare(settings).await?;
         let progress = Progress::of_messages(u64::from(self.kills));
-        let told = run.run(|at| progress.tell(u64::from(at.kills), at.to_string())).await;
+        let result = run.run(|at| progress.set(u64::from(at.kills), at.to_string())).await;
         drop(progress);
-        let report = told.inspect_err(|_| eprintln!("everything is kept in {}", run_directory.display()))?;
+        let report = result.inspect_err(|_| eprintln!("everything is kept in {}", run_directory.display()))?;
         report.write(&directory)?;
         if report.is_good() && !self.keep {
             std::fs::remove_dir_all(&run_directory).map_err(CommandError::Process)?;
@@ -133,7 +133,7 @@ impl Args {
 
 /// Hidden options of `handfast trigger run`. A crash test sets them to make the trigger record its history.
 #[derive(Debug, clap::Args)]
-pub struct WitnessArgs {
+pub struct RecorderArgs {
     #[arg(long, value_name = "FILE", hide = true, requires = "witness_table")]
     witness: Option<PathBuf>,
     #[arg(long, value_name = "TABLE", hide = true, requires = "witness")]
@@ -142,7 +142,7 @@ pub struct WitnessArgs {
     witness_rejects: Option<u32>,
 }
 
-impl WitnessArgs {
+impl RecorderArgs {
     pub fn observer(self) -> Result<Option<Arc<dyn Observer>>, CommandError> {
         match (self.witness, self.witness_table) {
             (Some(path), Some(table)) => {

@@ -82,7 +82,7 @@ impl Args {
         let (handfast, output) = (options.connect().await?, options.output);
         match self.action {
             Action::List { queue, r#in } => {
-                list(output, Letters::new(&handfast, r#in.as_str(), queue.as_ref())).await?;
+                list(output, DeadLetterPages::new(&handfast, r#in.as_str(), queue.as_ref())).await?;
             }
             Action::Show { id } => {
                 print_one(output, &MessageRecord::from(&handfast.dead_letter(id).await?))?;
@@ -94,18 +94,18 @@ impl Args {
                     confirm(&format!("Permanently delete {messages} dead letters of group {group}?"))?;
                 }
                 let ended = handfast.discard_dead_letter_group(&group).await?;
-                let sentence = format!("{} dead letters discarded{}", ended.moved, stayed(ended));
+                let sentence = format!("{} dead letters discarded{}", ended.moved, remaining_note(ended));
                 print_done(output, &DeadLettersDiscarded { discarded: ended.moved }, &sentence)?;
             }
             Action::Return { group: Some(group), to, .. } => {
                 let ended = handfast.return_dead_letter_group(&group, to.as_ref().map(QueueName::as_str)).await?;
-                let sentence = format!("{} dead letters returned{}", ended.moved, stayed(ended));
+                let sentence = format!("{} dead letters returned{}", ended.moved, remaining_note(ended));
                 print_done(output, &DeadLettersReturned { returned: ended.moved }, &sentence)?;
             }
             Action::Return { mut ids, to, all, queue, r#in, group: None } => {
                 let to = to.as_ref().map(QueueName::as_str);
                 let returned = if all {
-                    return_all(Letters::new(&handfast, r#in.as_str(), queue.as_ref()), to).await?
+                    return_all(DeadLetterPages::new(&handfast, r#in.as_str(), queue.as_ref()), to).await?
                 } else {
                     // An id that is given twice counts once.
                     let mut named = BTreeSet::new();
@@ -125,7 +125,7 @@ fn confirm(question: &str) -> Result<(), CommandError> {
     if terminal::confirm(question)? { Ok(()) } else { Err(CommandError::NotConfirmed) }
 }
 
-fn stayed(ended: QueueMoved) -> String {
+fn remaining_note(ended: QueueMoved) -> String {
     match ended.held {
         0 => String::new(),
         held => format!("; {held} remain because they are locked by a transaction or have just arrived"),
@@ -150,7 +150,7 @@ async fn groups(handfast: &Handfast, output: OutputFormat) -> Result<(), Command
     Ok(())
 }
 
-async fn list(output: OutputFormat, mut letters: Letters<'_>) -> Result<(), CommandError> {
+async fn list(output: OutputFormat, mut letters: DeadLetterPages<'_>) -> Result<(), CommandError> {
     match output {
         OutputFormat::Json => {
             letters.pages = letters.pages.with(Bodies::Shown);
@@ -180,7 +180,7 @@ async fn list(output: OutputFormat, mut letters: Letters<'_>) -> Result<(), Comm
 }
 
 /// Returns the dead letters page by page, each page in one transaction.
-async fn return_all(mut letters: Letters<'_>, to: Option<&str>) -> Result<u64, CommandError> {
+async fn return_all(mut letters: DeadLetterPages<'_>, to: Option<&str>) -> Result<u64, CommandError> {
     let progress = Progress::of_messages(letters.handfast.queue(letters.rest_in).await?.messages);
     let mut returned = 0;
     while let Some(found) = letters.next().await? {
@@ -195,7 +195,7 @@ async fn return_all(mut letters: Letters<'_>, to: Option<&str>) -> Result<u64, C
 }
 
 /// The dead letters that came from a queue, or all of them, page by page and without their bodies.
-struct Letters<'a> {
+struct DeadLetterPages<'a> {
     handfast: &'a Handfast,
     rest_in: &'a str,
     pages: Pages<'a>,
@@ -204,9 +204,9 @@ struct Letters<'a> {
     seen: u64,
 }
 
-impl<'a> Letters<'a> {
-    fn new(handfast: &'a Handfast, rest_in: &'a str, queue: Option<&'a QueueName>) -> Letters<'a> {
-        Letters { handfast, rest_in, pages: Pages::new(handfast, rest_in, Bodies::Left), queue, seen: 0 }
+impl<'a> DeadLetterPages<'a> {
+    fn new(handfast: &'a Handfast, rest_in: &'a str, queue: Option<&'a QueueName>) -> DeadLetterPages<'a> {
+        DeadLetterPages { handfast, rest_in, pages: Pages::new(handfast, rest_in, Bodies::Left), queue, seen: 0 }
     }
 
     /// Returns the matching dead letters of the next page, which may be empty, or `None` at the end.
@@ -217,11 +217,11 @@ impl<'a> Letters<'a> {
         }
         self.seen += page.len() as u64;
         // A dead-letter queue can also contain ordinary messages.
-        page.retain(|peeked| self.came_from_queue(&peeked.message));
+        page.retain(|peeked| self.matches_source_queue(&peeked.message));
         Ok(Some(page))
     }
 
-    fn came_from_queue(&self, letter: &Received) -> bool {
+    fn matches_source_queue(&self, letter: &Received) -> bool {
         match (self.queue, &letter.message.dead_letter) {
             (None, letter) => letter.is_some(),
             (Some(queue), Some(letter)) => letter.queue == *queue,

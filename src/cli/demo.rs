@@ -90,11 +90,11 @@ impl Args {
     async fn run_until(self, stopped: impl Future<Output = ()>, options: &Options) -> Result<Ended, CommandError> {
         let settings = self.settings()?;
         let progress = Progress::of_messages(100);
-        let tell = |at: handfast_crash_test::demo::Progress| {
+        let on_progress = |at: handfast_crash_test::demo::Progress| {
             let what = format!("{} killed, {} of {} orders", at.kills, at.done, at.orders);
-            progress.tell(at.done * 100 / at.orders.max(1), what);
+            progress.set(at.done * 100 / at.orders.max(1), what);
         };
-        let audited = handfast_crash_test::demo::run(&settings, stopped, tell).await;
+        let audited = handfast_crash_test::demo::run(&settings, stopped, on_progress).await;
         drop(progress);
         let audit = audited.map_err(CommandError::Demo)?;
         print_report(options.output, &audit, &audit.text())?;

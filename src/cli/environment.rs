@@ -5,7 +5,7 @@ use clap::{Arg, Command, CommandFactory, Parser};
 
 use super::{Cli, CommandError};
 
-const OURS: &str = "HANDFAST_";
+const PREFIX: &str = "HANDFAST_";
 
 /// Variables without a flag: the client's API key, crash points, and those used by the project's tests and scripts.
 const NO_FLAGS: [&str; 11] = [
@@ -21,7 +21,7 @@ const NO_FLAGS: [&str; 11] = [
     "HANDFAST_SEED",
     "HANDFAST_SYSCALLS",
 ];
-const NO_FLAGS_BEGIN: [&str; 3] = ["HANDFAST_PAIRS_", "HANDFAST_PASSWORD_", "HANDFAST_TEST_"];
+const NO_FLAG_PREFIXES: [&str; 3] = ["HANDFAST_PAIRS_", "HANDFAST_PASSWORD_", "HANDFAST_TEST_"];
 
 /// Parses the command line and the environment. A usage error exits the process with code 2.
 pub fn parse<P: Parser>() -> P {
@@ -42,19 +42,19 @@ fn without_empty(command: Command) -> Command {
 
 /// Returns the unknown `HANDFAST_` variables. A name that looks like a typo of a known variable is an error, because
 /// the intended setting would silently be missing.
-pub fn names_without_effect() -> Result<Vec<String>, CommandError> {
+pub fn unknown_variables() -> Result<Vec<String>, CommandError> {
     let names = std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned());
-    judge(names.filter(|name| name.starts_with(OURS)))
+    check_names(names.filter(|name| name.starts_with(PREFIX)))
 }
 
-fn judge(names: impl Iterator<Item = String>) -> Result<Vec<String>, CommandError> {
+fn check_names(names: impl Iterator<Item = String>) -> Result<Vec<String>, CommandError> {
     let flags = variables(&Cli::command());
-    let unknown = names.filter(|name| !flags.contains(name) && !is_no_flag(name) && !is_of_kubernetes(name));
-    let judged = unknown.map(|name| match flags.iter().find(|flag| is_slip(&name, flag)) {
+    let unknown = names.filter(|name| !flags.contains(name) && !is_no_flag(name) && !is_from_kubernetes(name));
+    let checked = unknown.map(|name| match flags.iter().find(|flag| is_typo(&name, flag)) {
         Some(meant) => Err(CommandError::Variable { meant: meant.clone(), name }),
         None => Ok(name),
     });
-    judged.collect()
+    checked.collect()
 }
 
 /// Returns the variables of a command's flags, including those of its subcommands.
@@ -64,27 +64,27 @@ fn variables(command: &Command) -> Vec<String> {
 }
 
 fn is_no_flag(name: &str) -> bool {
-    NO_FLAGS.contains(&name) || NO_FLAGS_BEGIN.iter().any(|begin| name.starts_with(begin))
+    NO_FLAGS.contains(&name) || NO_FLAG_PREFIXES.iter().any(|begin| name.starts_with(begin))
 }
 
 /// Kubernetes injects variables for each service. For a service named `handfast` or `handfast-west`, they start with
 /// `HANDFAST_`.
-fn is_of_kubernetes(name: &str) -> bool {
+fn is_from_kubernetes(name: &str) -> bool {
     name.ends_with("_SERVICE_HOST") || name.ends_with("_PORT") || name.contains("_PORT_")
 }
 
 /// Whether `name` is within one edit of `flag`, or two edits for a longer name.
-fn is_slip(name: &str, flag: &str) -> bool {
-    let letters_max = if flag.len() - OURS.len() < 6 { 1 } else { 2 };
-    strsim::damerau_levenshtein(name, flag) <= letters_max
+fn is_typo(name: &str, flag: &str) -> bool {
+    let edits_max = if flag.len() - PREFIX.len() < 6 { 1 } else { 2 };
+    strsim::damerau_levenshtein(name, flag) <= edits_max
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn judged(name: &str) -> Result<Vec<String>, String> {
-        judge(std::iter::once(name.to_owned())).map_err(|error| error.to_string())
+    fn checked(name: &str) -> Result<Vec<String>, String> {
+        check_names(std::iter::once(name.to_owned())).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -93,25 +93,25 @@ mod tests {
         for program in [Cli::command(), coordinator] {
             let serve = program.find_subcommand("serve").unwrap();
             for argument in serve.get_arguments() {
-                let name = format!("{OURS}{}", argument.get_long().unwrap().to_ascii_uppercase().replace('-', "_"));
+                let name = format!("{PREFIX}{}", argument.get_long().unwrap().to_ascii_uppercase().replace('-', "_"));
                 assert_eq!(argument.get_env().and_then(|name| name.to_str()), Some(name.as_str()));
-                assert!(!is_of_kubernetes(&name), "{name}");
+                assert!(!is_from_kubernetes(&name), "{name}");
             }
         }
     }
 
     #[test]
-    fn a_slip_is_an_error_and_another_name_is_told() {
+    fn a_typo_is_an_error_and_other_unknown_names_are_reported() {
         for (name, meant) in [
             ("HANDFAST_LISTN", "HANDFAST_LISTEN"),
             ("HANDFAST_DATE", "HANDFAST_DATA"),
             ("HANDFAST_HOST_NAMES", "HANDFAST_HOST_NAME"),
             ("HANDFAST_MAXBODY", "HANDFAST_MAX_BODY"),
         ] {
-            assert_eq!(judged(name), Err(format!("unknown environment variable {name}; did you mean {meant}?")));
+            assert_eq!(checked(name), Err(format!("unknown environment variable {name}; did you mean {meant}?")));
         }
         for name in ["HANDFAST_COLOUR", "HANDFAST_META"] {
-            assert_eq!(judged(name), Ok(vec![name.to_owned()]));
+            assert_eq!(checked(name), Ok(vec![name.to_owned()]));
         }
         let known = [
             "HANDFAST_LISTEN",
@@ -125,7 +125,7 @@ mod tests {
             "HANDFAST_WEST_SERVICE_HOST",
         ];
         for name in known {
-            assert_eq!(judged(name), Ok(vec![]), "{name}");
+            assert_eq!(checked(name), Ok(vec![]), "{name}");
         }
     }
 }

@@ -37,11 +37,11 @@ impl Options {
         F: Future<Output = Result<T, CommandError>>,
     {
         let until = Instant::now() + patience;
-        let mut is_told = false;
+        let mut has_warned = false;
         loop {
             match work().await {
                 Err(error) if error.is_away() && Instant::now() < until => {
-                    if !std::mem::replace(&mut is_told, true) {
+                    if !std::mem::replace(&mut has_warned, true) {
                         tracing::warn!("{error}; retrying for {patience:?}");
                     }
                     tokio::time::sleep(RETRY_PAUSE).await;

@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_is_a_field_a_line_and_its_parts_below() {
+    fn a_record_prints_one_field_per_line_and_indents_nested_values() {
         let record = json!({
             "gtrid": "a", "age_seconds": 1.5, "error": "", "is_odd": true, "none": null, "text": "a\nb\u{1b}[1m",
             "branches": [{"resource": "x", "state": "prepared"}, {"resource": "y", "state": "active"}],

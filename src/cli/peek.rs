@@ -47,7 +47,7 @@ impl Args {
         let handfast = options.connect().await?;
         let mut left = self.count.unwrap_or(u64::MAX);
         let after = match self.before {
-            Some(before) => begin_of(&handfast, self.queue.as_str(), before, left, self.held).await?,
+            Some(before) => start_position(&handfast, self.queue.as_str(), before, left, self.held).await?,
             None => self.after,
         };
         let mut pages = Pages { after, held: self.held, ..Pages::new(&handfast, self.queue.as_str(), Bodies::Shown) };
@@ -76,7 +76,7 @@ impl Args {
 
 /// Returns the position after which the last `count` messages before `before` start, or `None` for the head of the
 /// queue.
-async fn begin_of(
+async fn start_position(
     handfast: &Handfast,
     queue: &str,
     before: QueuePosition,

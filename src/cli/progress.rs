@@ -4,8 +4,8 @@ use std::io::IsTerminal;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-const TOWARDS_AN_END: &str = "{bar:30} {percent:>3}%  {msg}  {elapsed}";
-const WITHOUT_AN_END: &str = "{spinner} {bytes}  {msg}  {elapsed}";
+const BAR_TEMPLATE: &str = "{bar:30} {percent:>3}%  {msg}  {elapsed}";
+const SPINNER_TEMPLATE: &str = "{spinner} {bytes}  {msg}  {elapsed}";
 
 /// Shown while it lives, cleared when it is dropped.
 #[derive(Debug)]
@@ -17,14 +17,14 @@ impl Progress {
     /// Progress through an input of `total` bytes, or of unknown length.
     pub fn of_bytes(total: Option<u64>) -> Progress {
         match total {
-            Some(total) => Progress::shown(|| ProgressBar::new(total), TOWARDS_AN_END),
-            None => Progress::shown(ProgressBar::no_length, WITHOUT_AN_END),
+            Some(total) => Progress::shown(|| ProgressBar::new(total), BAR_TEMPLATE),
+            None => Progress::shown(ProgressBar::no_length, SPINNER_TEMPLATE),
         }
     }
 
     /// Progress through `total` messages.
     pub fn of_messages(total: u64) -> Progress {
-        Progress::shown(|| ProgressBar::new(total), TOWARDS_AN_END)
+        Progress::shown(|| ProgressBar::new(total), BAR_TEMPLATE)
     }
 
     fn shown(bar: impl FnOnce() -> ProgressBar, template: &str) -> Progress {
@@ -41,7 +41,7 @@ impl Progress {
     }
 
     /// Sets the position, and the text beside the bar.
-    pub fn tell(&self, position: u64, what: String) {
+    pub fn set(&self, position: u64, what: String) {
         self.bar.set_position(position);
         self.bar.set_message(what);
     }
@@ -70,7 +70,7 @@ mod tests {
         for progress in [Progress::of_bytes(Some(10)), Progress::of_bytes(None), Progress::of_messages(10)] {
             progress.update(5, 1);
         }
-        for template in [TOWARDS_AN_END, WITHOUT_AN_END] {
+        for template in [BAR_TEMPLATE, SPINNER_TEMPLATE] {
             assert!(ProgressStyle::with_template(template).is_ok());
         }
     }

@@ -16,7 +16,7 @@ use super::settings::SettingFlags;
 use super::{CommandError, Ended, Options, OutputFormat, terminal};
 
 /// Interval at which the bar's progress is read from a queue that is being emptied.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 const LIST_COLUMNS: &[&str] =
     &["name", "messages", "bytes", "locked", "in_doubt", "max_attempts", "full", "scheduled", "journaled"];
@@ -174,7 +174,8 @@ impl Args {
             }
             Action::Delete { queue, discard, journal } => {
                 let fate = if discard { Fate::Discard } else { Fate::DeadLetter };
-                watched(&handfast, &queue, handfast.delete_queue_and_journal(queue.as_str(), fate, journal)).await?;
+                with_progress(&handfast, &queue, handfast.delete_queue_and_journal(queue.as_str(), fate, journal))
+                    .await?;
                 let deleted = QueueDeleted { queue: queue.as_str(), deleted: true };
                 print_done(output, &deleted, &format!("queue {queue} deleted"))?;
             }
@@ -184,7 +185,7 @@ impl Args {
                     confirm_purge(&handfast, &existing(&handfast, &queue).await?).await?;
                 }
                 let QueuePurge { removed, on_their_way, .. } =
-                    watched(&handfast, &queue, handfast.purge(queue.as_str(), fate)).await?;
+                    with_progress(&handfast, &queue, handfast.purge(queue.as_str(), fate)).await?;
                 let purged = QueuePurged { queue: queue.as_str(), removed, on_their_way };
                 let left = match on_their_way {
                     0 => String::new(),
@@ -197,7 +198,7 @@ impl Args {
                 let options = since.map_or(options, |since| options.since(since));
                 let options = before.map_or(options, |before| options.before(before));
                 let moving = handfast.move_queue_with(queue.as_str(), to.as_str(), options);
-                let moved = watched(&handfast, &queue, moving).await?;
+                let moved = with_progress(&handfast, &queue, moving).await?;
                 let (moved, held) = (moved.moved, moved.held);
                 let record = QueueMovedRecord { queue: queue.as_str(), to: to.as_str(), moved, held };
                 let stayed = match held {
@@ -225,7 +226,7 @@ async fn existing(handfast: &Handfast, queue: &QueueName) -> Result<QueueView, C
 /// includes scheduled ones.
 async fn confirm_purge(handfast: &Handfast, queue: &QueueView) -> Result<(), CommandError> {
     let of = |view: &QueueView| view.messages.saturating_sub(view.locked + view.in_doubt);
-    let later = match terminal::is_there() {
+    let later = match terminal::is_interactive() {
         true => handfast.queue(&format!("{}+later", queue.name)).await.map_or(0, |later| of(&later)),
         false => 0,
     };
@@ -235,7 +236,7 @@ async fn confirm_purge(handfast: &Handfast, queue: &QueueView) -> Result<(), Com
 }
 
 /// Shows a progress bar while `removal` empties the queue.
-async fn watched<T>(
+async fn with_progress<T>(
     handfast: &Handfast,
     queue: &QueueName,
     removal: impl Future<Output = Result<T, RequestError>>,
@@ -250,7 +251,7 @@ async fn watched<T>(
         while let Ok(view) = handfast.queue(queue.as_str()).await {
             let removed = total.saturating_sub(view.messages);
             progress.update(removed, removed);
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         std::future::pending::<Infallible>().await
     };
@@ -272,7 +273,7 @@ async fn create(
         Ok(()) => true,
         Err(error) if if_not_exists && error.code() == Some(RefusalCode::QueueExists) => {
             let kept = handfast.queue(queue).await?;
-            not_taken(&settings, &kept).iter().for_each(|note| print_note(note));
+            ignored_settings(&settings, &kept).iter().for_each(|note| print_note(note));
             false
         }
         Err(error) => return Err(error.into()),
@@ -282,10 +283,10 @@ async fn create(
 }
 
 /// Returns a note for each requested setting that differs from the existing queue's.
-fn not_taken(asked: &Settings, queue: &QueueView) -> Vec<String> {
-    let others = asked.changes().map(|(row, asked)| (row.name, asked, row.text(&queue.settings)));
-    let others = others.filter(|(_, asked, kept)| asked != kept);
-    let note = |(name, asked, kept)| format!("queue {} keeps --{name} {kept}; {asked} was ignored", queue.name);
+fn ignored_settings(requested: &Settings, queue: &QueueView) -> Vec<String> {
+    let others = requested.changes().map(|(row, requested)| (row.name, requested, row.text(&queue.settings)));
+    let others = others.filter(|(_, requested, kept)| requested != kept);
+    let note = |(name, requested, kept)| format!("queue {} keeps --{name} {kept}; {requested} was ignored", queue.name);
     others.map(note).collect()
 }
 

@@ -122,19 +122,19 @@ async fn confirm(
     let registered = handfast.resources().await?.into_iter().map(|view| view.resource);
     if let Some(old) = registered.into_iter().find(|resource| resource.name == *name && resource.address != address) {
         let taken = format!("resource {name} is registered as {}", old.address);
-        match terminal::is_there() {
-            true => ask(name, &format!("{taken}. Replace it with {address}?"))?,
+        match terminal::is_interactive() {
+            true => confirm_add(name, &format!("{taken}. Replace it with {address}?"))?,
             false => replaced = Some(format!("{taken}; replacing it with {address}")),
         }
     }
     let is_missing = is_file && !Path::new(address).exists();
     if is_missing {
-        ask(name, &format!("{address} does not exist. Create an empty database?"))?;
+        confirm_add(name, &format!("{address} does not exist. Create an empty database?"))?;
     }
     Ok(replaced)
 }
 
-fn ask(name: &ResourceName, question: &str) -> Result<(), CommandError> {
+fn confirm_add(name: &ResourceName, question: &str) -> Result<(), CommandError> {
     match terminal::confirm(question).map_err(CommandError::Input)? {
         true => Ok(()),
         false => Err(CommandError::NotAdded { name: name.clone() }),

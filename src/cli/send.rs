@@ -172,7 +172,7 @@ impl Args {
         let body = match self.body.take() {
             Some(body) => Bytes::from(body),
             None => {
-                tell_how_to_end("the message");
+                prompt_for_input("the message");
                 read_body()?
             }
         };
@@ -196,7 +196,7 @@ impl Args {
                 sending.await.map_err(|_| away())??
             }
         };
-        tell_if_away(&handfast, &self.queue).await;
+        warn_if_remote_unavailable(&handfast, &self.queue).await;
         let ids: Vec<String> = sent.ids.iter().map(MessageId::to_string).collect();
         let sentence = ids.first().cloned().unwrap_or_default();
         // For compatibility, a producer's duplicate counts as sent.
@@ -223,7 +223,7 @@ impl Args {
 
     async fn send_many(&self, options: &Options) -> Result<Ended, CommandError> {
         let handfast = self.connect(options).await?;
-        tell_how_to_end(if self.input.csv { "CSV, with a header" } else { "one message per line" });
+        prompt_for_input(if self.input.csv { "CSV, with a header" } else { "one message per line" });
         let input = stdin_file().map_err(CommandError::Input)?;
         let input_bytes = input.metadata().ok().filter(std::fs::Metadata::is_file).map(|file| file.len());
         let import = send_many::Import {
@@ -238,7 +238,7 @@ impl Args {
         };
         let open = |edition| Ok(self.input.open(input, edition)?.0);
         let totals = import.run(&handfast, options, open).await?;
-        tell_if_away(&handfast, &self.queue).await;
+        warn_if_remote_unavailable(&handfast, &self.queue).await;
         let Totals { sent, skipped } = totals;
         let sentence = match skipped {
             0 => format!("{sent} messages sent"),
@@ -251,20 +251,20 @@ impl Args {
 }
 
 /// Warns if the destination remote is not accepting messages. They are stored locally, so this is not an error.
-async fn tell_if_away(handfast: &Handfast, queue: &QueueName) {
+async fn warn_if_remote_unavailable(handfast: &Handfast, queue: &QueueName) {
     let Some((_, remote)) = queue.at_remote() else { return };
     // The user may lack permission to list remotes.
     let remotes = handfast.remotes().await.unwrap_or_default();
-    let is_away = |view: &&RemoteView| matches!(view.state.as_str(), "away" | "paused" | "stopped");
-    if let Some(view) = remotes.iter().find(|view| view.name == remote.as_str()).filter(is_away) {
+    let is_unavailable = |view: &&RemoteView| matches!(view.state.as_str(), "away" | "paused" | "stopped");
+    if let Some(view) = remotes.iter().find(|view| view.name == remote.as_str()).filter(is_unavailable) {
         let since = view.last_answer.map_or_else(String::new, |at| format!(" (last response at {at})"));
         eprintln!("{remote} is {}{since}; the messages are stored here until they can be forwarded", view.state);
     }
 }
 
 /// On a terminal, tells the user that the command is waiting for input.
-fn tell_how_to_end(what: &str) {
-    if terminal::is_there() {
+fn prompt_for_input(what: &str) {
+    if terminal::is_interactive() {
         eprintln!("enter {what}; press Ctrl-D on an empty line to finish, or Ctrl-C to cancel");
     }
 }

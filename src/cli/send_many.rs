@@ -24,11 +24,11 @@ use super::{CommandError, Options};
 const BATCHES_READ_AHEAD: usize = 4;
 
 /// Maximum batches in flight, so that the next ones are transmitted while the server fsyncs one.
-const BATCHES_UNDER_WAY: usize = 8;
+const BATCHES_IN_FLIGHT: usize = 8;
 
 /// Maximum messages in flight. The server remembers this many results per producer, so it can deduplicate a batch that
 /// is resent after a lost connection (P24).
-const MESSAGES_UNDER_WAY: usize = BATCH_MESSAGES_MAX;
+const MESSAGES_IN_FLIGHT: usize = BATCH_MESSAGES_MAX;
 
 /// The settings of an import.
 #[derive(Debug)]
@@ -147,16 +147,16 @@ impl Import<'_> {
                 Ok(self.send_one_by_one(handfast, input, stopped, &progress).await?)
             }
             Some(name) => {
-                let ask = || async { Ok(handfast.producer(name).await?) };
-                let producer = options.patiently(self.retry_for, ask).await?;
+                let open_producer = || async { Ok(handfast.producer(name).await?) };
+                let producer = options.patiently(self.retry_for, open_producer).await?;
                 let resume = Resume { first: producer.next(), mark: producer.mark() };
                 let edition = Edition::of(resume.first, resume.mark);
                 let records = open(edition).map_err(ImportFailed::refused)?;
                 let digest = Digest::of(self.queue, edition);
                 let input = read_in_thread(Batches::new(records, self.batch, resume, digest))?;
                 let totals = Pipeline::new(self, &producer, options.server()).run(input, &progress).await?;
-                let now = options.patiently(self.retry_for, ask).await?;
-                Ok(nobody_sent_more(totals, &now)?)
+                let now = options.patiently(self.retry_for, open_producer).await?;
+                Ok(check_no_concurrent_sender(totals, &now)?)
             }
         }
     }
@@ -183,7 +183,7 @@ impl Import<'_> {
             };
             let lines = batch.lines;
             let send = async |part: Range<usize>| {
-                let (messages, options) = (self.messages(&batch, part.clone()), self.patient(&batch, part));
+                let (messages, options) = (self.messages(&batch, part.clone()), self.waiting_options(&batch, part));
                 let sent = handfast.send_all(self.queue.as_str(), messages, options).await;
                 sent.map_err(|cause| ImportCause::Send { lines, cause })
             };
@@ -233,7 +233,7 @@ impl Import<'_> {
     }
 
     /// The send options for a part of a batch that waits for queue capacity.
-    fn patient(&self, batch: &Batch, part: Range<usize>) -> SendOptions {
+    fn waiting_options(&self, batch: &Batch, part: Range<usize>) -> SendOptions {
         self.scheduled(batch, part).when_full(WhenFull::Wait(self.wait))
     }
 
@@ -252,7 +252,7 @@ struct Pipeline<'a> {
     producer: &'a Producer,
     server: &'a str,
     totals: Totals,
-    messages_under_way: usize,
+    messages_in_flight: usize,
     /// The number of records in the input, once its end is known.
     end: Option<u64>,
 }
@@ -260,27 +260,27 @@ struct Pipeline<'a> {
 impl<'a> Pipeline<'a> {
     fn new(import: &'a Import<'a>, producer: &'a Producer, server: &'a str) -> Pipeline<'a> {
         let totals = Totals { sent: 0, skipped: producer.next() };
-        Pipeline { import, producer, server, totals, messages_under_way: 0, end: None }
+        Pipeline { import, producer, server, totals, messages_in_flight: 0, end: None }
     }
 
     async fn run(mut self, mut input: mpsc::Receiver<Read>, progress: &Progress) -> Result<Totals, ImportFailed> {
-        let mut under_way = FuturesOrdered::new();
+        let mut in_flight = FuturesOrdered::new();
         // Batches that were read before the error are still sent.
         let mut input_error = None;
         loop {
             let is_open = self.end.is_none() && input_error.is_none();
-            let has_room = under_way.len() < BATCHES_UNDER_WAY && self.messages_under_way < MESSAGES_UNDER_WAY;
+            let has_capacity = in_flight.len() < BATCHES_IN_FLIGHT && self.messages_in_flight < MESSAGES_IN_FLIGHT;
             tokio::select! {
                 biased;
-                Some(answered) = next_within(&mut under_way, self.import.retry_for), if !under_way.is_empty() => {
-                    let (batch, result) = answered.map_err(|()| failed(self.totals, self.import.away(self.server)))?;
+                Some(completed) = next_within(&mut in_flight, self.import.retry_for), if !in_flight.is_empty() => {
+                    let (batch, result) = completed.map_err(|()| failed(self.totals, self.import.away(self.server)))?;
                     self.finish(&batch, result).await?;
                     progress.update(batch.offset, self.totals.sent);
                 }
-                read = input.recv(), if is_open && has_room => match read {
+                read = input.recv(), if is_open && has_capacity => match read {
                     Some(Read::Batch(batch)) => {
-                        self.messages_under_way += batch.bodies.len();
-                        under_way.push_back(self.send(batch));
+                        self.messages_in_flight += batch.bodies.len();
+                        in_flight.push_back(self.send(batch));
                     }
                     Some(Read::End { records }) => self.end = Some(records),
                     Some(Read::Failed(error)) => input_error = Some(ImportCause::Input(error)),
@@ -315,10 +315,11 @@ impl<'a> Pipeline<'a> {
         let (import, producer, server, lines) = (self.import, self.producer, self.server, batch.lines);
         match result {
             Ok(_) => self.totals.sent += batch.bodies.len() as u64,
-            Err(SendError::Request(RequestError::Refused(refused))) if may_succeed_in_turn(refused.code) => {
+            Err(SendError::Request(RequestError::Refused(refused))) if may_succeed_when_resent(refused.code) => {
                 let send = async |part: Range<usize>| {
                     let (first, mark) = (batch.first + part.start as u64, batch.mark_after(part.end));
-                    let (messages, options) = (import.messages(batch, part.clone()), import.patient(batch, part));
+                    let (messages, options) =
+                        (import.messages(batch, part.clone()), import.waiting_options(batch, part));
                     let again = producer.send_as_with(first, mark, import.queue.as_str(), messages, options);
                     let sent = timeout(import.retry_for + import.wait, again).await.map_err(|_| import.away(server))?;
                     sent.map_err(|cause| ImportCause::Send { lines, cause })
@@ -328,21 +329,21 @@ impl<'a> Pipeline<'a> {
             }
             Err(cause) => return Err(failed(self.totals, ImportCause::Send { lines, cause })),
         }
-        self.messages_under_way -= batch.bodies.len();
+        self.messages_in_flight -= batch.bodies.len();
         Ok(())
     }
 }
 
 /// Whether a refused batch should be resent once all earlier batches have completed. A new producer is unknown until
 /// its first batch arrives.
-fn may_succeed_in_turn(code: RefusalCode) -> bool {
+fn may_succeed_when_resent(code: RefusalCode) -> bool {
     use RefusalCode::{ProducerGap, ProducerUnknown, QueueFull, TooLarge};
     matches!(code, ProducerGap | ProducerUnknown | QueueFull | TooLarge)
 }
 
 /// Checks that no other process sent a different input under the same producer name concurrently, in which case our
 /// messages may have been dropped as duplicates. The server would then count more messages than we have (P24).
-fn nobody_sent_more(totals: Totals, producer: &Producer) -> Result<Totals, ImportFailed> {
+fn check_no_concurrent_sender(totals: Totals, producer: &Producer) -> Result<Totals, ImportFailed> {
     let (known, found) = (producer.next(), totals.skipped + totals.sent);
     if known <= found {
         return Ok(totals);
@@ -355,9 +356,9 @@ fn failed(totals: Totals, cause: impl Into<ImportCause>) -> ImportFailed {
 }
 
 /// Returns the next response in order, or an error on timeout.
-async fn next_within<F: Future>(under_way: &mut FuturesOrdered<F>, within: Duration) -> Option<Result<F::Output, ()>> {
-    match timeout(within, under_way.next()).await {
-        Ok(answered) => answered.map(Ok),
+async fn next_within<F: Future>(in_flight: &mut FuturesOrdered<F>, within: Duration) -> Option<Result<F::Output, ()>> {
+    match timeout(within, in_flight.next()).await {
+        Ok(completed) => completed.map(Ok),
         Err(_) => Some(Err(())),
     }
 }

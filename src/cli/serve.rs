@@ -164,7 +164,7 @@ impl Args {
 /// Serves until a signal asks for a clean stop.
 pub fn serve(builder: ServerBuilder, options: ServeOptions, common: Common) -> Result<Ended, CommandError> {
     log::start(Level::INFO, common.log_format);
-    for name in environment::names_without_effect()? {
+    for name in environment::unknown_variables()? {
         tracing::warn!("ignoring unknown environment variable {name}");
     }
     raise_open_files();
@@ -193,7 +193,7 @@ async fn serve_until(
     announce(&mut server);
     let stopped = async {
         stopped.await;
-        tell_systemd(&[NotifyState::Stopping]);
+        notify_systemd(&[NotifyState::Stopping]);
     };
     server.run(stopped).await?;
     Ok(Ended::Done)
@@ -202,26 +202,26 @@ async fn serve_until(
 /// Prints the listening address and the first user's key. The server keeps running if standard output is closed.
 fn announce(server: &mut Server) {
     let lines = announcement(server);
-    tell_systemd(&[NotifyState::Ready, NotifyState::Status(&lines[0])]);
+    notify_systemd(&[NotifyState::Ready, NotifyState::Status(&lines[0])]);
     let mut out = std::io::stdout();
-    let told = lines.iter().try_for_each(|line| writeln!(out, "{line}")).and_then(|()| out.flush());
-    if let Err(error) = told {
+    let printed = lines.iter().try_for_each(|line| writeln!(out, "{line}")).and_then(|()| out.flush());
+    if let Err(error) = printed {
         tracing::warn!(address = %server.address(), %error, "listening, but cannot write to standard output");
     }
 }
 
 fn announcement(server: &mut Server) -> Vec<String> {
     let address = server.address();
-    let is_near = address.ip().is_loopback();
+    let is_loopback = address.ip().is_loopback();
     let mut lines = vec![match server.url().split_once('#') {
-        _ if is_near => format!("listening on http://{address}"),
+        _ if is_loopback => format!("listening on http://{address}"),
         Some((url, fingerprint)) => format!("listening on {url}  (built-in CA, {fingerprint})"),
         None => format!("listening on {}", server.url()),
     }];
     match server.take_first_key() {
         // Printed as a variable assignment, so that it can be pasted into a shell.
         Some(key) => lines.push(format!("HANDFAST_KEY={key}")),
-        None if !is_near && !server.has_users() => {
+        None if !is_loopback && !server.has_users() => {
             lines.push("no users yet; create one with: handfast user add NAME".to_owned());
         }
         None => {}
@@ -230,7 +230,7 @@ fn announcement(server: &mut Server) -> Vec<String> {
 }
 
 /// Does nothing if the server was not started by systemd, or not with `Type=notify`.
-fn tell_systemd(states: &[NotifyState<'_>]) {
+fn notify_systemd(states: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(states) {
         tracing::warn!(%error, "cannot notify systemd");
     }

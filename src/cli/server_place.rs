@@ -59,14 +59,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peak_is_read_from_what_the_kernel_tells() {
+    fn peak_memory_is_parsed_from_proc_status() {
         let status = "Name:\thandfast\nVmPeak:\t  900000 kB\nVmHWM:\t   12345 kB\nVmRSS:\t   11111 kB\n";
         assert_eq!((field(status, "Name:"), peak(status)), (Some("handfast"), Some(12_345 * 1024)));
         assert_eq!(peak("Name:\tkthreadd\n"), None, "a thread of the kernel has none");
     }
 
     #[test]
-    fn the_word_of_a_server_is_taken_where_its_directory_is() {
+    fn a_reported_directory_is_trusted_only_if_its_identity_matches() {
         let directory = tempfile::tempdir().unwrap();
         let identity = format!(
             "version 1\nrole queue-manager\nmanager {}\nincarnation 01\ninode 1\nborn 1\n",

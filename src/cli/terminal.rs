@@ -5,13 +5,13 @@ use std::io::{self, IsTerminal, Read, Write};
 use super::escape::one_line;
 
 /// Standard input and standard error are both terminals.
-pub fn is_there() -> bool {
+pub fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
 /// Asks for confirmation. Returns `true` without asking if there is no terminal.
 pub fn confirm(question: &str) -> io::Result<bool> {
-    if !is_there() {
+    if !is_interactive() {
         return Ok(true);
     }
     let mut terminal = io::stderr().lock();

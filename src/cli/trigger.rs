@@ -6,7 +6,7 @@ use std::time::Duration;
 use handfast_trigger::TriggerFile;
 use handfast_trigger::runner::{Runner, Settings, TriggerError, WORKERS_MAX};
 
-use super::crash_test::WitnessArgs;
+use super::crash_test::RecorderArgs;
 use super::output::print_done;
 use super::stop_signal::stop_signal;
 use super::{CommandError, Ended, Options, parse_duration};
@@ -56,7 +56,7 @@ A single worker preserves message order. On SIGTERM or Ctrl-C, the trigger finis
         #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
         retry_for: Duration,
         #[command(flatten)]
-        witness: WitnessArgs,
+        recorder: RecorderArgs,
     },
 }
 
@@ -67,10 +67,10 @@ impl Args {
     }
 
     async fn run_until(self, stopped: impl Future<Output = ()>, options: &Options) -> Result<Ended, CommandError> {
-        let Action::Run { file, until_empty, workers, retry_for, witness } = self.action;
+        let Action::Run { file, until_empty, workers, retry_for, recorder } = self.action;
         let file = TriggerFile::read(&file).map_err(TriggerError::from)?;
         let settings = Settings { until_empty, workers };
-        let observer = witness.observer()?;
+        let observer = recorder.observer()?;
         let start =
             || async { Ok(Runner::new(options.connect().await?, file.clone(), settings, observer.clone()).await?) };
         let runner = options.patiently(retry_for, start).await?;

@@ -83,7 +83,7 @@ fn queues_are_measured_beside_the_disk_of_the_server() {
 }
 
 #[test]
-fn a_producer_need_not_wait_for_each_answer() {
+fn sends_can_be_pipelined() {
     let server = Server::start();
     let found = bench(&server, &["send", "--window", "100"]);
     assert_eq!((&found["benchmark"], &found["window"]), (&"send".into(), &100.into()));
@@ -133,8 +133,8 @@ fn a_pair_with_a_registered_sqlite_database_leaves_it_as_it_was() {
 fn a_pair_with_postgres_leaves_no_table_of_its_own() {
     let (server, postgres) = (Server::start(), PostgresServer::start(Options::default()).unwrap());
     let url = postgres.url();
-    for way in [&["pair", "--postgres", &url][..], &["pair", "--postgres", &url, "--two-phase"]] {
-        let found = bench(&server, way);
+    for mode in [&["pair", "--postgres", &url][..], &["pair", "--postgres", &url, "--two-phase"]] {
+        let found = bench(&server, mode);
         assert_eq!(found["benchmark"], "pair");
         assert_clean(&server);
         assert_eq!(
@@ -166,7 +166,7 @@ fn compare(server: &Server, arguments: &[&str], database: &str) -> Vec<String> {
     }
     assert_eq!(number(&found["handfast"]["ratio"]), 1.0);
     assert_clean(server);
-    rivals.iter().map(|rival| rival["name"].as_str().unwrap().to_owned()).collect()
+    rivals.iter().map(|baseline| baseline["name"].as_str().unwrap().to_owned()).collect()
 }
 
 #[test]
@@ -241,7 +241,7 @@ fn an_interrupt_prints_what_was_measured_until_then() {
 }
 
 #[test]
-fn what_cannot_be_measured_is_refused_with_a_remedy() {
+fn invalid_benchmarks_are_refused_with_a_remedy() {
     let server = Server::start();
     let too_much = server.run(&["bench", "send", "--size", "1048576", "--concurrency", "1000"]);
     assert_eq!(
@@ -255,7 +255,11 @@ fn what_cannot_be_measured_is_refused_with_a_remedy() {
     assert!(no_database.refused(2).contains("--sqlite FILE, --postgres URL"), "{}", no_database.stderr);
     let unreachable = server.run(&["bench", "pair", "--seconds", "1", "--postgres", "postgres://x@127.0.0.1:1/x"]);
     assert!(unreachable.refused(1).contains("resource bench cannot be added"), "{}", unreachable.stderr);
-    let no_rival = server.run(&["bench", "compare", "send", "--postgres", "postgres://x@127.0.0.1:1/x"]);
-    assert!(no_rival.refused(1).starts_with("error: the PostgreSQL that is compared with: "), "{}", no_rival.stderr);
+    let no_baseline = server.run(&["bench", "compare", "send", "--postgres", "postgres://x@127.0.0.1:1/x"]);
+    assert!(
+        no_baseline.refused(1).starts_with("error: the PostgreSQL that is compared with: "),
+        "{}",
+        no_baseline.stderr
+    );
     assert_clean(&server);
 }

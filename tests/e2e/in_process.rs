@@ -8,7 +8,7 @@ use handfast::server::{RESERVE_BYTES_MIN, Role, ServeOptions, Server};
 use handfast_client::{Handfast, Message, QueueSettings, Received, RequestError, Settings, Transaction};
 use tokio::runtime::Runtime;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 async fn start(data: &Path) -> Server {
     let options = ServeOptions {
@@ -22,7 +22,7 @@ async fn start(data: &Path) -> Server {
 }
 
 #[tokio::test]
-async fn what_is_sent_in_the_process_is_seen_from_outside_and_is_there_after_a_restart() {
+async fn in_process_sends_are_visible_externally_and_survive_a_restart() {
     let directory = tempfile::tempdir().unwrap();
     let server = start(directory.path()).await;
     let inside = server.client().await.unwrap();
@@ -109,7 +109,7 @@ async fn with_orders(data: &Path) -> (Server, Handfast) {
 }
 
 async fn next_order(client: &Handfast) -> (Transaction, Received) {
-    client.begin_receive("orders", PATIENCE).await.unwrap().unwrap()
+    client.begin_receive("orders", TIMEOUT).await.unwrap().unwrap()
 }
 
 #[tokio::test]
@@ -117,7 +117,7 @@ async fn no_message_blocks_a_consumer_that_fails_panics_or_drops_its_transaction
     let directory = tempfile::tempdir().unwrap();
     let (server, client) = with_orders(directory.path()).await;
     let dead_letter = async || {
-        let letter = client.receive("dead-letter", PATIENCE).await.unwrap().unwrap();
+        let letter = client.receive("dead-letter", TIMEOUT).await.unwrap().unwrap();
         (letter.abandoned, letter.message.dead_letter.unwrap().error)
     };
 
@@ -170,7 +170,7 @@ async fn a_cancelled_receive_loses_no_message() {
     let (server, client) = with_orders(directory.path()).await;
     for waits in 1..8 {
         let sent = client.send("orders", Message::text("order")).await.unwrap();
-        let mut receive = Box::pin(client.receive("orders", PATIENCE));
+        let mut receive = Box::pin(client.receive("orders", TIMEOUT));
         let mut polls = 0;
         let early = std::future::poll_fn(|context| {
             polls += 1;
@@ -180,7 +180,7 @@ async fn a_cancelled_receive_loses_no_message() {
         drop(receive);
         let received = match early {
             Some(received) => received,
-            None => client.receive("orders", PATIENCE).await,
+            None => client.receive("orders", TIMEOUT).await,
         };
         assert_eq!(received.unwrap().map(|order| (order.id, order.abandoned)), Some((sent, 0)), "after {waits} waits");
     }
@@ -189,7 +189,7 @@ async fn a_cancelled_receive_loses_no_message() {
 }
 
 #[test]
-fn a_client_whose_runtime_has_ended_says_so() {
+fn a_client_reports_that_its_runtime_has_shut_down() {
     let directory = tempfile::tempdir().unwrap();
     let (lasting, brief) = (Runtime::new().unwrap(), Runtime::new().unwrap());
     let (server, _) = lasting.block_on(with_orders(directory.path()));

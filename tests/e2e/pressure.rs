@@ -156,11 +156,11 @@ async fn assert_undisturbed(lowest_before: u64, handfast: &Handfast) {
 async fn clog(session: &mut Session) {
     for _ in 0..64 {
         let peek = v1::Peek { queue: "orders".to_owned(), after: None, limit: 64, body_bytes: 64 << 10, held: false };
-        session.leave(Ask::Peek(peek)).await;
+        session.send(Ask::Peek(peek)).await;
     }
     let words = v1::Hello { version: 1, client: "x".repeat(60 << 10) };
     for _ in 0..1_000 {
-        let heard = tokio::time::timeout(Duration::from_secs(1), session.leave(Ask::Hello(words.clone())));
+        let heard = tokio::time::timeout(Duration::from_secs(1), session.send(Ask::Hello(words.clone())));
         if heard.await.is_err() {
             return;
         }
@@ -169,7 +169,7 @@ async fn clog(session: &mut Session) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn those_who_take_no_answers_do_not_slow_the_others() {
+async fn clients_that_read_no_responses_do_not_slow_the_others() {
     let _alone = ALONE.lock().await;
     let server = server_without_a_disk();
     let handfast = Handfast::connect(&server.url()).await.unwrap();

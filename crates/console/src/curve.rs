@@ -12,7 +12,7 @@ const HEIGHT: f32 = 56.0;
 const POINTS_MAX: usize = 240;
 
 #[derive(Debug)]
-pub struct Curve {
+pub struct Chart {
     pub title: &'static str,
     pub now: String,
     pub most: String,
@@ -27,15 +27,15 @@ struct Drawing {
     label: String,
 }
 
-impl Curve {
+impl Chart {
     /// The last of `values` is the current one. `length` is the number of values that fill the width; older ones may be
     /// missing.
-    pub fn new(title: &'static str, values: &[f32], length: usize, span: String) -> Curve {
+    pub fn new(title: &'static str, values: &[f32], length: usize, span: String) -> Chart {
         let most = values.iter().copied().fold(0.0, f32::max);
         let now = values.last().copied().unwrap_or_default();
         let label = format!("{title} in the last {span}: now {}, highest {}", rate(now), rate(most));
         let line = line(values, length, most);
-        Curve { title, now: rate(now), most: rate(most), span, drawing: Drawing { line, label } }
+        Chart { title, now: rate(now), most: rate(most), span, drawing: Drawing { line, label } }
     }
 
     pub fn svg(&self) -> &impl askama::filters::HtmlSafe {
@@ -76,8 +76,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_short_history_ends_at_the_right() {
-        let curve = Curve::new("Sent per second", &[0.0, 4.0, 2.0], 5, "hour".to_owned());
+    fn short_history_is_right_aligned() {
+        let curve = Chart::new("Sent per second", &[0.0, 4.0, 2.0], 5, "hour".to_owned());
         assert_eq!((curve.now.as_str(), curve.most.as_str()), ("2.0", "4.0"));
         assert_eq!(curve.drawing.line, "150.0,54.0 225.0,4.0 300.0,29.0 ");
         assert!(curve.svg().to_string().contains("Sent per second in the last hour: now 2.0, highest 4.0"));

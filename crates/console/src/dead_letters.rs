@@ -10,23 +10,23 @@ use handfast_protocol::{Blame, DeadLetter, MessageId, QueueName};
 use handfast_queue::{GroupId, Grouping, QueueId};
 
 use super::fields::{Fields, address};
-use super::frame::{At, Frame};
-use super::limits::{LETTERS_READ_MAX, MESSAGES_SHOWN, PREVIEW_BYTES};
+use super::frame::{At, Layout};
+use super::limits::{DEAD_LETTERS_READ_MAX, MESSAGES_SHOWN, PREVIEW_BYTES};
 use super::needs::sentence;
-use super::queue::MessageLine;
+use super::queue::MessageRow;
 use super::queues::redirect;
-use super::trouble::Trouble;
-use super::visitor::{Visitor, if_allowed};
-use super::words::{Moment, counted, grouped};
+use super::trouble::PageError;
+use super::visitor::{ConsoleUser, if_allowed};
+use super::words::{RelativeTime, counted, grouped};
 use super::{Console, page};
 
 /// Dead letters read per peek request.
-const LOOK: u32 = 1000;
+const PEEK_LIMIT: u32 = 1000;
 
 #[derive(Debug, Template)]
 #[template(path = "dead_letters.html")]
 struct GroupsPage {
-    frame: Frame,
+    frame: Layout,
     groups: Vec<Cause>,
     /// The number of ungrouped dead letters, as text; empty if there are none.
     older: String,
@@ -37,10 +37,10 @@ struct GroupsPage {
 #[derive(Debug, Template)]
 #[template(path = "dead_letter_group.html")]
 struct GroupPage {
-    frame: Frame,
+    frame: Layout,
     /// `None` if the page lists all dead letters that the user may see.
     cause: Option<Cause>,
-    lines: Vec<LetterLine>,
+    lines: Vec<DeadLetterRow>,
     /// The dead-letter queue that holds these messages.
     rests_in: String,
     after: String,
@@ -55,20 +55,20 @@ struct Cause {
     reason: &'static str,
     error: String,
     messages: String,
-    first: Moment,
-    last: Moment,
+    first: RelativeTime,
+    last: RelativeTime,
 }
 
 #[derive(Debug)]
-struct LetterLine {
-    message: MessageLine,
+struct DeadLetterRow {
+    message: MessageRow,
     queue: String,
     error: String,
-    died: Moment,
+    dead_at: RelativeTime,
 }
 
 /// Describes a dead-letter reason for display.
-pub fn in_words(reason: DeadLetterReason) -> &'static str {
+pub fn describe_reason(reason: DeadLetterReason) -> &'static str {
     match reason {
         DeadLetterReason::ReceiveTimeout => "not received in time",
         DeadLetterReason::MaxAttempts => "too many failed attempts",
@@ -84,36 +84,36 @@ impl Cause {
         Cause {
             group: group.group.clone(),
             queue: group.queue.to_string(),
-            reason: in_words(group.reason),
+            reason: describe_reason(group.reason),
             error: sentence(&group.error),
             messages: grouped(group.messages),
-            first: Moment(group.first_at),
-            last: Moment(group.last_at),
+            first: RelativeTime(group.first_at),
+            last: RelativeTime(group.last_at),
         }
     }
 }
 
-pub async fn groups(State(console): State<Console>, visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
-    let Some(found) = if_allowed(visitor.client.dead_letter_groups().await)? else {
+pub async fn groups(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    let Some(found) = if_allowed(user.client.dead_letter_groups().await)? else {
         // Without permission to list groups, the user sees the dead letters of their own queues.
-        return group(State(console), visitor, fields).await;
+        return group(State(console), user, fields).await;
     };
     let mut groups = found.groups;
     groups.sort_by_key(|group| std::cmp::Reverse(group.messages));
     let count = groups.iter().map(|group| group.messages).sum();
     Ok(page(&GroupsPage {
-        frame: Frame::new(&console, &visitor, &fields, At::DeadLetters, "Dead letters").await?,
+        frame: Layout::new(&console, &user, &fields, At::DeadLetters, "Dead letters").await?,
         groups: groups.iter().map(Cause::new).collect(),
         older: if found.older > 0 { counted(found.older, "dead letter is", "dead letters are") } else { String::new() },
         count: counted(count, "message", "messages"),
     }))
 }
 
-pub async fn group(State(console): State<Console>, visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
+pub async fn group(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let id = fields.text("id");
     let (groups, is_partial) = match id {
-        "" => (Vec::new(), if_allowed(visitor.client.queue(QueueName::dead_letter().as_str()).await)?.is_none()),
-        _ => (visitor.client.dead_letter_groups().await?.groups, false),
+        "" => (Vec::new(), if_allowed(user.client.queue(QueueName::dead_letter().as_str()).await)?.is_none()),
+        _ => (user.client.dead_letter_groups().await?.groups, false),
     };
     let known: BTreeSet<GroupId> = groups.iter().map(cause_of_group).collect();
     let wanted = groups.iter().find(|group| group.group == id);
@@ -128,12 +128,12 @@ pub async fn group(State(console): State<Console>, visitor: Visitor, fields: Fie
         }
     };
     let queue = wanted.map_or_else(QueueName::dead_letter, |group| group.rests_in.clone());
-    let (letters, last) = letters(&visitor, &queue, fields.text("after"), is_wanted).await?;
+    let (letters, last) = letters(&user, &queue, fields.text("after"), is_wanted).await?;
     let cause = groups.iter().find(|group| group.group == id).map(Cause::new);
     let title =
         cause.as_ref().map_or_else(|| "Dead letters".to_owned(), |cause| format!("Dead letters from {}", cause.queue));
     Ok(page(&GroupPage {
-        frame: Frame::new(&console, &visitor, &fields, At::DeadLetters, title).await?,
+        frame: Layout::new(&console, &user, &fields, At::DeadLetters, title).await?,
         cause,
         lines: letters.iter().filter_map(line).collect(),
         rests_in: queue.to_string(),
@@ -162,18 +162,18 @@ fn cause_of_group(group: &DeadLetterGroup) -> GroupId {
 
 /// Returns the next page of matching dead letters, and the position to continue from if there may be more.
 async fn letters(
-    visitor: &Visitor,
+    user: &ConsoleUser,
     queue: &QueueName,
     after: &str,
     is_wanted: impl Fn(&PeekedMessage) -> bool,
-) -> Result<(Vec<PeekedMessage>, Option<String>), Trouble> {
+) -> Result<(Vec<PeekedMessage>, Option<String>), PageError> {
     let mut after = match after {
         "" => None,
-        place => Some(place.parse::<QueuePosition>().map_err(|error| Trouble::malformed(error.to_string()))?),
+        place => Some(place.parse::<QueuePosition>().map_err(|error| PageError::malformed(error.to_string()))?),
     };
     let (mut found, mut read) = (Vec::new(), 0);
-    while read < LETTERS_READ_MAX {
-        let looked = visitor.client.peek(queue.as_str(), after, LOOK, PREVIEW_BYTES).await?;
+    while read < DEAD_LETTERS_READ_MAX {
+        let looked = user.client.peek(queue.as_str(), after, PEEK_LIMIT, PREVIEW_BYTES).await?;
         if looked.is_empty() {
             return Ok((found, None));
         }
@@ -191,18 +191,18 @@ async fn letters(
     Ok((found, after.map(|place| place.to_string())))
 }
 
-fn line(letter: &PeekedMessage) -> Option<LetterLine> {
-    let death = letter.message.dead_letter.as_ref()?;
-    Some(LetterLine {
-        message: MessageLine::new(letter),
-        queue: death.queue.to_string(),
-        error: sentence(&death.error),
-        died: Moment(death.dead_at),
+fn line(letter: &PeekedMessage) -> Option<DeadLetterRow> {
+    let dead_letter = letter.message.dead_letter.as_ref()?;
+    Some(DeadLetterRow {
+        message: MessageRow::new(letter),
+        queue: dead_letter.queue.to_string(),
+        error: sentence(&dead_letter.error),
+        dead_at: RelativeTime(dead_letter.dead_at),
     })
 }
 
 /// Returns the ID and position of each dead letter selected in the form.
-fn chosen(fields: &Fields) -> Result<Vec<(MessageId, QueuePosition)>, Trouble> {
+fn chosen(fields: &Fields) -> Result<Vec<(MessageId, QueuePosition)>, PageError> {
     let read = |text: &str| {
         let (id, place) = text.split_once(' ')?;
         Some((id.parse().ok()?, place.parse().ok()?))
@@ -210,12 +210,12 @@ fn chosen(fields: &Fields) -> Result<Vec<(MessageId, QueuePosition)>, Trouble> {
     let chosen: Option<Vec<_>> = fields.all("letter").map(read).collect();
     match chosen {
         Some(chosen) if !chosen.is_empty() => Ok(chosen),
-        _ => Err(Trouble::malformed("no dead letters selected; go back and select at least one")),
+        _ => Err(PageError::malformed("no dead letters selected; go back and select at least one")),
     }
 }
 
 /// Returns dead letters to their source queues, or to the queue in the field `to`.
-pub async fn send_back(visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
+pub async fn return_letters(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let to = match fields.text("to").trim() {
         "" => None,
         _ => Some(fields.queue("to")?),
@@ -223,35 +223,35 @@ pub async fn send_back(visitor: Visitor, fields: Fields) -> Result<Response, Tro
     let to = to.as_ref().map(QueueName::as_str);
     let group = fields.text("group");
     if !group.is_empty() {
-        return Ok(done("returned", visitor.client.return_dead_letter_group(group, to).await?));
+        return Ok(done("returned", user.client.return_dead_letter_group(group, to).await?));
     }
     let ids: Vec<MessageId> = chosen(&fields)?.into_iter().map(|(id, _)| id).collect();
-    visitor.client.return_dead_letters(&ids, to).await?;
+    user.client.return_dead_letters(&ids, to).await?;
     Ok(redirect("/dead-letters", &[("done", "returned"), ("number", &ids.len().to_string())]))
 }
 
 /// Discards a group, or the selected dead letters atomically.
-pub async fn drop_for_good(visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
+pub async fn discard(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let group = fields.text("group");
     if !group.is_empty() {
-        return Ok(done("dropped", visitor.client.discard_dead_letter_group(group).await?));
+        return Ok(done("dropped", user.client.discard_dead_letter_group(group).await?));
     }
     let chosen = chosen(&fields)?;
     let queue = if fields.text("in").is_empty() { QueueName::dead_letter() } else { fields.queue("in")? };
-    let mut transaction = visitor.client.begin().await?;
+    let mut transaction = user.client.begin().await?;
     for (id, place) in &chosen {
         let received = transaction.receive_at(queue.as_str(), *place).await;
         if !matches!(&received, Ok(received) if received.id == *id) {
             transaction.rollback(Blame::None).await?;
             let text = "nothing was discarded: a selected dead letter no longer exists or is locked by a transaction";
-            return Err(Trouble::not_found(text));
+            return Err(PageError::not_found(text));
         }
     }
     match transaction.commit().await {
         CommitOutcome::Committed => {
             Ok(redirect("/dead-letters", &[("done", "dropped"), ("number", &chosen.len().to_string())]))
         }
-        other => Err(Trouble::malformed(format!("the dead letters may not have been discarded: {other:?}"))),
+        other => Err(PageError::malformed(format!("the dead letters may not have been discarded: {other:?}"))),
     }
 }
 

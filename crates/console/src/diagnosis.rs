@@ -12,16 +12,16 @@ pub struct Diagnosis {
     pub title: String,
     /// What the cause means, and its consequences.
     pub text: String,
-    pub way: WayOut,
+    pub resolution: Resolution,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum WayOut {
+pub enum Resolution {
     /// No action is needed here: the transaction finishes on its own or is decided elsewhere.
     Wait,
     /// The resource must become reachable again. Querying it then resolves the transaction, which the server also does
     /// automatically.
-    BringBack { resource: String, address: String, decided: Option<Outcome> },
+    Reconnect { resource: String, address: String, decided: Option<Outcome> },
     /// The operator must confirm that no other server uses the resource.
     Adopt { resource: String },
     /// The data must be reconciled manually.
@@ -29,8 +29,8 @@ pub enum WayOut {
 }
 
 impl Diagnosis {
-    fn new(title: impl Into<String>, text: impl Into<String>, way: WayOut) -> Diagnosis {
-        Diagnosis { title: title.into(), text: text.into(), way }
+    fn new(title: impl Into<String>, text: impl Into<String>, resolution: Resolution) -> Diagnosis {
+        Diagnosis { title: title.into(), text: text.into(), resolution }
     }
 
     pub fn of(view: &TransactionView, resources: &[ResourceView]) -> Diagnosis {
@@ -38,7 +38,7 @@ impl Diagnosis {
             return Diagnosis::new(
                 "Another server decides this transaction",
                 sentence_of(&view.suggestion),
-                WayOut::Wait,
+                Resolution::Wait,
             );
         }
         let of_branch =
@@ -53,7 +53,7 @@ impl Diagnosis {
                  server is still using {resource} with a copy of this server's data, stop one of the two servers \
                  first."
             );
-            return Diagnosis::new(title, text, WayOut::Adopt { resource: resource.clone() });
+            return Diagnosis::new(title, text, Resolution::Adopt { resource: resource.clone() });
         }
         let silent = view.branches.iter().find(|branch| !branch.error.is_empty());
         let decided = decided(&view.outcome);
@@ -73,22 +73,24 @@ impl Diagnosis {
                 };
                 let address = of_branch(branch).map_or_else(String::new, |found| found.resource.address.clone());
                 let title = format!("{resource} is not responding");
-                Diagnosis::new(title, text, WayOut::BringBack { resource, address, decided })
+                Diagnosis::new(title, text, Resolution::Reconnect { resource, address, decided })
             }
             ("forced", _) => {
                 let text = "Part of the transaction was resolved manually or by force. Compare the messages and rows, and \
                      correct any differences.";
-                Diagnosis::new("This transaction has a heuristic outcome", text, WayOut::Forget)
+                Diagnosis::new("This transaction has a heuristic outcome", text, Resolution::Forget)
             }
-            ("ended", _) => {
-                Diagnosis::new(format!("This transaction is {}", view.outcome), "No action is needed.", WayOut::Wait)
-            }
+            ("ended", _) => Diagnosis::new(
+                format!("This transaction is {}", view.outcome),
+                "No action is needed.",
+                Resolution::Wait,
+            ),
             ("active" | "preparing", _) => {
                 let text = "The client is still using it. The server rolls it back if the client disconnects or the \
                      transaction times out.";
-                Diagnosis::new("This transaction is active", text, WayOut::Wait)
+                Diagnosis::new("This transaction is active", text, Resolution::Wait)
             }
-            _ => Diagnosis::new("This transaction is finishing", sentence_of(&view.suggestion), WayOut::Wait),
+            _ => Diagnosis::new("This transaction is finishing", sentence_of(&view.suggestion), Resolution::Wait),
         }
     }
 }
@@ -103,7 +105,7 @@ fn sentence_of(suggestion: &str) -> String {
 }
 
 /// Describes a database's status for a transaction, as a headline and an explanation.
-pub fn said(seen: &Result<Sighting, CallFailed>) -> (String, &'static str) {
+pub fn describe_status(seen: &Result<Sighting, CallFailed>) -> (String, &'static str) {
     match seen {
         Ok(Sighting { marker: Some(Outcome::Committed), .. }) => {
             ("Committed".to_owned(), "The transaction's marker row is present.")
@@ -147,17 +149,17 @@ mod tests {
     }
 
     #[test]
-    fn each_state_has_its_way_out() {
-        let back = |decided| WayOut::BringBack { resource: "ledger".to_owned(), address: String::new(), decided };
+    fn each_state_has_a_remedy() {
+        let back = |decided| Resolution::Reconnect { resource: "ledger".to_owned(), address: String::new(), decided };
         let table = [
             (view("in-doubt", "", "refused"), back(None)),
             (view("cannot-notify", "committed", "refused"), back(Some(Outcome::Committed))),
-            (view("in-doubt", "", ""), WayOut::Wait),
-            (view("forced", "committed", ""), WayOut::Forget),
-            (view("ended", "rolled back", ""), WayOut::Wait),
+            (view("in-doubt", "", ""), Resolution::Wait),
+            (view("forced", "committed", ""), Resolution::Forget),
+            (view("ended", "rolled back", ""), Resolution::Wait),
         ];
-        for (view, way) in table {
-            assert_eq!(Diagnosis::of(&view, &[]).way, way, "{view:?}");
+        for (view, resolution) in table {
+            assert_eq!(Diagnosis::of(&view, &[]).resolution, resolution, "{view:?}");
         }
     }
 }

@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use handfast_protocol::QueueName;
 use url::form_urlencoded::{Serializer, parse};
 
-use super::trouble::Trouble;
+use super::trouble::PageError;
 
 #[derive(Debug)]
 pub struct Fields(Vec<(String, String)>);
@@ -25,8 +25,8 @@ impl Fields {
         self.text(name).parse().unwrap_or_default()
     }
 
-    pub fn queue(&self, name: &str) -> Result<QueueName, Trouble> {
-        QueueName::new(self.text(name)).map_err(|error| Trouble::malformed(error.to_string()))
+    pub fn queue(&self, name: &str) -> Result<QueueName, PageError> {
+        QueueName::new(self.text(name)).map_err(|error| PageError::malformed(error.to_string()))
     }
 }
 
@@ -39,15 +39,15 @@ pub fn address(path: &str, parameters: &[(&str, &str)]) -> String {
 }
 
 impl<S: Send + Sync> FromRequest<S> for Fields {
-    type Rejection = Trouble;
+    type Rejection = PageError;
 
-    async fn from_request(request: Request, state: &S) -> Result<Fields, Trouble> {
+    async fn from_request(request: Request, state: &S) -> Result<Fields, PageError> {
         let form = RawForm::from_request(request, state).await.map_err(|rejection| match rejection.status() {
             StatusCode::PAYLOAD_TOO_LARGE => {
                 let text = "the message is too large for a form; send it with: handfast send QUEUE < FILE";
-                Trouble::new(StatusCode::PAYLOAD_TOO_LARGE, text)
+                PageError::new(StatusCode::PAYLOAD_TOO_LARGE, text)
             }
-            status => Trouble::new(status, rejection.body_text()),
+            status => PageError::new(status, rejection.body_text()),
         })?;
         Ok(Fields(parse(&form.0).into_owned().collect()))
     }

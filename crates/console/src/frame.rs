@@ -5,15 +5,15 @@ use handfast_protocol::QueueName;
 
 use super::Console;
 use super::fields::Fields;
-use super::trouble::Trouble;
-use super::visitor::{Visitor, if_allowed};
+use super::trouble::PageError;
+use super::visitor::{ConsoleUser, if_allowed};
 use super::words::{counted, grouped};
 use handfast_server::Role;
 
 /// The active navigation item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum At {
-    Now,
+    Overview,
     Queues,
     DeadLetters,
     InDoubt,
@@ -32,7 +32,7 @@ pub struct PageLink {
 }
 
 #[derive(Debug)]
-pub struct Frame {
+pub struct Layout {
     pub title: String,
     pub pages: Vec<PageLink>,
     pub server: String,
@@ -42,15 +42,15 @@ pub struct Frame {
     pub notice: String,
 }
 
-impl Frame {
+impl Layout {
     pub async fn new(
         console: &Console,
-        visitor: &Visitor,
+        user: &ConsoleUser,
         fields: &Fields,
         at: At,
         title: impl Into<String>,
-    ) -> Result<Frame, Trouble> {
-        let (client, resources) = (&visitor.client, &console.sessions.resources);
+    ) -> Result<Layout, PageError> {
+        let (client, resources) = (&user.client, &console.sessions.resources);
         let has_queues = console.role == Role::QueueManager;
         let dead_letters = match has_queues {
             true => if_allowed(client.queue(QueueName::dead_letter().as_str()).await)?,
@@ -67,18 +67,18 @@ impl Frame {
             few => few.to_string(),
         };
         let page = |of: At, link, name, count| PageLink { link, name, count, is_here: of == at };
-        let mut pages = vec![page(At::Now, "/", "Overview", String::new())];
+        let mut pages = vec![page(At::Overview, "/", "Overview", String::new())];
         if has_queues {
             pages.push(page(At::Queues, "/queues", "Queues", String::new()));
             pages.push(page(At::DeadLetters, "/dead-letters", "Dead letters", dead_letters));
         }
         pages.push(page(At::InDoubt, "/in-doubt", "In doubt", in_doubt));
         let entrance = &resources.accounts.entrance;
-        Ok(Frame {
+        Ok(Layout {
             title: title.into(),
             pages,
             server: resources.identity.address.to_string(),
-            user: entrance.has_users().then(|| entrance.name_of(visitor.user).to_string()),
+            user: entrance.has_users().then(|| entrance.name_of(user.user).to_string()),
             notice: notice(fields),
         })
     }

@@ -9,9 +9,9 @@ use handfast_protocol::QueueName;
 use handfast_queue::manager::{Answer as Queued, QueueView, Request as AskQueues};
 use handfast_state_machine::{Answer, Request};
 
-use super::curve::Curve;
+use super::curve::Chart;
 use super::limits::{MINUTES_MAX, QUEUES_DRAWN, RATES_MAX, SAMPLE_EVERY, SAMPLES_MAX, SAMPLES_PER_MINUTE};
-use super::words::rough;
+use super::words::approximate;
 use handfast_server::{Role, Sessions};
 
 /// Sampling takes at most 1/200 of the core thread's time, so a server with very many queues is sampled less often.
@@ -101,7 +101,7 @@ impl Measure {
 
 impl History {
     /// Returns the charts of a queue, or of the whole server for `None`. Only the busiest queues have charts.
-    pub fn curves(&self, of: Option<&QueueName>, past: Past) -> Vec<Curve> {
+    pub fn charts(&self, of: Option<&QueueName>, past: Past) -> Vec<Chart> {
         let rings = self.lock();
         let found = rings.rings.get(&of.cloned());
         let curve = |(measure, ring): (&Measure, &Ring)| {
@@ -113,8 +113,8 @@ impl History {
             // A recently started server stretches its short history to the full width.
             let length = values.len().clamp(SAMPLES_PER_MINUTE, whole);
             let known = u32::try_from(length).unwrap_or(u32::MAX);
-            let span = if length == whole { span.to_owned() } else { rough(step * known) };
-            Curve::new(measure.title(), &values, length, span)
+            let span = if length == whole { span.to_owned() } else { approximate(step * known) };
+            Chart::new(measure.title(), &values, length, span)
         };
         found.into_iter().flatten().map(curve).collect()
     }
@@ -199,8 +199,8 @@ pub async fn keep(history: Arc<History>, sessions: Sessions, role: Role) {
         let began = Instant::now();
         match role {
             Role::QueueManager => {
-                let asked = sessions.core.ask(Request::Queue(AskQueues::ListQueues)).await;
-                if let Ok(Ok(Answer::Queue(Queued::Queues(queues)))) = asked {
+                let query = sessions.core.ask(Request::Queue(AskQueues::ListQueues)).await;
+                if let Ok(Ok(Answer::Queue(Queued::Queues(queues)))) = query {
                     history.lock().take_queues(queues, began);
                 }
             }

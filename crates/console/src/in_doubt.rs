@@ -8,14 +8,14 @@ use futures_util::future::join_all;
 use handfast_client::{Force, Handfast, RefusalCode, RequestError, ResourceView, TransactionFilter, TransactionView};
 use handfast_protocol::{GlobalId, Outcome};
 
-use super::diagnosis::{Diagnosis, WayOut, said};
+use super::diagnosis::{Diagnosis, Resolution, describe_status};
 use super::fields::Fields;
-use super::frame::{At, Frame};
+use super::frame::{At, Layout};
 use super::limits::IN_DOUBT_MAX;
 use super::queues::redirect;
-use super::trouble::Trouble;
-use super::visitor::Visitor;
-use super::words::{Moment, grouped, rough, visible};
+use super::trouble::PageError;
+use super::visitor::ConsoleUser;
+use super::words::{RelativeTime, approximate, grouped, visible};
 use super::{Console, page};
 
 /// Transactions listed individually per cause.
@@ -24,7 +24,7 @@ const SHOWN_OF_REASON: usize = 20;
 #[derive(Debug, Template)]
 #[template(path = "in_doubt.html")]
 struct InDoubtPage {
-    frame: Frame,
+    frame: Layout,
     reasons: Vec<Reason>,
 }
 
@@ -49,36 +49,36 @@ struct WaitingTransaction {
 #[derive(Debug, Template)]
 #[template(path = "transaction.html")]
 struct TransactionPage {
-    frame: Frame,
+    frame: Layout,
     id: String,
     age: String,
     diagnosis: Diagnosis,
-    ours: Ours,
-    theirs: Vec<Theirs>,
-    steps: Vec<(Moment, String)>,
+    ours: LoggedStatus,
+    theirs: Vec<DatabaseStatus>,
+    steps: Vec<(RelativeTime, String)>,
     /// The pending step; empty once the transaction has finished.
     next: String,
 }
 
 /// The transaction according to the coordinator's log.
 #[derive(Debug)]
-struct Ours {
-    says: String,
+struct LoggedStatus {
+    headline: String,
     branches: Vec<(String, String)>,
 }
 
 /// The transaction according to a database, queried just now.
 #[derive(Debug)]
-struct Theirs {
+struct DatabaseStatus {
     resource: String,
-    says: String,
+    headline: String,
     means: String,
     is_silent: bool,
 }
 
-pub async fn list(State(console): State<Console>, visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
-    let found = all(&visitor.client).await?;
-    let resources = visitor.client.resources().await?;
+pub async fn list(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    let found = all(&user.client).await?;
+    let resources = user.client.resources().await?;
     let mut reasons: Vec<(Diagnosis, Vec<TransactionView>)> = Vec::new();
     for view in found {
         let diagnosis = Diagnosis::of(&view, &resources);
@@ -98,7 +98,7 @@ pub async fn list(State(console): State<Console>, visitor: Visitor, fields: Fiel
         transactions: views.into_iter().take(SHOWN_OF_REASON).map(waiting).collect(),
     };
     let reasons = reasons.into_iter().map(reason).collect();
-    Ok(page(&InDoubtPage { frame: Frame::new(&console, &visitor, &fields, At::InDoubt, "In doubt").await?, reasons }))
+    Ok(page(&InDoubtPage { frame: Layout::new(&console, &user, &fields, At::InDoubt, "In doubt").await?, reasons }))
 }
 
 /// The transactions in doubt here, also those that another coordinator decides.
@@ -112,64 +112,71 @@ pub async fn all(client: &Handfast) -> Result<Vec<TransactionView>, RequestError
 fn waiting(view: TransactionView) -> WaitingTransaction {
     WaitingTransaction {
         id: view.gtrid,
-        age: view.age.map_or_else(String::new, rough),
+        age: view.age.map_or_else(String::new, approximate),
         is_foreign: view.foreign.is_some(),
     }
 }
 
-fn id_of(fields: &Fields) -> Result<GlobalId, Trouble> {
-    fields.text("id").parse().map_err(|error: handfast_protocol::GlobalIdError| Trouble::malformed(error.to_string()))
+fn id_of(fields: &Fields) -> Result<GlobalId, PageError> {
+    fields.text("id").parse().map_err(|error: handfast_protocol::GlobalIdError| PageError::malformed(error.to_string()))
 }
 
-pub async fn show(State(console): State<Console>, visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
+pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let id = id_of(&fields)?;
-    let view = visitor.client.transaction(id).await?;
-    let resources = visitor.client.resources().await?;
+    let view = user.client.transaction(id).await?;
+    let resources = user.client.resources().await?;
     let diagnosis = Diagnosis::of(&view, &resources);
     let theirs = look(&console, id, &view, &resources).await;
     let branches = view.branches.iter().map(|branch| (branch.resource.clone(), visible(&branch.state)));
-    let ours = Ours {
-        says: match view.outcome.as_str() {
+    let ours = LoggedStatus {
+        headline: match view.outcome.as_str() {
             "" => "Not decided yet".to_owned(),
             outcome => format!("Decided: {outcome}"),
         },
         branches: branches.collect(),
     };
-    let next = match &diagnosis.way {
-        WayOut::BringBack { resource, .. } | WayOut::Adopt { resource } => format!("Waiting for {resource} to respond"),
-        WayOut::Forget => "Waiting for manual reconciliation".to_owned(),
-        WayOut::Wait if view.state == "ended" => String::new(),
-        WayOut::Wait => "Waiting for the transaction to finish".to_owned(),
+    let next = match &diagnosis.resolution {
+        Resolution::Reconnect { resource, .. } | Resolution::Adopt { resource } => {
+            format!("Waiting for {resource} to respond")
+        }
+        Resolution::Forget => "Waiting for manual reconciliation".to_owned(),
+        Resolution::Wait if view.state == "ended" => String::new(),
+        Resolution::Wait => "Waiting for the transaction to finish".to_owned(),
     };
     Ok(page(&TransactionPage {
-        frame: Frame::new(&console, &visitor, &fields, At::InDoubt, diagnosis.title.clone()).await?,
+        frame: Layout::new(&console, &user, &fields, At::InDoubt, diagnosis.title.clone()).await?,
         id: view.gtrid.clone(),
-        age: view.age.map_or_else(String::new, rough),
+        age: view.age.map_or_else(String::new, approximate),
         diagnosis,
         ours,
         theirs,
-        steps: view.steps.into_iter().map(|(at, step)| (Moment(at), step)).collect(),
+        steps: view.steps.into_iter().map(|(at, step)| (RelativeTime(at), step)).collect(),
         next,
     }))
 }
 
 /// Queries all databases of the transaction concurrently, without modifying them.
-async fn look(console: &Console, id: GlobalId, view: &TransactionView, resources: &[ResourceView]) -> Vec<Theirs> {
+async fn look(
+    console: &Console,
+    id: GlobalId,
+    view: &TransactionView,
+    resources: &[ResourceView],
+) -> Vec<DatabaseStatus> {
     let of_view =
         |found: &&ResourceView| view.branches.iter().any(|branch| branch.resource == found.resource.name.as_str());
     let looks = resources.iter().filter(of_view).map(async |found| {
         let seen = console.sessions.resources.sight(&found.resource, id).await?;
-        let (says, means) = said(&seen);
+        let (headline, means) = describe_status(&seen);
         let means = seen.as_ref().err().map_or_else(|| means.to_owned(), |failed| visible(&failed.to_string()));
-        Some(Theirs { resource: found.resource.name.to_string(), says, means, is_silent: seen.is_err() })
+        Some(DatabaseStatus { resource: found.resource.name.to_string(), headline, means, is_silent: seen.is_err() })
     });
     join_all(looks).await.into_iter().flatten().collect()
 }
 
 /// Handles the buttons of a transaction's page. The `ask` actions query the database again, and its response is final
 /// (P16).
-pub async fn resolve(visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
-    let (client, id) = (&visitor.client, id_of(&fields)?);
+pub async fn resolve(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    let (client, id) = (&user.client, id_of(&fields)?);
     let result = match fields.text("do") {
         "ask-committed" | "ask" => ended(client.resolve(id, Outcome::Committed, Force::No).await),
         "ask-rolled-back" => ended(client.resolve(id, Outcome::RolledBack, Force::No).await),
@@ -177,7 +184,7 @@ pub async fn resolve(visitor: Visitor, fields: Fields) -> Result<Response, Troub
         "force-rollback" => ended(client.resolve(id, Outcome::RolledBack, Force::ResourceIsGone).await),
         "forget" => client.forget_transaction(id).await.map(|()| "forgotten"),
         "adopt" => client.adopt_resource(fields.text("resource")).await.map(|()| "adopted"),
-        other => return Err(Trouble::malformed(format!("unknown action {other:?}"))),
+        other => return Err(PageError::malformed(format!("unknown action {other:?}"))),
     };
     let id = id.to_string();
     match result {

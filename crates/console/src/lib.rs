@@ -43,13 +43,13 @@ use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{get, post};
 
 use self::history::History;
-use self::trouble::Trouble;
+use self::trouble::PageError;
 use handfast_server::{Role, Sessions};
 
 pub use self::trouble::not_entered;
 
 /// The first segments of all console paths.
-const FOLDERS: [&str; 12] = [
+const PATH_ROOTS: [&str; 12] = [
     "",
     "queues",
     "queue",
@@ -64,7 +64,7 @@ const FOLDERS: [&str; 12] = [
     "icon.svg",
 ];
 
-const OPEN_TO_ALL: [&str; 4] = ["/sign-in", "/style.css", "/script.js", "/icon.svg"];
+const PUBLIC_PATHS: [&str; 4] = ["/sign-in", "/style.css", "/script.js", "/icon.svg"];
 
 /// Pages may load only the console's own style sheet, script and icon, and submit forms only to this server.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; \
@@ -72,12 +72,12 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'self'; scr
 
 /// Whether the console serves this path.
 pub fn has(path: &str) -> bool {
-    path.strip_prefix('/').is_some_and(|path| FOLDERS.contains(&path.split('/').next().unwrap_or_default()))
+    path.strip_prefix('/').is_some_and(|path| PATH_ROOTS.contains(&path.split('/').next().unwrap_or_default()))
 }
 
 /// Whether the path is served without a login.
 pub fn is_open_to_all(path: &str) -> bool {
-    OPEN_TO_ALL.contains(&path)
+    PUBLIC_PATHS.contains(&path)
 }
 
 /// The state shared by all console handlers.
@@ -101,8 +101,8 @@ pub fn routes(sessions: Sessions, role: Role) -> Router {
         .route("/message/copy", post(message::copy))
         .route("/dead-letters", get(dead_letters::groups))
         .route("/dead-letters/group", get(dead_letters::group))
-        .route("/dead-letters/return", post(dead_letters::send_back))
-        .route("/dead-letters/drop", post(dead_letters::drop_for_good));
+        .route("/dead-letters/return", post(dead_letters::return_letters))
+        .route("/dead-letters/drop", post(dead_letters::discard));
     let queues = if role == Role::QueueManager { queues } else { Router::new() };
     Router::new()
         .route("/", get(now::show))
@@ -110,8 +110,8 @@ pub fn routes(sessions: Sessions, role: Role) -> Router {
         .route("/in-doubt", get(in_doubt::list))
         .route("/transaction", get(in_doubt::show))
         .route("/transaction/resolve", post(in_doubt::resolve))
-        .route("/sign-in", get(sign_in::show).post(sign_in::enter))
-        .route("/sign-out", post(sign_in::leave))
+        .route("/sign-in", get(sign_in::show).post(sign_in::log_in))
+        .route("/sign-out", post(sign_in::log_out))
         .layer(from_fn(only_own_forms))
         .route("/style.css", get(async || asset("text/css", include_str!("style.css"))))
         .route("/script.js", get(async || asset("text/javascript", include_str!("script.js"))))
@@ -127,7 +127,7 @@ fn asset(kind: &'static str, text: &'static str) -> Response {
 fn page(page: &impl Template) -> Response {
     match page.render() {
         Ok(text) => Html(text).into_response(),
-        Err(error) => Trouble::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+        Err(error) => PageError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }
 
@@ -137,7 +137,7 @@ async fn only_own_forms(request: Request, next: Next) -> Response {
     if request.method() == Method::POST && !request.headers().contains_key(header::ORIGIN) {
         let text = "console forms are accepted only from console pages; applications should use the REST API at /v1 (see \
              docs/guides/http.md)";
-        return Trouble::new(StatusCode::FORBIDDEN, text).into_response();
+        return PageError::new(StatusCode::FORBIDDEN, text).into_response();
     }
     next.run(request).await
 }

@@ -19,13 +19,13 @@ pub const JSON_SHOWN_BYTES: usize = 256 << 10;
 pub const HEX_SHOWN_BYTES: usize = 4 << 10;
 
 /// Dead letters that one request reads to find those of a group.
-pub const LETTERS_READ_MAX: usize = 20_000;
+pub const DEAD_LETTERS_READ_MAX: usize = 20_000;
 
 /// In-doubt transactions that a page examines: the most that the server returns in one response.
 pub const IN_DOUBT_MAX: u32 = 1_000;
 
 /// Queues for which the overview looks up the age of the oldest message.
-pub const OLDEST_ASKED_MAX: usize = 20;
+pub const OLDEST_LOOKUPS_MAX: usize = 20;
 
 /// The sampling interval of the history.
 pub const SAMPLE_EVERY: Duration = Duration::from_secs(5);

@@ -8,52 +8,52 @@ use handfast_protocol::limits::CHUNK_BYTES_MAX;
 use handfast_protocol::{Priority, QueueName, SENDER_HEADER, duration_text};
 
 use super::body::ShownBody;
-use super::dead_letters::in_words;
+use super::dead_letters::describe_reason;
 use super::fields::Fields;
-use super::frame::{At, Frame};
+use super::frame::{At, Layout};
 use super::limits::BODY_SHOWN_BYTES;
 use super::needs::sentence;
 use super::queues::redirect;
-use super::trouble::Trouble;
-use super::visitor::Visitor;
-use super::words::{Moment, visible};
+use super::trouble::PageError;
+use super::visitor::ConsoleUser;
+use super::words::{RelativeTime, visible};
 use super::{Console, page};
 
 #[derive(Debug, Template)]
 #[template(path = "message.html")]
 struct MessagePage {
-    frame: Frame,
+    frame: Layout,
     queue: String,
     place: String,
-    facts: Facts,
+    facts: MessageDetails,
     body: ShownBody,
     /// The body fits into the form for sending.
     is_editable: bool,
-    death: Option<Death>,
+    dead_letter: Option<DeadLetterInfo>,
 }
 
 /// Why and when a message was dead-lettered.
 #[derive(Debug)]
-struct Death {
+struct DeadLetterInfo {
     queue: String,
     reason: &'static str,
     error: String,
-    died: Moment,
+    dead_at: RelativeTime,
 }
 
 /// A message's properties, formatted for display.
 #[derive(Debug)]
-pub struct Facts {
+pub struct MessageDetails {
     pub id: String,
     pub label: String,
-    pub sent: Moment,
-    pub arrived: Moment,
+    pub sent: RelativeTime,
+    pub arrived: RelativeTime,
     /// The rest as names and values.
     pub others: Vec<(String, String)>,
 }
 
-impl Facts {
-    pub fn new(received: &Received) -> Facts {
+impl MessageDetails {
+    pub fn new(received: &Received) -> MessageDetails {
         let (message, properties) = (&received.message, &received.message.properties);
         let mut others = vec![
             ("Priority".to_owned(), properties.priority.get().to_string()),
@@ -69,11 +69,11 @@ impl Facts {
         }
         let headers = properties.extension.iter().filter(|(name, _)| name != SENDER_HEADER);
         others.extend(headers.map(|(name, value)| (format!("Header {}", visible(name)), text_of(value))));
-        Facts {
+        MessageDetails {
             id: message.id.to_string(),
             label: visible(&properties.label),
-            sent: Moment(message.sent_at),
-            arrived: Moment(message.arrived_at),
+            sent: RelativeTime(message.sent_at),
+            arrived: RelativeTime(message.arrived_at),
             others,
         }
     }
@@ -84,15 +84,15 @@ fn text_of(bytes: &[u8]) -> String {
 }
 
 /// Returns the message at a queue position, including its body unless that is stored separately.
-pub async fn at_place(client: &Handfast, queue: &QueueName, place: &str) -> Result<PeekedMessage, Trouble> {
-    place.parse::<QueuePosition>().map_err(|error| Trouble::malformed(error.to_string()))?;
+pub async fn at_place(client: &Handfast, queue: &QueueName, place: &str) -> Result<PeekedMessage, PageError> {
+    place.parse::<QueuePosition>().map_err(|error| PageError::malformed(error.to_string()))?;
     let bytes = u32::try_from(CHUNK_BYTES_MAX).unwrap_or(u32::MAX);
     let before = place_before(place).and_then(|before| before.parse().ok());
     let found =
         client.peek(queue.as_str(), before, 1, bytes).await?.pop().filter(|peeked| peeked.place.to_string() == place);
     found.ok_or_else(|| {
         let text = format!("no message at position {place} in {queue}: it was received or is locked by a transaction");
-        Trouble::not_found(text)
+        PageError::not_found(text)
     })
 }
 
@@ -108,22 +108,22 @@ fn place_before(place: &str) -> Option<String> {
     }
 }
 
-pub async fn show(State(console): State<Console>, visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
+pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let (queue, place) = (fields.queue("queue")?, fields.text("place"));
-    let peeked = at_place(&visitor.client, &queue, place).await?;
-    let begin = visitor.client.peeked_body_begin(&peeked).await?;
-    let facts = Facts::new(&peeked.message);
+    let peeked = at_place(&user.client, &queue, place).await?;
+    let begin = user.client.peeked_body_begin(&peeked).await?;
+    let facts = MessageDetails::new(&peeked.message);
     let title = if facts.label.is_empty() { format!("Message {place}") } else { facts.label.clone() };
-    let death = peeked.message.dead_letter.as_ref().map(|letter| Death {
+    let dead_letter = peeked.message.dead_letter.as_ref().map(|letter| DeadLetterInfo {
         queue: letter.queue.to_string(),
-        reason: in_words(letter.reason),
+        reason: describe_reason(letter.reason),
         error: sentence(&letter.error),
-        died: Moment(letter.dead_at),
+        dead_at: RelativeTime(letter.dead_at),
     });
-    let at = if death.is_some() { At::DeadLetters } else { At::Queues };
+    let at = if dead_letter.is_some() { At::DeadLetters } else { At::Queues };
     Ok(page(&MessagePage {
-        death,
-        frame: Frame::new(&console, &visitor, &fields, at, title).await?,
+        dead_letter,
+        frame: Layout::new(&console, &user, &fields, at, title).await?,
         is_editable: std::str::from_utf8(&begin).is_ok() && peeked.body_length <= BODY_SHOWN_BYTES as u64,
         body: ShownBody::new(&begin, peeked.body_length),
         queue: queue.to_string(),
@@ -133,8 +133,8 @@ pub async fn show(State(console): State<Console>, visitor: Visitor, fields: Fiel
 }
 
 /// Sends the same content and properties as a new message. The old one stays.
-pub async fn copy(visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
-    let (client, queue) = (&visitor.client, fields.queue("queue")?);
+pub async fn copy(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    let (client, queue) = (&user.client, fields.queue("queue")?);
     let peeked = at_place(client, &queue, fields.text("place")).await?;
     let body = client.peeked_body(&peeked).await?;
     let mut properties = peeked.message.message.properties.clone();

@@ -7,13 +7,13 @@ use handfast_client::{DeadLetterGroup, GaugeView, RemoteQueueView, RemoteView, R
 use handfast_protocol::{QueueName, Timestamp, show_byte_count};
 use handfast_queue::manager::limits::space_margin;
 
-use super::words::{counted, grouped, rough, visible};
+use super::words::{approximate, counted, grouped, visible};
 
 /// An in-doubt transaction raises an alert after this time. Most resolve on their own sooner.
 const IN_DOUBT_FOR: Duration = Duration::from_secs(60);
 
 /// A dead letter raises an alert for one day.
-const DIED_WITHIN: Duration = Duration::from_secs(24 * 3600);
+const DEAD_LETTERED_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
 /// A queue without consumers raises an alert once its oldest message is this old.
 const UNREAD_FOR: Duration = Duration::from_secs(600);
@@ -23,10 +23,10 @@ const HELD_FOR: Duration = Duration::from_secs(45);
 
 /// A certificate or key raises an alert this long before it expires. Certificates from the built-in CA are renewed
 /// earlier.
-const ENDS_WITHIN: Duration = Duration::from_secs(20 * 24 * 3600);
+const EXPIRES_WITHIN: Duration = Duration::from_secs(20 * 24 * 3600);
 
 /// Dead-letter groups that get an alert of their own.
-const GROUPS_TOLD: usize = 3;
+const GROUPS_LISTED: usize = 3;
 
 /// The part of the server's state that the user may see.
 #[derive(Debug, Default)]
@@ -41,8 +41,8 @@ pub struct Observed {
     pub unread: Vec<(QueueName, u64, Duration)>,
     pub full: Vec<QueueName>,
     pub gauges: Vec<GaugeView>,
-    pub certificate_ends: Option<Timestamp>,
-    pub key_ends: Option<Timestamp>,
+    pub certificate_expiry: Option<Timestamp>,
+    pub key_expiry: Option<Timestamp>,
     /// What the user lacks permission to see. The page makes no claims about these.
     pub hidden: Vec<&'static str>,
 }
@@ -55,96 +55,96 @@ pub enum Urgency {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub struct Need {
+pub struct Alert {
     pub urgency: Urgency,
     pub title: String,
     /// The cause and its consequence.
     pub text: String,
-    pub cure: Cure,
+    pub remedy: Remedy,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum Cure {
+pub enum Remedy {
     /// A link to a console page. `named` is the last part of the URL and must be percent-encoded.
     Page {
         to: &'static str,
         named: String,
-        says: &'static str,
+        headline: &'static str,
     },
     Command(String),
 }
 
-impl Need {
+impl Alert {
     pub fn is_urgent(&self) -> bool {
         self.urgency == Urgency::Now
     }
 }
 
-fn page(to: &'static str, named: impl Into<String>, says: &'static str) -> Cure {
-    Cure::Page { to, named: named.into(), says }
+fn page(to: &'static str, named: impl Into<String>, headline: &'static str) -> Remedy {
+    Remedy::Page { to, named: named.into(), headline }
 }
 
-pub fn needs(seen: &Observed) -> Vec<Need> {
-    let mut needs: Vec<Need> = in_doubt(seen).into_iter().collect();
-    needs.extend(resources(seen));
-    needs.extend(seen.remotes.iter().filter_map(remote));
-    needs.extend(disk(&seen.gauges));
-    needs.extend(seen.full.iter().map(|queue| Need {
+pub fn alerts(seen: &Observed) -> Vec<Alert> {
+    let mut alerts: Vec<Alert> = in_doubt(seen).into_iter().collect();
+    alerts.extend(resources(seen));
+    alerts.extend(seen.remotes.iter().filter_map(remote));
+    alerts.extend(disk(&seen.gauges));
+    alerts.extend(seen.full.iter().map(|queue| Alert {
         urgency: Urgency::Now,
         title: format!("{queue} is full"),
         text: "Sends are rejected until messages are received or the quota is raised.".to_owned(),
-        cure: page("/queue?name=", queue.as_str(), "View queue"),
+        remedy: page("/queue?name=", queue.as_str(), "View queue"),
     }));
-    needs.extend(dead_letters(seen));
-    needs.extend(seen.unread.iter().filter(|(_, _, age)| *age >= UNREAD_FOR).map(|(queue, messages, age)| Need {
+    alerts.extend(dead_letters(seen));
+    alerts.extend(seen.unread.iter().filter(|(_, _, age)| *age >= UNREAD_FOR).map(|(queue, messages, age)| Alert {
         urgency: Urgency::Soon,
         title: format!("{queue} has no consumers"),
-        text: format!("{} waiting, the oldest for {}.", counted(*messages, "message", "messages"), rough(*age)),
-        cure: page("/queue?name=", queue.as_str(), "View queue"),
+        text: format!("{} waiting, the oldest for {}.", counted(*messages, "message", "messages"), approximate(*age)),
+        remedy: page("/queue?name=", queue.as_str(), "View queue"),
     }));
-    needs.extend(ends(seen));
-    needs.sort_by_key(|need| need.urgency);
-    needs
+    alerts.extend(expiries(seen));
+    alerts.sort_by_key(|alert| alert.urgency);
+    alerts
 }
 
-fn in_doubt(seen: &Observed) -> Option<Need> {
+fn in_doubt(seen: &Observed) -> Option<Alert> {
     let long: Vec<&TransactionView> =
         seen.in_doubt.iter().filter(|found| found.age.is_some_and(|age| age >= IN_DOUBT_FOR)).collect();
     let oldest = long.iter().filter_map(|found| found.age).max()?;
     let title = match long.len() {
-        1 => format!("A transaction has been in doubt for {}", rough(oldest)),
-        many => format!("{} transactions are in doubt, the oldest for {}", grouped(many as u64), rough(oldest)),
+        1 => format!("A transaction has been in doubt for {}", approximate(oldest)),
+        many => format!("{} transactions are in doubt, the oldest for {}", grouped(many as u64), approximate(oldest)),
     };
     let silent = long.iter().flat_map(|found| &found.branches).find(|branch| !branch.error.is_empty());
     let reason = silent.map_or_else(String::new, |branch| format!("{} is not responding. ", branch.resource));
     let text = format!("{reason}No data is lost, but the messages and rows of an in-doubt transaction stay locked.");
-    let cure = match long.as_slice() {
+    let remedy = match long.as_slice() {
         [only] if only.foreign.is_none() => page("/transaction?id=", only.gtrid.as_str(), "Investigate"),
         _ => page("/in-doubt", "", "Investigate"),
     };
-    Some(Need { urgency: Urgency::Now, title, text, cure })
+    Some(Alert { urgency: Urgency::Now, title, text, remedy })
 }
 
-fn resources(seen: &Observed) -> impl Iterator<Item = Need> {
+fn resources(seen: &Observed) -> impl Iterator<Item = Alert> {
     seen.resources.iter().filter(|view| !view.is_attached || !view.problem.is_empty()).map(|view| {
         let name = &view.resource.name;
         let problem =
             if view.problem.is_empty() { "It has not responded yet.".to_owned() } else { sentence(&view.problem) };
-        let cure = Cure::Command(format!("handfast resource test {name}"));
+        let remedy = Remedy::Command(format!("handfast resource test {name}"));
         if view.is_attached {
-            return Need { urgency: Urgency::Soon, title: format!("{name} has a problem"), text: problem, cure };
+            return Alert { urgency: Urgency::Soon, title: format!("{name} has a problem"), text: problem, remedy };
         }
         let text = format!("{problem} Transactions cannot use it until it is available again.");
-        Need { urgency: Urgency::Now, title: format!("{name} is unavailable"), text, cure }
+        Alert { urgency: Urgency::Now, title: format!("{name} is unavailable"), text, remedy }
     })
 }
 
 /// A remote that is stopped or unreachable, or for which messages are held back.
-fn remote(view: &RemoteView) -> Option<Need> {
+fn remote(view: &RemoteView) -> Option<Alert> {
     let (name, waiting) = (&view.name, view.waiting());
     let backlog = match view.queues.iter().filter_map(|queue| queue.oldest).max() {
         Some(age) => {
-            format!("Waiting here: {}, the oldest for {}.", counted(waiting, "message", "messages"), rough(age))
+            format!("Waiting here: {}, the oldest for {}.", counted(waiting, "message", "messages"), approximate(age))
         }
         None => "No messages are waiting for it.".to_owned(),
     };
@@ -164,10 +164,10 @@ fn remote(view: &RemoteView) -> Option<Need> {
         )
     };
     let text = format!("{} {backlog}", sentence(&cause));
-    Some(Need { urgency, title, text, cure: Cure::Command(format!("handfast remote show {name}")) })
+    Some(Alert { urgency, title, text, remedy: Remedy::Command(format!("handfast remote show {name}")) })
 }
 
-fn disk(gauges: &[GaugeView]) -> Option<Need> {
+fn disk(gauges: &[GaugeView]) -> Option<Alert> {
     let value = |name: &str| gauges.iter().find(|gauge| gauge.name == name).map(|gauge| gauge.value);
     let (free, reserve) = (value("disk_free_bytes")?, value("disk_reserve_bytes")?);
     let refuses = |messages: &str, mark: u64| {
@@ -185,14 +185,14 @@ fn disk(gauges: &[GaugeView]) -> Option<Need> {
         return None;
     };
     let text = format!("{} are free. {follows}; stored messages can still be received.", show_byte_count(free));
-    Some(Need { urgency, title: title.to_owned(), text, cure: Cure::Command("handfast status".to_owned()) })
+    Some(Alert { urgency, title: title.to_owned(), text, remedy: Remedy::Command("handfast status".to_owned()) })
 }
 
-fn dead_letters(seen: &Observed) -> Vec<Need> {
+fn dead_letters(seen: &Observed) -> Vec<Alert> {
     let mut recent: Vec<&DeadLetterGroup> =
-        seen.groups.iter().filter(|group| seen.now.since(group.last_at) < DIED_WITHIN).collect();
+        seen.groups.iter().filter(|group| seen.now.since(group.last_at) < DEAD_LETTERED_WITHIN).collect();
     recent.sort_by_key(|group| std::cmp::Reverse(group.messages));
-    let need = |group: &&DeadLetterGroup| Need {
+    let alert = |group: &&DeadLetterGroup| Alert {
         urgency: Urgency::Soon,
         title: format!(
             "{} from {} {} dead-lettered",
@@ -204,16 +204,16 @@ fn dead_letters(seen: &Observed) -> Vec<Need> {
             "{} {} {} ago. You can return or discard {}.",
             sentence(&group.error),
             if group.messages == 1 { "That was" } else { "The most recent was" },
-            rough(seen.now.since(group.last_at)),
+            approximate(seen.now.since(group.last_at)),
             if group.messages == 1 { "it" } else { "them" },
         ),
-        cure: page("/dead-letters/group?id=", group.group.as_str(), "View dead letters"),
+        remedy: page("/dead-letters/group?id=", group.group.as_str(), "View dead letters"),
     };
-    let mut needs: Vec<Need> = recent.iter().take(GROUPS_TOLD).map(need).collect();
-    let others = recent.iter().skip(GROUPS_TOLD);
+    let mut alerts: Vec<Alert> = recent.iter().take(GROUPS_LISTED).map(alert).collect();
+    let others = recent.iter().skip(GROUPS_LISTED);
     let (causes, messages) = others.fold((0, 0), |(causes, messages), group| (causes + 1, messages + group.messages));
     if causes > 0 {
-        needs.push(Need {
+        alerts.push(Alert {
             urgency: Urgency::Soon,
             title: format!(
                 "{} with other causes {} dead-lettered",
@@ -225,30 +225,35 @@ fn dead_letters(seen: &Observed) -> Vec<Need> {
                 if causes == 1 { "is" } else { "are" },
                 counted(causes, "other cause", "other causes")
             ),
-            cure: page("/dead-letters", "", "View all causes"),
+            remedy: page("/dead-letters", "", "View all causes"),
         });
     }
-    needs
+    alerts
 }
 
 fn were(messages: u64) -> &'static str {
     if messages == 1 { "was" } else { "were" }
 }
 
-fn ends(seen: &Observed) -> impl Iterator<Item = Need> {
+fn expiries(seen: &Observed) -> impl Iterator<Item = Alert> {
     let certificate =
         ("The server's certificate", "Remote clients cannot connect once it has expired.", "handfast serve --help");
     let key = ("A user's key", "Clients that use this key are rejected once it has expired.", "handfast user list");
-    let ends = [(seen.certificate_ends, certificate), (seen.key_ends, key)];
+    let expiries = [(seen.certificate_expiry, certificate), (seen.key_expiry, key)];
     let now = seen.now;
-    ends.into_iter().filter_map(move |(ends, (thing, follows, command))| {
-        let left = ends?.since(now);
+    expiries.into_iter().filter_map(move |(expiries, (thing, follows, command))| {
+        let left = expiries?.since(now);
         let title = match left {
             Duration::ZERO => format!("{thing} has expired"),
-            left if left < ENDS_WITHIN => format!("{thing} expires in {}", rough(left)),
+            left if left < EXPIRES_WITHIN => format!("{thing} expires in {}", approximate(left)),
             _ => return None,
         };
-        Some(Need { urgency: Urgency::Soon, title, text: follows.to_owned(), cure: Cure::Command(command.to_owned()) })
+        Some(Alert {
+            urgency: Urgency::Soon,
+            title,
+            text: follows.to_owned(),
+            remedy: Remedy::Command(command.to_owned()),
+        })
     })
 }
 
@@ -271,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn the_urgent_comes_first_and_news_of_yesterday_are_none() {
+    fn alerts_are_sorted_by_urgency_and_respect_their_thresholds() {
         let (hour, now) = (Duration::from_secs(3600), Timestamp(1 << 40));
         let queue = |name: &str| QueueName::new(name).unwrap();
         let seen = Observed {
@@ -279,21 +284,21 @@ mod tests {
             unread: vec![(queue("old"), 7, hour), (queue("new"), 7, Duration::from_secs(5))],
             full: vec![queue("orders")],
             gauges: vec![gauge("disk_free_bytes", 2 << 30), gauge("disk_reserve_bytes", 1 << 30)],
-            certificate_ends: Some(now.after(hour * 24 * 30)),
-            key_ends: Some(now.after(hour * 49)),
+            certificate_expiry: Some(now.after(hour * 24 * 30)),
+            key_expiry: Some(now.after(hour * 49)),
             ..Observed::default()
         };
-        let titles: Vec<String> = needs(&seen).into_iter().map(|need| need.title).collect();
+        let titles: Vec<String> = alerts(&seen).into_iter().map(|alert| alert.title).collect();
         let expected =
             ["orders is full", "The disk is nearly full", "old has no consumers", "A user's key expires in 2 days"];
         assert_eq!(titles, expected);
-        assert_eq!(needs(&Observed { now, ..Observed::default() }), []);
+        assert_eq!(alerts(&Observed { now, ..Observed::default() }), []);
     }
 
     #[test]
     fn the_disk_is_full_for_as_long_as_sends_are_refused() {
         let (free, reserve) = (gauge("disk_free_bytes", 350 << 20), gauge("disk_reserve_bytes", 256 << 20));
-        let need = disk(&[free, reserve, gauge("disk_refuses_messages", 1)]).unwrap();
-        assert!(need.is_urgent() && need.text.contains("until more than 384"), "{need:?}");
+        let alert = disk(&[free, reserve, gauge("disk_refuses_messages", 1)]).unwrap();
+        assert!(alert.is_urgent() && alert.text.contains("until more than 384"), "{alert:?}");
     }
 }

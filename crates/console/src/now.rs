@@ -7,23 +7,23 @@ use handfast_protocol::{QueueName, Timestamp};
 use handfast_queue::manager::{Answer as Queued, QueueSearch, QueueView, Request as AskQueues};
 use handfast_state_machine::{Answer, Request};
 
-use super::curve::Curve;
+use super::curve::Chart;
 use super::fields::Fields;
-use super::frame::{At, Frame};
+use super::frame::{At, Layout};
 use super::history::Past;
-use super::limits::OLDEST_ASKED_MAX;
-use super::needs::{Cure, Need, Observed, needs};
-use super::trouble::Trouble;
-use super::visitor::{Visitor, if_allowed};
+use super::limits::OLDEST_LOOKUPS_MAX;
+use super::needs::{Alert, Observed, Remedy, alerts};
+use super::trouble::PageError;
+use super::visitor::{ConsoleUser, if_allowed};
 use super::{Console, in_doubt, page};
 use handfast_server::{Role, wall_clock};
 
 #[derive(Debug, Template)]
 #[template(path = "now.html")]
-struct NowPage {
-    frame: Frame,
-    needs: Vec<Need>,
-    curves: Vec<Curve>,
+struct OverviewPage {
+    frame: Layout,
+    alerts: Vec<Alert>,
+    charts: Vec<Chart>,
     shows_day: bool,
     /// There is no queue yet.
     is_new: bool,
@@ -33,17 +33,25 @@ struct NowPage {
     has_doubt: bool,
 }
 
-pub async fn show(State(console): State<Console>, visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
-    let queues = console.queues(&visitor).await?;
-    let gauges = if_allowed(visitor.client.status().await)?;
+pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    let queues = console.queues(&user).await?;
+    let gauges = if_allowed(user.client.status().await)?;
     let past = if fields.text("past") == "day" { Past::Day } else { Past::Hour };
-    let curves = if gauges.is_some() { console.history.curves(None, past) } else { Vec::new() };
+    let charts = if gauges.is_some() { console.history.charts(None, past) } else { Vec::new() };
     let is_new =
         console.role == Role::QueueManager && queues.iter().all(|queue| queue.name == QueueName::dead_letter());
-    let seen = observe(&console, &visitor, queues, gauges).await?;
-    let frame = Frame::new(&console, &visitor, &fields, At::Now, "Overview").await?;
+    let seen = observe(&console, &user, queues, gauges).await?;
+    let frame = Layout::new(&console, &user, &fields, At::Overview, "Overview").await?;
     let (hidden, has_doubt) = (seen.hidden.join(", "), !seen.in_doubt.is_empty());
-    Ok(page(&NowPage { frame, needs: needs(&seen), curves, shows_day: past == Past::Day, is_new, hidden, has_doubt }))
+    Ok(page(&OverviewPage {
+        frame,
+        alerts: alerts(&seen),
+        charts,
+        shows_day: past == Past::Day,
+        is_new,
+        hidden,
+        has_doubt,
+    }))
 }
 
 /// A search result: the total number of queues, the number of matches, and one page of matches.
@@ -56,42 +64,42 @@ pub struct Found {
 
 impl Console {
     /// Returns the queues that the user may inspect. A standalone coordinator has none.
-    pub async fn queues(&self, visitor: &Visitor) -> Result<Vec<QueueView>, Trouble> {
+    pub async fn queues(&self, user: &ConsoleUser) -> Result<Vec<QueueView>, PageError> {
         if self.role == Role::Coordinator {
             return Ok(Vec::new());
         }
         // Query the core directly: its response includes the counters, and with very many queues it is twice as fast as
         // the client.
-        match self.sessions.core.ask_for(visitor.user, Request::Queue(AskQueues::ListQueues), None).await {
+        match self.sessions.core.ask_for(user.user, Request::Queue(AskQueues::ListQueues), None).await {
             Ok(Ok(Answer::Queue(Queued::Queues(queues)))) => Ok(queues),
-            _ => Err(Trouble::stopping()),
+            _ => Err(PageError::stopping()),
         }
     }
 
     /// Returns one page of the queues that the user may inspect. A standalone coordinator has none.
-    pub async fn find_queues(&self, visitor: &Visitor, search: QueueSearch) -> Result<Found, Trouble> {
+    pub async fn find_queues(&self, user: &ConsoleUser, search: QueueSearch) -> Result<Found, PageError> {
         if self.role == Role::Coordinator {
             return Ok(Found::default());
         }
-        match self.sessions.core.ask_for(visitor.user, Request::Queue(AskQueues::FindQueues(search)), None).await {
+        match self.sessions.core.ask_for(user.user, Request::Queue(AskQueues::FindQueues(search)), None).await {
             Ok(Ok(Answer::Queue(Queued::Found { all, found, page }))) => Ok(Found { all, found, page }),
-            _ => Err(Trouble::stopping()),
+            _ => Err(PageError::stopping()),
         }
     }
 }
 
 async fn observe(
     console: &Console,
-    visitor: &Visitor,
+    user: &ConsoleUser,
     mut queues: Vec<QueueView>,
     gauges: Option<Vec<handfast_client::GaugeView>>,
-) -> Result<Observed, Trouble> {
-    let (client, accounts) = (&visitor.client, &console.sessions.resources.accounts);
+) -> Result<Observed, PageError> {
+    let (client, accounts) = (&user.client, &console.sessions.resources.accounts);
     let (groups, remotes, sees_all_queues) = match console.role {
         Role::QueueManager => (
             if_allowed(client.dead_letter_groups().await)?.map(|found| found.groups),
             if_allowed(client.remotes().await)?,
-            visitor.is_administrator(console),
+            user.is_administrator(console),
         ),
         Role::Coordinator => (Some(Vec::new()), Some(Vec::new()), true),
     };
@@ -125,8 +133,8 @@ async fn observe(
         groups: groups.unwrap_or_default(),
         full,
         unread: unread(console, queues).await?,
-        certificate_ends: ends(certificate),
-        key_ends: ends(accounts.entrance.first_end()),
+        certificate_expiry: ends(certificate),
+        key_expiry: ends(accounts.entrance.first_end()),
         gauges: gauges.unwrap_or_default(),
     })
 }
@@ -135,7 +143,7 @@ async fn observe(
 async fn unread(
     console: &Console,
     mut queues: Vec<QueueView>,
-) -> Result<Vec<(QueueName, u64, std::time::Duration)>, Trouble> {
+) -> Result<Vec<(QueueName, u64, std::time::Duration)>, PageError> {
     let dead = QueueName::dead_letter();
     queues.retain(|queue| {
         let is_read = queue.waiting_receives > 0 || queue.locked > 0 || queue.exclusive_reader;
@@ -143,8 +151,8 @@ async fn unread(
     });
     queues.sort_unstable_by_key(|queue| std::cmp::Reverse(queue.messages));
     let mut unread = Vec::new();
-    for queue in queues.into_iter().take(OLDEST_ASKED_MAX) {
-        let age = console.sessions.core.oldest(queue.name.clone()).await.map_err(|_| Trouble::stopping())?;
+    for queue in queues.into_iter().take(OLDEST_LOOKUPS_MAX) {
+        let age = console.sessions.core.oldest(queue.name.clone()).await.map_err(|_| PageError::stopping())?;
         unread.extend(age.map(|age| (queue.name, queue.messages, age)));
     }
     Ok(unread)

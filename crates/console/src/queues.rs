@@ -7,22 +7,22 @@ use handfast_protocol::Settings;
 use handfast_queue::manager::{QueueOrder, QueueSearch, QueueView};
 
 use super::fields::{Fields, address};
-use super::frame::{At, Frame};
+use super::frame::{At, Layout};
 use super::limits::QUEUES_SHOWN;
 use super::now::Found;
-use super::trouble::Trouble;
-use super::visitor::Visitor;
-use super::words::{grouped, rate, rough};
+use super::trouble::PageError;
+use super::visitor::ConsoleUser;
+use super::words::{approximate, grouped, rate};
 use super::{Console, page};
 use handfast_server::wall_clock;
 
 #[derive(Debug, Template)]
 #[template(path = "queues.html")]
 struct QueuesPage {
-    frame: Frame,
+    frame: Layout,
     search: String,
     heads: Vec<ColumnHead>,
-    rows: Vec<QueueLine>,
+    rows: Vec<QueueRow>,
     /// Such as `1 to 100 of 2,000`.
     range: String,
     has_any: bool,
@@ -42,7 +42,7 @@ struct ColumnHead {
 }
 
 #[derive(Debug)]
-struct QueueLine {
+struct QueueRow {
     name: String,
     is_full: bool,
     messages: String,
@@ -66,15 +66,15 @@ const COLUMNS: [(&str, &str, bool); 6] = [
     ("in-doubt", "In doubt", true),
 ];
 
-pub async fn list(State(console): State<Console>, visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
+pub async fn list(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let (search, sort) = (fields.text("search").trim(), fields.text("sort"));
     let from = usize::try_from(fields.number("from")).unwrap_or(usize::MAX);
     let order = order_by(&console, sort);
     let wanted = search.to_lowercase();
-    let asked = QueueSearch { wanted, order, from, limit: QUEUES_SHOWN, among: None };
-    let Found { all, found: count, page: queues } = console.find_queues(&visitor, asked).await?;
+    let query = QueueSearch { wanted, order, from, limit: QUEUES_SHOWN, among: None };
+    let Found { all, found: count, page: queues } = console.find_queues(&user, query).await?;
     let first = from.min(count);
-    let rows: Vec<QueueLine> = queues.iter().map(|queue| row(&console, queue)).collect();
+    let rows: Vec<QueueRow> = queues.iter().map(|queue| row(&console, queue)).collect();
     let address = |sort: &str, from: usize| {
         let from = if from > 0 { from.to_string() } else { String::new() };
         address("/queues", &[("search", search), ("sort", sort), ("from", &from)])
@@ -87,7 +87,7 @@ pub async fn list(State(console): State<Console>, visitor: Visitor, fields: Fiel
     };
     let (end, last) = (first + rows.len(), grouped(count as u64));
     Ok(page(&QueuesPage {
-        frame: Frame::new(&console, &visitor, &fields, At::Queues, "Queues").await?,
+        frame: Layout::new(&console, &user, &fields, At::Queues, "Queues").await?,
         search: search.to_owned(),
         heads: COLUMNS.map(head).into(),
         range: if rows.is_empty() {
@@ -114,15 +114,15 @@ fn order_by(console: &Console, column: &str) -> QueueOrder {
     }
 }
 
-fn row(console: &Console, queue: &QueueView) -> QueueLine {
+fn row(console: &Console, queue: &QueueView) -> QueueRow {
     let rates = console.history.rates(&queue.name);
-    QueueLine {
+    QueueRow {
         name: queue.name.to_string(),
         is_full: queue.full,
         messages: grouped(queue.messages),
         scheduled: grouped(queue.scheduled),
         journaled: grouped(queue.journaled),
-        oldest: queue.oldest.map_or_else(String::new, |arrived| rough(wall_clock().since(arrived))),
+        oldest: queue.oldest.map_or_else(String::new, |arrived| approximate(wall_clock().since(arrived))),
         sent: rate(rates.sent),
         received: rate(rates.received),
         readers: grouped(queue.waiting_receives + u64::from(queue.exclusive_reader)),
@@ -131,9 +131,9 @@ fn row(console: &Console, queue: &QueueView) -> QueueLine {
 }
 
 /// Creates a queue with the default settings.
-pub async fn create(visitor: Visitor, fields: Fields) -> Result<Response, Trouble> {
+pub async fn create(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let name = fields.queue("name")?;
-    visitor.client.create_queue_with(name.as_str(), Settings::default()).await?;
+    user.client.create_queue_with(name.as_str(), Settings::default()).await?;
     Ok(redirect("/queue", &[("name", name.as_str()), ("done", "created")]))
 }
 

@@ -7,13 +7,13 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 
 use super::fields::Fields;
-use super::trouble::Trouble;
+use super::trouble::PageError;
 use super::{Console, page};
 use handfast_server::{Arrival, Door, Entered};
 
 #[derive(Debug, Template)]
 #[template(path = "sign_in.html")]
-struct SignInPage {
+struct LoginPage {
     /// The secret of a link; empty without one.
     link: String,
     has_users: bool,
@@ -22,45 +22,45 @@ struct SignInPage {
 
 pub async fn show(
     State(console): State<Console>,
-    Extension(arrival): Extension<Arrival>,
+    Extension(connection): Extension<Arrival>,
     headers: HeaderMap,
     fields: Fields,
 ) -> Response {
     let entrance = &console.sessions.resources.accounts.entrance;
     // A link may belong to a different user than the current session.
-    if fields.text("link").is_empty() && entrance.admit_person(&arrival, &headers).is_ok() {
+    if fields.text("link").is_empty() && entrance.admit_person(&connection, &headers).is_ok() {
         return Redirect::to("/").into_response();
     }
     let has_users = entrance.has_users();
-    page(&SignInPage { link: fields.text("link").to_owned(), has_users, problem: String::new() })
+    page(&LoginPage { link: fields.text("link").to_owned(), has_users, problem: String::new() })
 }
 
-pub async fn enter(
+pub async fn log_in(
     State(console): State<Console>,
-    Extension(arrival): Extension<Arrival>,
+    Extension(connection): Extension<Arrival>,
     headers: HeaderMap,
     fields: Fields,
-) -> Result<Response, Trouble> {
+) -> Result<Response, PageError> {
     let entrance = &console.sessions.resources.accounts.entrance;
-    let entered: Result<Entered, String> = match fields.text("link") {
+    let principal: Result<Entered, String> = match fields.text("link") {
         "" => with_key(fields.text("key").trim())
-            .and_then(|shown| entrance.admit(&arrival, &shown).map_err(|refused| refused.to_string())),
+            .and_then(|shown| entrance.admit(&connection, &shown).map_err(|refused| refused.to_string())),
         link => entrance.sign_ins.open_link(link).ok_or_else(|| {
             "this link has already been used or is older than 10 minutes; create a new one with: handfast console"
                 .to_owned()
         }),
     };
-    let entered = match entered {
-        Ok(entered) => entered,
+    let principal = match principal {
+        Ok(principal) => principal,
         Err(problem) => {
-            let shown = page(&SignInPage { link: String::new(), has_users: entrance.has_users(), problem });
+            let shown = page(&LoginPage { link: String::new(), has_users: entrance.has_users(), problem });
             return Ok((StatusCode::UNAUTHORIZED, shown).into_response());
         }
     };
     // End any previous session, because the browser would keep sending its cookie first.
     entrance.sign_ins.sign_out(&headers);
-    let cookie = entrance.sign_ins.sign_in(entered, arrival.door == Door::Network);
-    let cookie = cookie.map_err(|error| Trouble::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+    let cookie = entrance.sign_ins.sign_in(principal, connection.door == Door::Network);
+    let cookie = cookie.map_err(|error| PageError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
     Ok(([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response())
 }
 
@@ -70,7 +70,7 @@ fn with_key(key: &str) -> Result<HeaderMap, String> {
     Ok(HeaderMap::from_iter([(header::AUTHORIZATION, value)]))
 }
 
-pub async fn leave(State(console): State<Console>, headers: HeaderMap) -> Response {
+pub async fn log_out(State(console): State<Console>, headers: HeaderMap) -> Response {
     let mut response = Redirect::to("/sign-in").into_response();
     for cookie in console.sessions.resources.accounts.entrance.sign_ins.sign_out(&headers) {
         response.headers_mut().extend(HeaderValue::try_from(cookie).map(|cookie| (header::SET_COOKIE, cookie)));

@@ -12,55 +12,55 @@ use handfast_http::Problem;
 
 /// The reason why a page cannot be shown, or why a form had no effect.
 #[derive(Debug)]
-pub struct Trouble {
+pub struct PageError {
     status: StatusCode,
     text: String,
 }
 
 #[derive(Debug, Template)]
 #[template(path = "trouble.html")]
-struct TroublePage<'a> {
+struct ErrorPage<'a> {
     title: &'static str,
     text: &'a str,
 }
 
-impl Trouble {
-    pub fn new(status: StatusCode, text: impl Into<String>) -> Trouble {
-        Trouble { status, text: text.into() }
+impl PageError {
+    pub fn new(status: StatusCode, text: impl Into<String>) -> PageError {
+        PageError { status, text: text.into() }
     }
 
-    pub fn malformed(text: impl Into<String>) -> Trouble {
-        Trouble::new(StatusCode::BAD_REQUEST, text)
+    pub fn malformed(text: impl Into<String>) -> PageError {
+        PageError::new(StatusCode::BAD_REQUEST, text)
     }
 
-    pub fn stopping() -> Trouble {
-        Trouble::new(StatusCode::SERVICE_UNAVAILABLE, "the server is starting or stopping; retry shortly")
+    pub fn stopping() -> PageError {
+        PageError::new(StatusCode::SERVICE_UNAVAILABLE, "the server is starting or stopping; retry shortly")
     }
 
-    pub fn not_found(text: impl Into<String>) -> Trouble {
-        Trouble::new(StatusCode::NOT_FOUND, text)
-    }
-}
-
-impl From<Problem> for Trouble {
-    fn from(problem: Problem) -> Trouble {
-        Trouble::new(problem.status(), problem.detail())
+    pub fn not_found(text: impl Into<String>) -> PageError {
+        PageError::new(StatusCode::NOT_FOUND, text)
     }
 }
 
-impl From<RequestError> for Trouble {
-    fn from(error: RequestError) -> Trouble {
+impl From<Problem> for PageError {
+    fn from(problem: Problem) -> PageError {
+        PageError::new(problem.status(), problem.detail())
+    }
+}
+
+impl From<RequestError> for PageError {
+    fn from(error: RequestError) -> PageError {
         Problem::from(error).into()
     }
 }
 
-impl From<SendError> for Trouble {
-    fn from(error: SendError) -> Trouble {
+impl From<SendError> for PageError {
+    fn from(error: SendError) -> PageError {
         Problem::from(error).into()
     }
 }
 
-impl IntoResponse for Trouble {
+impl IntoResponse for PageError {
     fn into_response(self) -> Response {
         let title = match self.status {
             StatusCode::NOT_FOUND => "Not found",
@@ -73,7 +73,7 @@ impl IntoResponse for Trouble {
         if let Some(first) = text.get(..1).map(str::to_ascii_uppercase) {
             text.replace_range(..1, &first);
         }
-        match (TroublePage { title, text: &text }).render() {
+        match (ErrorPage { title, text: &text }).render() {
             Ok(page) => (self.status, Html(page)).into_response(),
             Err(_) => (self.status, text).into_response(),
         }
@@ -84,7 +84,7 @@ impl IntoResponse for Trouble {
 pub fn not_entered(status: StatusCode, reason: &dyn Display) -> Response {
     let mut response = match status {
         StatusCode::UNAUTHORIZED => (StatusCode::SEE_OTHER, [(header::LOCATION, "/sign-in")]).into_response(),
-        status => Trouble::new(status, reason.to_string()).into_response(),
+        status => PageError::new(status, reason.to_string()).into_response(),
     };
     set_protection(response.headers_mut());
     response

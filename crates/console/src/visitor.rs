@@ -7,38 +7,38 @@ use handfast_client::{Handfast, RefusalCode, RequestError};
 use handfast_protocol::UserId;
 
 use super::Console;
-use super::trouble::Trouble;
+use super::trouble::PageError;
 use handfast_http::Caller;
 use handfast_server::Entered;
 
 /// A user, with a client that has the user's permissions. The client's session ends with the request.
 #[derive(Debug)]
-pub struct Visitor {
+pub struct ConsoleUser {
     pub user: UserId,
     pub client: Handfast,
 }
 
-impl Visitor {
+impl ConsoleUser {
     pub fn is_administrator(&self, console: &Console) -> bool {
         self.user == UserId::ADMINISTRATOR || console.sessions.core.users().borrow().is_administrator(self.user)
     }
 }
 
-impl FromRequestParts<Console> for Visitor {
-    type Rejection = Trouble;
+impl FromRequestParts<Console> for ConsoleUser {
+    type Rejection = PageError;
 
-    async fn from_request_parts(parts: &mut Parts, console: &Console) -> Result<Visitor, Trouble> {
+    async fn from_request_parts(parts: &mut Parts, console: &Console) -> Result<ConsoleUser, PageError> {
         // The authentication middleware inserts the principal.
-        let entered = parts.extensions.get::<Entered>().cloned();
-        let entered = entered.ok_or_else(|| Trouble::new(StatusCode::UNAUTHORIZED, "login required"))?;
-        let user = entered.user;
-        let client = Caller::new(console.sessions.clone(), entered).client().await?;
-        Ok(Visitor { user, client })
+        let principal = parts.extensions.get::<Entered>().cloned();
+        let principal = principal.ok_or_else(|| PageError::new(StatusCode::UNAUTHORIZED, "login required"))?;
+        let user = principal.user;
+        let client = Caller::new(console.sessions.clone(), principal).client().await?;
+        Ok(ConsoleUser { user, client })
     }
 }
 
 /// Returns `None` if the user lacks permission, or if this kind of server does not have the object.
-pub fn if_allowed<T>(answer: Result<T, RequestError>) -> Result<Option<T>, Trouble> {
+pub fn if_allowed<T>(answer: Result<T, RequestError>) -> Result<Option<T>, PageError> {
     match answer {
         Ok(found) => Ok(Some(found)),
         Err(error) => match error.code() {

@@ -26,7 +26,7 @@ pub fn counted(number: u64, one: &str, many: &str) -> String {
 }
 
 /// Formats a duration rounded to a single unit, such as `12 min`.
-pub fn rough(span: Duration) -> String {
+pub fn approximate(span: Duration) -> String {
     let seconds = span.as_secs();
     match seconds {
         0..=89 => format!("{seconds} s"),
@@ -48,16 +48,20 @@ pub fn rate(a_second: f32) -> String {
 
 /// A timestamp displayed relative to now, with the exact time as a tooltip.
 #[derive(Debug, Clone, Copy)]
-pub struct Moment(pub Timestamp);
+pub struct RelativeTime(pub Timestamp);
 
-impl Moment {
+impl RelativeTime {
     pub fn text(self) -> String {
         let (now, at) = (wall_clock(), self.0);
-        if at > now { format!("in {}", rough(at.since(now))) } else { format!("{} ago", rough(now.since(at))) }
+        if at > now {
+            format!("in {}", approximate(at.since(now)))
+        } else {
+            format!("{} ago", approximate(now.since(at)))
+        }
     }
 }
 
-impl fmt::Display for Moment {
+impl fmt::Display for RelativeTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (at, text) = (self.0, self.text());
         write!(f, "<time datetime=\"{at}\" title=\"{at}\">{text}</time>")
@@ -65,7 +69,7 @@ impl fmt::Display for Moment {
 }
 
 /// The markup contains only fixed text and digits.
-impl askama::filters::HtmlSafe for Moment {}
+impl askama::filters::HtmlSafe for RelativeTime {}
 
 /// Replaces control and bidirectional formatting characters in untrusted text with visible symbols.
 pub fn visible(text: &str) -> String {
@@ -85,16 +89,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_spans_are_short() {
+    fn numbers_and_durations_are_formatted_compactly() {
         assert_eq!([0, 999, 1_000, 1_234_567].map(grouped), ["0", "999", "1,000", "1,234,567"]);
         assert_eq!(counted(1, "queue", "queues"), "1 queue");
-        let spans = [0, 89, 90, 5_400, 129_600].map(|seconds| rough(Duration::from_secs(seconds)));
+        let spans = [0, 89, 90, 5_400, 129_600].map(|seconds| approximate(Duration::from_secs(seconds)));
         assert_eq!(spans, ["0 s", "89 s", "2 min", "2 h", "2 days"]);
         assert_eq!([0.0, 0.04, 0.25, 9.96, 1234.5].map(rate), ["0", "0", "0.2", "10", "1,235"]);
     }
 
     #[test]
-    fn nobody_hides_characters() {
+    fn control_characters_become_visible() {
         assert_eq!(visible("a\0b\u{202e}c\nd"), "a\u{2400}b\u{fffd}c\nd");
     }
 }

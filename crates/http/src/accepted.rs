@@ -132,7 +132,7 @@ pub async fn refuse_others(State(gateway): State<Gateway>, request: Request, nex
         accepted.check(&parts)?;
         if !accepted.has_body && !body.is_end_stream() {
             let user = Caller::from_request_parts(&mut parts, &gateway).await?.user();
-            let taken = gateway.intake.take(user, Content::Order, &parts.headers, body).await?;
+            let taken = gateway.bodies.take(user, Content::Json, &parts.headers, body).await?;
             // Many libraries send one of these with every POST.
             if !matches!(taken.bytes.trim_ascii(), b"" | b"{}" | b"null") {
                 let known = listed(&accepted.parameters);

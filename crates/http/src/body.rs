@@ -11,13 +11,13 @@ use tokio_stream::StreamExt;
 use super::Problem;
 use super::content_encoding::Compression;
 use super::limits::{BATCH_BYTES_MAX, BODIES_KIB_MAX, BODY_PAUSE_MAX, SMALL_BODY_BYTES_MAX};
-use super::room::{Room, RoomTaken};
+use super::room::{MemoryBudget, Reservation};
 
 /// Reads request bodies, using a memory budget that all requests share.
 #[derive(Debug)]
-pub struct Intake {
+pub struct BodyReader {
     /// In KiB.
-    room: Room,
+    budget: MemoryBudget,
     message_bytes_max: usize,
 }
 
@@ -27,14 +27,14 @@ pub enum Content {
     Message,
     Messages,
     /// Any body that is not a message, such as queue settings.
-    Order,
+    Json,
 }
 
 /// A body that has been read. It holds its memory reservation until it is dropped.
 #[derive(Debug)]
-pub struct Taken {
+pub struct ReservedBody {
     pub bytes: Bytes,
-    _place: RoomTaken,
+    _reservation: Reservation,
 }
 
 /// Whether the body has this media type, whatever its parameters.
@@ -43,16 +43,16 @@ pub fn has_content_type(headers: &HeaderMap, kind: &[u8]) -> bool {
     named.is_some_and(|named| named.trim_ascii().eq_ignore_ascii_case(kind))
 }
 
-impl Intake {
-    pub fn new(message_bytes_max: usize) -> Intake {
-        Intake { room: Room::new(BODIES_KIB_MAX), message_bytes_max }
+impl BodyReader {
+    pub fn new(message_bytes_max: usize) -> BodyReader {
+        BodyReader { budget: MemoryBudget::new(BODIES_KIB_MAX), message_bytes_max }
     }
 
     fn bytes_max(&self, content: Content) -> usize {
         match content {
             Content::Message => self.message_bytes_max,
             Content::Messages => BATCH_BYTES_MAX,
-            Content::Order => SMALL_BODY_BYTES_MAX,
+            Content::Json => SMALL_BODY_BYTES_MAX,
         }
     }
 
@@ -64,7 +64,7 @@ impl Intake {
                  --max-body SIZE"
             ),
             Content::Messages => format!("the messages exceed {limit} bytes in total; send fewer at a time"),
-            Content::Order => format!("the body exceeds this request's limit of {limit} bytes"),
+            Content::Json => format!("the body exceeds this request's limit of {limit} bytes"),
         })
     }
 
@@ -76,7 +76,7 @@ impl Intake {
         content: Content,
         headers: &HeaderMap,
         body: Body,
-    ) -> Result<Taken, Problem> {
+    ) -> Result<ReservedBody, Problem> {
         let limit = self.bytes_max(content);
         let length = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
         let length = length.unwrap_or(limit);
@@ -85,7 +85,7 @@ impl Intake {
         }
         let compression = Compression::of(headers)?;
         let expected = if compression.is_some() { limit } else { length };
-        let place = self.room.take(user, expected.div_ceil(1 << 10)).await;
+        let reservation = self.budget.take(user, expected.div_ceil(1 << 10)).await;
         let mut bytes = self.read(content, body).await?;
         if let Some(compression) = compression.filter(|_| !bytes.is_empty()) {
             bytes = compression.decompress(bytes, limit + 1).await?;
@@ -93,7 +93,7 @@ impl Intake {
         if bytes.len() > limit {
             return Err(self.too_large(content));
         }
-        Ok(Taken { bytes, _place: place })
+        Ok(ReservedBody { bytes, _reservation: reservation })
     }
 
     async fn read(&self, content: Content, body: Body) -> Result<Bytes, Problem> {
@@ -111,19 +111,19 @@ impl Intake {
     }
 
     pub async fn is_empty(&self, user: UserId, headers: &HeaderMap, body: Body) -> Result<bool, Problem> {
-        Ok(self.take(user, Content::Order, headers, body).await?.bytes.is_empty())
+        Ok(self.take(user, Content::Json, headers, body).await?.bytes.is_empty())
     }
 
     /// Reads a JSON body regardless of its content type, because curl sends a form type by default. An empty body
     /// yields the default value.
-    pub async fn order<T: Default + DeserializeOwned>(
+    pub async fn json<T: Default + DeserializeOwned>(
         &self,
         user: UserId,
         headers: &HeaderMap,
         body: Body,
         example: &str,
     ) -> Result<T, Problem> {
-        let taken = self.take(user, Content::Order, headers, body).await?;
+        let taken = self.take(user, Content::Json, headers, body).await?;
         if matches!(taken.bytes.trim_ascii(), b"" | b"null") {
             return Ok(T::default());
         }
@@ -142,13 +142,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn s16_slow_bodies_of_one_user_leave_room_for_others() {
-        let (intake, headers) = (Intake::new(64 << 20), HeaderMap::new());
+    async fn s16_slow_bodies_of_one_user_leave_capacity_for_others() {
+        let (bodies, headers) = (BodyReader::new(64 << 20), HeaderMap::new());
         let stalled = || Body::from_stream(tokio_stream::pending::<Result<Bytes, Infallible>>());
-        let slow = |user| intake.take(user, Content::Message, &headers, stalled());
+        let slow = |user| bodies.take(user, Content::Message, &headers, stalled());
         let mut of_ann: Vec<_> = (0..4).map(|_| Box::pin(slow(UserId(1)))).collect();
         assert!(of_ann.iter_mut().all(|slow| slow.now_or_never().is_none()));
-        let quick = intake.take(UserId(2), Content::Message, &headers, Body::from("1")).now_or_never();
+        let quick = bodies.take(UserId(2), Content::Message, &headers, Body::from("1")).now_or_never();
         assert_eq!(quick.expect("other users still have capacity").unwrap().bytes, "1");
     }
 }

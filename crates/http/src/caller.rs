@@ -20,22 +20,22 @@ use handfast_server::rpc::session::Sessions;
 #[derive(Debug, Clone)]
 pub struct Caller {
     sessions: Sessions,
-    entered: Entered,
+    principal: Entered,
 }
 
 impl Caller {
-    pub fn new(sessions: Sessions, entered: Entered) -> Caller {
-        Caller { sessions, entered }
+    pub fn new(sessions: Sessions, principal: Entered) -> Caller {
+        Caller { sessions, principal }
     }
 
     pub fn user(&self) -> UserId {
-        self.entered.user
+        self.principal.user
     }
 
     /// Replaces `problem` with a 401 if the caller's key has since been revoked or has expired, which closes the
     /// caller's sessions.
     pub fn or_unauthenticated(&self, problem: Problem) -> Problem {
-        let expelled = self.sessions.resources.accounts.entrance.clone().expelled(self.entered.clone());
+        let expelled = self.sessions.resources.accounts.entrance.clone().expelled(self.principal.clone());
         if expelled.now_or_never().is_none() {
             return problem;
         }
@@ -52,7 +52,7 @@ impl Caller {
 
 impl InProcess for Caller {
     fn open(&self, frames: mpsc::Receiver<v1::ClientFrames>) -> ServerFrames {
-        Box::pin(self.sessions.open(ReceiverStream::new(frames).map(Ok), self.entered.clone()))
+        Box::pin(self.sessions.open(ReceiverStream::new(frames).map(Ok), self.principal.clone()))
     }
 }
 
@@ -61,9 +61,9 @@ impl FromRequestParts<Gateway> for Caller {
 
     async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Caller, Problem> {
         // The authentication middleware inserts the principal.
-        let entered = parts.extensions.get::<Entered>().cloned().ok_or_else(|| {
+        let principal = parts.extensions.get::<Entered>().cloned().ok_or_else(|| {
             Problem::new(StatusCode::UNAUTHORIZED, RefusalCode::AccessDenied, NotEntered::Nameless.to_string())
         })?;
-        Ok(Caller { sessions: gateway.sessions.clone(), entered })
+        Ok(Caller { sessions: gateway.sessions.clone(), principal })
     }
 }

@@ -14,9 +14,9 @@ use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
 use super::caller::Caller;
-use super::description::Refusals;
-use super::messages::look;
-use super::pages::{Section, page};
+use super::description::ErrorResponses;
+use super::messages::peek_page;
+use super::pages::{Pagination, page};
 use super::parameters::{MessageInPath, Parameters, message_id};
 use super::{Gateway, Problem};
 
@@ -24,7 +24,7 @@ use super::{Gateway, Problem};
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct LettersWanted {
+pub struct DeadLetterQuery {
     /// Only list dead letters from this source queue.
     queue: Option<String>,
     /// The dead-letter queue to read. Defaults to `dead-letter`.
@@ -40,28 +40,28 @@ pub struct LettersWanted {
 /// Lists dead letters, oldest first.
 #[utoipa::path(
     get, path = "/dead-letters", tag = "dead letters", operation_id = "listDeadLetters",
-    params(LettersWanted),
+    params(DeadLetterQuery),
     responses(
         (status = OK, description = "Dead letters, oldest first", body = Vec<MessageRecord>,
             headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
-        Refusals,
+        ErrorResponses,
     ),
 )]
-pub async fn list(caller: Caller, Parameters(wanted): Parameters<LettersWanted>) -> Result<Response, Problem> {
-    let LettersWanted { queue, rests_in, after, limit } = wanted;
+pub async fn list(caller: Caller, Parameters(wanted): Parameters<DeadLetterQuery>) -> Result<Response, Problem> {
+    let DeadLetterQuery { queue, rests_in, after, limit } = wanted;
     let letters = rests_in.as_ref().map_or_else(|| Ok(QueueName::dead_letter()), QueueName::new);
     let letters = letters.map_err(|error| Problem::malformed(format!("in: {error}")))?;
     let from = queue.as_ref().map(QueueName::new).transpose();
     let from = from.map_err(|error| Problem::malformed(format!("queue: {error}")))?;
-    let section = Section { after, limit };
+    let pagination = Pagination { after, limit };
     let came_from = |peeked: &PeekedMessage| match (&from, &peeked.message.message.dead_letter) {
         (Some(queue), Some(letter)) => letter.queue == *queue,
         (from, _) => from.is_none(),
     };
     let client = caller.client().await?;
-    let seen = look(&client, &letters, &section, came_from).await?;
+    let seen = peek_page(&client, &letters, &pagination, came_from).await?;
     let next = seen.next.map(|next| {
-        let mut parameters = section.next(next.to_string());
+        let mut parameters = pagination.next(next.to_string());
         parameters.extend(queue.map(|queue| ("queue", queue)));
         parameters.extend(rests_in.map(|rests_in| ("in", rests_in)));
         parameters
@@ -75,7 +75,7 @@ pub async fn list(caller: Caller, Parameters(wanted): Parameters<LettersWanted>)
     params(MessageInPath),
     responses(
         (status = OK, description = "The dead letter", body = MessageRecord),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn show(caller: Caller, MessageInPath(id): MessageInPath) -> Result<Json<MessageRecord>, Problem> {
@@ -88,7 +88,7 @@ pub async fn show(caller: Caller, MessageInPath(id): MessageInPath) -> Result<Js
     get, path = "/dead-letters/groups", tag = "dead letters", operation_id = "listDeadLetterGroups",
     responses(
         (status = OK, description = "One group per cause, largest first", body = Vec<DeadLetterGroupRecord>),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn groups(caller: Caller) -> Result<Json<Vec<DeadLetterGroupRecord>>, Problem> {
@@ -113,17 +113,17 @@ pub struct Return {
     request_body = Return,
     responses(
         (status = OK, description = "The dead letters were returned", body = DeadLettersReturned),
-        Refusals,
+        ErrorResponses,
     ),
 )]
-pub async fn send_back(
+pub async fn return_letters(
     State(gateway): State<Gateway>,
     caller: Caller,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<DeadLettersReturned>, Problem> {
     const EXAMPLE: &str = r#"{"group": "7c1e0a92b3"} or {"ids": ["ID"], "to": "orders"}"#;
-    let Return { ids, group, to } = gateway.intake.order(caller.user(), &headers, body, EXAMPLE).await?;
+    let Return { ids, group, to } = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
     let client = caller.client().await?;
     let returned = match group {
         Some(group) if ids.is_empty() => client.return_dead_letter_group(&group, to.as_deref()).await?.moved,
@@ -152,7 +152,7 @@ pub struct Discard {
     request_body = Discard,
     responses(
         (status = OK, description = "The dead letters were deleted", body = DeadLettersDiscarded),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn discard(
@@ -162,7 +162,7 @@ pub async fn discard(
     body: Body,
 ) -> Result<Json<DeadLettersDiscarded>, Problem> {
     const EXAMPLE: &str = r#"{"group": "7c1e0a92b3"}"#;
-    let Discard { group } = gateway.intake.order(caller.user(), &headers, body, EXAMPLE).await?;
+    let Discard { group } = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
     if group.is_empty() {
         return Err(Problem::malformed(format!("specify the group, as in {EXAMPLE}")));
     }

@@ -53,7 +53,7 @@ pub fn to_json(description: &Description) -> Value {
 /// Returns the OpenAPI description of this API.
 #[utoipa::path(
     get, path = "/openapi.json", tag = "operation", operation_id = "describe",
-    responses((status = OK, description = "The OpenAPI description", body = Object), Refusals),
+    responses((status = OK, description = "The OpenAPI description", body = Object), ErrorResponses),
 )]
 pub async fn show(State(gateway): State<Gateway>) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], gateway.description.as_ref().to_owned()).into_response()
@@ -61,9 +61,9 @@ pub async fn show(State(gateway): State<Gateway>) -> Response {
 
 /// The error responses that any request may return.
 #[derive(Debug)]
-pub enum Refusals {}
+pub enum ErrorResponses {}
 
-impl IntoResponses for Refusals {
+impl IntoResponses for ErrorResponses {
     fn responses() -> BTreeMap<String, RefOr<utoipa::openapi::Response>> {
         let statuses = [
             ("400", "The request is malformed"),

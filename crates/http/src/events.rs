@@ -16,10 +16,10 @@ use serde::Serialize;
 use tokio::sync::watch;
 
 use super::caller::Caller;
-use super::description::Refusals;
+use super::description::ErrorResponses;
 use super::limits::{EVENTS_EVERY, EVENTS_SHARE, PAGE_MAX};
 use super::operation::transactions_after;
-use super::shares::Share;
+use super::shares::SessionPermit;
 use super::{Gateway, Problem};
 
 /// The events of one client.
@@ -27,15 +27,15 @@ struct EventStream {
     client: Handfast,
     /// Becomes `true` when the server stops.
     stopping: watch::Receiver<bool>,
-    told: Told,
+    last_sent: LastSent,
     pending: VecDeque<Event>,
     pause: Duration,
-    _share: Share,
+    _permit: SessionPermit,
 }
 
 /// The values most recently sent to the client.
 #[derive(Debug, Default)]
-struct Told {
+struct LastSent {
     /// A digest of each queue's record, by the queue's name.
     queues: BTreeMap<String, u64>,
     in_doubt: Option<Vec<TransactionView>>,
@@ -47,20 +47,20 @@ struct Told {
     responses(
         (status = OK, description = "The events `queue`, `queue-deleted` and `in-doubt`", body = String,
             content_type = "text/event-stream"),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn events(State(gateway): State<Gateway>, caller: Caller) -> Result<Response, Problem> {
-    let share = gateway.transactions.share(caller.user())?;
+    let permit = gateway.transactions.permit(caller.user())?;
     let mut watch = EventStream {
         client: caller.client().await?,
         stopping: gateway.sessions.stopping.clone(),
-        told: Told::default(),
+        last_sent: LastSent::default(),
         pending: VecDeque::new(),
         pause: EVENTS_EVERY,
-        _share: share,
+        _permit: permit,
     };
-    watch.look().await?;
+    watch.poll().await?;
     let events = futures_util::stream::unfold(watch, EventStream::next);
     // Without this header nginx holds the events back until its buffer is full.
     Ok(([("x-accel-buffering", "no")], Sse::new(events).keep_alive(KeepAlive::default())).into_response())
@@ -78,16 +78,16 @@ impl EventStream {
                 _ = self.stopping.wait_for(|stopping| *stopping) => return None,
                 () = tokio::time::sleep(self.pause) => {}
             }
-            self.look().await.ok()?;
+            self.poll().await.ok()?;
         }
     }
 
-    async fn look(&mut self) -> Result<(), RequestError> {
+    async fn poll(&mut self) -> Result<(), RequestError> {
         let began = Instant::now();
         let queues = if_shown(self.client.queues().await)?;
-        self.pending.extend(self.told.of_queues(queues.unwrap_or_default()));
+        self.pending.extend(self.last_sent.of_queues(queues.unwrap_or_default()));
         let in_doubt = if_shown(transactions_after(&self.client, true, None, PAGE_MAX).await)?;
-        self.pending.extend(in_doubt.and_then(|views| self.told.of_doubts(views)));
+        self.pending.extend(in_doubt.and_then(|views| self.last_sent.of_doubts(views)));
         self.pause = EVENTS_EVERY.max(began.elapsed() * EVENTS_SHARE);
         Ok(())
     }
@@ -105,7 +105,7 @@ fn if_shown<T>(found: Result<T, RequestError>) -> Result<Option<T>, RequestError
     }
 }
 
-impl Told {
+impl LastSent {
     fn of_queues(&mut self, views: Vec<QueueView>) -> Vec<Event> {
         let mut before = std::mem::take(&mut self.queues);
         let mut events = Vec::new();

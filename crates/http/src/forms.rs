@@ -70,8 +70,8 @@ pub async fn take(State(gateway): State<Gateway>, request: Request, next: Next) 
 
 /// Sends the message and returns the redirect URL.
 async fn send(gateway: &Gateway, page: ForeignPage, mut parts: Parts, body: Body) -> Result<String, Problem> {
-    let arrival = parts.extensions.get::<Arrival>().cloned().ok_or_else(foreign)?;
-    gateway.forms.count(sender(&arrival, &parts.headers), Instant::now())?;
+    let connection = parts.extensions.get::<Arrival>().cloned().ok_or_else(foreign)?;
+    gateway.forms.count(sender(&connection, &parts.headers), Instant::now())?;
     let QueueInPath(queue) = QueueInPath::from_request_parts(&mut parts, &()).await?;
     if page.0 == "null" {
         let cause = "the browser hid the origin (Origin: null), as it does for sandboxed pages, local files and pages with \
@@ -89,15 +89,15 @@ async fn send(gateway: &Gateway, page: ForeignPage, mut parts: Parts, body: Body
         ));
     }
     let entrance = &gateway.sessions.resources.accounts.entrance;
-    let entered = entrance.admit_form(&arrival, &queue).ok_or_else(|| {
+    let principal = entrance.admit_form(&connection, &queue).ok_or_else(|| {
         forbidden(format!(
             "the form has no permission to send to {queue}; an administrator can grant it with: handfast queue form"
         ))
     })?;
-    let caller = Caller::new(gateway.sessions.clone(), entered);
-    let taken = gateway.intake.take(caller.user(), Content::Order, &parts.headers, body).await?;
+    let caller = Caller::new(gateway.sessions.clone(), principal);
+    let taken = gateway.bodies.take(caller.user(), Content::Json, &parts.headers, body).await?;
     // A complete form has arrived, so stop treating this as an idle unauthenticated connection.
-    if let Some(stranger) = &arrival.stranger {
+    if let Some(stranger) = &connection.stranger {
         stranger.has_entered();
     }
     let submitted = SubmittedForm::read(&taken.bytes, values);
@@ -112,10 +112,10 @@ async fn send(gateway: &Gateway, page: ForeignPage, mut parts: Parts, body: Body
 }
 
 /// Returns the client's IP address. Behind a local proxy, that is the last address in `X-Forwarded-For`.
-fn sender(arrival: &Arrival, headers: &HeaderMap) -> Option<IpAddr> {
+fn sender(connection: &Arrival, headers: &HeaderMap) -> Option<IpAddr> {
     let named =
         || headers.get_all(FORWARDED_FOR).iter().next_back()?.to_str().ok()?.rsplit(',').next()?.trim().parse().ok();
-    match arrival.from {
+    match connection.from {
         Some(from) if !from.to_canonical().is_loopback() => Some(from),
         from => named().or(from),
     }

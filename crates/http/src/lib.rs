@@ -43,7 +43,7 @@ pub use forms::ForeignPage;
 pub use problem::Problem;
 
 use self::accepted::AcceptedByRoute;
-use self::body::Intake;
+use self::body::BodyReader;
 use self::forms::FormCounter;
 use self::transactions::TransactionTable;
 use handfast_server::rpc::session::Sessions;
@@ -65,7 +65,7 @@ pub fn not_entered(status: StatusCode, reason: &dyn Display) -> Response {
 #[derive(Debug, Clone)]
 pub struct Gateway {
     sessions: Sessions,
-    intake: Arc<Intake>,
+    bodies: Arc<BodyReader>,
     transactions: Arc<TransactionTable>,
     forms: Arc<FormCounter>,
     accepted: Arc<AcceptedByRoute>,
@@ -78,10 +78,10 @@ pub fn routes(sessions: Sessions, body_bytes_max: usize) -> Router {
     let (routes, description) = described_routes().split_for_parts();
     let description = description::to_json(&description);
     let (accepted, description) = (Arc::new(AcceptedByRoute::of(&description)), description.to_string().into());
-    let intake = Arc::new(Intake::new(body_bytes_max));
+    let bodies = Arc::new(BodyReader::new(body_bytes_max));
     let gateway = Gateway {
         sessions,
-        intake,
+        bodies,
         transactions: TransactionTable::watched(),
         forms: Arc::default(),
         accepted,
@@ -110,7 +110,7 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(operation::resolve))
         .routes(routes!(dead_letters::list))
         .routes(routes!(dead_letters::groups))
-        .routes(routes!(dead_letters::send_back))
+        .routes(routes!(dead_letters::return_letters))
         .routes(routes!(dead_letters::discard))
         .routes(routes!(dead_letters::show))
         .routes(routes!(operation::status))

@@ -23,7 +23,7 @@ pub const PAGE_DEFAULT: u32 = 100;
 pub const PAGE_BYTES_AIM: usize = 4 << 20;
 
 /// Messages that one request scans, matching or not. With a filter, a page may therefore be short.
-pub const PASSED_MAX: usize = 10_000;
+pub const SCANNED_MAX: usize = 10_000;
 
 /// Cross-origin form submissions per second from one address.
 pub const FORMS_A_SECOND_MAX: u32 = 10;
@@ -46,7 +46,7 @@ pub const TRANSACTIONS_OF_USER_MAX: usize = TRANSACTIONS_MAX / 2;
 pub const TIMED_OUT_REMEMBERED: usize = 10_000;
 
 /// The interval between checks for timed-out transactions. A session stays open until the next check.
-pub const TIMED_OUT_LOOK: Duration = Duration::from_secs(1);
+pub const TIMEOUT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The longest wait of a receive. Proxies give up soon after.
 pub const WAIT_MAX: Duration = Duration::from_secs(60);

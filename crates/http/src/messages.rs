@@ -13,11 +13,11 @@ use handfast_protocol::{QueueName, Timestamp, UserId, parse_duration};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::body::{Content, Intake, Taken, has_content_type};
+use super::body::{BodyReader, Content, ReservedBody, has_content_type};
 use super::caller::Caller;
-use super::description::{MessageHeaders, MessageToSend, RawBody, Refusals, TransactionHeaders};
-use super::limits::{PAGE_BYTES_AIM, PASSED_MAX, RECORDS_MAX};
-use super::pages::{Section, page};
+use super::description::{ErrorResponses, MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
+use super::limits::{PAGE_BYTES_AIM, RECORDS_MAX, SCANNED_MAX};
+use super::pages::{Pagination, page};
 use super::parameters::{Parameters, QueueInPath, QueueToRead};
 use super::properties::{header_text, properties, refuse_properties};
 use super::transactions::send_in;
@@ -30,11 +30,11 @@ pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key
 
 /// The messages in a request body. They hold their memory reservation until this is dropped.
 #[derive(Debug)]
-pub struct Brought {
+pub struct RequestMessages {
     pub messages: Vec<Message>,
     /// Their delivery times.
     pub options: SendOptions,
-    pub room: Taken,
+    pub reservation: ReservedBody,
 }
 
 /// The delivery time of the messages of a request.
@@ -69,22 +69,26 @@ impl Scheduling {
 }
 
 /// Reads a request body as a single message or as a batch.
-pub async fn brought(
-    intake: &Intake,
+pub async fn read_messages(
+    bodies: &BodyReader,
     user: UserId,
     scheduling: &Scheduling,
     headers: &HeaderMap,
     body: Body,
-) -> Result<Brought, Problem> {
+) -> Result<RequestMessages, Problem> {
     let for_all = scheduling.options()?;
     if !has_content_type(headers, MANY) {
         let properties = properties(headers)?;
-        let taken = intake.take(user, Content::Message, headers, body).await?;
+        let taken = bodies.take(user, Content::Message, headers, body).await?;
         let message = Message { properties, body: taken.bytes.clone() };
-        return Ok(Brought { messages: vec![message], options: for_all.unwrap_or_default(), room: taken });
+        return Ok(RequestMessages {
+            messages: vec![message],
+            options: for_all.unwrap_or_default(),
+            reservation: taken,
+        });
     }
     refuse_properties(headers, "a JSON batch carries properties as fields, such as \"label\"; omit the header")?;
-    let taken = intake.take(user, Content::Messages, headers, body).await?;
+    let taken = bodies.take(user, Content::Messages, headers, body).await?;
     let read = |records: Messages<_>| records.take(RECORDS_MAX + 1).collect::<Result<Vec<_>, _>>();
     let records = Messages::new(&taken.bytes[..], Edition::LATEST).and_then(read);
     let records = records.map_err(|error| Problem::malformed(error.to_string()))?;
@@ -97,7 +101,7 @@ pub async fn brought(
         let properties = record.properties.map(|properties| *properties).unwrap_or_default();
         Message { properties, body: record.body }
     };
-    Ok(Brought { messages: records.into_iter().map(message).collect(), options, room: taken })
+    Ok(RequestMessages { messages: records.into_iter().map(message).collect(), options, reservation: taken })
 }
 
 /// Builds the response to a successful send.
@@ -134,7 +138,7 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
     )),
     responses(
         (status = CREATED, description = "The messages were sent", body = MessageSent),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn send(
@@ -149,57 +153,57 @@ pub async fn send(
     if transaction.is_some() && key.is_some() {
         return Err(Problem::idempotency_key_without_effect());
     }
-    let brought = brought(&gateway.intake, caller.user(), &scheduling, &headers, body).await?;
+    let incoming = read_messages(&gateway.bodies, caller.user(), &scheduling, &headers, body).await?;
     if let Some(id) = transaction {
-        return send_in(&gateway.transactions, id, caller.user(), &queue, brought).await;
+        return send_in(&gateway.transactions, id, caller.user(), &queue, incoming).await;
     }
-    let count = brought.messages.len();
+    let count = incoming.messages.len();
     // A retry with the same key gets the original response.
     let options = match key {
-        Some(key) => brought.options.once(key),
-        None => brought.options,
+        Some(key) => incoming.options.once(key),
+        None => incoming.options,
     };
-    let done = caller.client().await?.send_all(queue.as_str(), brought.messages, options).await?;
+    let done = caller.client().await?.send_all(queue.as_str(), incoming.messages, options).await?;
     Ok(sent(&queue, count, &done.ids))
 }
 
 /// Lists messages without removing them.
 #[utoipa::path(
     get, path = "/queues/{queue}/messages", tag = "messages", operation_id = "peek",
-    params(QueueToRead, Section),
+    params(QueueToRead, Pagination),
     responses(
         (status = OK, description = "Unlocked messages, in delivery order",
             body = Vec<MessageRecord>,
             headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn peek(
     caller: Caller,
     QueueToRead(queue): QueueToRead,
-    Parameters(section): Parameters<Section>,
+    Parameters(pagination): Parameters<Pagination>,
 ) -> Result<Response, Problem> {
-    let seen = look(&caller.client().await?, &queue, &section, |_| true).await?;
-    Ok(page(&seen.records, seen.next.map(|next| section.next(next.to_string()))))
+    let seen = peek_page(&caller.client().await?, &queue, &pagination, |_| true).await?;
+    Ok(page(&seen.records, seen.next.map(|next| pagination.next(next.to_string()))))
 }
 
 /// One page of peeked messages.
 #[derive(Debug)]
-pub struct MessageSection {
+pub struct MessagePage {
     pub records: Vec<MessageRecord>,
     /// The position to continue from, if there may be more.
     pub next: Option<QueuePosition>,
 }
 
 /// Peeks at one page of the messages that match `is_wanted`.
-pub async fn look(
+pub async fn peek_page(
     client: &Handfast,
     queue: &QueueName,
-    section: &Section,
+    pagination: &Pagination,
     is_wanted: impl Fn(&PeekedMessage) -> bool,
-) -> Result<MessageSection, Problem> {
-    let limit = section.limit()?;
-    let after = section.after.as_deref().map(str::parse::<QueuePosition>).transpose();
+) -> Result<MessagePage, Problem> {
+    let limit = pagination.limit()?;
+    let after = pagination.after.as_deref().map(str::parse::<QueuePosition>).transpose();
     let mut next = after.map_err(|error| {
         Problem::malformed(format!("after: {error}; use the URL in the Link header for the next page"))
     })?;
@@ -208,11 +212,11 @@ pub async fn look(
     loop {
         let found = client.peek(queue.as_str(), next, limit, body_bytes).await?;
         if found.is_empty() {
-            return Ok(MessageSection { records, next: None });
+            return Ok(MessagePage { records, next: None });
         }
         for peeked in found {
-            if records.len() == limit as usize || bytes >= PAGE_BYTES_AIM || passed == PASSED_MAX {
-                return Ok(MessageSection { records, next });
+            if records.len() == limit as usize || bytes >= PAGE_BYTES_AIM || passed == SCANNED_MAX {
+                return Ok(MessagePage { records, next });
             }
             (next, passed) = (Some(peeked.place), passed + 1);
             if !is_wanted(&peeked) {

@@ -19,7 +19,7 @@ pub struct OpenTransactions<W> {
 #[derive(Debug)]
 struct Entry<W> {
     user: UserId,
-    ends: Timestamp,
+    deadline: Timestamp,
     /// `None` while a request works in the transaction.
     work: Option<W>,
 }
@@ -41,13 +41,13 @@ impl<W> OpenTransactions<W> {
         OpenTransactions { entries: BTreeMap::new(), timed_out: VecDeque::new(), remembered_max }
     }
 
-    pub fn add(&mut self, id: GlobalId, user: UserId, ends: Timestamp, work: W) {
-        self.entries.insert(id, Entry { user, ends, work: Some(work) });
+    pub fn add(&mut self, id: GlobalId, user: UserId, deadline: Timestamp, work: W) {
+        self.entries.insert(id, Entry { user, deadline, work: Some(work) });
     }
 
     /// `None` unless this user has the transaction open.
     pub fn deadline(&self, id: GlobalId, user: UserId) -> Option<Timestamp> {
-        self.entries.get(&id).filter(|entry| entry.user == user).map(|entry| entry.ends)
+        self.entries.get(&id).filter(|entry| entry.user == user).map(|entry| entry.deadline)
     }
 
     /// Takes the work out for one request. The transaction stays open until [`Self::remove`].
@@ -78,10 +78,10 @@ impl<W> OpenTransactions<W> {
 
     /// Removes the timed-out transactions. The queue manager rolls them back on its own (D6).
     pub fn expire(&mut self, now: Timestamp) -> Vec<W> {
-        let is_over = |_: &GlobalId, entry: &mut Entry<W>| entry.ends <= now;
+        let is_over = |_: &GlobalId, entry: &mut Entry<W>| entry.deadline <= now;
         let mut over: Vec<(GlobalId, Entry<W>)> = self.entries.extract_if(.., is_over).collect();
-        over.sort_by_key(|(_, entry)| entry.ends);
-        self.timed_out.extend(over.iter().map(|(id, entry)| (*id, entry.ends)));
+        over.sort_by_key(|(_, entry)| entry.deadline);
+        self.timed_out.extend(over.iter().map(|(id, entry)| (*id, entry.deadline)));
         let forgotten = self.timed_out.len().saturating_sub(self.remembered_max);
         self.timed_out.drain(..forgotten);
         over.into_iter().filter_map(|(_, entry)| entry.work).collect()
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn one_request_of_its_user_works_in_a_transaction_at_a_time() {
+    fn only_one_request_of_the_owner_uses_a_transaction_at_a_time() {
         let mut open = OpenTransactions::new(2);
         open.add(id(1), ANN, Timestamp(10), "work");
         assert_eq!(open.take(id(1), BOB), Err(NotOpen::Unknown));
@@ -115,10 +115,10 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_late_transaction_is_remembered_for_a_while() {
+    fn recent_timeouts_are_remembered() {
         let mut open = OpenTransactions::new(2);
-        for (sequence, ends) in [(1, 12), (2, 11), (3, 13), (4, 14)] {
-            open.add(id(sequence), ANN, Timestamp(ends), sequence);
+        for (sequence, deadline) in [(1, 12), (2, 11), (3, 13), (4, 14)] {
+            open.add(id(sequence), ANN, Timestamp(deadline), sequence);
         }
         assert_eq!(open.take(id(1), ANN), Ok(1));
         assert_eq!(open.expire(Timestamp(13)), [2, 3], "the first transaction is in use");

@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::caller::Caller;
-use super::description::{Refusals, TransactionHeaders};
-use super::pages::{Section, page};
+use super::description::{ErrorResponses, TransactionHeaders};
+use super::pages::{Pagination, page};
 use super::parameters::{Parameters, TransactionInPath, flag};
 use super::{Gateway, Problem};
 
@@ -22,7 +22,7 @@ use super::{Gateway, Problem};
     get, path = "/status", tag = "operation", operation_id = "showStatus",
     responses(
         (status = OK, description = "Memory and disk usage, with limits", body = StatusRecord),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn status(caller: Caller) -> Result<Json<StatusRecord>, Problem> {
@@ -36,7 +36,7 @@ pub async fn status(caller: Caller) -> Result<Json<StatusRecord>, Problem> {
     get, path = "/resources", tag = "operation", operation_id = "listResources",
     responses(
         (status = OK, description = "The databases and services that can join transactions", body = Vec<ResourceRecord>),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn resources(caller: Caller) -> Result<Json<Vec<ResourceRecord>>, Problem> {
@@ -48,7 +48,7 @@ pub async fn resources(caller: Caller) -> Result<Json<Vec<ResourceRecord>>, Prob
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct TransactionsWanted {
+pub struct TransactionQuery {
     /// Only list transactions that are waiting for a resource or an operator.
     #[param(value_type = Option<bool>)]
     in_doubt: Option<String>,
@@ -62,26 +62,26 @@ pub struct TransactionsWanted {
 /// Lists unfinished transactions, optionally only those in doubt.
 #[utoipa::path(
     get, path = "/transactions", tag = "operation", operation_id = "listTransactions",
-    params(TransactionsWanted),
+    params(TransactionQuery),
     responses(
         (status = OK, description = "Unfinished transactions", body = Vec<TransactionRecord>,
             headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn transactions(
     caller: Caller,
-    Parameters(wanted): Parameters<TransactionsWanted>,
+    Parameters(wanted): Parameters<TransactionQuery>,
 ) -> Result<Response, Problem> {
     let in_doubt = flag("in-doubt", wanted.in_doubt.as_deref())?;
-    let section = Section { after: wanted.after, limit: wanted.limit };
-    let limit = section.limit()?;
-    let after = section.after.as_deref().map(place).transpose()?;
+    let pagination = Pagination { after: wanted.after, limit: wanted.limit };
+    let limit = pagination.limit()?;
+    let after = pagination.after.as_deref().map(place).transpose()?;
     let views = transactions_after(&caller.client().await?, in_doubt, after, limit).await?;
     let last = views.last().filter(|_| views.len() >= limit as usize);
     let next = last.map(|last| {
         let place = last.foreign.as_ref().map_or_else(|| last.gtrid.clone(), Xid::to_string);
-        let mut parameters = section.next(place);
+        let mut parameters = pagination.next(place);
         parameters.extend(in_doubt.then(|| ("in-doubt", "true".to_owned())));
         parameters
     });
@@ -92,15 +92,15 @@ pub async fn transactions(
 /// A cursor in the transaction list. This coordinator's transactions come first, then the branches of other
 /// coordinators.
 #[derive(Debug)]
-pub enum ListPlace {
+pub enum ListCursor {
     Own(GlobalId),
     Foreign(Xid),
 }
 
-fn place(text: &str) -> Result<ListPlace, Problem> {
+fn place(text: &str) -> Result<ListCursor, Problem> {
     match (text.parse(), text.parse()) {
-        (Ok(id), _) => Ok(ListPlace::Own(id)),
-        (_, Ok(xid)) => Ok(ListPlace::Foreign(xid)),
+        (Ok(id), _) => Ok(ListCursor::Own(id)),
+        (_, Ok(xid)) => Ok(ListCursor::Foreign(xid)),
         _ => Err(Problem::malformed(format!(
             "after: {text:?} is not a transaction ID; use the URL in the Link header for the next page"
         ))),
@@ -111,21 +111,21 @@ fn place(text: &str) -> Result<ListPlace, Problem> {
 pub async fn transactions_after(
     client: &Handfast,
     in_doubt: bool,
-    after: Option<ListPlace>,
+    after: Option<ListCursor>,
     limit: u32,
 ) -> Result<Vec<TransactionView>, RequestError> {
     let (own, foreign) = match after {
         None => (Some(None), None),
-        Some(ListPlace::Own(id)) => (Some(Some(id)), None),
-        Some(ListPlace::Foreign(xid)) => (None, Some(xid)),
+        Some(ListCursor::Own(id)) => (Some(Some(id)), None),
+        Some(ListCursor::Foreign(xid)) => (None, Some(xid)),
     };
     let mut found = match own {
         Some(after) => client.transactions(TransactionFilter { in_doubt, after, limit }).await?,
         None => Vec::new(),
     };
-    let room = limit.saturating_sub(u32::try_from(found.len()).unwrap_or(u32::MAX));
-    if room > 0 {
-        found.extend(client.foreign_transactions(foreign.as_ref(), room).await?);
+    let remaining = limit.saturating_sub(u32::try_from(found.len()).unwrap_or(u32::MAX));
+    if remaining > 0 {
+        found.extend(client.foreign_transactions(foreign.as_ref(), remaining).await?);
     }
     Ok(found)
 }
@@ -155,7 +155,7 @@ pub enum DecisionWord {
     request_body = Resolution,
     responses(
         (status = OK, description = "The outcome", body = TransactionResolved),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn resolve(
@@ -167,7 +167,7 @@ pub async fn resolve(
 ) -> Result<Json<TransactionResolved>, Problem> {
     const EXAMPLE: &str = r#"{"decision": "commit"}"#;
     gateway.transactions.named(&headers, Some(id), caller.user())?;
-    let Resolution { decision, force } = gateway.intake.order(caller.user(), &headers, body, EXAMPLE).await?;
+    let Resolution { decision, force } = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
     let client = caller.client().await?;
     let outcome = match decision {
         Some(DecisionWord::Commit) => Outcome::Committed,

@@ -14,7 +14,7 @@ use super::limits::{PAGE_DEFAULT, PAGE_MAX};
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Section {
+pub struct Pagination {
     /// Pagination cursor, taken from the `Link` header of the previous page.
     pub after: Option<String>,
     /// Maximum number of items per page.
@@ -22,7 +22,7 @@ pub struct Section {
     pub limit: Option<String>,
 }
 
-impl Section {
+impl Pagination {
     pub fn limit(&self) -> Result<u32, Problem> {
         let Some(text) = &self.limit else { return Ok(PAGE_DEFAULT) };
         let limit = text.parse().ok().filter(|limit| (1..=PAGE_MAX).contains(limit));

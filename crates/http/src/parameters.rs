@@ -110,14 +110,14 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Parameters<T> 
 }
 
 /// Parses an optional duration parameter of at most `longest`.
-pub fn span(name: &str, text: Option<&str>, longest: Duration) -> Result<Option<Duration>, Problem> {
+pub fn duration(name: &str, text: Option<&str>, longest: Duration) -> Result<Option<Duration>, Problem> {
     let Some(text) = text else { return Ok(None) };
-    let span = parse_duration(text).map_err(|error| Problem::malformed(format!("{name}: {error}")))?;
-    if span > longest {
+    let duration = parse_duration(text).map_err(|error| Problem::malformed(format!("{name}: {error}")))?;
+    if duration > longest {
         let longest = duration_text(longest);
         return Err(Problem::malformed(format!("{name}: at most {longest}, as in {name}={longest}")));
     }
-    Ok(Some(span))
+    Ok(Some(duration))
 }
 
 /// Parses a boolean parameter, which defaults to `false`.

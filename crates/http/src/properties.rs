@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_or_a_name_that_is_none_is_refused() {
+    fn invalid_header_names_and_values_are_rejected() {
         let refused = [
             ("handfast-lable", "x"),
             ("handfast-priority", "8"),

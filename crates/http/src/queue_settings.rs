@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_that_is_no_setting_is_refused() {
+    fn unknown_and_invalid_settings_are_rejected() {
         for json in [
             r#"{"messages":1}"#,
             r#"{"quota":[]}"#,

@@ -12,8 +12,8 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::caller::Caller;
-use super::description::Refusals;
-use super::pages::{Section, page};
+use super::description::ErrorResponses;
+use super::pages::{Pagination, page};
 use super::parameters::{Parameters, QueueInPath, QueueToRead, flag};
 use super::queue_settings::{self, SettingMembers, settings};
 use super::{Gateway, Problem};
@@ -21,16 +21,16 @@ use super::{Gateway, Problem};
 /// Lists the queues that the caller may inspect, sorted by name.
 #[utoipa::path(
     get, path = "/queues", tag = "queues", operation_id = "listQueues",
-    params(Section),
+    params(Pagination),
     responses(
         (status = OK, description = "The queues that the caller may inspect, sorted by name", body = Vec<QueueRecord>,
             headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
-        Refusals,
+        ErrorResponses,
     ),
 )]
-pub async fn list(caller: Caller, Parameters(section): Parameters<Section>) -> Result<Response, Problem> {
-    let limit = section.limit()? as usize;
-    let after = section.after.as_deref().map(QueueName::new).transpose();
+pub async fn list(caller: Caller, Parameters(pagination): Parameters<Pagination>) -> Result<Response, Problem> {
+    let limit = pagination.limit()? as usize;
+    let after = pagination.after.as_deref().map(QueueName::new).transpose();
     let after = after.map_err(|error| Problem::malformed(format!("after: {error}")))?;
     let views = caller.client().await?.queues().await?;
     let name = |name: &str| QueueName::new(name).ok();
@@ -40,7 +40,7 @@ pub async fn list(caller: Caller, Parameters(section): Parameters<Section>) -> R
     views.truncate(limit);
     let last = views.last().filter(|_| has_more).map(|view| view.name.clone());
     let records: Vec<QueueRecord> = views.into_iter().map(QueueRecord::from).collect();
-    Ok(page(&records, last.map(|last| section.next(last))))
+    Ok(page(&records, last.map(|last| pagination.next(last))))
 }
 
 /// Shows a queue.
@@ -49,7 +49,7 @@ pub async fn list(caller: Caller, Parameters(section): Parameters<Section>) -> R
     params(QueueToRead),
     responses(
         (status = OK, description = "The queue", body = QueueRecord),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn show(caller: Caller, QueueToRead(queue): QueueToRead) -> Result<Json<QueueRecord>, Problem> {
@@ -63,7 +63,7 @@ pub async fn show(caller: Caller, QueueToRead(queue): QueueToRead) -> Result<Jso
     request_body(content = Option<SettingFields>, description = "Queue settings. Omitted settings take their defaults"),
     responses(
         (status = CREATED, description = "The queue was created", body = QueueCreated),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn create(
@@ -73,7 +73,7 @@ pub async fn create(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let fields: SettingMembers = gateway.intake.order(caller.user(), &headers, body, queue_settings::EXAMPLE).await?;
+    let fields: SettingMembers = gateway.bodies.json(caller.user(), &headers, body, queue_settings::EXAMPLE).await?;
     let settings = settings(&fields)?;
     caller.client().await?.create_queue_with(queue.as_str(), settings).await?;
     Ok((StatusCode::CREATED, Json(QueueCreated { queue: queue.as_str(), created: true })).into_response())
@@ -95,7 +95,7 @@ pub struct Deletion {
     params(QueueInPath, Deletion),
     responses(
         (status = OK, description = "The queue was deleted", body = QueueDeleted),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn delete(

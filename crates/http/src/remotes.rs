@@ -5,7 +5,7 @@ use handfast_json::RemoteRecord;
 
 use super::Problem;
 use super::caller::Caller;
-use super::description::Refusals;
+use super::description::ErrorResponses;
 use handfast_server::wall_clock;
 
 /// Lists the remotes, each with its state and its waiting messages.
@@ -13,7 +13,7 @@ use handfast_server::wall_clock;
     get, path = "/remotes", tag = "operation", operation_id = "listRemotes",
     responses(
         (status = OK, description = "The queue managers that this server forwards messages to", body = Vec<RemoteRecord>),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn list(caller: Caller) -> Result<Json<Vec<RemoteRecord>>, Problem> {

@@ -7,7 +7,7 @@ use handfast_protocol::UserId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 #[derive(Debug)]
-pub struct Room {
+pub struct MemoryBudget {
     all: Arc<Semaphore>,
     of_user_max: usize,
     /// The semaphore of each user who holds or awaits a reservation.
@@ -16,24 +16,24 @@ pub struct Room {
 
 /// A reserved part of the budget, released on drop.
 #[derive(Debug)]
-pub struct RoomTaken {
+pub struct Reservation {
     _of_user: OwnedSemaphorePermit,
     _of_all: OwnedSemaphorePermit,
 }
 
-impl Room {
-    pub fn new(units: usize) -> Room {
-        Room { all: Arc::new(Semaphore::new(units)), of_user_max: units / 2, halves: Mutex::default() }
+impl MemoryBudget {
+    pub fn new(units: usize) -> MemoryBudget {
+        MemoryBudget { all: Arc::new(Semaphore::new(units)), of_user_max: units / 2, halves: Mutex::default() }
     }
 
     /// Waits for a reservation. A request for more than a user's half gets exactly that half.
     ///
     /// A user's requests wait on the user's own semaphore first, so that they do not queue ahead of other users.
-    pub async fn take(&self, user: UserId, units: usize) -> RoomTaken {
+    pub async fn take(&self, user: UserId, units: usize) -> Reservation {
         let units = u32::try_from(units.min(self.of_user_max)).unwrap_or(u32::MAX);
         let of_user = self.half(user).acquire_many_owned(units).await.expect("the semaphore is never closed");
         let of_all = Arc::clone(&self.all).acquire_many_owned(units).await.expect("the semaphore is never closed");
-        RoomTaken { _of_user: of_user, _of_all: of_all }
+        Reservation { _of_user: of_user, _of_all: of_all }
     }
 
     fn half(&self, user: UserId) -> Arc<Semaphore> {
@@ -55,9 +55,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn s16_a_user_takes_half_of_the_room() {
-        let room = Room::new(8);
-        let take = |user, units| room.take(UserId(user), units).now_or_never();
+    fn s16_a_user_reserves_at_most_half_of_the_budget() {
+        let budget = MemoryBudget::new(8);
+        let take = |user, units| budget.take(UserId(user), units).now_or_never();
         let (large, small) = (take(1, 3).unwrap(), take(1, 1).unwrap());
         assert!(take(1, 1).is_none());
         let other = take(2, 100).expect("a larger request is capped at half");
@@ -66,6 +66,6 @@ mod tests {
         assert!(take(1, 2).is_some() && take(3, 3).is_some());
         drop((small, other));
         assert!(take(4, 4).is_some());
-        assert_eq!(room.halves.lock().unwrap().len(), 1, "users without reservations are removed");
+        assert_eq!(budget.halves.lock().unwrap().len(), 1, "users without reservations are removed");
     }
 }

@@ -12,17 +12,17 @@ use super::Problem;
 use super::limits::{TRANSACTIONS_MAX, TRANSACTIONS_OF_USER_MAX};
 
 #[derive(Debug, Default)]
-pub struct Shares(Mutex<BTreeMap<UserId, usize>>);
+pub struct SessionPermits(Mutex<BTreeMap<UserId, usize>>);
 
 /// The permit for one session, released on drop.
 #[derive(Debug)]
-pub struct Share {
-    of: Arc<Shares>,
+pub struct SessionPermit {
+    of: Arc<SessionPermits>,
     user: UserId,
 }
 
-impl Shares {
-    pub fn take(self: &Arc<Shares>, user: UserId) -> Result<Share, Problem> {
+impl SessionPermits {
+    pub fn take(self: &Arc<SessionPermits>, user: UserId) -> Result<SessionPermit, Problem> {
         let mut taken = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if taken.get(&user).is_some_and(|own| *own >= TRANSACTIONS_OF_USER_MAX) {
             let text = format!(
@@ -36,11 +36,11 @@ impl Shares {
             return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, RefusalCode::TooMuch, text));
         }
         *taken.entry(user).or_default() += 1;
-        Ok(Share { of: Arc::clone(self), user })
+        Ok(SessionPermit { of: Arc::clone(self), user })
     }
 }
 
-impl Drop for Share {
+impl Drop for SessionPermit {
     fn drop(&mut self) {
         let mut taken = self.of.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(own) = taken.get_mut(&self.user) {
@@ -57,14 +57,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn s16_a_user_leaves_room_for_others() {
-        let (shares, ann) = (Arc::new(Shares::default()), UserId(1));
-        let mut taken: Vec<Share> = (0..TRANSACTIONS_OF_USER_MAX).map(|_| shares.take(ann).unwrap()).collect();
-        assert!(shares.take(ann).is_err());
-        let other = shares.take(UserId(2)).unwrap();
+    fn s16_a_user_leaves_sessions_for_others() {
+        let (permits, ann) = (Arc::new(SessionPermits::default()), UserId(1));
+        let mut taken: Vec<SessionPermit> = (0..TRANSACTIONS_OF_USER_MAX).map(|_| permits.take(ann).unwrap()).collect();
+        assert!(permits.take(ann).is_err());
+        let other = permits.take(UserId(2)).unwrap();
         taken.pop();
-        taken.push(shares.take(ann).unwrap());
+        taken.push(permits.take(ann).unwrap());
         drop((taken, other));
-        assert!(shares.0.lock().unwrap().is_empty());
+        assert!(permits.0.lock().unwrap().is_empty());
     }
 }

@@ -15,13 +15,13 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::caller::Caller;
-use super::description::{MessageHeaders, MessageToSend, RawBody, Refusals, TransactionHeaders};
-use super::limits::{TIMED_OUT_LOOK, TIMED_OUT_REMEMBERED, TRANSACTION_TIMEOUT_MAX, WAIT_MAX};
-use super::messages::{Brought, Scheduling, brought, sent};
+use super::description::{ErrorResponses, MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
+use super::limits::{TIMED_OUT_REMEMBERED, TIMEOUT_CHECK_INTERVAL, TRANSACTION_TIMEOUT_MAX, WAIT_MAX};
+use super::messages::{RequestMessages, Scheduling, read_messages, sent};
 use super::open_transactions::{NotOpen, OpenTransactions};
-use super::parameters::{MessageInPath, Parameters, QueueInPath, QueueToRead, TransactionInPath, span};
+use super::parameters::{MessageInPath, Parameters, QueueInPath, QueueToRead, TransactionInPath, duration};
 use super::properties::{DEADLINE, TRANSACTION, refuse_properties};
-use super::shares::{Share, Shares};
+use super::shares::{SessionPermit, SessionPermits};
 use super::{Gateway, Problem};
 use handfast_server::runtime::wall_clock::wall_clock;
 
@@ -29,20 +29,20 @@ use handfast_server::runtime::wall_clock::wall_clock;
 #[derive(Debug)]
 struct Held {
     transaction: Transaction,
-    _share: Share,
+    _permit: SessionPermit,
 }
 
 /// The table of open transactions. Its lock is never held across an await or while a transaction is dropped.
 #[derive(Debug)]
 pub struct TransactionTable {
     open: Mutex<OpenTransactions<Held>>,
-    shares: Arc<Shares>,
+    permits: Arc<SessionPermits>,
 }
 
 /// A transaction in use by a request. If the request is cancelled, for example because the client disconnects, the
 /// transaction rolls back, since it is unknown how much of the request took effect.
 #[derive(Debug)]
-struct Working<'a> {
+struct InUse<'a> {
     table: &'a TransactionTable,
     id: GlobalId,
     held: Option<Held>,
@@ -50,7 +50,7 @@ struct Working<'a> {
 
 impl Default for TransactionTable {
     fn default() -> TransactionTable {
-        TransactionTable { open: Mutex::new(OpenTransactions::new(TIMED_OUT_REMEMBERED)), shares: Arc::default() }
+        TransactionTable { open: Mutex::new(OpenTransactions::new(TIMED_OUT_REMEMBERED)), permits: Arc::default() }
     }
 }
 
@@ -61,7 +61,7 @@ impl TransactionTable {
         let watched = Arc::downgrade(&table);
         tokio::spawn(async move {
             loop {
-                tokio::time::sleep(TIMED_OUT_LOOK).await;
+                tokio::time::sleep(TIMEOUT_CHECK_INTERVAL).await;
                 let Some(table) = watched.upgrade() else { return };
                 drop(table.open());
             }
@@ -70,8 +70,8 @@ impl TransactionTable {
     }
 
     /// Takes a permit for another session of this user.
-    pub fn share(&self, user: UserId) -> Result<Share, Problem> {
-        self.shares.take(user)
+    pub fn permit(&self, user: UserId) -> Result<SessionPermit, Problem> {
+        self.permits.take(user)
     }
 
     /// Removes the timed-out transactions and locks the table.
@@ -83,9 +83,9 @@ impl TransactionTable {
     }
 
     /// Stores a new transaction, and returns the response headers that identify it.
-    fn keep(&self, user: UserId, transaction: Transaction, share: Share) -> [(HeaderName, HeaderValue); 2] {
+    fn keep(&self, user: UserId, transaction: Transaction, permit: SessionPermit) -> [(HeaderName, HeaderValue); 2] {
         let (id, ends) = (transaction.id(), wall_clock().after(transaction.time_left()));
-        self.open().add(id, user, ends, Held { transaction, _share: share });
+        self.open().add(id, user, ends, Held { transaction, _permit: permit });
         let value = |text: String| HeaderValue::try_from(text).expect("an id and a time are ASCII");
         [(TRANSACTION, value(id.to_string())), (DEADLINE, value(ends.to_string()))]
     }
@@ -114,13 +114,13 @@ impl TransactionTable {
         Err(Problem::malformed(format!("{DEADLINE} is set by the server and must match its transaction; {remedy}")))
     }
 
-    fn take(&self, id: GlobalId, user: UserId) -> Result<Working<'_>, NotOpen> {
+    fn take(&self, id: GlobalId, user: UserId) -> Result<InUse<'_>, NotOpen> {
         let held = self.open().take(id, user)?;
-        Ok(Working { table: self, id, held: Some(held) })
+        Ok(InUse { table: self, id, held: Some(held) })
     }
 }
 
-impl Working<'_> {
+impl InUse<'_> {
     fn transaction(&mut self) -> &mut Transaction {
         &mut self.held.as_mut().expect("the transaction is held until the request ends").transaction
     }
@@ -138,7 +138,7 @@ impl Working<'_> {
     }
 }
 
-impl Drop for Working<'_> {
+impl Drop for InUse<'_> {
     fn drop(&mut self) {
         if self.held.is_some() {
             self.table.open().remove(self.id);
@@ -168,7 +168,7 @@ fn not_open(id: GlobalId, reason: NotOpen) -> Problem {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Beginning {
+pub struct BeginQuery {
     /// The duration after which the transaction is rolled back automatically, such as 5m.
     timeout: Option<String>,
 }
@@ -176,23 +176,23 @@ pub struct Beginning {
 /// Begins an empty transaction.
 #[utoipa::path(
     post, path = "/transactions", tag = "transactions", operation_id = "begin",
-    params(Beginning),
+    params(BeginQuery),
     responses(
         (status = CREATED, description = "The transaction has begun", body = TransactionOutcome,
             headers(
                 ("Handfast-Transaction" = String, description = "The ID of the transaction"),
                 ("Handfast-Deadline" = String, description = "The time at which the transaction times out"),
             )),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn begin(
     State(gateway): State<Gateway>,
     caller: Caller,
-    Parameters(beginning): Parameters<Beginning>,
+    Parameters(beginning): Parameters<BeginQuery>,
 ) -> Result<Response, Problem> {
-    let timeout = span("timeout", beginning.timeout.as_deref(), TRANSACTION_TIMEOUT_MAX)?;
-    let share = gateway.transactions.share(caller.user())?;
+    let timeout = duration("timeout", beginning.timeout.as_deref(), TRANSACTION_TIMEOUT_MAX)?;
+    let permit = gateway.transactions.permit(caller.user())?;
     let client = caller.client().await?;
     let transaction = match timeout {
         Some(Duration::ZERO) => return Err(Problem::malformed("timeout: must be more than 0s, as in timeout=5m")),
@@ -200,7 +200,7 @@ pub async fn begin(
         None => client.begin().await?,
     };
     let record = TransactionOutcome::new(transaction.id(), &active());
-    let headers = gateway.transactions.keep(caller.user(), transaction, share);
+    let headers = gateway.transactions.keep(caller.user(), transaction, permit);
     Ok((StatusCode::CREATED, headers, Json(record)).into_response())
 }
 
@@ -211,7 +211,7 @@ fn active() -> KnownOutcome {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct Waiting {
+pub struct ReceiveQuery {
     /// How long to wait for a message, such as 20s; at most 60s.
     wait: Option<String>,
 }
@@ -219,7 +219,7 @@ pub struct Waiting {
 /// Receives a message in a new transaction, or in the one given by `Handfast-Transaction`.
 #[utoipa::path(
     post, path = "/queues/{queue}/receive", tag = "messages", operation_id = "receive",
-    params(QueueToRead, Waiting, TransactionHeaders),
+    params(QueueToRead, ReceiveQuery, TransactionHeaders),
     responses(
         (status = OK, description = "The message. It stays locked until the transaction ends", body = MessageRecord,
             headers(
@@ -227,32 +227,32 @@ pub struct Waiting {
                 ("Handfast-Deadline" = String, description = "The time at which the transaction times out"),
             )),
         (status = NO_CONTENT, description = "No message was available"),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn receive(
     State(gateway): State<Gateway>,
     caller: Caller,
     QueueToRead(queue): QueueToRead,
-    Parameters(waiting): Parameters<Waiting>,
+    Parameters(waiting): Parameters<ReceiveQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let wait = span("wait", waiting.wait.as_deref(), WAIT_MAX)?.unwrap_or_default();
+    let wait = duration("wait", waiting.wait.as_deref(), WAIT_MAX)?.unwrap_or_default();
     if let Some(id) = gateway.transactions.named(&headers, None, caller.user())? {
-        let mut working = gateway.transactions.take(id, caller.user()).map_err(|reason| not_open(id, reason))?;
-        let received = working.transaction().receive_within(queue.as_str(), wait).await;
-        working.put_back();
+        let mut in_use = gateway.transactions.take(id, caller.user()).map_err(|reason| not_open(id, reason))?;
+        let received = in_use.transaction().receive_within(queue.as_str(), wait).await;
+        in_use.put_back();
         return Ok(match received.map_err(|error| caller.or_unauthenticated(error.into()))? {
             Some(received) => Json(MessageRecord::from(&received)).into_response(),
             None => StatusCode::NO_CONTENT.into_response(),
         });
     }
-    let share = gateway.transactions.share(caller.user())?;
+    let permit = gateway.transactions.permit(caller.user())?;
     let begun = caller.client().await?.begin_receive(queue.as_str(), wait).await;
     let Some((transaction, received)) = begun.map_err(|error| caller.or_unauthenticated(error.into()))? else {
         return Ok(StatusCode::NO_CONTENT.into_response());
     };
-    let headers = gateway.transactions.keep(caller.user(), transaction, share);
+    let headers = gateway.transactions.keep(caller.user(), transaction, permit);
     Ok((headers, Json(MessageRecord::from(&received))).into_response())
 }
 
@@ -262,7 +262,7 @@ pub async fn receive(
     params(QueueInPath, MessageInPath, TransactionHeaders),
     responses(
         (status = OK, description = "The message is cancelled, or will be when the transaction commits", body = MessageCancelled),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn cancel(
@@ -274,9 +274,9 @@ pub async fn cancel(
 ) -> Result<Response, Problem> {
     match gateway.transactions.named(&headers, None, caller.user())? {
         Some(id) => {
-            let mut working = gateway.transactions.take(id, caller.user()).map_err(|reason| not_open(id, reason))?;
-            let cancelled = working.transaction().cancel(queue.as_str(), message).await;
-            working.put_back();
+            let mut in_use = gateway.transactions.take(id, caller.user()).map_err(|reason| not_open(id, reason))?;
+            let cancelled = in_use.transaction().cancel(queue.as_str(), message).await;
+            in_use.put_back();
             cancelled?;
         }
         None => caller.client().await?.cancel(queue.as_str(), message).await?,
@@ -309,7 +309,7 @@ impl Target {
     )),
     responses(
         (status = CREATED, description = "The messages are sent when the transaction commits", body = MessageSent),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn send(
@@ -323,8 +323,8 @@ pub async fn send(
 ) -> Result<Response, Problem> {
     gateway.transactions.named(&headers, Some(id), caller.user())?;
     let queue = target.queue()?.ok_or_else(|| Problem::malformed("specify the queue, as in ?queue=orders"))?;
-    let brought = brought(&gateway.intake, caller.user(), &scheduling, &headers, body).await?;
-    send_in(&gateway.transactions, id, caller.user(), &queue, brought).await
+    let incoming = read_messages(&gateway.bodies, caller.user(), &scheduling, &headers, body).await?;
+    send_in(&gateway.transactions, id, caller.user(), &queue, incoming).await
 }
 
 pub async fn send_in(
@@ -332,12 +332,12 @@ pub async fn send_in(
     id: GlobalId,
     user: UserId,
     queue: &QueueName,
-    brought: Brought,
+    incoming: RequestMessages,
 ) -> Result<Response, Problem> {
-    let mut working = table.take(id, user).map_err(|reason| not_open(id, reason))?;
-    let count = brought.messages.len();
-    let ids = working.transaction().send_batch_with(queue.as_str(), brought.messages, brought.options).await;
-    working.put_back();
+    let mut in_use = table.take(id, user).map_err(|reason| not_open(id, reason))?;
+    let count = incoming.messages.len();
+    let ids = in_use.transaction().send_batch_with(queue.as_str(), incoming.messages, incoming.options).await;
+    in_use.put_back();
     Ok(sent(queue, count, &ids?))
 }
 
@@ -351,7 +351,7 @@ pub async fn send_in(
     )),
     responses(
         (status = OK, description = "The transaction has committed", body = TransactionOutcome),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn commit(
@@ -366,15 +366,15 @@ pub async fn commit(
     const NO_QUEUE: &str = "specify the queue for the messages, as in ?queue=orders";
     gateway.transactions.named(&headers, Some(id), caller.user())?;
     let last = match target.queue()? {
-        Some(queue) => Some((queue, brought(&gateway.intake, caller.user(), &scheduling, &headers, body).await?)),
-        None if gateway.intake.is_empty(caller.user(), &headers, body).await? && scheduling.options()?.is_none() => {
+        Some(queue) => Some((queue, read_messages(&gateway.bodies, caller.user(), &scheduling, &headers, body).await?)),
+        None if gateway.bodies.is_empty(caller.user(), &headers, body).await? && scheduling.options()?.is_none() => {
             refuse_properties(&headers, NO_QUEUE)?;
             None
         }
         None => return Err(Problem::malformed(NO_QUEUE)),
     };
     let known = match gateway.transactions.take(id, caller.user()) {
-        Ok(working) => commit_with(working.end(), last).await?,
+        Ok(in_use) => commit_with(in_use.end(), last).await?,
         Err(NotOpen::Unknown) => caller.client().await?.outcome(id).await?,
         Err(reason) => return Err(not_open(id, reason)),
     };
@@ -390,11 +390,11 @@ pub async fn commit(
 /// until the commit completes.
 async fn commit_with(
     mut transaction: Transaction,
-    last: Option<(QueueName, Brought)>,
+    last: Option<(QueueName, RequestMessages)>,
 ) -> Result<KnownOutcome, Problem> {
-    let mut _room = None;
-    if let Some((queue, Brought { messages, options, room })) = last {
-        _room = Some(room);
+    let mut _reservation = None;
+    if let Some((queue, RequestMessages { messages, options, reservation })) = last {
+        _reservation = Some(reservation);
         if options == SendOptions::new() {
             messages.into_iter().for_each(|message| transaction.send_with_commit(queue.as_str(), message));
         } else if let Err(error) = transaction.send_batch_with(queue.as_str(), messages, options).await {
@@ -456,7 +456,7 @@ pub enum BlameWord {
     request_body(content = Option<Failure>),
     responses(
         (status = OK, description = "The transaction was rolled back", body = TransactionOutcome),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn roll_back(
@@ -468,10 +468,10 @@ pub async fn roll_back(
 ) -> Result<Response, Problem> {
     gateway.transactions.named(&headers, Some(id), caller.user())?;
     let example = r#"{"blame": "message", "error": "no such customer"}"#;
-    let Failure { blame, error } = gateway.intake.order(caller.user(), &headers, body, example).await?;
+    let Failure { blame, error } = gateway.bodies.json(caller.user(), &headers, body, example).await?;
     let known = match gateway.transactions.take(id, caller.user()) {
-        Ok(working) => {
-            let transaction = working.end();
+        Ok(in_use) => {
+            let transaction = in_use.end();
             match blame {
                 BlameWord::None => drop(transaction.rollback(Blame::None).await?),
                 BlameWord::Message => drop(transaction.rollback(Blame::Message { error }).await?),
@@ -496,7 +496,7 @@ pub async fn roll_back(
     params(TransactionInPath, TransactionHeaders),
     responses(
         (status = OK, description = "The outcome", body = TransactionOutcome),
-        Refusals,
+        ErrorResponses,
     ),
 )]
 pub async fn outcome(

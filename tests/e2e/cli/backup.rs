@@ -35,53 +35,53 @@ async fn bodies(handfast: &Handfast, queue: &str) -> Vec<String> {
 
 /// The messages whose send, and whose transfer to the next queue, were acknowledged.
 #[derive(Default)]
-struct Answered {
+struct Acknowledged {
     sent: Mutex<BTreeSet<String>>,
     moved: Mutex<BTreeSet<String>>,
 }
 
-async fn send_all(handfast: &Handfast, stop: &AtomicBool, answered: &Answered) {
+async fn send_all(handfast: &Handfast, stop: &AtomicBool, acknowledged: &Acknowledged) {
     for number in 0.. {
         if stop.load(Ordering::Relaxed) {
             return;
         }
         let body = number.to_string();
         handfast.send("orders", Message::text(&*body)).await.unwrap();
-        answered.sent.lock().unwrap().insert(body);
+        acknowledged.sent.lock().unwrap().insert(body);
     }
 }
 
-async fn move_all(handfast: &Handfast, stop: &AtomicBool, answered: &Answered) {
+async fn move_all(handfast: &Handfast, stop: &AtomicBool, acknowledged: &Acknowledged) {
     while !stop.load(Ordering::Relaxed) {
         let mut tx = handfast.begin().await.unwrap();
         let Some(order) = tx.receive_within("orders", Duration::from_millis(50)).await.unwrap() else { continue };
         let body = order.text().unwrap().to_owned();
         tx.send("shipments", Message::text(&*body)).await.unwrap();
         assert!(matches!(tx.commit().await, CommitOutcome::Committed));
-        answered.moved.lock().unwrap().insert(body);
+        acknowledged.moved.lock().unwrap().insert(body);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_has_everything_that_was_answered_before_once() {
+async fn a_backup_contains_every_acknowledged_message_exactly_once() {
     let server = Server::start();
     let handfast = Handfast::connect(&server.url()).await.unwrap();
     for queue in ["orders", "shipments"] {
         handfast.create_queue(queue, QueueSettings::default()).await.unwrap();
     }
-    let (stop, answered) = (AtomicBool::new(false), Answered::default());
+    let (stop, acknowledged) = (AtomicBool::new(false), Acknowledged::default());
     let work = async {
         tokio::join!(
-            send_all(&handfast, &stop, &answered),
-            move_all(&handfast, &stop, &answered),
-            move_all(&handfast, &stop, &answered),
+            send_all(&handfast, &stop, &acknowledged),
+            move_all(&handfast, &stop, &acknowledged),
+            move_all(&handfast, &stop, &acknowledged),
         )
     };
     let back_up = async {
         let mut backups = Vec::new();
         for name in ["first", "second", "third"] {
             tokio::time::sleep(Duration::from_millis(300)).await;
-            let before = (answered.sent.lock().unwrap().clone(), answered.moved.lock().unwrap().clone());
+            let before = (acknowledged.sent.lock().unwrap().clone(), acknowledged.moved.lock().unwrap().clone());
             let done = handfast.back_up(server.path(name).to_str().unwrap()).await.unwrap();
             assert!(done.bytes > 0);
             backups.push((server.path(name), before));
@@ -125,8 +125,8 @@ fn a_server_that_is_killed_during_a_backup_starts_as_usual() {
     let half = server.path("b");
     let listen = format!("127.0.0.1:{}", free_port());
     let refused = Run::of(handfast(&["serve", "--listen", &listen, "--data"]).arg(&half));
-    let said = format!("{} is not empty and is no data directory of Handfast", half.display());
-    assert!(refused.refused(1).contains(&said), "{}", refused.stderr);
+    let output = format!("{} is not empty and is no data directory of Handfast", half.display());
+    assert!(refused.refused(1).contains(&output), "{}", refused.stderr);
     server.start_again();
     assert_eq!(server.bodies("orders"), ["one"]);
     let again = server.run(&["backup", "b"]);
@@ -149,10 +149,10 @@ fn a_coordinator_is_backed_up_as_well() {
 
 /// Hard links do not cross file systems, so the files are copied if there is enough free space.
 #[test]
-fn another_disk_gets_a_copy_if_it_has_room() {
+fn a_backup_to_another_disk_requires_enough_free_space() {
     let disk = match LoopDisk::with_bytes(FileSystem::Ext4, 24 << 20) {
         Ok(disk) => disk,
-        Err(reason) => return skipped("another_disk_gets_a_copy_if_it_has_room", &reason),
+        Err(reason) => return skipped("a_backup_to_another_disk_requires_enough_free_space", &reason),
     };
     let server = Server::start();
     server.run(&["queue", "create", "orders"]).ok();
@@ -168,7 +168,10 @@ fn another_disk_gets_a_copy_if_it_has_room() {
         server.run_with(&["send", "orders"], &body).ok();
     }
     let refused = back_up("c");
-    let said = refused.refused(1);
-    assert!(said.starts_with("error: the backup needs 4") && said.contains(" MiB, and there is room for "), "{said}");
+    let output = refused.refused(1);
+    assert!(
+        output.starts_with("error: the backup needs 4") && output.contains(" MiB, and there is room for "),
+        "{output}"
+    );
     assert!(!disk.mount_point().join("c").exists());
 }

@@ -47,11 +47,11 @@ async fn nightly_s2_a_foreign_page_in_a_browser_cannot_use_the_server() {
     let browser = Running::start(&mut chromium(&server, &url));
     let report = tokio::time::timeout(Duration::from_secs(60), reports.recv()).await;
     browser.signal(Signal::TERM);
-    let said = browser.finish().stderr;
-    let report: Value = serde_json::from_str(&report.expect(&said).unwrap()).unwrap();
+    let output = browser.finish().stderr;
+    let report: Value = serde_json::from_str(&report.expect(&output).unwrap()).unwrap();
     let kept = "kept by the browser";
     let expected = json!({"text": "answered", "grpc": kept, "form": "answered", "socket": "refused", "read": kept});
-    assert_eq!(report, expected, "{said}");
+    assert_eq!(report, expected, "{output}");
     let queues = server.run(&["queue", "list", "--output", "json"]).json();
     assert_eq!(queues.as_array().unwrap().len(), 1, "there are others than the dead letters' own: {queues}");
     server.run(&["queue", "create", "orders"]).ok();

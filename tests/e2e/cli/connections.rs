@@ -63,7 +63,7 @@ fn s17_a_full_server_refuses_connections_and_can_still_open_its_files() {
 }
 
 #[test]
-fn s17_connections_that_never_asked_give_way_when_the_server_is_full() {
+fn s17_unused_connections_are_evicted_when_the_server_is_full() {
     let server = Server::start_on(|args| limited(env!("CARGO_BIN_EXE_handfast"), args), tempfile::tempdir().unwrap());
     let leaked: Vec<TcpStream> = (0..140).map(|_| TcpStream::connect(server.address()).unwrap()).collect();
     until("it serves again", || status_line(TcpStream::connect(server.address()).unwrap()).contains("200"));

@@ -20,7 +20,7 @@ fn ids(server: &Server) -> Vec<String> {
 }
 
 #[test]
-fn a_dead_letter_says_where_it_came_from_and_why() {
+fn a_dead_letter_records_its_source_queue_and_reason() {
     let server = with_dead_letters();
     let letter = |body: &str, queue: &str, lookup_id: u64| {
         json!({
@@ -69,7 +69,7 @@ fn dead_letters_go_back_one_by_one_and_all_together() {
 
 /// Covers several pages, with matching and non-matching dead letters interleaved.
 #[test]
-fn return_all_passes_over_what_came_from_elsewhere() {
+fn return_all_skips_dead_letters_from_other_queues() {
     let server = Server::start();
     for queue in ["a", "b"] {
         server.run(&["queue", "create", queue]).ok();
@@ -87,7 +87,7 @@ fn return_all_passes_over_what_came_from_elsewhere() {
 }
 
 #[test]
-fn a_message_whose_time_is_over_is_a_dead_letter_or_dropped() {
+fn an_expired_message_is_dead_lettered_or_dropped() {
     let server = Server::start();
     server.run(&["queue", "create", "orders"]).ok();
     server.run(&["send", "orders", "dropped", "--ttbr", "1ms", "--drop-expired"]).ok();
@@ -100,7 +100,7 @@ fn a_message_whose_time_is_over_is_a_dead_letter_or_dropped() {
 }
 
 #[test]
-fn an_id_that_is_unknown_or_none_is_named() {
+fn unknown_and_malformed_ids_are_reported() {
     let server = with_dead_letters();
     let refused = server.run(&["dead-letter", "show", "order-1"]);
     assert!(refused.refused(2).contains("\"order-1\" is not a message id"), "{}", refused.stderr);

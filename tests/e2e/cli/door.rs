@@ -14,13 +14,13 @@ fn start() -> Server {
     Server::start_on(program, tempfile::tempdir().unwrap())
 }
 
-fn ask(server: &Server, line: &str, headers: &str, body: &[u8]) -> String {
+fn request(server: &Server, line: &str, headers: &str, body: &[u8]) -> String {
     let head = format!("{line} HTTP/1.1\r\n{headers}content-length: {}\r\nconnection: close\r\n\r\n", body.len());
     let mut stream = TcpStream::connect(server.address()).unwrap();
     stream.write_all(&[head.as_bytes(), body].concat()).unwrap();
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).unwrap();
-    String::from_utf8_lossy(&answer).into_owned()
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).unwrap();
+    String::from_utf8_lossy(&response).into_owned()
 }
 
 #[test]
@@ -30,24 +30,24 @@ fn s2_web_pages_are_refused_and_tools_are_not() {
     let call = "POST /handfast.v1.Handfast/Call";
     let page = format!("{own}origin: https://evil.example\r\ncontent-type: text/plain\r\n");
     let refused = [
-        ("a foreign page", ask(&server, call, &page, CREATE_X)),
-        ("a page that names no type", ask(&server, call, &own, CREATE_X)),
-        ("a rebound name", ask(&server, "GET /metrics", "host: rebound.example\r\n", b"")),
+        ("a foreign page", request(&server, call, &page, CREATE_X)),
+        ("a page that names no type", request(&server, call, &own, CREATE_X)),
+        ("a rebound name", request(&server, "GET /metrics", "host: rebound.example\r\n", b"")),
     ];
-    for (what, answer) in &refused {
-        assert!(answer.starts_with("HTTP/1.1 403 Forbidden\r\n"), "{what}: {answer}");
+    for (what, response) in &refused {
+        assert!(response.starts_with("HTTP/1.1 403 Forbidden\r\n"), "{what}: {response}");
     }
     assert!(refused[2].1.ends_with("start the server with: --host-name rebound.example\n"), "{}", refused[2].1);
     let queues = || server.run(&["queue", "list", "--output", "json"]).ok().to_owned();
     assert!(!queues().contains("\"x\""), "{}", queues());
 
     for host in ["tunnel.example", "localhost:7", "127.0.0.1"] {
-        let answer = ask(&server, "GET /health", &format!("host: {host}\r\n"), b"");
-        assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{host}: {answer}");
+        let response = request(&server, "GET /health", &format!("host: {host}\r\n"), b"");
+        assert!(response.starts_with("HTTP/1.1 200 OK\r\n"), "{host}: {response}");
     }
     let tool = "host: tunnel.example\r\ncontent-type: application/grpc\r\nte: trailers\r\n";
-    let answer = ask(&server, call, tool, CREATE_X);
-    assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
+    let response = request(&server, call, tool, CREATE_X);
+    assert!(response.starts_with("HTTP/1.1 200 OK\r\n"), "{response}");
     assert!(queues().contains("\"x\""), "{}", queues());
 }
 

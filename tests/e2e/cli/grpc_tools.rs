@@ -11,7 +11,7 @@ use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use crate::harness::Server;
 
 #[tokio::test]
-async fn tools_learn_the_health_and_the_services() {
+async fn grpc_health_and_reflection_work() {
     let server = Server::start();
     let channel = Endpoint::from_shared(server.url()).unwrap().connect().await.unwrap();
     let check = HealthCheckRequest { service: String::new() };

@@ -48,7 +48,7 @@ fn rows_become_objects_and_numbers_keep_their_digits() {
 const SPREADSHEET: &str = "Bestellungen;;\r\n;;\r\nid;name;amount\r\n1;Zo\u{eb};9,90\r\n;;\r\n2;Ada;1.234,50\r\n";
 
 #[test]
-fn a_spreadsheet_is_read_with_what_its_refusals_propose() {
+fn a_spreadsheet_imports_with_the_flags_that_its_errors_suggest() {
     let server = with_queue();
     let file: Vec<u8> = format!("\u{feff}{SPREADSHEET}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let mut args = vec!["send", "orders", "--csv"];
@@ -88,7 +88,7 @@ fn whole_messages_go_from_one_queue_to_another() {
 
 /// An older version kept spaces, and sent rows of empty fields.
 #[test]
-fn an_import_goes_on_by_the_rules_that_it_began_with() {
+fn a_resumed_import_keeps_its_original_parsing_rules() {
     let server = with_queue();
     let bodies = [r#"{"a":1,"b":" x"}"#, r#"{"a":null,"b":null}"#, r#"{"a":2,"b":"y"}"#];
     let digest = Digest::of(&QueueName::new("orders").unwrap(), Edition::First).with(bodies[0].as_bytes());
@@ -270,7 +270,7 @@ fn p24_an_import_whose_client_is_killed_is_run_again_without_duplicates() {
 }
 
 #[test]
-fn p24_an_import_rides_over_a_server_that_is_killed() {
+fn p24_an_import_survives_a_server_crash() {
     let mut server = with_queue();
     let lines = lines();
     let args = ["send", "orders", "--lines", "--batch", "50", "--producer", "p"];
@@ -287,7 +287,7 @@ fn p24_an_import_rides_over_a_server_that_is_killed() {
 }
 
 #[test]
-fn a_server_that_stays_away_ends_the_import_with_what_was_sent() {
+fn an_import_reports_its_progress_if_the_server_stays_down() {
     let mut server = with_queue();
     let args = ["send", "orders", "--lines", "--batch", "2", "--producer", "p", "--retry-for", "300ms"];
     let mut import = Running::start(&mut server.command(&args));
@@ -308,7 +308,7 @@ fn a_server_that_stays_away_ends_the_import_with_what_was_sent() {
 
 /// Ctrl-C stops an import immediately, even while a batch is awaiting its response.
 #[test]
-fn an_import_is_interrupted_while_the_server_stands_still() {
+fn an_import_can_be_interrupted_while_the_server_is_suspended() {
     let server = with_queue();
     let mut import = Running::start(&mut server.command(&["send", "orders", "--lines", "--batch", "2"]));
     import.feed(b"1\n2\n");
@@ -327,7 +327,7 @@ fn an_import_is_interrupted_while_the_server_stands_still() {
 }
 
 #[test]
-fn an_import_without_a_producer_says_how_far_it_came() {
+fn an_import_without_a_producer_reports_its_progress() {
     let mut server = with_queue();
     let start = |server: &Server| {
         let mut import = Running::start(&mut server.command(&["send", "orders", "--lines", "--batch", "2"]));
@@ -352,7 +352,7 @@ fn an_import_without_a_producer_says_how_far_it_came() {
 
 /// Each run sends a new message. Only the tries within one run are the same message.
 #[test]
-fn one_message_of_a_producer_goes_on_with_its_sequence() {
+fn a_single_send_continues_the_producer_sequence() {
     let server = with_queue();
     for body in ["1", "2"] {
         server.run(&["send", "orders", body, "--producer", "p"]).ok();
@@ -364,7 +364,7 @@ fn one_message_of_a_producer_goes_on_with_its_sequence() {
 
 /// Two clients send different inputs under one producer's name at the same time. One of them gets an error.
 #[test]
-fn p24_another_input_at_the_same_time_is_told_apart() {
+fn p24_concurrent_different_inputs_are_detected() {
     let others_batches_and_error = [
         (
             "1",

@@ -62,7 +62,7 @@ fn bodies_come_from_standard_input_whole_and_as_lines() {
 }
 
 #[test]
-fn what_is_not_text_is_base64_in_json_and_itself_otherwise() {
+fn binary_bodies_are_base64_in_json_and_raw_otherwise() {
     let server = with_queue();
     let body = b"\xff\x00\n\xfe";
     server.run_with(&["send", "orders"], body).ok();
@@ -82,7 +82,7 @@ fn a_large_body_travels_in_parts() {
 }
 
 #[test]
-fn receive_answers_by_its_exit_code_whether_there_was_a_message() {
+fn receive_exit_code_shows_whether_there_was_a_message() {
     let server = with_queue();
     assert_eq!(server.run(&["receive", "orders"]).refused(3), "");
     let none = server.run(&["receive", "orders", "--wait", "20ms", "--output", "json"]);
@@ -140,7 +140,7 @@ fn a_receiver_that_is_killed_leaves_the_message_in_its_queue() {
 }
 
 #[test]
-fn what_is_no_message_is_refused_and_nothing_is_sent() {
+fn invalid_messages_are_refused_and_nothing_is_sent() {
     let server = with_queue();
     let long = "x".repeat(250);
     let refused = server.run(&["send", "orders", "x", "--label", &long]);
@@ -176,7 +176,7 @@ fn bodies_have_a_limit_that_the_operator_sets() {
 
 /// P18: receiving frees disk space while sends are rejected, without a restart.
 #[test]
-fn p18_what_is_received_from_a_full_disk_makes_room() {
+fn p18_receiving_frees_space_on_a_full_disk() {
     const BODIES: u64 = 24;
     let server = with_queue();
     for seed in 0..BODIES {
@@ -199,7 +199,7 @@ fn p18_what_is_received_from_a_full_disk_makes_room() {
 
 /// P18: with a full disk, sends fail with a specific error and stored messages can still be received.
 #[test]
-fn p18_without_disk_space_nothing_new_is_taken_and_the_rest_goes_on() {
+fn p18_a_full_disk_rejects_sends_but_allows_receives() {
     let server = with_queue();
     server.run(&["send", "orders", "first"]).ok();
     let full = |args: &[&str]| serve_with(&["--reserve", "8000000GiB"], args);
@@ -218,7 +218,7 @@ fn p18_without_disk_space_nothing_new_is_taken_and_the_rest_goes_on() {
 }
 
 #[test]
-fn a_peek_goes_on_from_a_place_in_both_directions() {
+fn peek_pages_from_a_position_in_both_directions() {
     let server = with_queue();
     server.run(&["send", "orders", "urgent", "--priority", "7"]).ok();
     let lines: String = (0..250).map(|line| format!("{line}\n")).collect();
@@ -239,7 +239,7 @@ fn a_peek_goes_on_from_a_place_in_both_directions() {
 }
 
 #[test]
-fn a_message_is_received_by_its_place() {
+fn a_message_is_received_by_position() {
     let server = with_queue();
     server.run_with(&["send", "orders", "--lines"], b"1\n2\n3\n").ok();
     assert_eq!(server.run(&["receive", "orders", "--at", "3.1"]).ok(), "2\n");
@@ -249,7 +249,7 @@ fn a_message_is_received_by_its_place() {
 }
 
 #[tokio::test]
-async fn a_look_shows_what_a_transaction_holds() {
+async fn peek_can_show_locked_messages() {
     let server = with_queue();
     server.run_with(&["send", "orders", "--lines"], b"1\n2\n").ok();
     let handfast = Handfast::connect(&server.url()).await.unwrap();
@@ -263,7 +263,7 @@ async fn a_look_shows_what_a_transaction_holds() {
 }
 
 #[test]
-fn messages_of_an_hour_move() {
+fn messages_are_moved_by_arrival_time() {
     let server = with_queue();
     server.run(&["queue", "create", "again"]).ok();
     server.run_with(&["send", "orders", "--lines"], b"1\n2\n").ok();

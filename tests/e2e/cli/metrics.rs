@@ -88,7 +88,7 @@ async fn work(url: &str) {
 }
 
 #[test]
-fn what_happens_is_counted_since_the_start() {
+fn counters_count_events_since_startup() {
     let mut server = Server::start();
     server.run(&["queue", "create", "orders", "--max-attempts", "2"]).ok();
     server.run(&["queue", "create", "shipments"]).ok();

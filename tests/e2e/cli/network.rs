@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use crate::harness::{Run, Running, free_port, handfast};
 
-struct Open {
+struct NetworkServer {
     process: Child,
     printed: BufReader<ChildStdout>,
     port: u16,
@@ -18,19 +18,19 @@ struct Open {
 }
 
 /// The two lines that `user add` prints.
-struct Entry {
+struct Credentials {
     server: String,
     key: String,
 }
 
-impl Open {
-    fn start(flags: &[&str]) -> Open {
+impl NetworkServer {
+    fn start(flags: &[&str]) -> NetworkServer {
         let (directory, port) = (tempfile::tempdir().unwrap(), free_port());
         let mut command = handfast(&["serve", "--advertise", "127.0.0.1", "--listen", &format!("0.0.0.0:{port}")]);
         command.args(flags).arg("--data").arg(directory.path().join("data"));
         let mut process = command.stdout(Stdio::piped()).spawn().unwrap();
         let printed = BufReader::new(process.stdout.take().unwrap());
-        Open { process, printed, port, _directory: directory }
+        NetworkServer { process, printed, port, _directory: directory }
     }
 
     fn line(&mut self) -> String {
@@ -44,14 +44,14 @@ impl Open {
         Run::of(handfast(args).env("HANDFAST_SERVER", format!("http://127.0.0.1:{}", self.port)))
     }
 
-    fn add(&self, args: &[&str]) -> Entry {
+    fn add(&self, args: &[&str]) -> Credentials {
         let run = self.own(&[&["user", "add"], args].concat());
         let lines: Vec<&str> = run.ok().lines().collect();
         let server =
             lines[0].strip_prefix("export HANDFAST_SERVER='").and_then(|line| line.strip_suffix('\'')).unwrap();
         let key = lines[1].strip_prefix("export HANDFAST_KEY=").unwrap();
         assert_eq!(lines.len(), 2, "{lines:?}");
-        Entry { server: server.to_owned(), key: key.to_owned() }
+        Credentials { server: server.to_owned(), key: key.to_owned() }
     }
 
     /// Sends a plaintext HTTP request.
@@ -64,14 +64,14 @@ impl Open {
     }
 }
 
-impl Drop for Open {
+impl Drop for NetworkServer {
     fn drop(&mut self) {
         self.process.kill().ok();
         self.process.wait().ok();
     }
 }
 
-impl Entry {
+impl Credentials {
     fn run(&self, args: &[&str]) -> Run {
         Run::of(handfast(args).env("HANDFAST_SERVER", &self.server).env("HANDFAST_KEY", &self.key))
     }
@@ -79,7 +79,7 @@ impl Entry {
 
 #[test]
 fn the_first_minutes_on_a_network() {
-    let mut server = Open::start(&[]);
+    let mut server = NetworkServer::start(&[]);
     let ready = server.line();
     let url = format!("https://127.0.0.1:{}", server.port);
     let pin = ready.strip_prefix(&format!("listening on {url}  (built-in CA, ")).unwrap();
@@ -109,13 +109,13 @@ fn the_first_minutes_on_a_network() {
 }
 
 #[test]
-fn s1_s4_strangers_are_told_what_is_missing() {
-    let mut server = Open::start(&[]);
+fn s1_s4_unauthenticated_clients_get_a_specific_error() {
+    let mut server = NetworkServer::start(&[]);
     server.line();
     let plain = server.plain("/health");
     assert!(plain.starts_with("HTTP/1.1 403 ") && plain.ends_with("this server speaks TLS: use https://\n"), "{plain}");
     let shop = server.add(&["shop"]);
-    let entry = |server: &str, key: &str| Entry { server: server.to_owned(), key: key.to_owned() };
+    let entry = |server: &str, key: &str| Credentials { server: server.to_owned(), key: key.to_owned() };
     let in_clear = entry(&format!("http://127.0.0.2:{}", server.port), &shop.key);
     assert_eq!(in_clear.run(&["queue", "list"]).refused(1), "error: this server speaks TLS: use https://\n");
     let nobody = entry(&shop.server, "").run(&["queue", "list"]);
@@ -136,7 +136,7 @@ fn s1_s4_strangers_are_told_what_is_missing() {
 async fn s17_a_pool_may_finish_all_its_handshakes_before_its_first_request() {
     use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 
-    let mut server = Open::start(&[]);
+    let mut server = NetworkServer::start(&[]);
     server.line();
     let shop = server.add(&["shop"]);
     let pin = shop.server.split_once('#').unwrap().1.parse().unwrap();
@@ -160,15 +160,15 @@ async fn s17_a_pool_may_finish_all_its_handshakes_before_its_first_request() {
 
 #[test]
 fn a_key_may_end_with_a_line_feed() {
-    let mut server = Open::start(&[]);
+    let mut server = NetworkServer::start(&[]);
     server.line();
     let shop = server.add(&["shop"]);
-    Entry { key: shop.key + "\r\n", ..shop }.run(&["queue", "create", "orders"]).ok();
+    Credentials { key: shop.key + "\r\n", ..shop }.run(&["queue", "create", "orders"]).ok();
 }
 
 #[test]
-fn s6_a_removed_user_has_to_leave() {
-    let mut server = Open::start(&[]);
+fn s6_removing_a_user_closes_its_sessions() {
+    let mut server = NetworkServer::start(&[]);
     server.line();
     let (shop, ann) = (server.add(&["shop"]), server.add(&["ann", "--administrator"]));
     ann.run(&["queue", "create", "orders"]).ok();
@@ -189,23 +189,23 @@ fn s6_a_removed_user_has_to_leave() {
 
 #[test]
 fn a_container_makes_its_first_user_itself() {
-    let mut server = Open::start(&["--first-user", "ann"]);
+    let mut server = NetworkServer::start(&["--first-user", "ann"]);
     server.line();
     let key = server.line();
     let key = key.trim().strip_prefix("HANDFAST_KEY=").unwrap();
     // Nobody has the fingerprint yet. Here it comes from the next user.
     let shop = server.add(&["shop"]);
-    let ann = Entry { server: shop.server, key: key.to_owned() };
+    let ann = Credentials { server: shop.server, key: key.to_owned() };
     assert!(ann.run(&["user", "list"]).ok().starts_with("ann    user, in administrators, key "));
 }
 
-/// The variable that holds the URL of the server that coordinates the transactions of [`sends_far_away`].
+/// The variable that holds the URL of the server that coordinates the transactions of [`sends_to_another_queue_manager`].
 const NEAR: &str = "HANDFAST_TEST_NEAR";
 
 /// A coordinator and its clients look up another queue manager's key in the same places as database passwords.
 #[test]
-fn s9_a_coordinator_enters_another_queue_manager_as_a_user() {
-    let mut far = Open::start(&[]);
+fn s9_a_coordinator_authenticates_to_another_queue_manager() {
+    let mut far = NetworkServer::start(&[]);
     far.line();
     let entry = far.add(&["north"]);
     far.own(&["queue", "create", "shipments"]).ok();
@@ -224,7 +224,7 @@ fn s9_a_coordinator_enters_another_queue_manager_as_a_user() {
     far.own(&["queue", "grant", "shipments", "north", "WriteMessage"]).ok();
     add().done();
     let mut client = std::process::Command::new(std::env::current_exe().unwrap());
-    client.args(["--exact", "cli::network::sends_far_away", "--ignored"]);
+    client.args(["--exact", "cli::network::sends_to_another_queue_manager", "--ignored"]);
     let sent = client.env(NEAR, address).env("HANDFAST_PASSWORD_FAR", &entry.key).output().unwrap();
     near.kill().ok();
     near.wait().ok();
@@ -233,8 +233,8 @@ fn s9_a_coordinator_enters_another_queue_manager_as_a_user() {
 }
 
 #[tokio::test]
-#[ignore = "run by s9_a_coordinator_enters_another_queue_manager_as_a_user, in a process with a key"]
-async fn sends_far_away() {
+#[ignore = "run by s9_a_coordinator_authenticates_to_another_queue_manager, in a process with a key"]
+async fn sends_to_another_queue_manager() {
     let handfast = handfast_client::Handfast::connect(&std::env::var(NEAR).unwrap()).await.unwrap();
     loop {
         let mut transaction = handfast.begin().await.unwrap();

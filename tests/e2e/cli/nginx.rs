@@ -2,13 +2,13 @@
 
 use std::process::Command;
 
-use crate::cli::tls::Site;
+use crate::cli::tls::TlsFixture;
 use crate::harness::{Run, Running, Server, free_port, handfast, until};
 
 struct Proxied {
     _nginx: Running,
     server: Server,
-    site: Site,
+    fixture: TlsFixture,
     url: String,
     key: String,
 }
@@ -16,8 +16,8 @@ struct Proxied {
 impl Proxied {
     /// Only addresses and paths differ from the manual. The port is not 443, as behind many a firewall.
     fn start() -> Proxied {
-        let (site, server, port) = (Site::new(), Server::start(), free_port());
-        site.issue("queue", "/CN=localhost", "ca", "subjectAltName=DNS:localhost");
+        let (fixture, server, port) = (TlsFixture::new(), Server::start(), free_port());
+        fixture.issue("queue", "/CN=localhost", "ca", "subjectAltName=DNS:localhost");
         let manual = std::fs::read_to_string("docs/operations/deployment.md").unwrap();
         let block = manual.split_once("```nginx\n").unwrap().1.split_once("```").unwrap().0;
         let block = block
@@ -29,14 +29,14 @@ impl Proxied {
             ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path {kind};"));
         let start = "daemon off; master_process off; pid nginx.pid; events {}";
         let settings = format!("{start} http {{ access_log off; {} {block} }}", paths.concat());
-        std::fs::write(site.directory.path().join("nginx.conf"), settings).unwrap();
+        std::fs::write(fixture.directory.path().join("nginx.conf"), settings).unwrap();
         let mut nginx = Command::new("sh");
         nginx.args(["-c", r#"PATH=$PATH:/usr/sbin exec nginx -e nginx.log -p "$PWD" -c nginx.conf"#]);
-        let nginx = Running::start(nginx.current_dir(&site.directory));
+        let nginx = Running::start(nginx.current_dir(&fixture.directory));
         server.run(&["queue", "create", "orders"]).ok();
         let added = server.run(&["user", "add", "ann", "--administrator", "--output", "json"]).json();
         let (url, key) = (format!("https://localhost:{port}"), added["key"].as_str().unwrap().to_owned());
-        let proxied = Proxied { _nginx: nginx, server, site, url, key };
+        let proxied = Proxied { _nginx: nginx, server, fixture, url, key };
         until("nginx listens", || proxied.status("/health", "") == "200");
         proxied
     }
@@ -46,7 +46,7 @@ impl Proxied {
     }
 
     fn status(&self, path: &str, flags: &str) -> String {
-        self.site.shell(&format!("{} -o answer -w '%{{http_code}}' || true", self.curl(path, flags)))
+        self.fixture.shell(&format!("{} -o answer -w '%{{http_code}}' || true", self.curl(path, flags)))
     }
 
     fn with_key(&self, flags: &str) -> String {
@@ -56,7 +56,7 @@ impl Proxied {
     fn run(&self, args: &[&str]) -> Run {
         let mut command = handfast(args);
         command.env("HANDFAST_SERVER", &self.url).env("HANDFAST_KEY", &self.key);
-        Run::of(command.env("SSL_CERT_FILE", self.site.directory.path().join("ca.pem")))
+        Run::of(command.env("SSL_CERT_FILE", self.fixture.directory.path().join("ca.pem")))
     }
 }
 
@@ -66,20 +66,20 @@ fn the_manuals_nginx_block_passes_sessions_bodies_events_forms_and_the_console()
     proxied.run(&["send", "orders", "by a session"]).ok();
 
     let messages = "/v1/queues/orders/messages";
-    proxied.site.shell("head -c 4194304 /dev/zero >largest");
+    proxied.fixture.shell("head -c 4194304 /dev/zero >largest");
     assert_eq!(proxied.status(messages, &proxied.with_key("--data-binary @largest")), "201");
     assert_eq!(proxied.status(messages, "--data-binary @largest"), "401");
 
     let events = proxied.curl("/v1/events", &proxied.with_key("--no-buffer --max-time 60"));
-    proxied.site.shell(&format!("grep -q orders < <(exec {events} 2>&1); kill $! || true"));
+    proxied.fixture.shell(&format!("grep -q orders < <(exec {events} 2>&1); kill $! || true"));
 
     let page = "https://shop.example";
     proxied.server.run(&["queue", "form", "orders", "--origin", page, "--then", &format!("{page}/thanks")]).done();
     assert_eq!(proxied.status(messages, &format!("-H 'Origin: {page}' -d name=Ann")), "303");
     assert_eq!(proxied.server.queue("orders")["messages"], 3);
 
-    let sign_in = format!("-H 'Origin: {}' --cookie-jar cookies -d key={}", proxied.url, proxied.key);
-    assert_eq!(proxied.status("/sign-in", &sign_in), "303");
+    let login = format!("-H 'Origin: {}' --cookie-jar cookies -d key={}", proxied.url, proxied.key);
+    assert_eq!(proxied.status("/sign-in", &login), "303");
     assert_eq!(proxied.status("/", "--cookie cookies --location"), "200");
 }
 
@@ -90,5 +90,5 @@ fn nightly_the_manuals_nginx_block_outlasts_the_longest_wait() {
     // If nginx gave up after the same time, a single request might be lucky.
     let flags = proxied.with_key("-X POST --parallel --parallel-immediate -w '%{http_code} '");
     let receive = proxied.curl("/v1/queues/orders/receive?wait=60s#[1-20]", &flags);
-    assert_eq!(proxied.site.shell(&receive), "204 ".repeat(20));
+    assert_eq!(proxied.fixture.shell(&receive), "204 ".repeat(20));
 }

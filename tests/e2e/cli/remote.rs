@@ -29,7 +29,7 @@ fn wait_until(plant: &Server, is_it: impl Fn(&Value) -> bool) -> Value {
 }
 
 #[test]
-fn a_message_arrives_also_if_its_remote_was_away() {
+fn a_message_is_delivered_after_a_remote_outage() {
     let (plant, mut berlin) = (Server::start(), Server::start());
     berlin.run(&["queue", "create", "shipments"]).done();
     assert_eq!(plant.run(&["remote", "add", "berlin", &berlin.url()]).done(), "remote berlin added\n");
@@ -62,7 +62,7 @@ fn a_message_that_berlin_refuses_is_a_dead_letter_at_plant() {
 }
 
 #[test]
-fn a_purge_ends_what_has_not_left() {
+fn purge_removes_messages_that_are_not_yet_forwarded() {
     let (plant, mut berlin) = (Server::start(), Server::start());
     berlin.run(&["queue", "create", "shipments"]).done();
     plant.run(&["remote", "add", "berlin", &berlin.url()]).done();
@@ -78,7 +78,7 @@ fn a_purge_ends_what_has_not_left() {
 }
 
 #[test]
-fn what_cannot_be_is_said_in_plain_words() {
+fn invalid_remote_operations_are_explained() {
     let (plant, berlin) = (Server::start(), Server::start());
     let refused = |args: &[&str]| plant.run(args).refused(1).to_owned();
     let unknown = "error: there is no remote nowhere; add it with: handfast remote add nowhere URL\n";
@@ -262,7 +262,7 @@ fn nightly_every_message_arrives_once_though_berlin_loses_its_power() {
     berlin.run(&["queue", "create", "shipments"]).done();
     plant.run(&["remote", "add", "berlin", &berlin.url()]).done();
     let lines = |from: u32, to: u32| (from..to).map(|number| format!("{number}\n")).collect::<String>();
-    let (mut random, mut on_their_way) = (fastrand::Rng::with_seed(1), 0);
+    let (mut random, mut in_flight) = (fastrand::Rng::with_seed(1), 0);
     for cut in 0..CUTS {
         let some = lines(cut * BETWEEN, (cut + 1) * BETWEEN);
         std::thread::scope(|scope| {
@@ -272,7 +272,7 @@ fn nightly_every_message_arrives_once_though_berlin_loses_its_power() {
             berlin.kill();
             sent.join().unwrap().done();
         });
-        on_their_way += u32::from(remote(&plant)["waiting"] != 0);
+        in_flight += u32::from(remote(&plant)["waiting"] != 0);
         disk.restart();
         berlin.start_again();
     }
@@ -280,6 +280,6 @@ fn nightly_every_message_arrives_once_though_berlin_loses_its_power() {
     let arrived = berlin.run(&["receive", "shipments", "--count", &count, "--wait", "60s"]);
     assert!(arrived.done() == lines(0, CUTS * BETWEEN), "all of them once, and in order");
     berlin.run(&["receive", "shipments"]).refused(3);
-    say(&format!("{on_their_way} of {CUTS} power cuts came while messages were on their way"));
-    assert!(on_their_way > CUTS / 2);
+    say(&format!("{in_flight} of {CUTS} power cuts came while messages were in flight"));
+    assert!(in_flight > CUTS / 2);
 }

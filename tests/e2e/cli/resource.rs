@@ -35,7 +35,7 @@ fn a_database_is_added_by_its_absolute_path_and_tested_and_removed() {
 }
 
 #[test]
-fn a_file_that_is_made_and_a_name_that_moves_are_told() {
+fn creating_a_file_and_replacing_a_resource_are_reported() {
     let server = with_database();
     let made = server.run(&["resource", "add", "ledger", "--sqlite", "new.db"]);
     assert_eq!(made.done(), "resource ledger added\n");
@@ -48,7 +48,7 @@ fn a_file_that_is_made_and_a_name_that_moves_are_told() {
 }
 
 #[test]
-fn what_is_missing_is_said_in_plain_words() {
+fn resource_test_reports_a_missing_database() {
     let server = with_database();
     server.run(&["resource", "add", "ledger", "--sqlite", "ledger.db"]).done();
     for file in ["ledger.db", "ledger.db-wal", "ledger.db-shm"] {
@@ -64,7 +64,7 @@ fn what_is_missing_is_said_in_plain_words() {
 }
 
 #[test]
-fn an_address_that_does_not_do_is_refused() {
+fn an_invalid_address_is_refused() {
     let server = with_database();
     let refused = server.run(&["resource", "add", "ledger", "--postgres", "postgres://app:secret@127.0.0.1/shop"]);
     let refusal = refused.refused(1);

@@ -18,7 +18,7 @@ fn add(server: &Server, file: &str, typed: &str) -> Run {
 }
 
 #[test]
-fn a_file_is_made_and_a_name_moves_only_after_a_yes() {
+fn creating_a_file_and_replacing_a_resource_require_confirmation() {
     let server = Server::start();
     let question = "cash.db does not exist. Create an empty database? [y/N]";
     let no = add(&server, "cash.db", "\n");

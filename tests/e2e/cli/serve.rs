@@ -14,7 +14,7 @@ use crate::harness::session::{self, Session};
 use crate::harness::{Run, Server, free_port, handfast, http_get, mode, ready_line, until, wait};
 
 #[test]
-fn one_line_says_that_it_is_ready_and_a_signal_stops_it_cleanly() {
+fn the_server_prints_one_ready_line_and_stops_gracefully() {
     for signal in [Signal::TERM, Signal::INT] {
         let mut server = Server::start();
         server.run(&["queue", "create", "orders"]).ok();
@@ -27,7 +27,7 @@ fn one_line_says_that_it_is_ready_and_a_signal_stops_it_cleanly() {
 }
 
 #[test]
-fn what_was_answered_survives_sigkill() {
+fn acknowledged_messages_survive_sigkill() {
     let mut server = Server::start();
     server.run(&["queue", "create", "orders"]).ok();
     for body in ["1", "2", "3"] {
@@ -83,13 +83,13 @@ fn a_socket_that_cannot_be_made_is_named() {
     let mut serve = handfast(&["serve", "--listen", "127.0.0.1:0", "--data"]);
     let run = Run::of(serve.arg(data).arg("--socket").arg(&socket));
     let missing = std::io::Error::from(rustix::io::Errno::NOENT);
-    let said =
+    let output =
         format!("error: the local socket {} cannot be made: {missing}; choose another --socket\n", socket.display());
-    assert_eq!(run.refused(1), said);
+    assert_eq!(run.refused(1), output);
 }
 
 #[test]
-fn without_options_the_data_is_where_a_users_data_is() {
+fn the_default_data_directory_follows_xdg() {
     let home = tempfile::tempdir().unwrap();
     for (variable, place) in [("XDG_DATA_HOME", "handfast"), ("HOME", ".local/share/handfast")] {
         let mut command = handfast(&["serve", "--listen", "127.0.0.1:0", "--log-format", "json"]);
@@ -125,7 +125,7 @@ fn health_and_metrics_are_on_the_same_port() {
 
 /// The status shows how much of each limit is in use, and what the last start recovered. The command and the page share one list.
 #[test]
-fn g7_the_status_says_what_is_taken_and_what_it_may_be() {
+fn g7_status_reports_usage_and_limits() {
     let mut server = Server::start();
     let figure = |server: &Server, name: &str| {
         let status = server.run(&["--output", "json", "status"]).json();
@@ -173,7 +173,7 @@ fn g7_the_status_says_what_is_taken_and_what_it_may_be() {
 }
 
 #[test]
-fn garbage_on_the_port_harms_nobody() {
+fn garbage_on_the_port_does_not_affect_the_server() {
     let server = Server::start();
     server.run(&["queue", "create", "orders"]).ok();
     // A length that never ends, a message that is too long, one that never comes whole, and one that makes no sense.
@@ -193,7 +193,7 @@ fn garbage_on_the_port_harms_nobody() {
 /// The path of a client's own socket may fill its field, without a zero at the end.
 #[cfg(target_os = "linux")]
 #[test]
-fn a_client_from_the_longest_path_harms_nobody() {
+fn a_client_socket_path_of_maximum_length_is_handled() {
     const CONNECT: &str = r#"
         my ($address, $path) = @ARGV;
         socket(my $client, AF_UNIX, SOCK_STREAM, 0) or die "socket: $!";
@@ -212,7 +212,7 @@ fn a_client_from_the_longest_path_harms_nobody() {
 }
 
 #[test]
-fn a_directory_of_somebody_else_is_left_alone() {
+fn an_unrelated_directory_is_left_alone() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("thesis.txt"), "years of work").unwrap();
     let refused = Run::of(handfast(&["serve", "--listen", "127.0.0.1:0", "--data"]).arg(directory.path()));
@@ -240,7 +240,7 @@ fn open_files_are_not_limited_to_the_usual_number() {
 /// The client requests gigabytes of responses and reads none of them.
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
-async fn g7_a_client_that_takes_no_answers_costs_a_bounded_memory() {
+async fn g7_a_client_that_reads_no_responses_costs_bounded_memory() {
     let server = Server::start();
     costs_a_bounded_memory(&server, Session::open(server.url()).await).await;
     let server = Server::start();
@@ -253,13 +253,13 @@ async fn costs_a_bounded_memory(server: &Server, mut session: Session) {
     let line = "x".repeat(60 << 10) + "\n";
     server.run_with(&["send", "orders", "--lines"], line.repeat(64).as_bytes()).ok();
 
-    let Answer::Begun(begun) = session.ask(Ask::Begin(v1::Begin { timeout_ms: 300_000 })).await else { panic!() };
+    let Answer::Begun(begun) = session.request(Ask::Begin(v1::Begin { timeout_ms: 300_000 })).await else { panic!() };
     let transaction = Some(v1::Transaction { name: Some(v1::transaction::Name::Gtrid(begun.gtrid)) });
     let receive = v1::Receive { transaction, queue: "orders".to_owned(), wait_ms: 0, begin: None };
-    assert!(matches!(session.ask(Ask::Receive(receive)).await, Answer::Received(_)));
+    assert!(matches!(session.request(Ask::Receive(receive)).await, Answer::Received(_)));
     for _ in 0..1000 {
         let peek = v1::Peek { queue: "orders".to_owned(), after: None, limit: 64, body_bytes: 64 << 10, held: false };
-        let leaving = session.leave(Ask::Peek(peek));
+        let leaving = session.send(Ask::Peek(peek));
         if tokio::time::timeout(Duration::from_millis(200), leaving).await.is_err() {
             break;
         }

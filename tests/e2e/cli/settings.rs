@@ -3,7 +3,7 @@
 use crate::harness::{Running, Server, handfast, http_get, until};
 
 /// Waits until a sender is blocked on queue capacity.
-fn until_somebody_waits(server: &Server) {
+fn until_a_sender_waits(server: &Server) {
     until("a sender waits", || http_get(server.address(), "/metrics").contains("\nhandfast_waiting_senders 1\n"));
 }
 
@@ -26,14 +26,14 @@ fn a_full_queue_refuses_and_names_the_remedy() {
 }
 
 #[test]
-fn a_sender_waits_until_there_is_room() {
+fn a_sender_waits_for_queue_capacity() {
     let server = Server::start();
     server.run(&["queue", "create", "orders", "--quota-messages", "1"]).ok();
     server.run(&["send", "orders", "first"]).ok();
-    let make_room: [&[&str]; 2] = [&["receive", "orders"], &["queue", "set", "orders", "--quota-messages", "none"]];
-    for command in make_room {
+    let free_capacity: [&[&str]; 2] = [&["receive", "orders"], &["queue", "set", "orders", "--quota-messages", "none"]];
+    for command in free_capacity {
         let sender = Running::start(&mut server.command(&["send", "orders", "next", "--wait", "60s"]));
-        until_somebody_waits(&server);
+        until_a_sender_waits(&server);
         server.run(command).ok();
         sender.finish().ok();
     }
@@ -63,9 +63,9 @@ fn settings_are_changed_and_shown() {
     server.run(&["queue", "create", "others"]).ok();
     let set =
         server.run(&["queue", "set", "orders", "--quota", "1GiB", "--retry", "1s,10s,30s", "--label", "all orders"]);
-    let said =
+    let output =
         "queue orders: quota 1 GiB (was none), retry 1s, 10s, 30s (was 100ms*4..60s), label all orders (was none)\n";
-    assert_eq!(set.ok(), said);
+    assert_eq!(set.ok(), output);
     let queue = server.queue("orders");
     let shown = ["quota", "retry", "label", "type", "max_attempts"].map(|field| queue[field].to_string());
     assert_eq!(shown, ["1073741824", "\"1s,10s,30s\"", "\"all orders\"", "\"orders/v1\"", "5"]);
@@ -89,15 +89,15 @@ fn a_setting_that_makes_no_sense_is_refused() {
         (&["dead-letter", "--quota", "1GiB"], 1, "the dead-letter queue takes every dead letter and has no quota"),
         (&["none", "--quota", "1GiB"], 1, "queue none does not exist; see: handfast queue list"),
     ];
-    for (args, code, said) in table {
+    for (args, code, output) in table {
         let refused = server.run(&[&["queue", "set"], args].concat());
-        assert!(refused.refused(code).contains(said), "{args:?}: {}", refused.stderr);
+        assert!(refused.refused(code).contains(output), "{args:?}: {}", refused.stderr);
     }
 }
 
 /// A server that is full can still be emptied.
 #[test]
-fn a_server_takes_no_more_than_it_may() {
+fn max_stored_limits_the_total_size_of_messages() {
     let limited = |args: &[&str]| handfast(&[&args[..1], &["--max-stored", "1KiB"], &args[1..]].concat());
     let server = Server::start_on(limited, tempfile::tempdir().unwrap());
     server.run(&["queue", "create", "orders"]).ok();

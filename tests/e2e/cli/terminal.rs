@@ -16,7 +16,7 @@ fn at_terminal(server: &Server, args: &str, typed: &str) -> Run {
 }
 
 #[test]
-fn a_purge_says_what_it_destroys_and_asks() {
+fn purge_asks_for_confirmation() {
     let server = Server::start();
     server.run(&["queue", "create", "orders"]).ok();
     server.run_with(&["send", "orders", "--lines"], b"1\n2\n").ok();
@@ -32,7 +32,7 @@ fn a_purge_says_what_it_destroys_and_asks() {
 }
 
 #[test]
-fn a_send_without_a_body_says_what_it_waits_for() {
+fn send_without_a_body_prompts_for_input() {
     let server = Server::start();
     server.run(&["queue", "create", "orders"]).ok();
     let one = at_terminal(&server, "send orders", "tea\n");

@@ -10,16 +10,16 @@ use crate::harness::{Run, handfast, ready_line, until};
 const NEW_KEY: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
 
 /// A directory with a CA (`ca`), and optionally a server that runs in it.
-pub struct Site {
+pub struct TlsFixture {
     pub directory: TempDir,
     server: Option<(Child, String)>,
 }
 
-impl Site {
-    pub fn new() -> Site {
-        let site = Site { directory: tempfile::tempdir().unwrap(), server: None };
-        site.shell(&format!("openssl req -x509 {NEW_KEY} -keyout ca.key -out ca.pem -subj /CN=Authority"));
-        site
+impl TlsFixture {
+    pub fn new() -> TlsFixture {
+        let fixture = TlsFixture { directory: tempfile::tempdir().unwrap(), server: None };
+        fixture.shell(&format!("openssl req -x509 {NEW_KEY} -keyout ca.key -out ca.pem -subj /CN=Authority"));
+        fixture
     }
 
     pub fn shell(&self, script: &str) -> String {
@@ -78,7 +78,7 @@ impl Site {
     }
 }
 
-impl Drop for Site {
+impl Drop for TlsFixture {
     fn drop(&mut self) {
         self.stop();
     }
@@ -86,11 +86,11 @@ impl Drop for Site {
 
 #[test]
 fn certificate_files_work_in_any_order_and_encoding() {
-    let mut site = Site::new();
-    site.issue("middle", "/CN=Intermediate", "ca", "basicConstraints=CA:TRUE");
-    site.issue("own", "/CN=Shop", "middle", "subjectAltName=DNS:*.shop.example");
-    site.issue("old", "/CN=queue.shop.example", "ca", "");
-    site.shell(
+    let mut fixture = TlsFixture::new();
+    fixture.issue("middle", "/CN=Intermediate", "ca", "basicConstraints=CA:TRUE");
+    fixture.issue("own", "/CN=Shop", "middle", "subjectAltName=DNS:*.shop.example");
+    fixture.issue("old", "/CN=queue.shop.example", "ca", "");
+    fixture.shell(
         r"cat ca.pem middle.pem own.pem >reversed.pem
           for file in own.pem middle.pem own.key; do printf '\xef\xbb\xbf'; sed 's/$/\r/' $file; done >windows.pem
           iconv -f UTF-8 -t UTF-16 windows.pem >utf16.pem
@@ -106,17 +106,19 @@ fn certificate_files_work_in_any_order_and_encoding() {
         ("old.der", "old-key.der"),
     ];
     for (certificate, key) in pairs {
-        site.serve(&format!("--certificate {certificate} --certificate-key {key} --client-ca {certificate}")).unwrap();
-        assert_eq!(site.status("queue.shop.example/v1/queues", ""), "200", "{certificate}: {}", site.log());
-        assert_eq!(site.status("a.queue.shop.example/v1/queues", "--insecure"), "403", "{certificate}");
+        fixture
+            .serve(&format!("--certificate {certificate} --certificate-key {key} --client-ca {certificate}"))
+            .unwrap();
+        assert_eq!(fixture.status("queue.shop.example/v1/queues", ""), "200", "{certificate}: {}", fixture.log());
+        assert_eq!(fixture.status("a.queue.shop.example/v1/queues", "--insecure"), "403", "{certificate}");
     }
 }
 
 #[test]
 fn an_unusable_certificate_or_key_is_refused_with_its_cause() {
-    let mut site = Site::new();
-    site.issue("own", "/CN=localhost", "ca", "subjectAltName=DNS:localhost");
-    site.shell(
+    let mut fixture = TlsFixture::new();
+    fixture.issue("own", "/CN=localhost", "ca", "subjectAltName=DNS:localhost");
+    fixture.shell(
         "openssl pkcs8 -topk8 -in own.key -out pkcs8.key -passout pass:example
          openssl pkcs8 -topk8 -in own.key -out pkcs8.der -outform DER -passout pass:example
          openssl ec -in own.key -aes128 -out legacy.key -passout pass:example
@@ -135,63 +137,65 @@ fn an_unusable_certificate_or_key_is_refused_with_its_cause() {
         ("own.pem", "own.key --client-ca ca.key", "ca.key has no certificate"),
     ];
     for (certificate, key, cause) in refusals {
-        let log = site.serve(&format!("--certificate {certificate} --certificate-key {key}")).unwrap_err();
+        let log = fixture.serve(&format!("--certificate {certificate} --certificate-key {key}")).unwrap_err();
         assert!(log.contains(cause), "{cause}: {log}");
     }
 }
 
-fn site_with_clients() -> Site {
-    let mut site = Site::new();
-    site.issue("own", "/CN=localhost", "ca", "subjectAltName=DNS:localhost");
-    site.serve("--certificate own.pem --certificate-key own.key --client-ca ca.pem").unwrap();
-    site.run(&["user", "add", "shop"]).done();
-    site
+fn fixture_with_clients() -> TlsFixture {
+    let mut fixture = TlsFixture::new();
+    fixture.issue("own", "/CN=localhost", "ca", "subjectAltName=DNS:localhost");
+    fixture.serve("--certificate own.pem --certificate-key own.key --client-ca ca.pem").unwrap();
+    fixture.run(&["user", "add", "shop"]).done();
+    fixture
 }
 
 #[test]
 fn a_subject_is_taken_in_each_form_that_openssl_prints() {
-    let site = site_with_clients();
+    let fixture = fixture_with_clients();
     let subject = r#"/DC=example/C=DE/ST=Köln/O=Müller, "Söhne" \+ Co €/OU=a\/b+UID=7/GN=Ann/SN=Lee/CN=#till/emailAddress=a@b.example"#;
-    site.issue("till", subject, "ca", "extendedKeyUsage=clientAuth");
-    let status = || site.status("localhost/v1/queues", "--cert till.pem --key till.key");
+    fixture.issue("till", subject, "ca", "extendedKeyUsage=clientAuth");
+    let status = || fixture.status("localhost/v1/queues", "--cert till.pem --key till.key");
     for form in ["oneline", "RFC2253", "compat", "multiline", "oneline,-esc_msb", "oneline,-space_eq", "RFC2253,oid"] {
-        let printed = site.shell(&format!("openssl x509 -noout -subject -nameopt {form} -in till.pem"));
-        site.run(&["user", "certificate", "shop", &printed]).ok();
-        assert_eq!(status(), "200", "{printed}{}", site.shell("cat answer"));
-        site.run(&["user", "certificate", "shop", &printed, "--remove"]).ok();
+        let printed = fixture.shell(&format!("openssl x509 -noout -subject -nameopt {form} -in till.pem"));
+        fixture.run(&["user", "certificate", "shop", &printed]).ok();
+        assert_eq!(status(), "200", "{printed}{}", fixture.shell("cat answer"));
+        fixture.run(&["user", "certificate", "shop", &printed, "--remove"]).ok();
         assert_eq!(status(), "401", "{printed}");
     }
     for (subject, cause) in [("CN=till, O=Shop", "'O=Shop,CN=till' or 'CN=till,O=Shop'"), ("till", "no subject")] {
-        let refused = site.run(&["user", "certificate", "shop", subject]);
+        let refused = fixture.run(&["user", "certificate", "shop", subject]);
         assert!(refused.refused(2).contains(cause), "{}", refused.stderr);
     }
 }
 
 #[test]
 fn a_failed_handshake_is_logged_once_with_its_cause() {
-    let site = site_with_clients();
-    site.shell(&format!("openssl req -x509 {NEW_KEY} -keyout other.key -out other.pem -subj /CN=Other"));
-    site.issue("till", "/CN=till", "other", "extendedKeyUsage=clientAuth");
-    site.run(&["user", "certificate", "shop", "CN=till"]).ok();
-    assert_eq!(site.status("localhost/v1/queues?limit=[1-20]", "--cert till.pem --key till.key"), "000");
-    assert_eq!(site.status("localhost/health", "--cacert other.pem"), "000");
-    until("the log has the last cause", || site.log().contains("the client does not accept the server's certificate"));
-    let lines = site.log().matches("no authority in --client-ca has signed the client's certificate").count();
-    assert!((1..20).contains(&lines), "{}", site.log());
+    let fixture = fixture_with_clients();
+    fixture.shell(&format!("openssl req -x509 {NEW_KEY} -keyout other.key -out other.pem -subj /CN=Other"));
+    fixture.issue("till", "/CN=till", "other", "extendedKeyUsage=clientAuth");
+    fixture.run(&["user", "certificate", "shop", "CN=till"]).ok();
+    assert_eq!(fixture.status("localhost/v1/queues?limit=[1-20]", "--cert till.pem --key till.key"), "000");
+    assert_eq!(fixture.status("localhost/health", "--cacert other.pem"), "000");
+    until("the log has the last cause", || {
+        fixture.log().contains("the client does not accept the server's certificate")
+    });
+    let lines = fixture.log().matches("no authority in --client-ca has signed the client's certificate").count();
+    assert!((1..20).contains(&lines), "{}", fixture.log());
 }
 
 #[test]
 fn a_refusal_reaches_a_client_that_is_still_sending() {
-    let site = site_with_clients();
-    let key = site.run(&["user", "key", "shop", "--output", "json"]).json()["key"].as_str().unwrap().to_owned();
-    site.run(&["queue", "create", "orders"]).ok();
-    site.run(&["queue", "grant", "orders", "shop", "WriteMessage"]).ok();
-    site.shell("echo 1 >small; head -c 6000000 /dev/zero >large");
+    let fixture = fixture_with_clients();
+    let key = fixture.run(&["user", "key", "shop", "--output", "json"]).json()["key"].as_str().unwrap().to_owned();
+    fixture.run(&["queue", "create", "orders"]).ok();
+    fixture.run(&["queue", "grant", "orders", "shop", "WriteMessage"]).ok();
+    fixture.shell("echo 1 >small; head -c 6000000 /dev/zero >large");
     for protocol in ["--http2", "--http1.1 -H Expect:"] {
         for (key, body, status) in [("wrong", "small", "401"), ("wrong", "large", "401"), (&key, "large", "413")] {
             let flags = format!("{protocol} --oauth2-bearer {key} --data-binary @{body}");
             for _ in 0..5 {
-                assert_eq!(site.status("localhost/v1/queues/orders/messages", &flags), status, "{protocol} {body}");
+                assert_eq!(fixture.status("localhost/v1/queues/orders/messages", &flags), status, "{protocol} {body}");
             }
         }
     }

@@ -36,7 +36,7 @@ fn without_age(mut transaction: Value) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_under_way_is_listed_shown_and_rolled_back() {
+async fn an_active_transaction_is_listed_shown_and_rolled_back() {
     let server = with_queue_and_database();
     assert_eq!(server.run(&["transaction", "list", "--output", "json"]).json(), json!([]));
     let (_handfast, transaction) = begin(&server).await;
@@ -67,34 +67,34 @@ async fn what_is_under_way_is_listed_shown_and_rolled_back() {
 /// P11: knowing a transaction's ID does not let another session commit it or report its outcome. The marker row
 /// decides.
 #[tokio::test(flavor = "multi_thread")]
-async fn p11_what_another_session_says_decides_nothing() {
+async fn p11_another_session_cannot_decide_the_outcome() {
     let server = with_queue_and_database();
-    let (client, gtrid) = Session::told_to_go(server.url()).await;
-    let mut stranger = Session::open(server.url()).await;
-    assert!(matches!(stranger.ask(commit(&gtrid, &[])).await, Answer::Refusal(_)));
+    let (client, gtrid) = Session::at_commit_point(server.url()).await;
+    let mut other = Session::open(server.url()).await;
+    assert!(matches!(other.request(commit(&gtrid, &[])).await, Answer::Refusal(_)));
     let report = v1::ReportOutcome { gtrid, committed: true, ahead: false };
-    stranger.leave(Ask::ReportOutcome(report)).await;
+    other.send(Ask::ReportOutcome(report)).await;
     assert_eq!(server.queue("orders")["in_doubt"], 1, "the message is as it was");
     drop(client);
-    let Answer::Outcome(outcome) = stranger.answer().await else { panic!() };
+    let Answer::Outcome(outcome) = other.response().await else { panic!() };
     assert_eq!(outcome.kind(), v1::transaction_outcome::Kind::RolledBack);
     assert_eq!(server.bodies("orders"), ["first"]);
 }
 
 /// The transaction is decided, but its database is down.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_decision_that_a_database_has_not_heard_is_called_so() {
+async fn an_undelivered_decision_is_reported() {
     let (server, mut postgres) = (Server::start(), PostgresServer::start(Options::default()).unwrap());
     server.run(&["resource", "add", "ledger", "--postgres", &postgres.url(), "--two-phase"]).done();
     let is_attached = || server.run(&["resource", "list", "--output", "json"]).json()[0]["attached"] == true;
     until("the server can use it", is_attached);
     let mut session = Session::open(server.url()).await;
-    let Answer::Begun(begun) = session.ask(Ask::Begin(v1::Begin { timeout_ms: 60_000 })).await else { panic!() };
+    let Answer::Begun(begun) = session.request(Ask::Begin(v1::Begin { timeout_ms: 60_000 })).await else { panic!() };
     let gtrid = begun.gtrid;
     let enlist = v1::Enlist { gtrid: gtrid.clone(), resource: "ledger".to_owned() };
-    assert!(matches!(session.ask(Ask::Enlist(enlist)).await, Answer::Enlisted(_)));
+    assert!(matches!(session.request(Ask::Enlist(enlist)).await, Answer::Enlisted(_)));
     postgres.kill();
-    assert!(matches!(session.ask(commit(&gtrid, &["ledger"])).await, Answer::Outcome(_)));
+    assert!(matches!(session.request(commit(&gtrid, &["ledger"])).await, Answer::Outcome(_)));
 
     let resolved = server.run(&["transaction", "resolve", &gtrid, "commit", "--output", "json"]);
     assert_eq!(resolved.json(), json!({"gtrid": gtrid, "outcome": "committed", "reason": "", "told": false}));
@@ -110,11 +110,11 @@ async fn a_decision_that_a_database_has_not_heard_is_called_so() {
 
 /// G6: every in-doubt transaction is visible. P16: the database is queried first.
 #[tokio::test(flavor = "multi_thread")]
-async fn p16_what_is_in_doubt_is_shown_and_only_its_database_decides() {
+async fn p16_an_in_doubt_transaction_is_shown_and_only_its_database_decides() {
     let server = with_queue_and_database();
     let busy = rusqlite::Connection::open(server.path("ledger.db")).unwrap();
     busy.execute_batch("begin immediate").unwrap();
-    let gtrid = Session::told_to_go(server.url()).await.1;
+    let gtrid = Session::at_commit_point(server.url()).await.1;
 
     let in_doubt = || server.run(&["transaction", "list", "--in-doubt", "--output", "json"]).json();
     until("it is in doubt", || in_doubt()[0]["state"] == "in-doubt");
@@ -141,7 +141,7 @@ async fn p16_force_is_for_a_database_that_is_gone_and_is_recorded() {
     let message = server.run(&["peek", "orders", "--output", "json"]).json()[0]["id"].as_str().unwrap().to_owned();
     let lost = rusqlite::Connection::open(server.path("ledger.db")).unwrap();
     lost.execute_batch("begin immediate").unwrap();
-    let gtrid = Session::told_to_go(server.url()).await.1;
+    let gtrid = Session::at_commit_point(server.url()).await.1;
     for file in ["ledger.db", "ledger.db-wal", "ledger.db-shm"] {
         std::fs::remove_file(server.path(file)).unwrap();
     }
@@ -177,7 +177,7 @@ async fn p16_force_is_for_a_database_that_is_gone_and_is_recorded() {
 
 /// Only the outcome of a finished transaction is kept, so nothing else is shown.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_has_ended_is_shown_by_its_outcome_alone() {
+async fn a_finished_transaction_shows_only_its_outcome() {
     let server = with_queue_and_database();
     let (_handfast, transaction) = begin(&server).await;
     let gtrid = transaction.id().to_string();

@@ -33,7 +33,7 @@ fn help_and_version_are_there_for_every_command() {
 }
 
 #[test]
-fn wrong_usage_is_told_apart_from_failure() {
+fn usage_errors_exit_with_code_2() {
     let table: [(&[&str], &str); 12] = [
         (&[], "Usage: handfast"),
         (&["fly"], "unrecognized subcommand 'fly'"),
@@ -48,9 +48,9 @@ fn wrong_usage_is_told_apart_from_failure() {
         (&["resource", "add", "ledger"], "required arguments were not provided"),
         (&["resource", "add", "ledger", "--sqlite", "a.db", "--two-phase"], "cannot be used with"),
     ];
-    for (args, said) in table {
+    for (args, output) in table {
         let refused = run(args);
-        assert!(refused.refused(2).contains(said), "{args:?}: {}", refused.stderr);
+        assert!(refused.refused(2).contains(output), "{args:?}: {}", refused.stderr);
     }
 }
 
@@ -91,18 +91,18 @@ fn each_command_has_a_man_page() {
     let directory = tempfile::tempdir().unwrap();
     let pages = directory.path().to_str().unwrap();
     run(&["man-pages", pages]).ok();
-    for (page, said) in
+    for (page, output) in
         [("handfast-queue-create.1", "max\\-attempts"), ("handfast-coordinator-serve.1", "HANDFAST_LISTEN")]
     {
         let text = std::fs::read_to_string(directory.path().join(page)).unwrap();
-        assert!(text.contains(said), "{page}: {text}");
+        assert!(text.contains(output), "{page}: {text}");
     }
     let refused = run(&["man-pages", "/nowhere"]);
     assert!(refused.refused(1).starts_with("error: cannot write to /nowhere: "), "{}", refused.stderr);
 }
 
 #[test]
-fn a_crash_point_that_there_is_not_is_wrong_usage() {
+fn an_unknown_crash_point_is_a_usage_error() {
     for mut program in [handfast(&["queue", "list"]), handfast_coordinator(&["serve"])] {
         let run = Run::of(program.env(handfast_crash_points::VARIABLE, "somewhere"));
         let error = "error: HANDFAST_CRASH_AT=somewhere: there is no crash point somewhere; see them with: handfast crash-points\n";

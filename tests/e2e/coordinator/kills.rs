@@ -34,7 +34,7 @@ const QUIET_WITHIN: Duration = Duration::from_secs(30);
 /// Each has a queue of its own name.
 const MANAGERS: [&str; 2] = ["north", "south"];
 /// The databases of one transfer: SQLite by marker, PostgreSQL by marker and in two phases.
-const WAYS: [&[&str]; 5] = [&[], &["ledger"], &["books"], &["accounts"], &["accounts", "ledger"]];
+const DATABASE_SETS: [&[&str]; 5] = [&[], &["ledger"], &["books"], &["accounts"], &["accounts", "ledger"]];
 
 type Databases = BTreeMap<&'static str, Database>;
 type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -55,8 +55,8 @@ impl Worker {
     async fn work(self, seed: u64, stop: Arc<AtomicBool>) {
         let mut random = fastrand::Rng::with_seed(seed);
         while !stop.load(Ordering::Relaxed) {
-            let (mut way, databases) = (MANAGERS, WAYS[random.usize(..WAYS.len())]);
-            random.shuffle(&mut way);
+            let (mut route, databases) = (MANAGERS, DATABASE_SETS[random.usize(..DATABASE_SETS.len())]);
+            random.shuffle(&mut route);
             let Ok(mut tx) = self.handfast.begin_within(Duration::from_secs(10)).await else {
                 // The coordinator is down, so back off and retry.
                 tokio::time::sleep(Duration::from_millis(20)).await;
@@ -64,7 +64,7 @@ impl Worker {
             };
             let id = tx.id();
             self.tell(id, WorkerStep::Began);
-            if let Ok(true) = self.transfer(&mut tx, way, databases).await {
+            if let Ok(true) = self.transfer(&mut tx, route, databases).await {
                 self.tell(id, WorkerStep::Commits);
                 self.tell(id, WorkerStep::Ended(&tx.commit().await));
             } else {
@@ -76,8 +76,8 @@ impl Worker {
     }
 
     /// Moves one message. Returns whether there was one.
-    async fn transfer(&self, tx: &mut Transaction, way: [&str; 2], databases: &[&str]) -> Result<bool, Failure> {
-        let (id, [from, to]) = (tx.id(), way);
+    async fn transfer(&self, tx: &mut Transaction, route: [&str; 2], databases: &[&str]) -> Result<bool, Failure> {
+        let (id, [from, to]) = (tx.id(), route);
         let (source, target) = (QueueName::new(from)?, QueueName::new(to)?);
         let manager = tx.queues(from).await?;
         self.tell(id, WorkerStep::Receives { queue: &source });

@@ -56,20 +56,20 @@ fn id_bytes() -> bytes::Bytes {
 async fn work(session: &mut Session, xid: &v1::Xid) {
     let xid = || Some(xid.clone());
     let start = v1::BranchStart { xid: xid(), timeout_ms: 60_000 };
-    assert!(matches!(session.ask(Ask::BranchStart(start)).await, Answer::Done(_)));
+    assert!(matches!(session.request(Ask::BranchStart(start)).await, Answer::Done(_)));
     let transaction = || Some(v1::Transaction { name: Some(v1::transaction::Name::Xid(xid().unwrap())) });
     let receive = v1::Receive { transaction: transaction(), queue: "orders".to_owned(), wait_ms: 0, begin: None };
-    assert!(matches!(session.ask(Ask::Receive(receive)).await, Answer::Received(_)));
+    assert!(matches!(session.request(Ask::Receive(receive)).await, Answer::Received(_)));
     let content = Some(v1::new_message::Content::Body("shipment".into()));
     let message = v1::NewMessage { queue: "shipments".to_owned(), properties: None, content, deliver: None };
     let send =
         v1::Send { transaction: transaction(), producer: None, messages: vec![message], line: 0, once: String::new() };
-    assert!(matches!(session.ask(Ask::Send(send)).await, Answer::Sent(_)));
+    assert!(matches!(session.request(Ask::Send(send)).await, Answer::Sent(_)));
 }
 
 async fn end(session: &mut Session, xid: &v1::Xid) {
     let end = Ask::BranchEnd(v1::BranchEnd { xid: Some(xid.clone()) });
-    assert!(matches!(session.ask(end).await, Answer::Done(_)));
+    assert!(matches!(session.request(end).await, Answer::Done(_)));
 }
 
 async fn with_orders(bodies: &[&str]) -> (Server, Session, ResourceManagerClient<Channel>) {
@@ -140,7 +140,7 @@ async fn p5_only_an_ended_branch_votes_to_commit() {
     assert_eq!(commit(&mut manager, xid(1)).await.unwrap(), v1::Heuristic::Rollback);
 
     let start = v1::BranchStart { xid: Some(xid(2)), timeout_ms: 60_000 };
-    assert!(matches!(session.ask(Ask::BranchStart(start)).await, Answer::Done(_)));
+    assert!(matches!(session.request(Ask::BranchStart(start)).await, Answer::Done(_)));
     end(&mut session, &xid(2)).await;
     assert_eq!(prepare(&mut manager, xid(2)).await.0, v1::PrepareVote::ReadOnly);
     assert_eq!(recover(&mut manager).await, []);
@@ -160,7 +160,7 @@ async fn a_prepared_branch_rolls_back_into_its_place() {
 
 /// A branch that is in doubt for another coordinator is listed here, and can be resolved only there (G6, P16).
 #[tokio::test(flavor = "multi_thread")]
-async fn g6_what_is_in_doubt_for_another_coordinator_is_shown() {
+async fn g6_an_in_doubt_branch_of_another_coordinator_is_shown() {
     let (server, mut session, mut manager) = with_orders(&["one"]).await;
     work(&mut session, &xid(1)).await;
     end(&mut session, &xid(1)).await;
@@ -197,7 +197,7 @@ async fn g6_what_is_in_doubt_for_another_coordinator_is_shown() {
 
 /// The same holds for a foreign transaction manager, whose ids are opaque (P1, G6).
 #[tokio::test(flavor = "multi_thread")]
-async fn g6_p1_what_is_in_doubt_for_a_stranger_is_shown_and_its_xid_may_come_again() {
+async fn g6_p1_a_foreign_in_doubt_branch_is_shown_and_its_xid_can_be_reused() {
     let (server, mut session, mut manager) = with_orders(&["one"]).await;
     let xid = Xid { format_id: 77, gtrid: Gtrid::new("theirs").unwrap(), bqual: Bqual::new("b").unwrap() };
     let wire = v1::Xid::from(&xid);
@@ -252,8 +252,8 @@ async fn p3_the_queue_manager_remembers_who_attached_last() {
         assert_eq!((reply.kind(), reply.found_incarnation, reply.found_epoch), expected, "{request:?}");
         assert_eq!(reply.resource_id, attached.resource_id);
     }
-    let stranger = v1::AttachRequest { coordinator: vec![9; 16].into(), ..request(1, 1, false, false) };
-    assert_eq!(manager.attach(stranger).await.unwrap().into_inner().kind(), Kind::UnknownCoordinator);
+    let other = v1::AttachRequest { coordinator: vec![9; 16].into(), ..request(1, 1, false, false) };
+    assert_eq!(manager.attach(other).await.unwrap().into_inner().kind(), Kind::UnknownCoordinator);
     let short = v1::AttachRequest { coordinator: vec![9; 3].into(), ..request(1, 1, false, false) };
     assert_eq!(manager.attach(short).await.unwrap_err().code(), tonic::Code::InvalidArgument);
 }

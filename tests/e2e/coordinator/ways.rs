@@ -20,7 +20,7 @@ async fn ship(handfast: &Handfast) -> handfast_client::Transaction {
 
 /// Steps `standalone 1` to `7`, with a last resource.
 #[tokio::test(flavor = "multi_thread")]
-async fn all_of_it_commits() {
+async fn all_branches_commit() {
     let world = World::start();
     world.north.run(&["send", "orders", "one"]).ok();
     let handfast = world.client().await;
@@ -55,7 +55,7 @@ async fn without_a_last_resource_the_coordinator_decides() {
 
 /// P22: the failed attempt is counted at the queue manager that holds the message.
 #[tokio::test(flavor = "multi_thread")]
-async fn p22_all_of_it_rolls_back_and_the_message_has_its_attempt() {
+async fn p22_all_branches_roll_back_and_the_attempt_is_counted() {
     let world = World::start();
     world.north.run(&["send", "orders", "one"]).ok();
     let handfast = world.client().await;
@@ -68,7 +68,7 @@ async fn p22_all_of_it_rolls_back_and_the_message_has_its_attempt() {
 
 /// P21: dropped before its commit, it rolls back, and no attempt is counted.
 #[tokio::test(flavor = "multi_thread")]
-async fn p21_dropping_it_rolls_back_everywhere() {
+async fn p21_dropping_a_transaction_rolls_back_all_branches() {
     let world = World::start();
     world.north.run(&["send", "orders", "one"]).ok();
     let handfast = world.client().await;
@@ -81,7 +81,7 @@ async fn p21_dropping_it_rolls_back_everywhere() {
 
 /// A queue manager that restarts loses the work of active transactions, which can then only roll back.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_participant_that_restarted_before_the_commit_rolls_all_of_it_back() {
+async fn a_participant_restart_before_the_commit_rolls_back_all_branches() {
     let mut world = World::start();
     world.north.run(&["send", "orders", "one"]).ok();
     let handfast = world.client().await;
@@ -95,7 +95,7 @@ async fn a_participant_that_restarted_before_the_commit_rolls_all_of_it_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_no_registered_queue_manager_is_named() {
+async fn enlisting_requires_a_registered_queue_manager() {
     let mut world = World::start();
     let handfast = world.client().await;
     let mut tx = handfast.begin().await.unwrap();
@@ -116,7 +116,7 @@ async fn what_is_no_registered_queue_manager_is_named() {
 }
 
 #[test]
-fn a_coordinator_keeps_no_queues_and_says_so() {
+fn a_standalone_coordinator_refuses_queue_requests() {
     let coordinator = Server::start_coordinator();
     let expected = "error: this is a coordinator; it keeps no queues: give --server of a queue manager\n";
     for command in [["queue", "list"].as_slice(), &["send", "orders", "x"], &["receive", "orders"], &["peek", "orders"]]

@@ -26,9 +26,9 @@ pub fn flip(server: &mut Server) {
     let (at, mut byte) = (end / 3, [0]);
     file.read_exact_at(&mut byte, at).unwrap();
     file.write_all_at(&[byte[0] ^ 1], at).unwrap();
-    let said = server.start_in_vain();
+    let output = server.start_expecting_failure();
     let name = segment.file_name().unwrap().to_str().unwrap();
-    assert!(said.contains(name), "it does not name {name}: {said}");
+    assert!(output.contains(name), "it does not name {name}: {output}");
     file.write_all_at(&byte, at).unwrap();
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use handfast_temp_postgres::{Options, PostgresServer};
 use rustix::process::Signal;
 
-use crate::crash_points::row::{Dies, Meanwhile, Row, Who};
+use crate::crash_points::row::{Meanwhile, Process, Row, Victim};
 use crate::crash_points::trial::SHORT_SECONDS;
 use crate::crash_points::world::World;
 use crate::harness::{Running, Server, until, wait_for_stop};
@@ -20,10 +20,10 @@ const SWEEPS: Duration = Duration::from_secs(9);
 const ROWS_CLEARED: &str = "asked/clear-markers";
 
 /// Waits until the row's process has stopped, makes the event happen, and lets the process go on.
-pub fn stand_still(world: &mut World, row: &Row, client: &Running, postgres: &mut Postgres<'_>) {
+pub fn suspend_and_inject(world: &mut World, row: &Row, client: &Running, postgres: &mut Postgres<'_>) {
     let Some(meanwhile) = row.meanwhile else { return };
     let [(who, _)] = row.crashes else { panic!("{row}: one stands still") };
-    if *who == Who::Client {
+    if *who == Process::Client {
         wait_for_stop(client.pid())
     } else {
         world.server_mut(*who).wait_for_stop()
@@ -33,7 +33,7 @@ pub fn stand_still(world: &mut World, row: &Row, client: &Running, postgres: &mu
     }
     happen(world, meanwhile, client, postgres);
     // The signal does nothing to a process that goes on already.
-    if *who == Who::Client { client.signal(Signal::CONT) } else { world.server_mut(*who).signal(Signal::CONT) }
+    if *who == Process::Client { client.signal(Signal::CONT) } else { world.server_mut(*who).signal(Signal::CONT) }
 }
 
 /// Lets the server go on and its next sync fail. The server ends by itself, and is started again.
@@ -47,23 +47,23 @@ fn fail_sync(server: &mut Server) {
 
 fn happen(world: &mut World, meanwhile: Meanwhile, client: &Running, postgres: &mut Postgres<'_>) {
     match meanwhile {
-        Meanwhile::DatabaseDies => match &mut world.mariadb {
+        Meanwhile::DatabaseCrashes => match &mut world.mariadb {
             Some(mariadb) => mariadb.restart().unwrap(),
             None => postgres.own().restart().unwrap(),
         },
         Meanwhile::PostgresRestored => postgres.own().restore().unwrap(),
-        Meanwhile::NorthDies => {
-            let north = world.server_mut(Who::North);
+        Meanwhile::NorthCrashes => {
+            let north = world.server_mut(Process::North);
             north.kill();
             north.start_again();
         }
-        Meanwhile::CoordinatorAway => {
+        Meanwhile::CoordinatorDown => {
             world.coordinator_mut().kill();
             client.signal(Signal::CONT);
             until("the client has committed", || world.rows(postgres.server()) == Some(1));
             world.coordinator_mut().start_again();
         }
-        Meanwhile::CoordinatorDies => {
+        Meanwhile::CoordinatorCrashes => {
             world.coordinator_mut().kill();
             world.coordinator_mut().start_again();
             until("nothing is in doubt", || world.is_quiet());
@@ -74,13 +74,13 @@ fn happen(world: &mut World, meanwhile: Meanwhile, client: &Running, postgres: &
             let problem = || world.transactions()[0]["branches"][0]["error"].as_str().map(str::to_owned);
             until("SQLite is busy", || problem().is_some_and(|problem| problem.ends_with("did not answer in time")));
         }
-        Meanwhile::PatienceEnds => until("nothing is in doubt", || world.is_quiet()),
+        Meanwhile::ClientTimesOut => until("nothing is in doubt", || world.is_quiet()),
         Meanwhile::TimeRunsOut => sleep(Duration::from_secs(SHORT_SECONDS + 1)),
         // The order expires after three.
         Meanwhile::OrderExpires => sleep(Duration::from_secs(4)),
         Meanwhile::SweepsPass => sleep(SWEEPS),
         Meanwhile::RowsCleared => {
-            happen(world, Meanwhile::CoordinatorDies, client, postgres);
+            happen(world, Meanwhile::CoordinatorCrashes, client, postgres);
             world.coordinator_mut().start_again_to_crash(ROWS_CLEARED);
             world.coordinator_mut().wait_for_crash(ROWS_CLEARED);
             let committed = "select count(*) from handfast_outcome where outcome = 'committed'";
@@ -126,20 +126,20 @@ pub fn wait_for_standby(postgres: &Postgres<'_>, waits: bool) {
 }
 
 /// Kills the client or PostgreSQL while the client's PREPARE or COMMIT is flushed and waits for the standby.
-pub fn die_inside(world: &World, dies: Dies, client: Running, postgres: &mut Postgres<'_>) -> Option<Running> {
+pub fn kill_inside(world: &World, victim: Victim, client: Running, postgres: &mut Postgres<'_>) -> Option<Running> {
     let waiting = format!(
         "select count(*) from pg_stat_activity where wait_event = 'SyncRep' and application_name = 'handfast {}'",
         world.table
     );
     until("the database waits for its standby", || postgres.server().psql(&waiting).unwrap() == "1");
-    let client = match dies {
-        Dies::Client => {
+    let client = match victim {
+        Victim::Client => {
             client.kill();
             sleep(SWEEPS);
             assert_eq!(postgres.server().psql(&waiting).unwrap(), "1", "its client is gone, and it goes on");
             None
         }
-        Dies::Postgres => {
+        Victim::Postgres => {
             postgres.own().restart().unwrap();
             Some(client)
         }

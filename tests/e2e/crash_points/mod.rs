@@ -29,7 +29,7 @@ use crate::crash_points::trial::try_row;
 const AT_A_TIME: usize = 9;
 
 #[test]
-fn every_crash_ends_as_it_must() {
+fn every_crash_has_the_expected_outcome() {
     let (began, shared) = (Instant::now(), PostgresServer::start(Options::default()).unwrap());
     let wanted = std::env::var("HANDFAST_ROWS").ok();
     let is_wanted = |row: &row::Row| {
@@ -43,7 +43,7 @@ fn every_crash_ends_as_it_must() {
     };
     let mut rows: Vec<_> = TABLE.iter().enumerate().filter(|(_, row)| is_wanted(row) && can_be(row)).collect();
     // Start the slowest rows first.
-    rows.sort_by_key(|(_, row)| !row.takes_patience());
+    rows.sort_by_key(|(_, row)| !row.waits_for_client_timeout());
     let count = rows.len();
     let rows = Mutex::new(rows.into_iter());
     let wrong = Mutex::new(Vec::new());
@@ -77,7 +77,7 @@ fn every_crash_point_is_in_the_table() {
 const NUMBERS: (u32, u32) = (52, 17);
 
 #[test]
-fn every_number_is_shown_with_real_processes_or_said_not_to_be() {
+fn every_numbered_crash_point_is_tested_or_listed_as_simulated() {
     let elsewhere = ELSEWHERE.iter().map(|(number, ..)| *number);
     let others = elsewhere.chain(SIMULATED.iter().map(|(number, _)| *number));
     let shown: BTreeSet<&str> = TABLE.iter().flat_map(row::Row::numbers).chain(others).collect();

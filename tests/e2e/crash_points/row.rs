@@ -6,7 +6,7 @@ use crate::harness::crash_point;
 
 /// How the transaction commits (see `docs/internals/protocol.md`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Way {
+pub enum CommitMode {
     Local,
     /// PostgreSQL as last resource.
     Marker,
@@ -24,7 +24,7 @@ pub enum Way {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Who {
+pub enum Process {
     /// The application.
     Client,
     /// The coordinating process: the queue manager or the standalone coordinator.
@@ -37,7 +37,7 @@ pub enum Who {
 
 /// The work of a row's transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Scene {
+pub enum Scenario {
     /// An order is received, its row written, a shipment sent.
     Plain,
     /// The client works at the database, delegates to it, and works there again.
@@ -48,7 +48,7 @@ pub enum Scene {
     StatementFails,
     /// The client or the database is killed after the database has flushed PREPARE or COMMIT, while it waits for a
     /// standby.
-    Inside(Dies),
+    Inside(Victim),
     /// The client gives the order up, and the order's queue allows one attempt.
     GivesUp,
     /// The client does nothing at the second queue manager, which votes read-only.
@@ -56,7 +56,7 @@ pub enum Scene {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Dies {
+pub enum Victim {
     Client,
     Postgres,
 }
@@ -78,17 +78,17 @@ pub enum Damage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Meanwhile {
     /// PostgreSQL or MariaDB, depending on the commit mode, crashes and restarts.
-    DatabaseDies,
+    DatabaseCrashes,
     /// The queue manager that has the order is killed and comes back.
-    NorthDies,
+    NorthCrashes,
     /// The coordinator is killed, comes back, and ends what it can end.
-    CoordinatorDies,
+    CoordinatorCrashes,
     /// The coordinator is killed, and comes back when the client has committed at the database.
-    CoordinatorAway,
+    CoordinatorDown,
     /// The coordinator is killed and comes back, and the client's open transaction keeps it out of SQLite.
     CoordinatorWaits,
     /// The coordinator times out waiting for the client and ends the transaction.
-    PatienceEnds,
+    ClientTimesOut,
     /// The transaction's time runs out.
     TimeRunsOut,
     /// The order's time to be received runs out.
@@ -111,7 +111,7 @@ pub enum Meanwhile {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ends {
+pub enum Outcome {
     Committed,
     RolledBack,
     /// Committed, except for the database's branch, which was ended externally. It is reported as heuristic if the
@@ -125,10 +125,10 @@ pub enum Ends {
 pub struct Row {
     /// The crash points of the table that it stands for.
     pub numbers: &'static str,
-    pub way: Way,
-    pub scene: Scene,
+    pub mode: CommitMode,
+    pub scenario: Scenario,
     /// Each process that reaches a crash point, with that point. Crashed processes are restarted, except the client.
-    pub crashes: &'static [(Who, &'static str)],
+    pub crashes: &'static [(Process, &'static str)],
     /// Crash points at which the coordinator crashes again, on successive restarts.
     pub again: &'static [&'static str],
     /// The event that happens while the process is suspended.
@@ -137,19 +137,24 @@ pub struct Row {
     pub at_stop: Option<&'static str>,
     pub damage: Option<Damage>,
     /// Whether crashed processes stay down while other work continues for a while.
-    pub long_away: bool,
-    pub ends: Ends,
+    pub long_downtime: bool,
+    pub outcome: Outcome,
 }
 
 impl Row {
-    pub const fn new(numbers: &'static str, way: Way, crashes: &'static [(Who, &'static str)], ends: Ends) -> Row {
-        let scene = Scene::Plain;
+    pub const fn new(
+        numbers: &'static str,
+        mode: CommitMode,
+        crashes: &'static [(Process, &'static str)],
+        outcome: Outcome,
+    ) -> Row {
+        let scenario = Scenario::Plain;
         let (meanwhile, at_stop, damage) = (None, None, None);
-        Row { numbers, way, scene, crashes, again: &[], meanwhile, at_stop, damage, long_away: false, ends }
+        Row { numbers, mode, scenario, crashes, again: &[], meanwhile, at_stop, damage, long_downtime: false, outcome }
     }
 
-    pub const fn with(self, scene: Scene) -> Row {
-        Row { scene, ..self }
+    pub const fn with(self, scenario: Scenario) -> Row {
+        Row { scenario, ..self }
     }
 
     pub const fn while_stopped(self, meanwhile: Meanwhile) -> Row {
@@ -168,8 +173,8 @@ impl Row {
         Row { damage: Some(damage), ..self }
     }
 
-    pub const fn away_for_long(self) -> Row {
-        Row { long_away: true, ..self }
+    pub const fn with_long_downtime(self) -> Row {
+        Row { long_downtime: true, ..self }
     }
 
     /// Whether the coordinator is on a disk whose power can be cut.
@@ -178,14 +183,15 @@ impl Row {
     }
 
     /// Whether the coordinator must time out on a silent client, which takes half a minute.
-    pub fn takes_patience(&self) -> bool {
-        matches!(self.meanwhile, Some(Meanwhile::PatienceEnds | Meanwhile::RowsCleared))
+    pub fn waits_for_client_timeout(&self) -> bool {
+        matches!(self.meanwhile, Some(Meanwhile::ClientTimesOut | Meanwhile::RowsCleared))
     }
 
     pub fn has_own_postgres(&self) -> bool {
-        let own = [Meanwhile::DatabaseDies, Meanwhile::PostgresRestored, Meanwhile::RowsCleared, Meanwhile::SlotsTaken];
-        self.way != Way::Mariadb && self.meanwhile.is_some_and(|meanwhile| own.contains(&meanwhile))
-            || matches!(self.scene, Scene::Inside(_))
+        let own =
+            [Meanwhile::DatabaseCrashes, Meanwhile::PostgresRestored, Meanwhile::RowsCleared, Meanwhile::SlotsTaken];
+        self.mode != CommitMode::Mariadb && self.meanwhile.is_some_and(|meanwhile| own.contains(&meanwhile))
+            || matches!(self.scenario, Scenario::Inside(_))
     }
 
     /// The numbers of the crash points that it stands for.
@@ -194,7 +200,7 @@ impl Row {
     }
 
     /// The crash point that this process comes to.
-    pub fn at(&self, who: Who) -> Option<&'static str> {
+    pub fn at(&self, who: Process) -> Option<&'static str> {
         self.crashes.iter().find(|(victim, _)| *victim == who).map(|(_, at)| *at)
     }
 
@@ -207,15 +213,15 @@ impl Row {
 
 impl fmt::Display for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "[{}] {:?}", self.numbers, self.way)?;
-        if self.scene != Scene::Plain {
-            write!(f, ", {:?}", self.scene)?;
+        write!(f, "[{}] {:?}", self.numbers, self.mode)?;
+        if self.scenario != Scenario::Plain {
+            write!(f, ", {:?}", self.scenario)?;
         }
         self.crashes.iter().try_for_each(|(who, at)| write!(f, ", {who:?} {at}"))?;
         self.again.iter().try_for_each(|at| write!(f, ", again {at}"))?;
         self.meanwhile.iter().try_for_each(|meanwhile| write!(f, ", {meanwhile:?}"))?;
         self.damage.iter().try_for_each(|damage| write!(f, ", {damage:?}"))?;
-        if self.long_away {
+        if self.long_downtime {
             write!(f, ", away for long")?;
         }
         self.at_stop.iter().try_for_each(|at| write!(f, ", at its stop {at}"))

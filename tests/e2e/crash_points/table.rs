@@ -1,20 +1,23 @@
 //! The rows to test. Their numbers refer to the tables in `docs/internals/crash-points.md`.
 
-use crate::crash_points::row::Damage::{Flip, PowerLost, PowerLostLater, TornEnd};
-use crate::crash_points::row::Dies;
-use crate::crash_points::row::Ends::{Committed, DeadLetter, Heuristic, RolledBack};
-use crate::crash_points::row::Meanwhile::{
-    BranchRolledBack, CoordinatorAway, CoordinatorDies, CoordinatorWaits, DatabaseDies, NorthDies, OrderExpires,
-    PatienceEnds, PostgresRestored, QueuePurged, RowsCleared, SlotsTaken, SweepsPass, SyncFails, TimeRunsOut,
+use crate::crash_points::row::CommitMode::{
+    Local, Mariadb, Marker, Sqlite, StandaloneMarker, StandaloneTwoPhase, TwoPhase,
 };
+use crate::crash_points::row::Damage::{Flip, PowerLost, PowerLostLater, TornEnd};
+use crate::crash_points::row::Meanwhile::{
+    BranchRolledBack, ClientTimesOut, CoordinatorCrashes, CoordinatorDown, CoordinatorWaits, DatabaseCrashes,
+    NorthCrashes, OrderExpires, PostgresRestored, QueuePurged, RowsCleared, SlotsTaken, SweepsPass, SyncFails,
+    TimeRunsOut,
+};
+use crate::crash_points::row::Outcome::{Committed, DeadLetter, Heuristic, RolledBack};
+use crate::crash_points::row::Process::{Client, Coordinator, North, South};
 use crate::crash_points::row::Row;
-use crate::crash_points::row::Scene::{Delegates, GivesUp, Inside, Refused, SendsNothing, StatementFails};
-use crate::crash_points::row::Way::{Local, Mariadb, Marker, Sqlite, StandaloneMarker, StandaloneTwoPhase, TwoPhase};
-use crate::crash_points::row::Who::{Client, Coordinator, North, South};
+use crate::crash_points::row::Scenario::{Delegates, GivesUp, Inside, Refused, SendsNothing, StatementFails};
+use crate::crash_points::row::Victim;
 
 pub const TABLE: &[Row] = &[
     // One entry holds the decision and the work.
-    Row::new("1", Local, &[(Client, "client-begun=stop")], RolledBack).while_stopped(CoordinatorDies),
+    Row::new("1", Local, &[(Client, "client-begun=stop")], RolledBack).while_stopped(CoordinatorCrashes),
     Row::new("3", Local, &[(Client, "client-worked")], RolledBack),
     Row::new("4", Local, &[(Coordinator, "proposing/commit")], RolledBack),
     Row::new("5", Local, &[(Coordinator, "log-writing/commit")], RolledBack),
@@ -40,14 +43,14 @@ pub const TABLE: &[Row] = &[
     // A database prepares; the decision and the queues' work are one entry.
     Row::new("3", TwoPhase, &[(Client, "client-worked")], RolledBack),
     Row::new("15", TwoPhase, &[(Client, "client-prepared")], RolledBack),
-    Row::new("15", TwoPhase, &[(Client, "client-prepared=stop")], RolledBack).while_stopped(CoordinatorDies),
-    Row::new("12", TwoPhase, &[(Client, "client-worked=stop")], RolledBack).while_stopped(DatabaseDies),
+    Row::new("15", TwoPhase, &[(Client, "client-prepared=stop")], RolledBack).while_stopped(CoordinatorCrashes),
+    Row::new("12", TwoPhase, &[(Client, "client-worked=stop")], RolledBack).while_stopped(DatabaseCrashes),
     Row::new("11", TwoPhase, &[], RolledBack).with(Refused),
     Row::new("11", TwoPhase, &[], RolledBack).with(StatementFails),
     Row::new("11", TwoPhase, &[(Client, "client-worked=stop")], RolledBack).while_stopped(SlotsTaken),
-    Row::new("13", TwoPhase, &[], RolledBack).with(Inside(Dies::Postgres)),
-    Row::new("14", TwoPhase, &[], RolledBack).with(Inside(Dies::Client)),
-    Row::new("13", TwoPhase, &[(Client, "client-prepared=stop")], Committed).while_stopped(DatabaseDies),
+    Row::new("13", TwoPhase, &[], RolledBack).with(Inside(Victim::Postgres)),
+    Row::new("14", TwoPhase, &[], RolledBack).with(Inside(Victim::Client)),
+    Row::new("13", TwoPhase, &[(Client, "client-prepared=stop")], Committed).while_stopped(DatabaseCrashes),
     Row::new("16", TwoPhase, &[(Coordinator, "proposing/decide")], RolledBack),
     Row::new("17", TwoPhase, &[(Coordinator, "log-writing/decide")], RolledBack),
     Row::new("17", TwoPhase, &[(Coordinator, "log-written/decide")], Committed),
@@ -61,9 +64,9 @@ pub const TABLE: &[Row] = &[
     Row::new("20", TwoPhase, &[(Coordinator, "applied/decide")], Committed),
     Row::new("21", TwoPhase, &[(Coordinator, "told/decide")], Committed),
     Row::new("22", TwoPhase, &[(Coordinator, "asking/commit")], Committed),
-    Row::new("29", TwoPhase, &[(Coordinator, "asking/commit=stop")], Committed).while_stopped(DatabaseDies),
+    Row::new("29", TwoPhase, &[(Coordinator, "asking/commit=stop")], Committed).while_stopped(DatabaseCrashes),
     Row::new("30", TwoPhase, &[(Coordinator, "asked/commit")], Committed),
-    Row::new("30", TwoPhase, &[(Coordinator, "asked/commit=stop")], Committed).while_stopped(DatabaseDies),
+    Row::new("30", TwoPhase, &[(Coordinator, "asked/commit=stop")], Committed).while_stopped(DatabaseCrashes),
     Row::new("31", TwoPhase, &[(Coordinator, "proposing/acknowledge")], Committed),
     Row::new("32", TwoPhase, &[(Coordinator, "log-written/acknowledge")], Committed),
     Row::new("32", TwoPhase, &[(Coordinator, "told/acknowledge")], Committed),
@@ -91,29 +94,31 @@ pub const TABLE: &[Row] = &[
     Row::new("M3", Marker, &[(Coordinator, "log-written/delegate")], RolledBack),
     Row::new("M3", Marker, &[(Coordinator, "applied/delegate")], RolledBack),
     // If `go` does not reach the client, the case is that of the row above.
-    Row::new("M4", Marker, &[(Client, "client-go=stop")], Committed).while_stopped(CoordinatorAway),
+    Row::new("M4", Marker, &[(Client, "client-go=stop")], Committed).while_stopped(CoordinatorDown),
     Row::new("M5", Marker, &[(Client, "client-go")], RolledBack),
     Row::new("M5", Marker, &[(Client, "client-go"), (Coordinator, "asking/fence")], RolledBack),
     Row::new("M5", Marker, &[(Client, "client-go"), (Coordinator, "asked/fence")], RolledBack),
-    Row::new("M6", Marker, &[(Client, "client-go=stop")], RolledBack).while_stopped(PatienceEnds),
-    Row::new("M6", Marker, &[(Client, "client-go=stop")], RolledBack).while_stopped(CoordinatorDies),
+    Row::new("M6", Marker, &[(Client, "client-go=stop")], RolledBack).while_stopped(ClientTimesOut),
+    Row::new("M6", Marker, &[(Client, "client-go=stop")], RolledBack).while_stopped(CoordinatorCrashes),
     Row::new("M5", Marker, &[(Client, "client-worked#2")], RolledBack).with(Delegates),
-    Row::new("M6", Marker, &[(Client, "client-worked#2=stop")], RolledBack).with(Delegates).while_stopped(PatienceEnds),
     Row::new("M6", Marker, &[(Client, "client-worked#2=stop")], RolledBack)
         .with(Delegates)
-        .while_stopped(CoordinatorDies),
+        .while_stopped(ClientTimesOut),
+    Row::new("M6", Marker, &[(Client, "client-worked#2=stop")], RolledBack)
+        .with(Delegates)
+        .while_stopped(CoordinatorCrashes),
     Row::new("M8", Marker, &[(Client, "client-decided#2")], Committed).with(Delegates),
-    Row::new("M7", Marker, &[(Client, "client-go=stop")], RolledBack).while_stopped(DatabaseDies),
+    Row::new("M7", Marker, &[(Client, "client-go=stop")], RolledBack).while_stopped(DatabaseCrashes),
     Row::new("M8", Marker, &[(Client, "client-decided")], Committed),
     Row::new("M8", Marker, &[(Client, "client-decided"), (Coordinator, "asking/fence")], Committed),
     Row::new("M8", Marker, &[(Client, "client-decided"), (Coordinator, "asked/fence")], Committed),
-    Row::new("M8", Marker, &[(Client, "client-decided=stop")], Committed).while_stopped(CoordinatorDies),
-    Row::new("M9", Marker, &[(Client, "client-decided=stop")], Committed).while_stopped(DatabaseDies),
+    Row::new("M8", Marker, &[(Client, "client-decided=stop")], Committed).while_stopped(CoordinatorCrashes),
+    Row::new("M9", Marker, &[(Client, "client-decided=stop")], Committed).while_stopped(DatabaseCrashes),
     Row::new("M12", Marker, &[], RolledBack).with(Refused),
     Row::new("M12", Marker, &[], RolledBack).with(StatementFails),
     Row::new("M12", StandaloneMarker, &[], RolledBack).with(Refused),
-    Row::new("M13", Marker, &[], Committed).with(Inside(Dies::Postgres)),
-    Row::new("M16", Marker, &[], Committed).with(Inside(Dies::Client)),
+    Row::new("M13", Marker, &[], Committed).with(Inside(Victim::Postgres)),
+    Row::new("M16", Marker, &[], Committed).with(Inside(Victim::Client)),
     Row::new("M14", Marker, &[(Client, "client-go=stop")], RolledBack).while_stopped(RowsCleared),
     Row::new("M14", Marker, &[(Client, "client-decided=stop")], Committed).while_stopped(RowsCleared),
     Row::new("M10", Marker, &[(Coordinator, "proposing/conclude")], Committed),
@@ -127,12 +132,12 @@ pub const TABLE: &[Row] = &[
     Row::new("M10", Sqlite, &[(Coordinator, "proposing/conclude")], Committed),
     Row::new("M1", Mariadb, &[(Client, "client-prepared")], RolledBack),
     Row::new("M3", Mariadb, &[(Coordinator, "log-written/delegate")], RolledBack),
-    Row::new("M4", Mariadb, &[(Client, "client-go=stop")], Committed).while_stopped(CoordinatorAway),
+    Row::new("M4", Mariadb, &[(Client, "client-go=stop")], Committed).while_stopped(CoordinatorDown),
     Row::new("M5", Mariadb, &[(Client, "client-go"), (Coordinator, "asked/fence")], RolledBack),
-    Row::new("M6", Mariadb, &[(Client, "client-go=stop")], RolledBack).while_stopped(CoordinatorDies),
-    Row::new("M7", Mariadb, &[(Client, "client-go=stop")], RolledBack).while_stopped(DatabaseDies),
+    Row::new("M6", Mariadb, &[(Client, "client-go=stop")], RolledBack).while_stopped(CoordinatorCrashes),
+    Row::new("M7", Mariadb, &[(Client, "client-go=stop")], RolledBack).while_stopped(DatabaseCrashes),
     Row::new("M8", Mariadb, &[(Client, "client-decided"), (Coordinator, "asking/fence")], Committed),
-    Row::new("M9", Mariadb, &[(Client, "client-decided=stop")], Committed).while_stopped(DatabaseDies),
+    Row::new("M9", Mariadb, &[(Client, "client-decided=stop")], Committed).while_stopped(DatabaseCrashes),
     Row::new("M10", Mariadb, &[(Coordinator, "proposing/conclude")], Committed),
     Row::new("M12", Mariadb, &[], RolledBack).with(StatementFails),
     // A standalone coordinator, and two queue managers that prepare.
@@ -143,7 +148,7 @@ pub const TABLE: &[Row] = &[
     Row::new("17", StandaloneTwoPhase, &[(Coordinator, "log-written/decide")], Committed),
     Row::new("51", StandaloneTwoPhase, &[(Coordinator, "log-written/decide")], Committed).damaged(PowerLostLater),
     Row::new("20", StandaloneTwoPhase, &[(Coordinator, "applied/decide")], Committed),
-    Row::new("38", StandaloneTwoPhase, &[(Coordinator, "applied/decide")], Committed).away_for_long(),
+    Row::new("38", StandaloneTwoPhase, &[(Coordinator, "applied/decide")], Committed).with_long_downtime(),
     Row::new("41", StandaloneTwoPhase, &[(Coordinator, "proposing/decide=stop")], Committed).while_stopped(QueuePurged),
     Row::new("44", StandaloneTwoPhase, &[(Coordinator, "applied/decide")], Committed).with(SendsNothing),
     Row::new("44", StandaloneTwoPhase, &[(Coordinator, "asked/prepare#2")], RolledBack).with(SendsNothing),
@@ -162,7 +167,7 @@ pub const TABLE: &[Row] = &[
     Row::new("7", StandaloneTwoPhase, &[(North, "log-written/prepare=stop")], RolledBack).while_stopped(SyncFails),
     Row::new("8, 10", StandaloneTwoPhase, &[(South, "log-synced/prepare")], RolledBack),
     // The vote has arrived, so the queue manager's crash changes nothing.
-    Row::new("10", StandaloneTwoPhase, &[(Coordinator, "asked/prepare#2=stop")], Committed).while_stopped(NorthDies),
+    Row::new("10", StandaloneTwoPhase, &[(Coordinator, "asked/prepare#2=stop")], Committed).while_stopped(NorthCrashes),
     Row::new("24", StandaloneTwoPhase, &[(North, "proposing/commit-prepared")], Committed),
     Row::new("25", StandaloneTwoPhase, &[(South, "log-written/commit-prepared")], Committed),
     Row::new("27", StandaloneTwoPhase, &[(North, "applied/commit-prepared")], Committed),
@@ -182,8 +187,8 @@ pub const TABLE: &[Row] = &[
 
 /// Crash points that other tests bring real processes to: the file, and the test in it.
 pub const ELSEWHERE: &[(&str, &str, &str)] = &[
-    ("9", "tests/e2e/cli/messages.rs", "p18_without_disk_space_nothing_new_is_taken_and_the_rest_goes_on"),
-    ("50", "tests/e2e/cli/messages.rs", "p18_what_is_received_from_a_full_disk_makes_room"),
+    ("9", "tests/e2e/cli/messages.rs", "p18_a_full_disk_rejects_sends_but_allows_receives"),
+    ("50", "tests/e2e/cli/messages.rs", "p18_receiving_frees_space_on_a_full_disk"),
     ("47", "tests/e2e/cli/serve.rs", "the_directory_is_private_and_one_process_has_it"),
     ("M15", "tests/e2e/coordinator/copies.rs", "p3_a_second_coordinator_on_a_copied_directory_is_refused"),
 ];

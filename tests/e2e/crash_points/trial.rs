@@ -3,10 +3,10 @@
 use handfast_temp_postgres::{Options, PostgresServer};
 use rustix::process::Signal;
 
-use crate::crash_points::client::{self, Told};
+use crate::crash_points::client::{self, ClientOutcome};
 use crate::crash_points::damage;
-use crate::crash_points::meanwhile::{Postgres, die_inside, stand_still, wait_for_standby};
-use crate::crash_points::row::{Damage, Ends, Meanwhile, Row, Scene, Who};
+use crate::crash_points::meanwhile::{Postgres, kill_inside, suspend_and_inject, wait_for_standby};
+use crate::crash_points::row::{Damage, Meanwhile, Outcome, Process, Row, Scenario};
 use crate::crash_points::world::{Found, World};
 use crate::harness::{Running, until};
 
@@ -15,7 +15,7 @@ const LONG_SECONDS: u64 = 30;
 pub const SHORT_SECONDS: u64 = 2;
 
 /// Plays one row and returns how its transaction ended. Panics if that is not as the row says.
-pub fn try_row(number: usize, row: &Row, shared: &PostgresServer) -> Ends {
+pub fn try_row(number: usize, row: &Row, shared: &PostgresServer) -> Outcome {
     let mut postgres = match row.has_own_postgres() {
         true => Postgres::Own(Box::new(PostgresServer::start(Options::default()).unwrap())),
         false => Postgres::Shared(shared),
@@ -30,37 +30,37 @@ pub fn try_row(number: usize, row: &Row, shared: &PostgresServer) -> Ends {
     }
     until("all is there again", || world.is_quiet());
 
-    if let Scene::Inside(_) = row.scene {
+    if let Scenario::Inside(_) = row.scenario {
         wait_for_standby(&postgres, true);
     }
     let mut client = Some(start_client(&mut world, row));
-    if let Scene::Inside(dies) = row.scene {
-        client = die_inside(&world, dies, client.take().unwrap(), &mut postgres);
+    if let Scenario::Inside(victim) = row.scenario {
+        client = kill_inside(&world, victim, client.take().unwrap(), &mut postgres);
     } else if row.meanwhile.is_some() {
-        stand_still(&mut world, row, client.as_ref().unwrap(), &mut postgres);
+        suspend_and_inject(&mut world, row, client.as_ref().unwrap(), &mut postgres);
     } else {
-        die(&mut world, row, postgres.server());
+        crash_servers(&mut world, row, postgres.server());
     }
-    let told = client.and_then(|client| client::told(client, row));
+    let reported = client.and_then(|client| client::reported(client, row));
     if let Some(at) = row.at_stop {
         world.signal_coordinator(Signal::TERM);
         world.coordinator_mut().wait_for_crash(at);
         world.coordinator_mut().start_again();
     }
-    if row.ends == Ends::Heuristic {
+    if row.outcome == Outcome::Heuristic {
         world.forget_heuristic();
     }
     until("nothing is in doubt", || world.is_quiet());
     until("nothing is prepared", || world.prepared(postgres.server()) == 0);
-    judge(row, told, world.found(postgres.server()))
+    check_outcome(row, reported, world.found(postgres.server()))
 }
 
 /// Waits until each server of the row has crashed at its crash point, and restarts it.
-fn die(world: &mut World, row: &Row, postgres: &PostgresServer) {
-    for who in [Who::Coordinator, Who::North, Who::South] {
+fn crash_servers(world: &mut World, row: &Row, postgres: &PostgresServer) {
+    for who in [Process::Coordinator, Process::North, Process::South] {
         let Some(at) = row.at(who) else { continue };
         world.server_mut(who).wait_for_crash(at);
-        if row.long_away {
+        if row.long_downtime {
             world.assert_others_go_on();
         }
         match row.damage {
@@ -69,7 +69,7 @@ fn die(world: &mut World, row: &Row, postgres: &PostgresServer) {
             Some(Damage::PowerLost) => world.lose_power(),
             Some(Damage::PowerLostLater) => {
                 world.coordinator_mut().start_again();
-                until("it acts on what it has read back", || ending(world.found(postgres), row) == Some(row.ends));
+                until("it acts on what it has read back", || ending(world.found(postgres), row) == Some(row.outcome));
                 world.lose_power();
             }
             None => {}
@@ -90,9 +90,9 @@ fn die(world: &mut World, row: &Row, postgres: &PostgresServer) {
 /// queue manager's restart only on its next request, and then rolls back.
 fn start_client(world: &mut World, row: &Row) -> Running {
     let seconds = if row.meanwhile == Some(Meanwhile::TimeRunsOut) { SHORT_SECONDS } else { LONG_SECONDS };
-    let is_manager = |(who, _): &(Who, &str)| matches!(who, Who::North | Who::South);
+    let is_manager = |(who, _): &(Process, &str)| matches!(who, Process::North | Process::South);
     loop {
-        let mut client = client::start(world, row, row.at(Who::Client), seconds);
+        let mut client = client::start(world, row, row.at(Process::Client), seconds);
         if !row.crashes.iter().any(is_manager) {
             return client;
         }
@@ -104,39 +104,41 @@ fn start_client(world: &mut World, row: &Row) -> Running {
         if has_come(world) {
             return client;
         }
-        let told = client::told(client, row);
+        let reported = client::reported(client, row);
         assert!(
-            matches!(told, Some(Told::RolledBack | Told::Failed)),
-            "{row}: no process crashed, and the client was told {told:?}"
+            matches!(reported, Some(ClientOutcome::RolledBack | ClientOutcome::Failed)),
+            "{row}: no process crashed, and the client was told {reported:?}"
         );
     }
 }
 
 /// How the transaction has ended; `None` if the queues and the database do not agree.
-fn ending(found: Found, row: &Row) -> Option<Ends> {
+fn ending(found: Found, row: &Row) -> Option<Outcome> {
     let there = |count| found.rows.map(|_| count);
-    let sent = usize::from(row.scene != Scene::SendsNothing);
+    let sent = usize::from(row.scenario != Scenario::SendsNothing);
     let committed = Found { orders: 0, rows: there(1), shipments: sent, dead_letters: 0 };
     let rolled_back = Found { orders: 1, rows: there(0), shipments: 0, dead_letters: 0 };
     match found {
-        found if found == committed => Some(Ends::Committed),
-        found if found == rolled_back => Some(Ends::RolledBack),
-        found if found == Found { rows: there(0), ..committed } => Some(Ends::Heuristic),
-        found if found == Found { orders: 0, dead_letters: 1, ..rolled_back } => Some(Ends::DeadLetter),
+        found if found == committed => Some(Outcome::Committed),
+        found if found == rolled_back => Some(Outcome::RolledBack),
+        found if found == Found { rows: there(0), ..committed } => Some(Outcome::Heuristic),
+        found if found == Found { orders: 0, dead_letters: 1, ..rolled_back } => Some(Outcome::DeadLetter),
         _torn => None,
     }
 }
 
-fn judge(row: &Row, told: Option<Told>, found: Found) -> Ends {
-    let torn = || panic!("{row}: {found:?}, and the client was told {told:?}");
-    let ends = ending(found, row).unwrap_or_else(torn);
-    assert_eq!(ends, row.ends, "{row}: the client was told {told:?}");
-    let is_true = match told {
-        None | Some(Told::Unknown) => true,
-        Some(Told::Committed) => matches!(ends, Ends::Committed | Ends::Heuristic),
-        Some(Told::RolledBack | Told::Failed) => matches!(ends, Ends::RolledBack | Ends::DeadLetter),
-        Some(Told::Heuristic) => ends == Ends::Heuristic,
+fn check_outcome(row: &Row, reported: Option<ClientOutcome>, found: Found) -> Outcome {
+    let torn = || panic!("{row}: {found:?}, and the client was told {reported:?}");
+    let outcome = ending(found, row).unwrap_or_else(torn);
+    assert_eq!(outcome, row.outcome, "{row}: the client was told {reported:?}");
+    let is_true = match reported {
+        None | Some(ClientOutcome::Unknown) => true,
+        Some(ClientOutcome::Committed) => matches!(outcome, Outcome::Committed | Outcome::Heuristic),
+        Some(ClientOutcome::RolledBack | ClientOutcome::Failed) => {
+            matches!(outcome, Outcome::RolledBack | Outcome::DeadLetter)
+        }
+        Some(ClientOutcome::Heuristic) => outcome == Outcome::Heuristic,
     };
-    assert!(is_true, "{row}: {ends:?}, and the client was told {told:?}");
-    ends
+    assert!(is_true, "{row}: {outcome:?}, and the client was told {reported:?}");
+    outcome
 }

@@ -6,18 +6,18 @@ use handfast_test_disks::{FileSystem, LoopDisk};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::crash_points::row::{Meanwhile, Row, Scene, Way, Who};
+use crate::crash_points::row::{CommitMode, Meanwhile, Process, Row, Scenario};
 use crate::harness::{Server, handfast, handfast_coordinator, until};
 
 /// Enough space for a server to accept messages.
 const DISK_BYTES: u64 = 2 << 30;
 
 pub struct World {
-    pub way: Way,
+    pub mode: CommitMode,
     /// The name of the table at PostgreSQL, and of the database among the coordinator's resources. Each row has its own.
     pub table: String,
     /// The coordinator first; it may be the only one.
-    servers: Vec<(Who, Server)>,
+    servers: Vec<(Process, Server)>,
     /// The coordinator's disk, if the row cuts its power.
     disk: Option<LoopDisk>,
     /// The row's own MariaDB, if it works there.
@@ -37,17 +37,17 @@ pub struct Found {
 impl World {
     /// Starts the servers, makes the queues and the table, and sends one order.
     pub fn start(number: usize, row: &Row, postgres: &PostgresServer) -> World {
-        let is_standalone = matches!(row.way, Way::StandaloneMarker | Way::StandaloneTwoPhase);
+        let is_standalone = matches!(row.mode, CommitMode::StandaloneMarker | CommitMode::StandaloneTwoPhase);
         let disk = row.loses_power().then(|| LoopDisk::with_bytes(FileSystem::Ext4, DISK_BYTES).unwrap());
         let directory = disk.as_ref().map_or_else(tempfile::tempdir, |disk| tempfile::tempdir_in(disk.mount_point()));
         let program = if is_standalone { handfast_coordinator } else { handfast };
-        let mut servers = vec![(Who::Coordinator, Server::start_on(program, directory.unwrap()))];
+        let mut servers = vec![(Process::Coordinator, Server::start_on(program, directory.unwrap()))];
         if is_standalone {
-            servers.extend([(Who::North, Server::start()), (Who::South, Server::start())]);
+            servers.extend([(Process::North, Server::start()), (Process::South, Server::start())]);
         }
-        let mariadb = (row.way == Way::Mariadb).then(|| MariadbServer::start(&[]).unwrap());
-        let world = World { way: row.way, table: format!("rows_{number}"), servers, disk, mariadb };
-        let attempts: &[&str] = if row.scene == Scene::GivesUp { &["--max-attempts", "1"] } else { &[] };
+        let mariadb = (row.mode == CommitMode::Mariadb).then(|| MariadbServer::start(&[]).unwrap());
+        let world = World { mode: row.mode, table: format!("rows_{number}"), servers, disk, mariadb };
+        let attempts: &[&str] = if row.scenario == Scenario::GivesUp { &["--max-attempts", "1"] } else { &[] };
         world.north().run(&[&["queue", "create", "orders"], attempts].concat()).ok();
         world.south().run(&["queue", "create", "shipments"]).ok();
         if is_standalone {
@@ -55,30 +55,30 @@ impl World {
                 world.coordinator().run(&["resource", "add", name, "--service", &server.url()]).ok();
             }
         }
-        world.add_database(postgres, row.scene);
+        world.add_database(postgres, row.scenario);
         let expiry: &[&str] = if row.meanwhile == Some(Meanwhile::OrderExpires) { &["--ttbr", "3s"] } else { &[] };
         world.north().run(&[&["send", "orders", "one"], expiry].concat()).ok();
         until("all are attached", || world.is_attached());
         world
     }
 
-    fn add_database(&self, postgres: &PostgresServer, scene: Scene) {
+    fn add_database(&self, postgres: &PostgresServer, scenario: Scenario) {
         let url = self.mariadb.as_ref().map_or_else(|| postgres.url(), MariadbServer::url);
-        let (place, is_prepared): ([&str; 2], bool) = match self.way {
-            Way::Local => return,
-            Way::Sqlite => (["--sqlite", "ledger.db"], false),
-            Way::Mariadb => (["--database", &url], false),
-            Way::Marker | Way::StandaloneMarker => (["--postgres", &url], false),
-            Way::TwoPhase | Way::StandaloneTwoPhase => (["--postgres", &url], true),
+        let (place, is_prepared): ([&str; 2], bool) = match self.mode {
+            CommitMode::Local => return,
+            CommitMode::Sqlite => (["--sqlite", "ledger.db"], false),
+            CommitMode::Mariadb => (["--database", &url], false),
+            CommitMode::Marker | CommitMode::StandaloneMarker => (["--postgres", &url], false),
+            CommitMode::TwoPhase | CommitMode::StandaloneTwoPhase => (["--postgres", &url], true),
         };
         let create = |table: &str| format!("create table {table}(body text)");
-        if self.way == Way::Sqlite {
+        if self.mode == CommitMode::Sqlite {
             rusqlite::Connection::open(self.ledger()).unwrap().execute(&create("rows"), []).unwrap();
         } else if let Some(mariadb) = &self.mariadb {
             mariadb.sql(&create(&self.table)).unwrap();
         } else {
             postgres.psql(&create(&self.table)).unwrap();
-            if scene == Scene::Refused {
+            if scenario == Scenario::Refused {
                 postgres.psql(&self.refusal()).unwrap();
             }
         }
@@ -125,7 +125,7 @@ impl World {
         &mut self.servers[0].1
     }
 
-    pub fn server_mut(&mut self, who: Who) -> &mut Server {
+    pub fn server_mut(&mut self, who: Process) -> &mut Server {
         &mut self.servers.iter_mut().find(|(other, _)| *other == who).expect("the row's way has it").1
     }
 
@@ -202,13 +202,17 @@ impl World {
 
     /// The number of rows in the database; `None` without one.
     pub fn rows(&self, postgres: &PostgresServer) -> Option<usize> {
-        match self.way {
-            Way::Local => None,
-            Way::Sqlite => {
+        match self.mode {
+            CommitMode::Local => None,
+            CommitMode::Sqlite => {
                 let ledger = rusqlite::Connection::open(self.ledger()).unwrap();
                 Some(ledger.query_row("select count(*) from rows", [], |row| row.get(0)).unwrap())
             }
-            Way::Mariadb | Way::Marker | Way::TwoPhase | Way::StandaloneMarker | Way::StandaloneTwoPhase => {
+            CommitMode::Mariadb
+            | CommitMode::Marker
+            | CommitMode::TwoPhase
+            | CommitMode::StandaloneMarker
+            | CommitMode::StandaloneTwoPhase => {
                 let count = format!("select count(*) from {}", self.table);
                 let counted = self.mariadb.as_ref().map(|mariadb| mariadb.sql(&count).unwrap());
                 Some(counted.unwrap_or_else(|| postgres.psql(&count).unwrap()).parse().unwrap())
@@ -225,7 +229,7 @@ impl World {
         Found { orders, rows: self.rows(postgres), shipments, dead_letters }
     }
 
-    fn managers(&self) -> &[(Who, Server)] {
+    fn managers(&self) -> &[(Process, Server)] {
         if self.servers.len() == 1 { &self.servers[..] } else { &self.servers[1..] }
     }
 }

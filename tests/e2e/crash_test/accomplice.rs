@@ -10,7 +10,7 @@ use std::time::Duration;
 use handfast_temp_postgres::PostgresServer;
 use tempfile::TempDir;
 
-pub struct Accomplice {
+pub struct DatabaseCrasher {
     url: String,
     command: String,
     ended: Arc<AtomicBool>,
@@ -18,13 +18,13 @@ pub struct Accomplice {
     _dir: TempDir,
 }
 
-impl Accomplice {
-    pub fn new(server: PostgresServer, crash: impl Fn(&mut PostgresServer) + Send + 'static) -> Accomplice {
-        Accomplice::at(server.url(), server, crash)
+impl DatabaseCrasher {
+    pub fn new(server: PostgresServer, crash: impl Fn(&mut PostgresServer) + Send + 'static) -> DatabaseCrasher {
+        DatabaseCrasher::at(server.url(), server, crash)
     }
 
     /// `url` leads to the server.
-    pub fn at<S: Send + 'static>(url: String, server: S, crash: impl Fn(&mut S) + Send + 'static) -> Accomplice {
+    pub fn at<S: Send + 'static>(url: String, server: S, crash: impl Fn(&mut S) + Send + 'static) -> DatabaseCrasher {
         let dir = tempfile::tempdir().unwrap();
         let asked: PathBuf = dir.path().join("asked");
         let command = format!("touch '{0}'; while [ -e '{0}' ]; do sleep 0.01; done", asked.display());
@@ -40,7 +40,7 @@ impl Accomplice {
                 thread::sleep(Duration::from_millis(5));
             }
         });
-        Accomplice { url, command, ended, thread: Some(thread), _dir: dir }
+        DatabaseCrasher { url, command, ended, thread: Some(thread), _dir: dir }
     }
 
     pub fn url(&self) -> &str {
@@ -52,7 +52,7 @@ impl Accomplice {
     }
 }
 
-impl Drop for Accomplice {
+impl Drop for DatabaseCrasher {
     fn drop(&mut self) {
         self.ended.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {

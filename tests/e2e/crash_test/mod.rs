@@ -15,7 +15,7 @@ use handfast_temp_postgres::{Options, PostgresServer};
 use handfast_test_disks::memory_directory;
 use serde_json::Value;
 
-use accomplice::Accomplice;
+use accomplice::DatabaseCrasher;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_handfast");
 
@@ -100,29 +100,29 @@ fn a_second_server_crashes_too() {
 
 #[test]
 fn postgres_by_marker_crashes_too() {
-    let accomplice =
-        Accomplice::new(PostgresServer::start(Options::default()).unwrap(), |server| server.restart().unwrap());
-    all_is_well(&["--postgres", accomplice.url(), "--crash-database", accomplice.command()]);
+    let crasher =
+        DatabaseCrasher::new(PostgresServer::start(Options::default()).unwrap(), |server| server.restart().unwrap());
+    all_is_well(&["--postgres", crasher.url(), "--crash-database", crasher.command()]);
 }
 
 #[test]
 fn mariadb_crashes_too() {
     let server = MariadbServer::start(&[]).unwrap();
-    let accomplice = Accomplice::at(server.url(), server, |server| server.restart().unwrap());
-    all_is_well(&["--workers", "2", "--database", accomplice.url(), "--crash-database", accomplice.command()]);
+    let crasher = DatabaseCrasher::at(server.url(), server, |server| server.restart().unwrap());
+    all_is_well(&["--workers", "2", "--database", crasher.url(), "--crash-database", crasher.command()]);
 }
 
 #[test]
 fn postgres_by_two_phases_crashes_too() {
-    let accomplice =
-        Accomplice::new(PostgresServer::start(Options::default()).unwrap(), |server| server.restart().unwrap());
-    let crash = ["--postgres", accomplice.url(), "--two-phase", "--crash-database", accomplice.command()];
+    let crasher =
+        DatabaseCrasher::new(PostgresServer::start(Options::default()).unwrap(), |server| server.restart().unwrap());
+    let crash = ["--postgres", crasher.url(), "--two-phase", "--crash-database", crasher.command()];
     all_is_well(&[&["--workers", "4"], &crash[..]].concat());
 }
 
 /// Killed workers leave branches prepared. The work is done seconds before the coordinator may end these (P8).
 #[test]
-fn what_is_left_prepared_is_waited_for() {
+fn the_check_waits_for_orphaned_prepared_branches() {
     let (server, dir) = (PostgresServer::start(Options::default()).unwrap(), memory_directory());
     let args = ["--kills", "40", "--seed", "1", "--workers", "4", "--two-phase", "--postgres", &server.url()];
     let (code, report) = crash_test(dir.path(), &args);
@@ -131,16 +131,16 @@ fn what_is_left_prepared_is_waited_for() {
 
 /// A database that loses what it has committed: the report names the property, and the smallest history is small.
 #[test]
-fn what_is_lost_is_found() {
+fn lost_rows_are_detected() {
     let loses = |server: &mut PostgresServer| {
         let tables =
             server.psql("select tablename from pg_tables where tablename like 'handfast_crash_test_%'").unwrap();
         let table = tables.trim();
         server.psql(&format!("delete from {table} where position = (select max(position) from {table})")).unwrap();
     };
-    let accomplice = Accomplice::new(PostgresServer::start(Options::default()).unwrap(), loses);
+    let crasher = DatabaseCrasher::new(PostgresServer::start(Options::default()).unwrap(), loses);
     let dir = memory_directory();
-    let postgres = ["--postgres", accomplice.url(), "--crash-database", accomplice.command()];
+    let postgres = ["--postgres", crasher.url(), "--crash-database", crasher.command()];
     let (code, report) = crash_test(dir.path(), &[&["--kills", "20", "--seed", "5"], &postgres[..]].concat());
     assert_eq!(code, Some(1));
     let broken: Vec<&str> = wrong(&report).iter().map(|verdict| verdict["id"].as_str().unwrap()).collect();
@@ -162,8 +162,8 @@ fn a_server_that_does_not_start_again_is_found() {
     assert_eq!(code, Some(1));
     let broken: Vec<&str> = wrong(&report).iter().map(|verdict| verdict["id"].as_str().unwrap()).collect();
     assert_eq!(broken, ["A14", "A17"], "{:#?}", wrong(&report));
-    let said = wrong(&report)[1]["wrong"][0].as_str().unwrap();
-    assert!(said.contains("the server does not start: error: the log cannot be opened"), "{said}");
+    let output = wrong(&report)[1]["wrong"][0].as_str().unwrap();
+    assert!(output.contains("the server does not start: error: the log cannot be opened"), "{output}");
     let page = std::fs::read_to_string(dir.path().join("report/report.html")).unwrap();
     assert!(page.contains("the server does not start"));
 }
@@ -188,7 +188,7 @@ fn own_is_well((code, report): (Option<i32>, Value)) {
 
 /// The rows that the user's trigger wrote stay in the database. The test's own table is removed.
 #[test]
-fn ones_own_trigger_is_tested() {
+fn a_custom_trigger_is_tested() {
     let dir = memory_directory();
     let database = rusqlite::Connection::open(dir.path().join("shop.sqlite")).unwrap();
     database.execute_batch(SALE).unwrap();
@@ -203,7 +203,7 @@ fn ones_own_trigger_is_tested() {
 }
 
 #[test]
-fn ones_own_trigger_is_tested_on_postgres_and_without_privileges() {
+fn a_custom_trigger_is_tested_on_postgres_and_without_privileges() {
     let (dir, server) = (memory_directory(), PostgresServer::start(Options::default()).unwrap());
     server.psql(SALE).unwrap();
     let (own, url) = (write_own(dir.path()), server.url());

@@ -27,7 +27,7 @@ struct Backlog {
     /// same load on the host.
     turns: u32,
     /// The duration of each measurement.
-    span: Duration,
+    duration: Duration,
     /// The number of times that the server is killed while it hands out messages.
     kills: u32,
     /// Whether rates and times must keep their bounds. They mean nothing while much else runs.
@@ -36,13 +36,13 @@ struct Backlog {
 
 #[tokio::test]
 async fn a_backlog_takes_neither_memory_nor_time() {
-    run(Backlog { messages: 100_000, turns: 1, span: Duration::from_millis(500), kills: 2, compares: false }).await;
+    run(Backlog { messages: 100_000, turns: 1, duration: Duration::from_millis(500), kills: 2, compares: false }).await;
 }
 
 #[tokio::test]
 #[ignore = "takes six minutes and 20 GB"]
 async fn backlog() {
-    run(Backlog { messages: 10_000_000, turns: 5, span: Duration::from_secs(2), kills: 8, compares: true }).await;
+    run(Backlog { messages: 10_000_000, turns: 5, duration: Duration::from_secs(2), kills: 8, compares: true }).await;
 }
 
 /// No two alike, and nothing that compresses.
@@ -83,8 +83,8 @@ async fn with_queue(server: &Server) -> Handfast {
 }
 
 /// The rates of sends and of receives, per second.
-async fn rates(handfast: &Handfast, span: Duration) -> [f64; 2] {
-    [rate(span, CLIENTS, || send(handfast)).await, rate(span, CLIENTS, || receive(handfast)).await]
+async fn rates(handfast: &Handfast, duration: Duration) -> [f64; 2] {
+    [rate(duration, CLIENTS, || send(handfast)).await, rate(duration, CLIENTS, || receive(handfast)).await]
 }
 
 async fn run(backlog: Backlog) {
@@ -111,7 +111,7 @@ async fn run(backlog: Backlog) {
     for _ in 0..backlog.turns {
         for (handfast, sums) in [&empty, &handfast].into_iter().zip(&mut sums) {
             rest();
-            let rates = rates(handfast, backlog.span).await;
+            let rates = rates(handfast, backlog.duration).await;
             sums.iter_mut().zip(rates).for_each(|(sum, rate)| *sum += rate / f64::from(backlog.turns));
         }
     }
@@ -126,7 +126,7 @@ async fn run(backlog: Backlog) {
     let mut again = handfast;
     for number in 0..backlog.kills {
         let endless = rate(Duration::MAX, CLIENTS, || receive(&again));
-        assert!(tokio::time::timeout(backlog.span + number * LATER, endless).await.is_err());
+        assert!(tokio::time::timeout(backlog.duration + number * LATER, endless).await.is_err());
         server.kill();
         let killed = Instant::now();
         server.start_again();

@@ -67,26 +67,26 @@ fn disk(directory: &Path) -> u64 {
 /// Does `work` for each number below `count`, `at_a_time` at once. Returns the results in no order.
 async fn in_parallel<T, F: Future<Output = T>>(count: usize, at_a_time: usize, work: impl Fn(usize) -> F) -> Vec<T> {
     let (mut next, mut done) = (0, Vec::with_capacity(count));
-    let mut under_way = FuturesUnordered::new();
+    let mut in_flight = FuturesUnordered::new();
     while done.len() < count {
-        while next < count && under_way.len() < at_a_time {
-            under_way.push(work(next));
+        while next < count && in_flight.len() < at_a_time {
+            in_flight.push(work(next));
             next += 1;
         }
-        done.extend(under_way.next().await);
+        done.extend(in_flight.next().await);
     }
     done
 }
 
 /// Does `work` over and over for this span, `at_a_time` at once. Returns the sum of its counts per second.
-async fn rate<F: Future<Output = u64>>(span: Duration, at_a_time: usize, work: impl Fn() -> F) -> f64 {
+async fn rate<F: Future<Output = u64>>(duration: Duration, at_a_time: usize, work: impl Fn() -> F) -> f64 {
     let began = Instant::now();
     let mut done = 0;
-    let mut under_way: FuturesUnordered<F> = (0..at_a_time).map(|_| work()).collect();
-    while let Some(count) = under_way.next().await {
+    let mut in_flight: FuturesUnordered<F> = (0..at_a_time).map(|_| work()).collect();
+    while let Some(count) = in_flight.next().await {
         done += count;
-        if began.elapsed() < span {
-            under_way.push(work());
+        if began.elapsed() < duration {
+            in_flight.push(work());
         }
     }
     done as f64 / began.elapsed().as_secs_f64()

@@ -19,7 +19,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 /// The timeout of a wait, generous enough for a busy host.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Longer than any command takes.
 const HANGS_AFTER: Duration = Duration::from_secs(900);
@@ -111,11 +111,11 @@ impl Run {
 }
 
 /// Makes the command of a server from its arguments.
-type Program = fn(&[&str]) -> Command;
+type Launcher = fn(&[&str]) -> Command;
 
 #[derive(Debug)]
 pub struct Server {
-    program: Program,
+    program: Launcher,
     process: Child,
     address: String,
     directory: TempDir,
@@ -138,11 +138,11 @@ impl Server {
     }
 
     /// Serves `data` inside this directory, which may hold data already.
-    pub fn start_on(program: Program, directory: TempDir) -> Server {
+    pub fn start_on(program: Launcher, directory: TempDir) -> Server {
         Server::serve(program, directory, &format!("127.0.0.1:{}", free_port()))
     }
 
-    fn serve(program: Program, directory: TempDir, listen: &str) -> Server {
+    fn serve(program: Launcher, directory: TempDir, listen: &str) -> Server {
         let (process, address) = serve(program, None, &directory, listen);
         Server { program, process, address, directory }
     }
@@ -199,7 +199,7 @@ impl Server {
     }
 
     /// Starts the server and expects it to fail. Returns its log output.
-    pub fn start_in_vain(&mut self) -> String {
+    pub fn start_expecting_failure(&mut self) -> String {
         let before = self.log().len();
         self.process = spawn(self.program, None, &self.directory, &self.address);
         self.wait_for_failure();
@@ -304,9 +304,9 @@ pub fn crash_point(at: &str) -> &str {
 
 /// Panics unless a process with this signal and this output has ended at this crash point.
 #[track_caller]
-fn assert_crashed(at: &str, signal: Option<i32>, said: &str) {
-    let is_there = said.contains(&format!("crash point {} reached", crash_point(at)));
-    assert!(signal == Some(Signal::ABORT.as_raw()) && is_there, "it was to end at {at}: signal {signal:?}, {said}");
+fn assert_crashed(at: &str, signal: Option<i32>, output: &str) {
+    let is_there = output.contains(&format!("crash point {} reached", crash_point(at)));
+    assert!(signal == Some(Signal::ABORT.as_raw()) && is_there, "it was to end at {at}: signal {signal:?}, {output}");
 }
 
 /// Waits until the process is stopped, as SIGSTOP does it.
@@ -320,7 +320,7 @@ pub fn wait_for_stop(pid: u32) {
 }
 
 /// Starts a server, which will end at this crash point if one is given.
-fn spawn(program: Program, crash_at: Option<&str>, directory: &TempDir, listen: &str) -> Child {
+fn spawn(program: Launcher, crash_at: Option<&str>, directory: &TempDir, listen: &str) -> Child {
     let log = File::options().create(true).append(true).open(directory.path().join("serve.log"));
     let data = directory.path().join("data");
     let mut command = program(&["serve", "--listen", listen, "--data"]);
@@ -330,7 +330,7 @@ fn spawn(program: Program, crash_at: Option<&str>, directory: &TempDir, listen: 
 }
 
 /// Starts a server and waits for its "listening on" line.
-fn serve(program: Program, crash_at: Option<&str>, directory: &TempDir, listen: &str) -> (Child, String) {
+fn serve(program: Launcher, crash_at: Option<&str>, directory: &TempDir, listen: &str) -> (Child, String) {
     let mut process = spawn(program, crash_at, directory, listen);
     let address = ready_line(&mut process);
     let address = address.unwrap_or_else(|| {
@@ -447,7 +447,7 @@ pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
         if holds() {
             return;
         }
-        assert!(since.elapsed() < PATIENCE, "timed out waiting until {what}");
+        assert!(since.elapsed() < TIMEOUT, "timed out waiting until {what}");
         std::thread::sleep((2 * look.elapsed()).max(Duration::from_millis(5)));
     }
 }

@@ -61,18 +61,18 @@ impl Session {
 
     /// A client that has received from the queue `orders`, and was told to commit at the database `ledger`. It has not done so yet.
     /// Returns the transaction's id too.
-    pub async fn told_to_go(url: String) -> (Session, String) {
+    pub async fn at_commit_point(url: String) -> (Session, String) {
         let mut session = Session::open(url).await;
-        let Answer::Begun(begun) = session.ask(Ask::Begin(v1::Begin { timeout_ms: 60_000 })).await else {
+        let Answer::Begun(begun) = session.request(Ask::Begin(v1::Begin { timeout_ms: 60_000 })).await else {
             panic!("it begins")
         };
         let gtrid = begun.gtrid;
         let enlist = v1::Enlist { gtrid: gtrid.clone(), resource: "ledger".to_owned() };
-        assert!(matches!(session.ask(Ask::Enlist(enlist)).await, Answer::Enlisted(_)));
+        assert!(matches!(session.request(Ask::Enlist(enlist)).await, Answer::Enlisted(_)));
         let transaction = Some(v1::Transaction { name: Some(v1::transaction::Name::Gtrid(gtrid.clone())) });
         let receive = v1::Receive { transaction, queue: "orders".to_owned(), wait_ms: 0, begin: None };
-        assert!(matches!(session.ask(Ask::Receive(receive)).await, Answer::Received(_)));
-        assert!(matches!(session.ask(commit(&gtrid, &[])).await, Answer::Go(_)));
+        assert!(matches!(session.request(Ask::Receive(receive)).await, Answer::Received(_)));
+        assert!(matches!(session.request(commit(&gtrid, &[])).await, Answer::Go(_)));
         (session, gtrid)
     }
 
@@ -81,24 +81,24 @@ impl Session {
         answers: impl Stream<Item = v1::ServerFrames> + Send + 'static,
     ) -> Session {
         let mut session = Session { frames, answers: Box::pin(answers), next_id: 2 };
-        assert!(matches!(session.answer().await, Answer::Welcome(_)));
+        assert!(matches!(session.response().await, Answer::Welcome(_)));
         session
     }
 
-    pub async fn ask(&mut self, ask: Ask) -> Answer {
+    pub async fn request(&mut self, ask: Ask) -> Answer {
         self.frames.send(frame(self.next_id, ask)).await.expect("the stream is held");
         self.next_id += 1;
-        self.answer().await
+        self.response().await
     }
 
     /// Sends a request without reading the response.
-    pub async fn leave(&mut self, ask: Ask) {
+    pub async fn send(&mut self, ask: Ask) {
         self.frames.send(frame(self.next_id, ask)).await.expect("the stream is held");
         self.next_id += 1;
     }
 
     /// Reads the next response.
-    pub async fn answer(&mut self) -> Answer {
+    pub async fn response(&mut self) -> Answer {
         let message = self.answers.next().await.expect("it is answered");
         let frame = message.frames.into_iter().next().expect("a message has frames");
         frame.reply.and_then(|reply| reply.answer).expect("a frame has an answer")

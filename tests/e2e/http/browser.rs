@@ -8,7 +8,7 @@ use handfast_temp_postgres::{Options, PostgresServer};
 use crate::harness::session::Session;
 use crate::harness::{Run, Server, until};
 use crate::http::console::{submit, values};
-use crate::http::{ask, receive};
+use crate::http::{receive, request};
 
 /// Names a directory for pictures of all pages.
 const PICTURES: &str = "HANDFAST_PICTURES";
@@ -46,7 +46,7 @@ fn fill(server: &Server) {
                 .ok();
             let (_, transaction) = receive(server, queue);
             let blame = format!(r#"{{"blame": "reject", "error": "{error}"}}"#);
-            assert_eq!(ask(server, &format!("DELETE /v1/transactions/{transaction}"), &blame).status, 200);
+            assert_eq!(request(server, &format!("DELETE /v1/transactions/{transaction}"), &blame).status, 200);
         }
     }
 }
@@ -59,16 +59,16 @@ async fn nightly_people_can_use_the_console_in_a_browser() {
     server.run(&["resource", "add", "ledger", "--postgres", &postgres.url()]).done();
     let is_attached = || server.run(&["resource", "list", "--output", "json"]).json()[0]["attached"] == true;
     until("the server can use it", is_attached);
-    let (session, doubt) = Session::told_to_go(server.url()).await;
+    let (session, doubt) = Session::at_commit_point(server.url()).await;
     postgres.kill();
     drop(session);
     until("it is in doubt", || {
-        ask(&server, &format!("GET /transaction?id={doubt}"), "").body.contains("is not responding")
+        request(&server, &format!("GET /transaction?id={doubt}"), "").body.contains("is not responding")
     });
 
     // An in-doubt transaction raises an alert after a minute.
     tokio::time::sleep(Duration::from_secs(60)).await;
-    until("the first page tells it", || ask(&server, "GET /", "").body.contains("A transaction has been in doubt"));
+    until("the first page tells it", || request(&server, "GET /", "").body.contains("A transaction has been in doubt"));
     // Nothing is built inside the checkout.
     let tools = server.path("browser");
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/http/browser");
@@ -77,7 +77,7 @@ async fn nightly_people_can_use_the_console_in_a_browser() {
     let installed = Run::of(Command::new("npm").args(["ci", "--no-audit", "--no-fund"]).current_dir(&tools));
     assert_eq!(installed.code, Some(0), "{installed:?}");
     let first = |path: &str, before: &str| {
-        let page = ask(&server, &format!("GET {path}"), "").body;
+        let page = request(&server, &format!("GET {path}"), "").body;
         values(&page, before).next().unwrap_or_else(|| panic!("{page}")).to_owned()
     };
     let group = first("/dead-letters", "name=\"group\" value=\"");
@@ -95,5 +95,7 @@ async fn nightly_people_can_use_the_console_in_a_browser() {
 
     postgres.restart().unwrap();
     submit(&server, "/transaction/resolve", &format!("id={doubt}&do=ask"));
-    until("the button has ended it", || ask(&server, "GET /in-doubt", "").body.contains("No transaction is in doubt"));
+    until("the button has ended it", || {
+        request(&server, "GET /in-doubt", "").body.contains("No transaction is in doubt")
+    });
 }

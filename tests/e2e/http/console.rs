@@ -3,28 +3,28 @@
 use std::time::{Duration, Instant};
 
 use crate::harness::{Server, until};
-use crate::http::{Answer, ask, ask_with, receive};
+use crate::http::{HttpResponse, receive, request, request_with};
 
 /// Submits a form as a browser would from a page of this origin.
-fn submit_from(server: &Server, origin: &str, path: &str, form: &str, cookie: &str) -> Answer {
+fn submit_from(server: &Server, origin: &str, path: &str, form: &str, cookie: &str) -> HttpResponse {
     let headers = format!("content-type: application/x-www-form-urlencoded\r\n{origin}cookie: {cookie}\r\n");
-    ask_with(server, &format!("POST {path}"), &headers, form.as_bytes())
+    request_with(server, &format!("POST {path}"), &headers, form.as_bytes())
 }
 
-pub fn submit(server: &Server, path: &str, form: &str) -> Answer {
+pub fn submit(server: &Server, path: &str, form: &str) -> HttpResponse {
     submit_from(server, &format!("origin: {}\r\n", server.url()), path, form, "")
 }
 
 /// Returns the redirect target of a form submission.
 #[track_caller]
-fn led_to(answer: &Answer) -> &str {
-    assert_eq!(answer.status, 303, "{}", answer.body);
-    answer.header("location").unwrap()
+fn redirect_target(response: &HttpResponse) -> &str {
+    assert_eq!(response.status, 303, "{}", response.body);
+    response.header("location").unwrap()
 }
 
 #[track_caller]
 fn shown(server: &Server, path: &str) -> String {
-    let page = ask(server, &format!("GET {path}"), "");
+    let page = request(server, &format!("GET {path}"), "");
     assert_eq!(page.status, 200, "{path}: {}", page.body);
     let policy = page.header("content-security-policy").unwrap();
     assert!(policy.starts_with("default-src 'none'; ") && !policy.contains("unsafe"), "{policy}");
@@ -46,7 +46,7 @@ fn hostile_names_and_bodies_are_shown_and_harmless() {
     let long = b"</pre><img src=x onerror=alert(2)>".repeat(30_000);
     for body in [&b"</pre><script>alert(2)</script>"[..], b"\xff<script>\0", &deep, &long] {
         let headers = "handfast-label: <script>alert(3)</script>\r\n";
-        let sent = ask_with(&server, &format!("POST /v1/queues/{encoded}/messages"), headers, body);
+        let sent = request_with(&server, &format!("POST /v1/queues/{encoded}/messages"), headers, body);
         assert_eq!(sent.status, 201, "{}", sent.body);
     }
     let list = shown(&server, &format!("/queue?name={encoded}"));
@@ -75,14 +75,14 @@ fn s2_forms_of_other_pages_are_refused() {
     }
     assert_eq!(submit(&server, "/queue/purge", "name=orders&typed=order").status, 400);
     assert_eq!(server.bodies("orders"), ["kept"]);
-    assert_eq!(led_to(&submit(&server, "/queue/purge", form)), "/queue?name=orders&done=purged&number=1");
+    assert_eq!(redirect_target(&submit(&server, "/queue/purge", form)), "/queue?name=orders&done=purged&number=1");
     assert_eq!(server.queue("orders")["messages"], 0);
 }
 
 #[test]
 fn forms_make_send_copy_and_return() {
     let server = Server::start();
-    assert_eq!(led_to(&submit(&server, "/queues", "name=new+orders")), "/queue?name=new+orders&done=created");
+    assert_eq!(redirect_target(&submit(&server, "/queues", "name=new+orders")), "/queue?name=new+orders&done=created");
     submit(&server, "/queue/send", "name=new+orders&label=first&body=one%0D%0Atwo");
     let place = values(&shown(&server, "/queue?name=new+orders"), "place=").next().unwrap().to_owned();
     submit(&server, "/message/copy", &format!("queue=new+orders&place={place}"));
@@ -90,7 +90,7 @@ fn forms_make_send_copy_and_return() {
     for _ in 0..2 {
         let (_, transaction) = receive(&server, "new%20orders");
         let blame = r#"{"blame": "reject", "error": "no such customer"}"#;
-        assert_eq!(ask(&server, &format!("DELETE /v1/transactions/{transaction}"), blame).status, 200);
+        assert_eq!(request(&server, &format!("DELETE /v1/transactions/{transaction}"), blame).status, 200);
     }
     until("both are dead-lettered", || server.queue("dead-letter")["messages"] == 2);
     let page = shown(&server, "/dead-letters");
@@ -99,41 +99,41 @@ fn forms_make_send_copy_and_return() {
     let letters = shown(&server, &format!("/dead-letters/group?id={group}"));
     let letter = values(&letters, "name=\"letter\" value=\"").next().unwrap();
     let dropped = submit(&server, "/dead-letters/drop", &format!("letter={}", letter.replace(' ', "+")));
-    assert_eq!(led_to(&dropped), "/dead-letters?done=dropped&number=1");
+    assert_eq!(redirect_target(&dropped), "/dead-letters?done=dropped&number=1");
     let returned = submit(&server, "/dead-letters/return", &format!("group={group}"));
-    assert_eq!(led_to(&returned), "/dead-letters?done=returned&number=1&held=0");
+    assert_eq!(redirect_target(&returned), "/dead-letters?done=returned&number=1&held=0");
     assert_eq!(server.bodies("new orders"), ["one\ntwo"]);
 }
 
 #[test]
-fn a_server_with_users_asks_people_to_sign_in() {
+fn a_server_with_users_requires_login() {
     let server = Server::start();
     let made = server.run(&["user", "add", "ann", "--output", "json"]).json();
     let key = made["key"].as_str().unwrap();
-    assert_eq!(led_to(&ask(&server, "GET /queues", "")), "/sign-in");
+    assert_eq!(redirect_target(&request(&server, "GET /queues", "")), "/sign-in");
     assert!(shown(&server, "/sign-in").contains("Your key"));
     assert_eq!(submit(&server, "/sign-in", "key=hfk_wrong").status, 401);
-    let cookie_of = |entered: &Answer| {
-        assert_eq!(led_to(entered), "/");
-        let set = entered.header("set-cookie").unwrap();
+    let cookie_of = |response: &HttpResponse| {
+        assert_eq!(redirect_target(response), "/");
+        let set = response.header("set-cookie").unwrap();
         assert!(set.ends_with("; Path=/; HttpOnly; SameSite=Strict; Max-Age=43200"), "{set}");
         set.split(';').next().unwrap().to_owned()
     };
     let ann = cookie_of(&submit(&server, "/sign-in", &format!("key={key}")));
-    let page = ask_with(&server, "GET /", &format!("cookie: {ann}\r\n"), b"");
+    let page = request_with(&server, "GET /", &format!("cookie: {ann}\r\n"), b"");
     assert!(page.status == 200 && page.body.contains("ann"), "{}", page.body);
     // Applications authenticate with a key. The console cookie gives no access to the REST API.
-    assert_eq!(ask_with(&server, "GET /v1/queues", &format!("cookie: {ann}\r\n"), b"").status, 401);
+    assert_eq!(request_with(&server, "GET /v1/queues", &format!("cookie: {ann}\r\n"), b"").status, 401);
 
     let link = server.run(&["console"]);
     let secret = link.ok().trim().split_once("/sign-in?").unwrap().1;
     let own = cookie_of(&submit(&server, "/sign-in", secret));
     assert_eq!(submit(&server, "/sign-in", secret).status, 401, "it works once");
     let origin = format!("origin: {}\r\n", server.url());
-    assert_eq!(led_to(&submit_from(&server, &origin, "/sign-out", "", &own)), "/sign-in");
-    assert_eq!(ask_with(&server, "GET /", &format!("cookie: {own}\r\n"), b"").status, 303);
+    assert_eq!(redirect_target(&submit_from(&server, &origin, "/sign-out", "", &own)), "/sign-in");
+    assert_eq!(request_with(&server, "GET /", &format!("cookie: {own}\r\n"), b"").status, 303);
     server.run(&["user", "remove", "ann"]).done();
-    assert_eq!(ask_with(&server, "GET /", &format!("cookie: {ann}\r\n"), b"").status, 303, "S6");
+    assert_eq!(request_with(&server, "GET /", &format!("cookie: {ann}\r\n"), b"").status, 303, "S6");
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn nightly_a_hundred_thousand_queues_are_listed_quickly() {
 }
 
 #[test]
-fn a_user_who_may_not_see_a_problem_is_not_told_that_all_is_well() {
+fn the_console_makes_no_claims_about_hidden_data() {
     let server = Server::start();
     server.run(&["queue", "create", "orders"]).ok();
     assert!(shown(&server, "/").contains("No alerts"));
@@ -202,7 +202,7 @@ fn a_user_who_may_not_see_a_problem_is_not_told_that_all_is_well() {
         ("/dead-letters", "There may be others"),
         ("/in-doubt", "Permission denied"),
     ] {
-        let page = ask_with(&server, &format!("GET {path}"), &header, b"").body;
+        let page = request_with(&server, &format!("GET {path}"), &header, b"").body;
         assert!(page.contains(says) && !claims.iter().any(|claim| page.contains(claim)), "{path}: {page}");
     }
 }
@@ -221,7 +221,7 @@ fn dead_letters_that_differ_in_values_are_one_group() {
         server.run(&["send", "orders", "x"]).ok();
         let (_, transaction) = receive(&server, "orders");
         let blame = format!(r#"{{"blame": "reject", "error": "{error}"}}"#);
-        assert_eq!(ask(&server, &format!("DELETE /v1/transactions/{transaction}"), &blame).status, 200);
+        assert_eq!(request(&server, &format!("DELETE /v1/transactions/{transaction}"), &blame).status, 200);
     }
     until("all are dead-lettered", || server.queue("dead-letter")["messages"] == 4);
     server.kill();

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::harness::Server;
-use crate::http::{Answer, ask_with};
+use crate::http::{HttpResponse, request_with};
 
 const SHOP: &str = "http://shop.example";
 const THANKS: &str = "http://shop.example/thanks";
@@ -18,20 +18,20 @@ fn with_form() -> Server {
     server
 }
 
-fn post(server: &Server, queue: &str, origin: &str, body: &str) -> Answer {
+fn post(server: &Server, queue: &str, origin: &str, body: &str) -> HttpResponse {
     let headers = format!("origin: {origin}\r\ncontent-type: application/x-www-form-urlencoded\r\n");
-    ask_with(server, &format!("POST /v1/queues/{queue}/messages"), &headers, body.as_bytes())
+    request_with(server, &format!("POST /v1/queues/{queue}/messages"), &headers, body.as_bytes())
 }
 
 #[test]
-fn a_form_becomes_a_message_and_the_browser_goes_on() {
+fn a_form_becomes_a_message_and_the_browser_is_redirected() {
     let server = with_form();
     let sent = post(&server, "tickets", SHOP, "customer=Ann+M%C3%BCller&seats=2");
     assert_eq!((sent.status, sent.header("location")), (303, Some(THANKS)), "{}", sent.body);
     assert_eq!(server.bodies("tickets"), [r#"{"customer":"Ann Müller","seats":2}"#]);
     assert_eq!(server.queue("tickets")["form"], json!(format!("{SHOP} {THANKS}")));
     // The form's user closes no open port (S3).
-    assert_eq!(ask_with(&server, "GET /v1/queues", "", b"").status, 200);
+    assert_eq!(request_with(&server, "GET /v1/queues", "", b"").status, 200);
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn a_new_form_is_typed_however_it_is_set_up_and_an_existing_one_keeps_its_string
     let form = format!("{SHOP} {THANKS}");
     server.run(&["queue", "set", "orders", "--form", &form]).ok();
     server.run(&["queue", "create", "created", "--form", &form]).ok();
-    ask_with(&server, "PUT /v1/queues/put", "", json!({"form": form}).to_string().as_bytes());
+    request_with(&server, "PUT /v1/queues/put", "", json!({"form": form}).to_string().as_bytes());
     // The stored state of a form that an older version has set up.
     server.run(&["queue", "set", "tickets", "--form-values", "none"]).ok();
     server.run(&["queue", "set", "tickets", "--label", "old"]).ok();
@@ -61,7 +61,7 @@ fn a_form_that_would_be_misread_is_refused_with_its_cause() {
     assert!(post(&server, "tickets", "null", "a=1").refused(403).1.contains("Referrer-Policy"));
     let send = |query: &str, kind: &str| {
         let headers = format!("origin: {SHOP}\r\ncontent-type: {kind}\r\n");
-        ask_with(&server, &format!("POST /v1/queues/tickets/messages{query}"), &headers, b"a=1")
+        request_with(&server, &format!("POST /v1/queues/tickets/messages{query}"), &headers, b"a=1")
     };
     assert!(send("", "multipart/form-data; boundary=x").refused(415).1.contains("enctype"));
     assert!(send("?after=1h", "application/x-www-form-urlencoded").refused(400).1.contains("after"));
@@ -81,8 +81,8 @@ fn a_double_click_is_one_message() {
 #[test]
 fn s2_a_page_can_send_its_form_and_nothing_else() {
     let server = with_form();
-    let refused = |answer: Answer| {
-        let (code, detail) = answer.refused(403);
+    let refused = |response: HttpResponse| {
+        let (code, detail) = response.refused(403);
         assert!(code == "ACCESS_DENIED" && detail.contains("other web pages"), "{detail}");
     };
     for (queue, origin) in
@@ -91,10 +91,10 @@ fn s2_a_page_can_send_its_form_and_nothing_else() {
         refused(post(&server, queue, origin, "a=1"));
     }
     let origin = format!("origin: {SHOP}\r\n");
-    refused(ask_with(&server, "POST /v1/queues/tickets/messages", &origin, b"1"));
+    refused(request_with(&server, "POST /v1/queues/tickets/messages", &origin, b"1"));
     let form = format!("{origin}content-type: application/x-www-form-urlencoded\r\n");
     for line in ["GET /v1/queues/tickets/messages", "POST /v1/queues/tickets/receive", "DELETE /v1/queues/tickets"] {
-        refused(ask_with(&server, line, &form, b""));
+        refused(request_with(&server, line, &form, b""));
     }
     server.run(&["user", "add", "ann"]).done();
     assert_eq!(post(&server, "tickets", SHOP, "a=1").status, 303, "a visitor needs no key");

@@ -3,109 +3,115 @@
 use serde_json::json;
 
 use crate::harness::{Server, until};
-use crate::http::{Answer, ask, ask_with, receive, start};
+use crate::http::{HttpResponse, receive, request, request_with, start};
 
 #[test]
 fn queues_are_made_filled_and_read() {
     let server = Server::start();
-    let made =
-        ask(&server, "PUT /v1/queues/Gr%C3%BC%C3%9Fe%20a", r#"{"max_attempts": 3, "quota": "1MiB", "ttbr_ms": 90000}"#);
+    let made = request(
+        &server,
+        "PUT /v1/queues/Gr%C3%BC%C3%9Fe%20a",
+        r#"{"max_attempts": 3, "quota": "1MiB", "ttbr_ms": 90000}"#,
+    );
     assert_eq!((made.status, made.json()), (201, json!({"queue": "Grüße a", "created": true})));
-    let shown = ask(&server, "GET /v1/queues/Gr%C3%BC%C3%9Fe%20a", "").json();
+    let shown = request(&server, "GET /v1/queues/Gr%C3%BC%C3%9Fe%20a", "").json();
     assert_eq!(shown, server.queue("Grüße a"), "one contract");
     assert_eq!(
         (&shown["max_attempts"], &shown["quota"], &shown["ttbr_ms"]),
         (&json!(3), &json!(1 << 20), &json!(90_000))
     );
-    ask(&server, "PUT /v1/queues/orders", "");
-    let first = ask(&server, "GET /v1/queues?limit=2", "");
+    request(&server, "PUT /v1/queues/orders", "");
+    let first = request(&server, "GET /v1/queues?limit=2", "");
     let next = first.header("link").unwrap().strip_prefix('<').unwrap().split_once('>').unwrap().0.to_owned();
-    let rest = ask(&server, &format!("GET /v1/queues{next}"), "");
-    let names =
-        |page: &Answer| page.json().as_array().unwrap().iter().map(|queue| queue["name"].clone()).collect::<Vec<_>>();
+    let rest = request(&server, &format!("GET /v1/queues{next}"), "");
+    let names = |page: &HttpResponse| {
+        page.json().as_array().unwrap().iter().map(|queue| queue["name"].clone()).collect::<Vec<_>>()
+    };
     assert_eq!([names(&first), names(&rest)].concat(), ["dead-letter", "Grüße a", "orders"]);
     assert_eq!(rest.header("link"), None);
 
     let headers =
         "content-type: text/plain\r\nhandfast-label: für Ann\r\nhandfast-priority: 7\r\nhandfast-header: Trace=a=b\r\n";
-    let sent = ask_with(&server, "POST /v1/queues/orders/messages", headers, b"{\"id\": 1}");
+    let sent = request_with(&server, "POST /v1/queues/orders/messages", headers, b"{\"id\": 1}");
     assert_eq!((sent.status, &sent.json()["sent"]), (201, &json!(1)));
     let many = r#"[{"body": "2"}, {"body": "/w==", "body_encoding": "base64"}]"#;
     let kind = "content-type: application/vnd.handfast+json; charset=utf-8\r\n";
-    assert_eq!(ask_with(&server, "POST /v1/queues/orders/messages", kind, many.as_bytes()).json()["sent"], 2);
-    let peeked = ask(&server, "GET /v1/queues/orders/messages", "");
+    assert_eq!(request_with(&server, "POST /v1/queues/orders/messages", kind, many.as_bytes()).json()["sent"], 2);
+    let peeked = request(&server, "GET /v1/queues/orders/messages", "");
     assert_eq!(peeked.json(), server.run(&["peek", "orders", "--output", "json"]).json(), "one contract");
     let message = &peeked.json()[0];
     assert_eq!((&message["label"], &message["priority"]), (&json!("für Ann"), &json!(7)));
     assert_eq!(message["headers"], json!([{"name": "Trace", "value": "a=b"}]));
-    let first = ask(&server, "GET /v1/queues/orders/messages?limit=1", "");
+    let first = request(&server, "GET /v1/queues/orders/messages?limit=1", "");
     let next = first.header("link").unwrap().strip_prefix('<').unwrap().split_once('>').unwrap().0.to_owned();
-    assert_eq!(ask(&server, &format!("GET /v1/queues/orders/messages{next}"), "").json()[0]["body"], "2");
+    assert_eq!(request(&server, &format!("GET /v1/queues/orders/messages{next}"), "").json()[0]["body"], "2");
 
-    assert_eq!(ask(&server, "DELETE /v1/queues/orders?discard=true", "").json()["deleted"], true);
-    assert_eq!(ask(&server, "GET /v1/queues/orders", "").refused(404).0, "QUEUE_NOT_FOUND");
+    assert_eq!(request(&server, "DELETE /v1/queues/orders?discard=true", "").json()["deleted"], true);
+    assert_eq!(request(&server, "GET /v1/queues/orders", "").refused(404).0, "QUEUE_NOT_FOUND");
 }
 
 #[test]
 fn a_message_moves_on_in_one_transaction() {
     let server = Server::start();
     for queue in ["orders", "shipments"] {
-        assert_eq!(ask(&server, &format!("PUT /v1/queues/{queue}"), "").status, 201);
+        assert_eq!(request(&server, &format!("PUT /v1/queues/{queue}"), "").status, 201);
     }
-    assert_eq!(ask(&server, "POST /v1/queues/orders/receive", "").status, 204);
-    ask(&server, "POST /v1/queues/orders/messages", "1");
+    assert_eq!(request(&server, "POST /v1/queues/orders/receive", "").status, 204);
+    request(&server, "POST /v1/queues/orders/messages", "1");
     let (body, id) = receive(&server, "orders");
     assert_eq!((body.as_str(), server.bodies("orders")), ("1", vec![]));
-    assert_eq!(ask(&server, &format!("GET /v1/transactions/{id}"), "").json()["outcome"], "undecided");
-    ask(&server, &format!("POST /v1/transactions/{id}/messages?queue=shipments"), "ship it");
+    assert_eq!(request(&server, &format!("GET /v1/transactions/{id}"), "").json()["outcome"], "undecided");
+    request(&server, &format!("POST /v1/transactions/{id}/messages?queue=shipments"), "ship it");
     assert_eq!(server.bodies("shipments"), [""; 0]);
     let commit = format!("POST /v1/transactions/{id}/commit?queue=shipments");
     for _ in 0..2 {
-        let committed = ask(&server, &commit, "and bill it");
+        let committed = request(&server, &commit, "and bill it");
         let outcome = json!({"gtrid": id, "outcome": "committed", "reason": ""});
         assert_eq!((committed.status, committed.json()), (200, outcome), "P5: a repeated commit sends nothing");
     }
     assert_eq!(server.bodies("shipments"), ["ship it", "and bill it"]);
-    assert_eq!(ask(&server, &format!("DELETE /v1/transactions/{id}"), "").refused(409).0, "TRANSACTION_NOT_ACTIVE");
+    assert_eq!(request(&server, &format!("DELETE /v1/transactions/{id}"), "").refused(409).0, "TRANSACTION_NOT_ACTIVE");
 
-    ask(&server, "POST /v1/queues/orders/messages", "2");
+    request(&server, "POST /v1/queues/orders/messages", "2");
     let (_, id) = receive(&server, "orders");
     let blame = r#"{"blame": "message", "error": "no such customer"}"#;
-    assert_eq!(ask(&server, &format!("DELETE /v1/transactions/{id}"), blame).json()["outcome"], "rolled back");
+    assert_eq!(request(&server, &format!("DELETE /v1/transactions/{id}"), blame).json()["outcome"], "rolled back");
     // A failed message comes back after a moment.
     until("the message is back", || server.bodies("orders") == ["2"]);
-    let back = ask(&server, "GET /v1/queues/orders/messages", "").json();
+    let back = request(&server, "GET /v1/queues/orders/messages", "").json();
     assert_eq!(back[0]["attempts"], 1, "P22");
-    assert_eq!(ask(&server, &format!("POST /v1/transactions/{id}/commit"), "").refused(409).0, "ROLLED_BACK");
+    assert_eq!(request(&server, &format!("POST /v1/transactions/{id}/commit"), "").refused(409).0, "ROLLED_BACK");
 
-    let id =
-        ask(&server, "POST /v1/queues/orders/receive?wait=20s", "").header("handfast-transaction").unwrap().to_owned();
-    ask(&server, &format!("DELETE /v1/transactions/{id}"), r#"{"blame": "unknown", "error": "KeyError"}"#);
+    let id = request(&server, "POST /v1/queues/orders/receive?wait=20s", "")
+        .header("handfast-transaction")
+        .unwrap()
+        .to_owned();
+    request(&server, &format!("DELETE /v1/transactions/{id}"), r#"{"blame": "unknown", "error": "KeyError"}"#);
     until("the message is back", || server.bodies("orders") == ["2"]);
-    let back = ask(&server, "GET /v1/queues/orders/messages", "").json();
+    let back = request(&server, "GET /v1/queues/orders/messages", "").json();
     assert_eq!([&back[0]["attempts"], &back[0]["abandoned"]], [1, 1], "P103");
 }
 
 #[test]
-fn a_transaction_that_nobody_ends_goes_back() {
+fn an_unfinished_transaction_is_rolled_back() {
     let mut server = Server::start();
     server.run(&["queue", "create", "orders"]).ok();
     server.run(&["send", "orders", "1"]).ok();
-    let begun = ask(&server, "POST /v1/transactions?timeout=1s", "");
+    let begun = request(&server, "POST /v1/transactions?timeout=1s", "");
     let (id, ends) = (begun.header("handfast-transaction").unwrap(), begun.header("handfast-deadline").unwrap());
     let own = format!("handfast-transaction: {id}\r\n");
-    assert_eq!(ask_with(&server, "POST /v1/queues/orders/receive", &own, b"").json()["body"], "1");
+    assert_eq!(request_with(&server, "POST /v1/queues/orders/receive", &own, b"").json()["body"], "1");
     until("the message is back", || server.bodies("orders") == ["1"]);
-    assert_eq!(ask(&server, "GET /v1/queues/orders/messages", "").json()[0]["abandoned"], 1, "P103");
+    assert_eq!(request(&server, "GET /v1/queues/orders/messages", "").json()[0]["abandoned"], 1, "P103");
     let sessions = || server.run(&["status", "--output", "json"]).json()["gauges"][0]["value"].clone();
     until("its session has ended", || sessions() == 1);
-    let (code, detail) = ask(&server, &format!("POST /v1/transactions/{id}/commit"), "").refused(409);
+    let (code, detail) = request(&server, &format!("POST /v1/transactions/{id}/commit"), "").refused(409);
     assert!(code == "ROLLED_BACK" && detail.contains(ends), "{detail}");
 
     let (_, id) = receive(&server, "orders");
     server.kill();
     server.start_again();
-    let (code, detail) = ask(&server, &format!("POST /v1/transactions/{id}/commit"), "").refused(409);
+    let (code, detail) = request(&server, &format!("POST /v1/transactions/{id}/commit"), "").refused(409);
     assert!(code == "ROLLED_BACK" && detail.contains("rolled back"), "{detail}");
     assert_eq!(server.bodies("orders"), ["1"]);
 }
@@ -124,12 +130,12 @@ fn a_client_that_hangs_up_leaves_no_receive() {
 }
 
 #[test]
-fn a_send_with_a_key_happens_once() {
+fn an_idempotency_key_deduplicates_sends() {
     let server = Server::start();
     server.run(&["queue", "create", "orders"]).ok();
     let send = |key: &str, body: &str| {
         let key = format!("idempotency-key: {key}\r\n");
-        ask_with(&server, "POST /v1/queues/orders/messages", &key, body.as_bytes())
+        request_with(&server, "POST /v1/queues/orders/messages", &key, body.as_bytes())
     };
     let first = send("a", "1");
     let again = send("\"a\"", "1");
@@ -162,47 +168,47 @@ fn bad_input_is_refused_in_plain_words() {
         ("PATCH /v1/queues/orders", "", 405, "Allow"),
     ];
     for (line, body, status, text) in table {
-        let (_, detail) = ask(&server, line, body).refused(status);
+        let (_, detail) = request(&server, line, body).refused(status);
         assert!(detail.contains(text), "{line}: {detail}");
     }
-    let (code, detail) = ask(&server, "POST /v1/queues/orders/messages", &"x".repeat(5 << 20)).refused(413);
+    let (code, detail) = request(&server, "POST /v1/queues/orders/messages", &"x".repeat(5 << 20)).refused(413);
     assert!(code == "TOO_LARGE" && detail.contains("--max-body"), "{detail}");
     let send = "POST /v1/queues/orders/messages";
-    let (_, detail) = ask_with(&server, send, "idempotency-key: \r\n", b"1").refused(400);
+    let (_, detail) = request_with(&server, send, "idempotency-key: \r\n", b"1").refused(400);
     assert!(detail.contains("order-17"), "{detail}");
-    let (_, detail) = ask_with(&server, "POST /v1/transactions", "idempotency-key: a\r\n", b"").refused(400);
+    let (_, detail) = request_with(&server, "POST /v1/transactions", "idempotency-key: a\r\n", b"").refused(400);
     assert!(detail.contains("outside a transaction"), "{detail}");
-    let (_, detail) = ask_with(&server, send, "handfast-lable: a\r\n", b"1").refused(400);
+    let (_, detail) = request_with(&server, send, "handfast-lable: a\r\n", b"1").refused(400);
     assert!(detail.contains("Handfast-Label"), "{detail}");
-    let (code, detail) = ask_with(&server, send, "origin: https://evil.example\r\n", b"1").refused(403);
+    let (code, detail) = request_with(&server, send, "origin: https://evil.example\r\n", b"1").refused(403);
     assert!(code == "ACCESS_DENIED" && detail.contains("other web pages"), "S2: {detail}");
-    ask_with(&server, "GET /v1/queues", "host: rebound.example\r\n", b"").refused(403);
+    request_with(&server, "GET /v1/queues", "host: rebound.example\r\n", b"").refused(403);
     assert_eq!(server.bodies("orders"), [""; 0]);
 }
 
 #[test]
-fn rights_are_those_of_the_caller() {
+fn requests_use_the_permissions_of_the_caller() {
     let server = Server::start();
     let key = |name: &str| {
         let added = server.run(&["user", "add", name, "--output", "json"]).json();
         format!("authorization: Bearer {}\r\n", added["key"].as_str().unwrap())
     };
     let (ann, shop) = (key("ann"), key("shop"));
-    let (_, detail) = ask(&server, "GET /v1/queues", "").refused(401);
+    let (_, detail) = request(&server, "GET /v1/queues", "").refused(401);
     assert!(detail.contains("handfast user add NAME"), "{detail}");
-    assert_eq!(ask_with(&server, "PUT /v1/queues/orders", &ann, b"").status, 201);
+    assert_eq!(request_with(&server, "PUT /v1/queues/orders", &ann, b"").status, 201);
     let send = "POST /v1/queues/orders/messages";
-    assert_eq!(ask_with(&server, send, &shop, b"1").refused(404).0, "QUEUE_NOT_FOUND", "S7");
-    assert_eq!(ask_with(&server, "GET /v1/queues", &shop, b"").json(), json!([]));
+    assert_eq!(request_with(&server, send, &shop, b"1").refused(404).0, "QUEUE_NOT_FOUND", "S7");
+    assert_eq!(request_with(&server, "GET /v1/queues", &shop, b"").json(), json!([]));
     server.run(&["queue", "grant", "orders", "shop", "WriteMessage"]).ok();
-    assert_eq!(ask_with(&server, send, &shop, b"1").status, 201);
-    let (_, detail) = ask_with(&server, "POST /v1/queues/orders/receive", &shop, b"").refused(403);
+    assert_eq!(request_with(&server, send, &shop, b"1").status, 201);
+    let (_, detail) = request_with(&server, "POST /v1/queues/orders/receive", &shop, b"").refused(403);
     assert!(detail.contains("ReceiveMessage is missing"), "{detail}");
 
-    let received = ask_with(&server, "POST /v1/queues/orders/receive", &ann, b"");
+    let received = request_with(&server, "POST /v1/queues/orders/receive", &ann, b"");
     let id = received.header("handfast-transaction").unwrap();
     for line in [format!("POST /v1/transactions/{id}/commit"), format!("DELETE /v1/transactions/{id}")] {
-        assert_eq!(ask_with(&server, &line, &shop, b"").refused(409).0, "TRANSACTION_NOT_ACTIVE", "S7, S8");
+        assert_eq!(request_with(&server, &line, &shop, b"").refused(409).0, "TRANSACTION_NOT_ACTIVE", "S7, S8");
     }
-    assert_eq!(ask_with(&server, &format!("POST /v1/transactions/{id}/commit"), &ann, b"").status, 200);
+    assert_eq!(request_with(&server, &format!("POST /v1/transactions/{id}/commit"), &ann, b"").status, 200);
 }

@@ -14,13 +14,13 @@ use crate::harness::Server;
 use serde_json::Value;
 
 /// A parsed HTTP response.
-struct Answer {
+struct HttpResponse {
     status: u16,
     head: String,
     body: String,
 }
 
-impl Answer {
+impl HttpResponse {
     fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or_else(|error| panic!("{error}: {}{}", self.head, self.body))
     }
@@ -57,23 +57,23 @@ fn start(server: &Server, line: &str, headers: &str, body: &[u8]) -> TcpStream {
     stream
 }
 
-fn ask_with(server: &Server, line: &str, headers: &str, body: &[u8]) -> Answer {
-    let mut answer = Vec::new();
-    start(server, line, headers, body).read_to_end(&mut answer).ok();
-    let answer = String::from_utf8(answer).unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_else(|| panic!("{line}: {answer:?}"));
+fn request_with(server: &Server, line: &str, headers: &str, body: &[u8]) -> HttpResponse {
+    let mut response = Vec::new();
+    start(server, line, headers, body).read_to_end(&mut response).ok();
+    let response = String::from_utf8(response).unwrap();
+    let (head, body) = response.split_once("\r\n\r\n").unwrap_or_else(|| panic!("{line}: {response:?}"));
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    Answer { status, head: head.to_owned(), body: body.to_owned() }
+    HttpResponse { status, head: head.to_owned(), body: body.to_owned() }
 }
 
-fn ask(server: &Server, line: &str, body: &str) -> Answer {
-    ask_with(server, line, "", body.as_bytes())
+fn request(server: &Server, line: &str, body: &str) -> HttpResponse {
+    request_with(server, line, "", body.as_bytes())
 }
 
 /// Receives a message. Returns its body and its transaction.
 #[track_caller]
 fn receive(server: &Server, queue: &str) -> (String, String) {
-    let received = ask(server, &format!("POST /v1/queues/{queue}/receive?wait=20s"), "");
+    let received = request(server, &format!("POST /v1/queues/{queue}/receive?wait=20s"), "");
     assert_eq!(received.status, 200, "{}", received.body);
     let transaction = received.header("handfast-transaction").unwrap().to_owned();
     (received.json()["body"].as_str().unwrap().to_owned(), transaction)

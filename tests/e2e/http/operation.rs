@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::harness::session::Session;
 use crate::harness::{Server, until};
-use crate::http::{ask, start};
+use crate::http::{request, start};
 
 #[test]
 fn dead_letters_are_listed_and_returned() {
@@ -16,7 +16,7 @@ fn dead_letters_are_listed_and_returned() {
         server.run_with(&["send", queue, "--lines"], lines.as_bytes()).ok();
         server.run(&["queue", "purge", queue, "--to-dead-letter"]).ok();
     }
-    let list = |path: &str| ask(&server, &format!("GET /v1/dead-letters{path}"), "");
+    let list = |path: &str| request(&server, &format!("GET /v1/dead-letters{path}"), "");
     let all = list("").json();
     assert_eq!(all, server.run(&["dead-letter", "list", "--output", "json"]).json(), "one contract");
     let first = list("?queue=Invoices&limit=1");
@@ -28,7 +28,7 @@ fn dead_letters_are_listed_and_returned() {
     let groups = list("/groups").json();
     assert_eq!(groups, server.run(&["dead-letter", "groups", "--output", "json"]).json(), "one contract");
 
-    let end = |how: &str, body: &Value| ask(&server, &format!("POST /v1/dead-letters/{how}"), &body.to_string());
+    let end = |how: &str, body: &Value| request(&server, &format!("POST /v1/dead-letters/{how}"), &body.to_string());
     assert_eq!(end("return", &json!({"ids": [id, id]})).json(), json!({"returned": 1}));
     assert_eq!(end("return", &json!({"ids": [id]})).refused(404).0, "NOT_FOUND");
     let of = |queue: &str| groups.as_array().unwrap().iter().find(|group| group["queue"] == queue).unwrap();
@@ -63,7 +63,7 @@ async fn an_operator_sees_and_resolves_what_is_in_doubt() {
     server.run(&["resource", "add", "ledger", "--sqlite", "ledger.db"]).done();
     server.run(&["queue", "create", "orders"]).ok();
     server.run(&["send", "orders", "1"]).ok();
-    let get = |path: &str| ask(&server, &format!("GET /v1/{path}"), "").json();
+    let get = |path: &str| request(&server, &format!("GET /v1/{path}"), "").json();
     assert_eq!(get("resources"), server.run(&["resource", "list", "--output", "json"]).json(), "one contract");
     let status = get("status");
     assert_eq!(status["manager_id"], server.run(&["status", "--output", "json"]).json()["manager_id"]);
@@ -77,12 +77,12 @@ async fn an_operator_sees_and_resolves_what_is_in_doubt() {
 
     let busy = rusqlite::Connection::open(&database).unwrap();
     busy.execute_batch("begin immediate").unwrap();
-    let gtrid = Session::told_to_go(server.url()).await.1;
+    let gtrid = Session::at_commit_point(server.url()).await.1;
     let told = events.find(|(name, told)| name == "in-doubt" && told[0]["state"] == "in-doubt").unwrap().1;
     assert_eq!(told[0]["gtrid"], gtrid);
     assert_eq!(get("transactions?in-doubt=1")[0]["branches"], told[0]["branches"]);
     assert_eq!(get("transactions")[0]["gtrid"], gtrid);
-    let resolve = |body: &str| ask(&server, &format!("POST /v1/transactions/{gtrid}/resolve"), body);
+    let resolve = |body: &str| request(&server, &format!("POST /v1/transactions/{gtrid}/resolve"), body);
     let (_, detail) = resolve("").refused(400);
     assert!(detail.contains(r#"{"decision": "commit"}"#), "{detail}");
     let refused = resolve(r#"{"decision": "commit"}"#);

@@ -8,7 +8,7 @@ use handfast_protocol::Timestamp;
 use serde_json::{Value, json};
 
 use crate::harness::{Server, until};
-use crate::http::{Answer, ask, ask_with, start};
+use crate::http::{HttpResponse, request, request_with, start};
 
 const SEND: &str = "POST /v1/queues/orders/messages";
 const MANY: &str = "content-type: application/vnd.handfast+json\r\n";
@@ -20,16 +20,16 @@ fn with_queue() -> Server {
 }
 
 fn peek(server: &Server, queue: &str) -> Value {
-    ask(server, &format!("GET /v1/queues/{queue}/messages"), "").json()
+    request(server, &format!("GET /v1/queues/{queue}/messages"), "").json()
 }
 
-fn first_id(sent: &Answer) -> String {
+fn first_id(sent: &HttpResponse) -> String {
     sent.json()["ids"][0].as_str().unwrap_or_else(|| panic!("{}", sent.body)).to_owned()
 }
 
 /// Begins a transaction. Returns its id, and the headers of ours that came with it.
 fn begin(server: &Server) -> (String, String) {
-    let begun = ask(server, "POST /v1/transactions?timeout=10m", "{}");
+    let begun = request(server, "POST /v1/transactions?timeout=10m", "{}");
     let [id, deadline] = ["handfast-transaction", "handfast-deadline"].map(|name| begun.header(name).unwrap());
     (id.to_owned(), format!("handfast-transaction: {id}\r\nhandfast-deadline: {deadline}\r\n"))
 }
@@ -37,27 +37,30 @@ fn begin(server: &Server) -> (String, String) {
 #[test]
 fn a_message_is_scheduled_and_cancelled() {
     let server = with_queue();
-    let id = first_id(&ask(&server, &format!("{SEND}?after=1h"), "1"));
+    let id = first_id(&request(&server, &format!("{SEND}?after=1h"), "1"));
     let due = peek(&server, "orders+later")[0]["deliver_at"].as_str().unwrap().parse::<Timestamp>().unwrap();
     let local = Timestamp(due.0 + 3_600_000).to_string().replace('Z', "+01:00");
-    assert_eq!(ask(&server, &format!("{SEND}?at={local}"), "2").status, 201);
+    assert_eq!(request(&server, &format!("{SEND}?at={local}"), "2").status, 201);
     assert_eq!(peek(&server, "orders+later")[1]["deliver_at"], due.to_string());
     assert_eq!(server.bodies("orders"), [""; 0]);
 
     let cancel = format!("DELETE /v1/queues/orders/messages/{id}");
-    assert_eq!(ask(&server, &cancel, "").json(), json!({"queue": "orders", "cancelled": 1, "id": id}));
+    assert_eq!(request(&server, &cancel, "").json(), json!({"queue": "orders", "cancelled": 1, "id": id}));
     assert_eq!(server.bodies("orders+later"), ["2"]);
-    assert_eq!(ask(&server, &cancel, "").refused(404).0, "NOT_FOUND");
+    assert_eq!(request(&server, &cancel, "").refused(404).0, "NOT_FOUND");
 }
 
 #[test]
 fn a_transaction_schedules_and_cancels_with_its_commit() {
     let server = with_queue();
-    let cancel =
-        format!("DELETE /v1/queues/orders/messages/{}", first_id(&ask(&server, &format!("{SEND}?after=1h"), "old")));
+    let cancel = format!(
+        "DELETE /v1/queues/orders/messages/{}",
+        first_id(&request(&server, &format!("{SEND}?after=1h"), "old"))
+    );
     let (id, own) = begin(&server);
-    assert_eq!(ask_with(&server, &cancel, &own, b"").status, 200);
-    let too_late = ask_with(&server, &format!("POST /v1/transactions/{id}/commit?queue=orders&after=500d"), &own, b"x");
+    assert_eq!(request_with(&server, &cancel, &own, b"").status, 200);
+    let too_late =
+        request_with(&server, &format!("POST /v1/transactions/{id}/commit?queue=orders&after=500d"), &own, b"x");
     assert_eq!((too_late.refused(409).0.as_str(), server.bodies("orders+later")), ("ROLLED_BACK", vec!["old".into()]));
 
     let (id, own) = begin(&server);
@@ -66,13 +69,13 @@ fn a_transaction_schedules_and_cancels_with_its_commit() {
         (format!("{SEND}?after=1h"), "1"),
         (format!("POST /v1/transactions/{id}/messages?queue=orders&after=2h"), "2"),
     ] {
-        let done = ask_with(&server, &line, &own, body.as_bytes());
+        let done = request_with(&server, &line, &own, body.as_bytes());
         assert!(done.status < 300, "{line}: {}", done.body);
     }
     assert_eq!(server.bodies("orders+later"), [""; 0], "one is held, and the others are not sent yet");
     let commit = format!("POST /v1/transactions/{id}/commit?queue=orders&after=3h");
     for _ in 0..2 {
-        assert_eq!(ask_with(&server, &commit, &own, b"3").status, 200);
+        assert_eq!(request_with(&server, &commit, &own, b"3").status, 200);
     }
     assert_eq!(server.bodies("orders+later"), ["1", "2", "3"]);
     assert_eq!(server.bodies("orders"), [""; 0]);
@@ -81,14 +84,14 @@ fn a_transaction_schedules_and_cancels_with_its_commit() {
 #[test]
 fn every_route_refuses_what_its_description_does_not_name() {
     let server = with_queue();
-    let description = ask(&server, "GET /v1/openapi.json", "").json();
+    let description = request(&server, "GET /v1/openapi.json", "").json();
     let mut routes = 0;
     for (path, operations) in description["paths"].as_object().unwrap() {
         for (method, operation) in operations.as_object().unwrap() {
             let line =
                 format!("{} /v1{}", method.to_uppercase(), path.replace("{queue}", "orders").replace("{id}", "1"));
             let refusal =
-                |line: &str, headers, body: &str| ask_with(&server, line, headers, body.as_bytes()).refused(400).1;
+                |line: &str, headers, body: &str| request_with(&server, line, headers, body.as_bytes()).refused(400).1;
             assert!(refusal(&format!("{line}?delay=5m"), "", "").contains("delay"), "{line}");
             assert!(refusal(&line, "handfast-delay: 5m\r\n", "").contains("handfast-delay"), "{line}");
             if operation["operationId"] != "send" {
@@ -126,10 +129,10 @@ fn options_that_repeat_conflict_or_have_no_effect_are_refused() {
         ("PUT /v1/queues/others".to_owned(), "", r#"{"quota": 1, "quota": 2}"#, "repeated"),
     ];
     for (line, headers, body, cause) in table {
-        let (_, detail) = ask_with(&server, &line, headers, body.as_bytes()).refused(400);
+        let (_, detail) = request_with(&server, &line, headers, body.as_bytes()).refused(400);
         assert!(detail.contains(cause), "{line} {headers}: {detail}");
     }
-    assert_eq!(ask(&server, &commit, "").status, 200, "a refusal leaves the transaction open");
+    assert_eq!(request(&server, &commit, "").status, 200, "a refusal leaves the transaction open");
     assert_eq!([server.bodies("orders"), server.bodies("orders+later")].concat(), [""; 0]);
 }
 
@@ -155,7 +158,7 @@ fn a_message_that_is_sent_again_keeps_every_property() {
     let mut letters = peek(&server, "dead-letter").as_array().unwrap().clone();
     letters.retain(|letter| letter["body"] == "dead");
     let all = json!([peek(&server, "orders+journal")[0], scheduled, letters[0]]).to_string();
-    assert_eq!(ask_with(&server, "POST /v1/queues/copies/messages", MANY, all.as_bytes()).status, 201);
+    assert_eq!(request_with(&server, "POST /v1/queues/copies/messages", MANY, all.as_bytes()).status, 201);
     assert_eq!(server.bodies("copies"), ["journaled", "dead"]);
     let copy = peek(&server, "copies+later")[0].clone();
     for (member, value) in scheduled.as_object().unwrap() {
@@ -173,7 +176,8 @@ fn a_compressed_body_is_decompressed_within_the_limit() {
     };
     let mut deflate = ZlibEncoder::new(Vec::new(), Compression::fast());
     deflate.write_all(b"2").unwrap();
-    let send = |coding: &str, body: &[u8]| ask_with(&server, SEND, &format!("content-encoding: {coding}\r\n"), body);
+    let send =
+        |coding: &str, body: &[u8]| request_with(&server, SEND, &format!("content-encoding: {coding}\r\n"), body);
     for (coding, body) in [("GZIP", gzip(b"1")), ("deflate", deflate.finish().unwrap()), ("identity", b"3".to_vec())] {
         assert_eq!(send(coding, &body).status, 201, "{coding}");
     }
@@ -194,7 +198,7 @@ fn a_waiting_receive_ends_with_401_when_its_key_is_dropped() {
     let users = server.run(&["user", "list", "--output", "json"]).json();
     let shop = users.as_array().unwrap().iter().find(|user| user["name"] == "shop").unwrap();
     server.run(&["user", "drop-key", "shop", shop["keys"][0]["id"].as_str().unwrap()]).done();
-    let mut answer = String::new();
-    waiting.read_to_string(&mut answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 401") && answer.contains("no longer valid"), "{answer}");
+    let mut response = String::new();
+    waiting.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 401") && response.contains("no longer valid"), "{response}");
 }

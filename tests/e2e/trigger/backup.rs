@@ -17,7 +17,7 @@ fn booked(ledger: &rusqlite::Connection) -> u32 {
 }
 
 #[test]
-fn what_was_backed_up_together_adds_up_when_it_is_restored() {
+fn a_joint_backup_restores_consistently() {
     let (server, ledger) = with_ledger("5", "create table booking (position integer primary key, id integer)");
     let orders: Vec<String> = (0..ORDERS).map(|id| format!("{{\"id\":{id}}}")).collect();
     server.run_with(&["send", "orders", "--lines"], orders.join("\n").as_bytes()).ok();

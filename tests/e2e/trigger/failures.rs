@@ -32,7 +32,7 @@ const REFUSED: [(&str, &str, &[&str]); 9] = [
 ];
 
 #[test]
-fn what_is_wrong_with_a_file_is_told_with_its_place() {
+fn trigger_file_errors_are_reported_with_their_location() {
     let server = with_queues("5");
     server.run(&["resource", "add", "ledger", "--sqlite", "ledger.db"]);
     rusqlite::Connection::open(server.path("ledger.db")).unwrap().execute_batch("create table t(a)").unwrap();
@@ -50,7 +50,7 @@ fn what_is_wrong_with_a_file_is_told_with_its_place() {
 }
 
 #[test]
-fn a_server_that_is_not_there_is_named_at_once_and_waited_for() {
+fn an_unreachable_server_is_reported_immediately_and_retried() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("trigger.toml");
     std::fs::write(&path, "queue = \"orders\"\n").unwrap();
@@ -67,7 +67,7 @@ fn a_server_that_is_not_there_is_named_at_once_and_waited_for() {
 
 /// The trigger survives a server restart, and a signal stops it after the current message.
 #[test]
-fn a_server_that_goes_away_is_waited_for_and_a_signal_ends_it_cleanly() {
+fn a_trigger_survives_a_server_restart_and_stops_gracefully() {
     let mut server = with_queues("5");
     std::fs::write(server.path("trigger.toml"), "queue = \"orders\"\n[send]\nqueue = \"shipments\"\n").unwrap();
     let trigger = Running::start(&mut server.command(&["trigger", "run", "trigger.toml"]));

@@ -30,7 +30,7 @@ fn start(server: &Server, statements: &[&str]) {
 
 /// Asserts that the first order is the only dead letter and has this error.
 #[track_caller]
-pub fn assert_first_died(server: &Server, run: &Run, error: &str) {
+pub fn assert_first_dead_lettered(server: &Server, run: &Run, error: &str) {
     assert_eq!(run.code, Some(0), "{}", run.stderr);
     let found = dead_letters(server);
     let [[body, reason, attempts, why]] = found.as_slice() else { panic!("{found:?}: {}", run.stderr) };
@@ -40,7 +40,7 @@ pub fn assert_first_died(server: &Server, run: &Run, error: &str) {
 
 /// Covers unlisted error codes, and one code with two possible causes.
 #[test]
-fn p22_what_a_function_or_row_security_refuses_is_the_messages_fault() {
+fn p22_function_and_row_security_errors_count_against_the_message() {
     let schema = format!(
         "{SCHEMA}; create role shop login; grant create on schema public to shop; grant all on booking to shop;
          create table own (id int); grant all on own to shop; alter table own enable row level security;
@@ -57,7 +57,7 @@ fn p22_what_a_function_or_row_security_refuses_is_the_messages_fault() {
         database.psql("grant all on handfast_outcome, handfast_resource, handfast_coordinator to shop").unwrap();
         let url = database.url().replace("postgres://handfast@", "postgres://shop@");
         server.run(&["resource", "add", "ledger", "--postgres", &url]).done();
-        assert_first_died(&server, &run(&server, &[statement]), error);
+        assert_first_dead_lettered(&server, &run(&server, &[statement]), error);
     }
 }
 
@@ -69,12 +69,12 @@ fn p22_work_that_is_cut_off_counts_from_the_second_time_on() {
     for (setting, error) in [("0", "were not done within 1s"), ("300ms", "57014: canceling statement")] {
         let (server, database) = with_ledger(&[], SCHEMA);
         database.psql(&format!("alter role handfast set statement_timeout = '{setting}'")).unwrap();
-        assert_first_died(&server, &run(&server, &[insert, slow]), error);
+        assert_first_dead_lettered(&server, &run(&server, &[insert, slow]), error);
         assert_eq!(database.psql("select id from booking").unwrap(), "2");
     }
     let (server, ledger) = sqlite::with_ledger("2", SCHEMA);
     let endless = "with recursive n(i) as (select 1 union all select i + 1 from n where :id = 1) select max(i) from n";
-    assert_first_died(&server, &run(&server, &[insert, endless]), "were not done within 1s");
+    assert_first_dead_lettered(&server, &run(&server, &[insert, endless]), "were not done within 1s");
     assert_eq!(ledger.query_row("select sum(id) from booking", [], |row| row.get(0)), Ok(2));
 }
 
@@ -101,7 +101,7 @@ fn p22_a_wait_for_a_lock_never_counts() {
 
 /// The trigger has not used the table before, so it waits where PostgreSQL reads the statement.
 #[test]
-fn p22_a_table_that_somebody_alters_never_counts() {
+fn p22_a_wait_for_an_altered_table_never_counts() {
     let (server, database) = with_ledger(&[], SCHEMA);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let (other, connection) = runtime.block_on(tokio_postgres::connect(&database.url(), NoTls)).unwrap();
@@ -176,7 +176,7 @@ fn p22_many_short_waits_for_locks_never_count() {
 fn p22_a_transaction_that_the_database_does_not_end_counts_from_the_second_time_on() {
     let (server, database) = with_ledger(MODES[1], SCHEMA);
     let tell = "select case when :id = 1 then pg_notify('booking', '1') end";
-    assert_first_died(
+    assert_first_dead_lettered(
         &server,
         &run(&server, &["insert into booking values (:id)", tell]),
         "cannot PREPARE a transaction that has executed",

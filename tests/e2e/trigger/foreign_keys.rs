@@ -5,7 +5,7 @@ use crate::trigger::run;
 
 /// With foreign keys, replacing a customer deletes the bookings that refer to it.
 #[test]
-fn rows_of_other_tables_stay_unless_foreign_keys_are_asked_for() {
+fn foreign_keys_are_enforced_only_on_request() {
     let server = crate::trigger::with_queues("5");
     let ledger = rusqlite::Connection::open(server.path("ledger.db")).unwrap();
     let schema = "create table customer (id integer primary key, name text);

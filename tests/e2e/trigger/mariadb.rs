@@ -92,7 +92,7 @@ fn p22_a_statement_that_is_slow_by_itself_at_mariadb_counts() {
 }
 
 #[test]
-fn only_a_user_who_cannot_see_the_waits_of_mysql_is_told_the_right() {
+fn a_missing_mysql_lock_wait_privilege_is_reported() {
     let (database, is_mysql) = (with_totals(), std::env::var_os("HANDFAST_MYSQL").is_some());
     let told = users(&database).map(|url| {
         let added = Server::start().run(&["resource", "add", "ledger", "--database", &url]);

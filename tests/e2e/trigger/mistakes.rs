@@ -4,7 +4,7 @@ use handfast_temp_mariadb::MariadbServer;
 use serde_json::{Value, json};
 
 use crate::harness::{Run, Server};
-use crate::trigger::faults::{SCHEMA, assert_first_died, run};
+use crate::trigger::faults::{SCHEMA, assert_first_dead_lettered, run};
 use crate::trigger::postgres::{MODES, with_ledger};
 use crate::trigger::{dead_letters, sqlite, with_queues};
 
@@ -97,7 +97,7 @@ fn p22_a_statement_that_mariadb_refuses_only_when_it_runs_stops_the_trigger() {
         assert_stopped(&server, &run(&server, &[statement]), reason);
     }
     let chosen = ["set @zone = if(:id = 1, 'Nowhere', '+01:00')", "set time_zone = @zone"];
-    assert_first_died(&server, &run(&server, &chosen), "time zone");
+    assert_first_dead_lettered(&server, &run(&server, &chosen), "time zone");
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn p22_a_statement_that_is_never_prepared_stops_only_a_trigger_with_two_phases()
 
 /// The errors look like statement errors, but the second message succeeds.
 #[test]
-fn p22_a_name_or_a_null_that_comes_from_the_message_is_no_mistake() {
+fn p22_an_error_caused_by_message_data_is_not_a_statement_error() {
     let generated = "create table made (id int, other int not null generated always as (nullif(id, 1)) stored)";
     let schema = format!(
         "{SALE}; {generated}; create table part2 (id int); create table filled (like sale);
@@ -140,9 +140,9 @@ fn p22_a_name_or_a_null_that_comes_from_the_message_is_no_mistake() {
         ),
     ];
     for (statements, error) in table {
-        assert_first_died(&server, &run(&server, statements), error);
+        assert_first_dead_lettered(&server, &run(&server, statements), error);
         server.run(&["queue", "purge", "dead-letter"]).ok();
     }
     let (server, _ledger) = sqlite::with_ledger("2", generated);
-    assert_first_died(&server, &run(&server, &["insert into made (id) values (:id)"]), "NOT NULL");
+    assert_first_dead_lettered(&server, &run(&server, &["insert into made (id) values (:id)"]), "NOT NULL");
 }

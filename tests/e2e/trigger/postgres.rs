@@ -85,7 +85,7 @@ fn p22_a_message_that_the_database_refuses_is_a_dead_letter() {
 
 /// P22: a database that is down counts no attempt; the trigger waits for it.
 #[test]
-fn p22_a_database_that_is_away_costs_no_attempt() {
+fn p22_a_database_outage_costs_no_attempt() {
     for mode in MODES {
         let (server, mut database) = with_ledger(mode, "create table booking (id int)");
         server.run_with(&["send", "orders", "--lines"], b"{\"id\":1}\n{\"id\":2}\n").ok();
@@ -116,7 +116,7 @@ fn p22_a_database_that_is_away_costs_no_attempt() {
 /// The row is prepared and the commit is decided, but the coordinator cannot log in to complete it. The trigger must
 /// keep waiting.
 #[test]
-fn it_does_not_end_while_what_it_did_is_in_doubt() {
+fn until_empty_waits_for_in_doubt_transactions() {
     let schema = "create role shop login; grant all on schema public to shop; create table booking (id int);
         grant all on booking to shop";
     let database = PostgresServer::start(Options::default()).unwrap();

@@ -57,7 +57,7 @@ fn p3_a_server_on_a_snapshot_leaves_the_transactions_of_the_other_alone() {
 
 #[test]
 #[ignore = "nightly: it takes root and btrfs, and the test above plays the same with marks that are written"]
-fn nightly_p3_a_server_on_a_snapshot_of_a_real_disk_is_kept_away_too() {
+fn nightly_p3_a_server_on_a_real_disk_snapshot_is_fenced_too() {
     let disk = match LoopDisk::with_bytes(FileSystem::Ext4, DISK_BYTES) {
         Ok(disk) => disk,
         Err(reason) => return skipped("a server on a snapshot of a real disk", &reason),
