@@ -51,16 +51,19 @@ pub enum Done {
 pub enum Refused {
     #[error("resource {name} is not registered")]
     UnknownResource { name: ResourceName },
-    #[error("resource {name} has transactions that have not ended ({count}); let them end, or resolve those in doubt")]
+    #[error(
+        "resource {name} has unfinished transactions ({count}); wait for them to finish, or resolve those in \
+         doubt"
+    )]
     ResourceInDoubt { name: ResourceName, count: u64 },
-    #[error("there are {count} resources; this server allows no more")]
+    #[error("the server has reached its limit of {count} resources")]
     TooManyResources { count: usize },
     #[error("transaction {id} is not known")]
     UnknownTransaction { id: GlobalId },
     /// Already decided otherwise: the first decision stands (A3).
-    #[error("transaction {id} is {outcome} already")]
+    #[error("transaction {id} is already {outcome}")]
     OtherwiseDecided { id: GlobalId, outcome: Outcome },
-    #[error("transaction {id} was begun in epoch {}, but {epoch} is current", id.epoch)]
+    #[error("transaction {id} was started in epoch {}, but the current epoch is {epoch}", id.epoch)]
     EpochEnded { id: GlobalId, epoch: u64 },
     #[error("transaction {id} has no heuristic outcome to forget")]
     NothingToForget { id: GlobalId },
@@ -69,13 +72,13 @@ pub enum Refused {
     Undecided { id: GlobalId },
     #[error("transaction {id} has no branch at resource {resource}")]
     UnknownBranch { id: GlobalId, resource: ResourceName },
-    #[error("transaction {id} has {count} branches; more than are allowed")]
+    #[error("transaction {id} has {count} branches, which exceeds the limit")]
     TooManyBranches { id: GlobalId, count: usize },
     /// The host did not append the command, because the log or the store has no room (P18). Commands of phase two are never
     /// refused so.
-    #[error("there is no room to record transaction {id}")]
+    #[error("there is not enough disk space to record transaction {id}")]
     NoSpace { id: GlobalId },
     /// The host's own branch of the transaction could not do its part (P17).
-    #[error("a queue or message that transaction {id} used is gone")]
+    #[error("a queue or message used by transaction {id} no longer exists")]
     LocalBranch { id: GlobalId },
 }

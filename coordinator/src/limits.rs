@@ -55,7 +55,7 @@ pub const BACKOFF: [Duration; 6] = [
 ];
 
 /// The time after which the log repeats a note about trouble that lasts.
-pub const NOTED_AGAIN_AFTER: Duration = Duration::from_secs(600);
+pub const NOTE_REPEAT_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The interval at which each resource is scanned for branches that nobody ends (P8).
 pub const SCAN_PERIOD: Duration = Duration::from_secs(2);
@@ -108,4 +108,4 @@ const _: () = assert!(TIMEOUT_DEFAULT.as_millis() <= TIMEOUT_MAX.as_millis());
 
 /// For so long an outage of any resource explains the timeout of a transaction that has joined none (P103). Meanwhile a message that is
 /// too slow can hold up its queue.
-pub const OUTAGE_EXCUSES_FOR: Duration = Duration::from_hours(1);
+pub const OUTAGE_GRACE_PERIOD: Duration = Duration::from_hours(1);

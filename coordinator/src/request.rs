@@ -194,54 +194,63 @@ pub struct ResourceView {
 /// A request that had no effect, and why.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RequestRefused {
-    #[error("transaction {id} is not active here; it has ended, timed out or never begun")]
+    #[error("transaction {id} is not active here; it has ended, timed out or was never started")]
     NotActive { id: GlobalId },
     #[error("transaction {id} was rolled back: {reason}")]
     RolledBack { id: GlobalId, reason: RollbackReason },
-    #[error("commit of transaction {id} is under way; ask for its outcome")]
+    #[error("the commit of transaction {id} is in progress; query its outcome")]
     CommitUnderWay { id: GlobalId },
-    #[error("transaction {id} was begun over another session, and only that one can commit it; begin anew")]
+    #[error("transaction {id} can only be committed by the session that started it; start a new transaction")]
     OtherSession { id: GlobalId },
     #[error("resource {name} is not registered; add it with: handfast resource add {name} ...")]
     UnknownResource { name: ResourceName },
     #[error("resource {name} cannot be used now: {problem}")]
     NotAttached { name: ResourceName, problem: String },
     #[error(
-        "{name} cannot join: {other} is the last resource already, and only one may be; register one of them with --two-phase"
+        "{name} cannot join: {other} is already the last resource, and a transaction can have only one; \
+         register one of them with --two-phase"
     )]
     SecondLastResource { name: ResourceName, other: ResourceName },
-    #[error("{name} is not what transaction {id} has worked at: it was registered anew meanwhile; do the work again")]
+    #[error("{name} was re-registered while transaction {id} was using it; retry the transaction")]
     OtherResource { id: GlobalId, name: ResourceName },
-    #[error("{name} is not prepared, but commit was asked")]
+    #[error("commit was requested, but {name} is not prepared")]
     NotPrepared { name: ResourceName },
-    #[error("{name} has not joined transaction {id}, but was named as prepared")]
+    #[error("{name} was reported as prepared, but has not joined transaction {id}")]
     NotEnlisted { id: GlobalId, name: ResourceName },
     #[error("transaction {id} was not delegated to a last resource; there is nothing to report")]
     NotDelegated { id: GlobalId },
-    #[error("transaction {id} waits for its client, not for an operator; only its rollback can be asked for")]
+    #[error("transaction {id} is not in doubt and is waiting for its client; an operator can only roll it back")]
     NotInDoubt { id: GlobalId },
     #[error("resource {name} is being added or removed; try again in a moment")]
     BeingChanged { name: ResourceName },
-    #[error("transaction {id} has {limit} resources; it can have no more")]
+    #[error("transaction {id} has reached the limit of {limit} resources")]
     TooManyBranches { id: GlobalId, limit: usize },
-    #[error("{limit} transactions wait for a slot of {name}; raise its max_prepared_transactions, or try again later")]
+    #[error(
+        "{limit} transactions are waiting for a slot at {name}; raise its max_prepared_transactions, or try \
+         again later"
+    )]
     TooManyWaiting { name: ResourceName, limit: usize },
     #[error("the address or schema of {name} is longer than {limit} bytes")]
     TextTooLong { name: ResourceName, limit: usize },
-    #[error("there are {limit} open transactions; this server allows no more")]
+    #[error("the server has reached its limit of {limit} open transactions")]
     TooManyTransactions { limit: usize },
-    #[error("the database says that transaction {id} is {outcome}; that stands")]
+    #[error("the database reports that transaction {id} is {outcome}; this outcome cannot be overridden")]
     DatabaseDisagrees { id: GlobalId, outcome: Outcome },
-    #[error("the database of transaction {id} cannot be asked ({cause}); add --force only if it is gone for good")]
+    #[error(
+        "the database of transaction {id} cannot be queried ({cause}); add --force only if it is permanently \
+         lost"
+    )]
     DatabaseSilent { id: GlobalId, cause: CallFailed },
     #[error(
-        "resource {name} was last used by {}; if no other server uses it any more, say: handfast resource adopt {name}",
-        visitor(found)
+        "resource {name} was last used by {}; if no other server still uses it, run: handfast resource adopt \
+         {name}",
+        last_user(found)
     )]
     Ahead { name: ResourceName, found: Option<Identity> },
     #[error(
-        "resource {name} was used by epoch {} of this directory, which knows only earlier ones: it was set back to an older \
-         state; copy it to a new place, serve from there, and then say: handfast resource adopt {name}", found.epoch
+        "resource {name} was used by epoch {} of this data directory, so the directory was restored to an \
+         older state; copy it to a new location, start the server from there, and then run: handfast resource \
+         adopt {name}", found.epoch
     )]
     Overtaken { name: ResourceName, found: Identity },
     #[error(transparent)]
@@ -250,9 +259,9 @@ pub enum RequestRefused {
     Unknown,
 }
 
-fn visitor(found: &Option<Identity>) -> String {
+fn last_user(found: &Option<Identity>) -> String {
     match found {
         Some(found) => format!("incarnation {:016x}, epoch {} of this coordinator", found.incarnation.0, found.epoch),
-        None => "nobody that this coordinator knows".to_owned(),
+        None => "an unknown server".to_owned(),
     }
 }

@@ -3,7 +3,7 @@
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{RequestId, ResourceName, Timestamp};
 
-use super::attachment::{Link, is_gone};
+use super::attachment::{AttachState, is_unreachable};
 use super::calls::ResourceCall;
 use super::timer::{Timer, backoff};
 use super::{Context, Coordinator};
@@ -31,35 +31,37 @@ impl Coordinator {
         if self.calls.values().any(adopting) {
             return Err(RequestRefused::BeingChanged { name: name.clone() });
         }
-        match attachment.link {
-            Link::Attaching => Err(RequestRefused::NotAttached { name: name.clone(), problem: attachment.delay() }),
-            Link::Barred { found: Some(found) } if found.incarnation == self.identity.incarnation => {
+        match attachment.attach_state {
+            AttachState::Attaching => {
+                Err(RequestRefused::NotAttached { name: name.clone(), problem: attachment.delay() })
+            }
+            AttachState::Blocked { found: Some(found) } if found.incarnation == self.identity.incarnation => {
                 Err(RequestRefused::Overtaken { name: name.clone(), found })
             }
-            Link::Barred { .. } | Link::Attached => Ok(()),
+            AttachState::Blocked { .. } | AttachState::Attached => Ok(()),
         }
     }
 
     /// Records a health check, unless the resource was removed or registered anew meanwhile.
     pub(super) fn probed(&mut self, now: Timestamp, resource: &Resource, failure: Option<CallFailed>) {
         let Some(attachment) = self.attachments.get_mut(&resource.name) else { return };
-        if attachment.resource != *resource || attachment.link != Link::Attached {
+        if attachment.resource != *resource || attachment.attach_state != AttachState::Attached {
             return;
         }
         if failure.is_none() {
-            attachment.problem.take_if(|problem| is_gone(problem));
+            attachment.problem.take_if(|problem| is_unreachable(problem));
             attachment.last_up = Some(now);
         }
         attachment.outage = failure;
     }
 
     pub(super) fn attach_again(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
-        if self.attachments.get(name).is_some_and(|attachment| attachment.link == Link::Attaching) {
+        if self.attachments.get(name).is_some_and(|attachment| attachment.attach_state == AttachState::Attaching) {
             self.call(cx.out, name, ResourceCall::Attach { adopt: None });
         }
     }
 
-    pub(super) fn attach_answered(
+    pub(super) fn attach_completed(
         &mut self,
         cx: &mut Context<'_>,
         name: &ResourceName,
@@ -67,12 +69,12 @@ impl Coordinator {
         result: Result<Told, CallFailed>,
     ) {
         let attachment = self.attachments.get_mut(name).expect("the caller found it");
-        let was_attached = attachment.link == Link::Attached;
-        let barred = |found| RequestRefused::Ahead { name: name.clone(), found };
+        let was_attached = attachment.attach_state == AttachState::Attached;
+        let blocked = |found| RequestRefused::Ahead { name: name.clone(), found };
         let answer = match result {
             Ok(Told::Attached { slots }) => {
                 attachment.slots = slots;
-                attachment.link = Link::Attached;
+                attachment.attach_state = AttachState::Attached;
                 attachment.adopted |= adopt.is_some();
                 attachment.attach_attempts = 0;
                 attachment.outage = None;
@@ -84,17 +86,17 @@ impl Coordinator {
             // The late answer to a question that was asked before the operator's.
             Ok(_) if was_attached && adopt.is_none() => Ok(Answer::Done),
             Ok(_) if is(Mutant::AdoptsUnasked) => {
-                attachment.link = Link::Attached;
+                attachment.attach_state = AttachState::Attached;
                 attachment.adopted = true;
                 Ok(Answer::Done)
             }
-            Ok(told) => {
-                let found = if let Told::Ahead { found } = told { Some(found) } else { None };
-                attachment.link = Link::Barred { found };
-                Err(barred(found))
+            Ok(reply) => {
+                let found = if let Told::Ahead { found } = reply { Some(found) } else { None };
+                attachment.attach_state = AttachState::Blocked { found };
+                Err(blocked(found))
             }
             Err(failure) => {
-                if attachment.link == Link::Attaching {
+                if attachment.attach_state == AttachState::Attaching {
                     attachment.attach_attempts += 1;
                     let again = cx.now.after(backoff(attachment.attach_attempts));
                     self.timers.set(again, Timer::Attach(name.clone()));
@@ -105,11 +107,12 @@ impl Coordinator {
         if let Some(request) = adopt {
             self.answer(cx, request, answer);
         }
-        let attached = self.attachments.get(name).is_some_and(|attachment| attachment.link == Link::Attached);
+        let attached =
+            self.attachments.get(name).is_some_and(|attachment| attachment.attach_state == AttachState::Attached);
         if attached && !was_attached {
             self.scan(cx, name);
             self.clear_markers(cx, name);
-            self.pump(cx, name);
+            self.dispatch_calls(cx, name);
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::{CallFailed, Identity, Resource};
 #[derive(Debug, Clone)]
 pub(super) struct Attachment {
     pub resource: Resource,
-    pub link: Link,
+    pub attach_state: AttachState,
     /// The number of branches that it can hold prepared, as it told when it was attached (P9).
     pub slots: Option<u32>,
     /// The failure of the last call, if it failed.
@@ -34,7 +34,7 @@ pub(super) struct Attachment {
     /// Commits that a service has not been told of, in the order of the decisions (P19).
     pub ordered: BTreeMap<u64, GlobalId>,
     /// The commit that the service is being told of now.
-    pub telling: Option<GlobalId>,
+    pub notifying: Option<GlobalId>,
     pub sweep: Sweep,
     /// Transactions whose row is being asked for. The row must not be cleared meanwhile.
     pub fencing: BTreeSet<GlobalId>,
@@ -43,13 +43,13 @@ pub(super) struct Attachment {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Link {
+pub(super) enum AttachState {
     /// It is being asked to attach, or will be asked again.
     Attaching,
     Attached,
     /// The resource was used later than we know, or does not know this coordinator. Nothing is done there before the operator
     /// says `adopt` (P3).
-    Barred {
+    Blocked {
         found: Option<Identity>,
     },
 }
@@ -74,7 +74,7 @@ pub(super) struct Sweep {
     /// Branches of other incarnations, never touched before `adopt` (P3).
     pub foreign: usize,
     /// Branches of later epochs, and of this epoch with ids that it has not given (P1). They are never touched (P8).
-    pub later: usize,
+    pub future_epoch: usize,
 }
 
 /// The clearing of marker rows (P14).
@@ -85,7 +85,7 @@ pub(super) struct Markers {
     /// There may be rows to clear that are in no range yet.
     pub due: bool,
     /// The last id of the next range to clear.
-    pub drawn: Option<GlobalId>,
+    pub next_range_end: Option<GlobalId>,
     pub clearing: bool,
 }
 
@@ -93,7 +93,7 @@ impl Attachment {
     pub fn new(resource: Resource) -> Attachment {
         Attachment {
             resource,
-            link: Link::Attaching,
+            attach_state: AttachState::Attaching,
             slots: None,
             problem: None,
             outage: None,
@@ -105,7 +105,7 @@ impl Attachment {
             queue: VecDeque::new(),
             running: 0,
             ordered: BTreeMap::new(),
-            telling: None,
+            notifying: None,
             sweep: Sweep::default(),
             fencing: BTreeSet::new(),
             markers: Markers::default(),
@@ -116,61 +116,62 @@ impl Attachment {
     /// Whether one more branch may be in flight (P9). Branches that wait for the sweep hold slots as well.
     pub fn has_slot(&self) -> bool {
         let limit = self.slots.map_or(IN_FLIGHT_MAX, |slots| slots - SLOTS_RESERVED.min(slots / 2));
-        let strays = self.sweep.seen.len() + self.sweep.foreign + self.sweep.later;
-        self.users.len() + strays < usize::try_from(limit).unwrap_or(usize::MAX)
+        let orphans = self.sweep.seen.len() + self.sweep.foreign + self.sweep.future_epoch;
+        self.users.len() + orphans < usize::try_from(limit).unwrap_or(usize::MAX)
     }
 
     /// The failure of the last call. If none has failed, the resource has not answered yet, which counts as a timeout.
     pub fn failure(&self) -> CallFailed {
-        let unheard = || CallFailed::TimedOut { resource: self.resource.name.clone() };
-        self.problem.clone().unwrap_or_else(unheard)
+        let unacknowledged = || CallFailed::TimedOut { resource: self.resource.name.clone() };
+        self.problem.clone().unwrap_or_else(unacknowledged)
     }
 
     /// Whether it has answered in this epoch, or could not be asked.
-    pub fn is_heard(&self) -> bool {
-        self.link != Link::Attaching || self.attach_attempts > 0
+    pub fn was_contacted(&self) -> bool {
+        self.attach_state != AttachState::Attaching || self.attach_attempts > 0
     }
 
     /// The reason why it is not attached yet.
     pub fn delay(&self) -> String {
-        self.problem.as_ref().map_or_else(|| "it has not answered yet".to_owned(), CallFailed::to_string)
+        self.problem.as_ref().map_or_else(|| "it has not responded yet".to_owned(), CallFailed::to_string)
     }
 
     /// The problem that the operator should know of, with the remedy. `None` if all is well.
     pub fn problem_text(&self) -> Option<String> {
         let name = &self.resource.name;
-        match self.link {
-            Link::Barred { found: Some(found) } => Some(format!(
-                "incarnation {:016x}, epoch {} of this coordinator used it later than this directory knows; if no \
-                 other server uses it any more, say: handfast resource adopt {name}",
+        match self.attach_state {
+            AttachState::Blocked { found: Some(found) } => Some(format!(
+                "incarnation {:016x}, epoch {} of this coordinator used it more recently than this data directory; if \
+         no other server still uses it, run: handfast resource adopt {name}",
                 found.incarnation.0, found.epoch
             )),
-            Link::Barred { found: None } => Some(format!(
-                "the database does not know this coordinator: it was restored, or this directory is a copy; if no other \
-                 server uses it, say: handfast resource adopt {name}"
+            AttachState::Blocked { found: None } => Some(format!(
+                "the database has no record of this coordinator: the database was restored, or this data directory is \
+         a copy; if no other server uses it, run: handfast resource adopt {name}"
             )),
-            Link::Attaching => Some(self.delay()),
-            Link::Attached => {
+            AttachState::Attaching => Some(self.delay()),
+            AttachState::Attached => {
                 let failure = self.outage.as_ref().or(self.problem.as_ref());
-                failure.map(CallFailed::to_string).or_else(|| self.strays_text())
+                failure.map(CallFailed::to_string).or_else(|| self.orphans_text())
             }
         }
     }
 
-    fn strays_text(&self) -> Option<String> {
-        let Sweep { foreign, later, .. } = self.sweep;
+    fn orphans_text(&self) -> Option<String> {
+        let Sweep { foreign, future_epoch, .. } = self.sweep;
         let name = &self.resource.name;
-        (foreign + later > 0).then(|| {
+        (foreign + future_epoch > 0).then(|| {
             format!(
-                "{foreign} branches are prepared there by another incarnation of this coordinator, {later} by a later epoch, \
-                 or one that this directory has lost; they are left alone. If no other copy of this directory runs, say: handfast resource adopt {name}"
+                "{foreign} branches there were prepared by another incarnation of this coordinator, and {future_epoch} by a \
+         later or lost epoch; the server leaves them untouched. If no other copy of this data directory is \
+         running, run: handfast resource adopt {name}"
             )
         })
     }
 }
 
 /// Whether a failure means that the resource itself is not there: only then may an operator decide without it (P16).
-pub(super) fn is_gone(failure: &CallFailed) -> bool {
+pub(super) fn is_unreachable(failure: &CallFailed) -> bool {
     match failure {
         CallFailed::Unreachable { .. } | CallFailed::WrongResource { .. } => true,
         CallFailed::TimedOut { .. } | CallFailed::Refused { .. } => false,

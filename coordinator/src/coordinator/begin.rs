@@ -6,9 +6,9 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::{ConnectionId, GlobalId, RequestId, ResourceName, Timestamp};
 use handfast_store::StoreError;
 
-use super::attachment::{Link, Waiter};
+use super::attachment::{AttachState, Waiter};
 use super::timer::Timer;
-use super::transaction::{LiveBranch, LiveTransaction, Phase, Stage, WaitingEnlist};
+use super::transaction::{BranchPhase, LiveBranch, LiveTransaction, Phase, WaitingEnlist};
 use super::{Context, Coordinator};
 use crate::limits::{BRANCHES_MAX, OPEN_TRANSACTIONS_MAX, TIMEOUT_DEFAULT, TIMEOUT_MAX, WAITING_ENLISTS_MAX};
 use crate::{Answer, CallFailed, Enlisted, Remembered, RequestRefused};
@@ -21,7 +21,7 @@ impl Coordinator {
 
     /// Whether this coordinator has given the id. If it has not given an id of its own epoch, the id comes from an epoch of the
     /// same number that this directory has lost.
-    pub(super) fn has_given(&self, id: GlobalId) -> bool {
+    pub(super) fn has_issued(&self, id: GlobalId) -> bool {
         let is_of_epoch = id.epoch == self.identity.epoch && id.sequence > self.before_first;
         id.epoch < self.identity.epoch || is_of_epoch && id.sequence <= self.sequence
     }
@@ -72,7 +72,7 @@ impl Coordinator {
             Err(refused) => self.answer(cx, request, Err(refused)),
             Ok(Joining::Now) => {
                 self.join(id, name);
-                self.answer_enlisted(cx, request, id, name);
+                self.respond_enlisted(cx, request, id, name);
             }
             Ok(Joining::WhenASlotIsFree) => self.wait_for_slot(request, id, name),
         }
@@ -92,12 +92,12 @@ impl Coordinator {
         if self.changing.contains(name) {
             return Err(RequestRefused::BeingChanged { name: name.clone() });
         }
-        match attachment.link {
-            Link::Barred { found } => {
+        match attachment.attach_state {
+            AttachState::Blocked { found } => {
                 return Err(RequestRefused::Ahead { name: name.clone(), found });
             }
-            Link::Attaching => return unusable(attachment.delay()),
-            Link::Attached => {}
+            AttachState::Attaching => return unusable(attachment.delay()),
+            AttachState::Attached => {}
         }
         if let Some(CallFailed::WrongResource { .. }) = &attachment.problem {
             return unusable(attachment.failure().to_string());
@@ -139,22 +139,22 @@ impl Coordinator {
         if kind.is_last_resource() {
             transaction.last = Some(name.clone());
         } else {
-            transaction.branches.entry(name.clone()).or_insert_with(|| LiveBranch::new(kind, Stage::Enlisted));
+            transaction.branches.entry(name.clone()).or_insert_with(|| LiveBranch::new(kind, BranchPhase::Enlisted));
         }
     }
 
-    fn answer_enlisted(&mut self, cx: &mut Context<'_>, request: RequestId, id: GlobalId, name: &ResourceName) {
+    fn respond_enlisted(&mut self, cx: &mut Context<'_>, request: RequestId, id: GlobalId, name: &ResourceName) {
         let resource = self.attachments[name].resource.clone();
         self.answer(cx, request, Ok(Answer::Enlisted(Enlisted { xid: id.branch(name.bqual()), resource })));
     }
 
     fn wait_for_slot(&mut self, request: RequestId, id: GlobalId, name: &ResourceName) {
-        self.last_ticket += 1;
-        let ticket = self.last_ticket;
+        self.last_wait_position += 1;
+        let position = self.last_wait_position;
         let attachment = self.attachments.get_mut(name).expect("only attached resources are waited for");
-        attachment.waiting.insert(ticket, Waiter { id, request });
+        attachment.waiting.insert(position, Waiter { id, request });
         let transaction = self.transactions.get_mut(&id).expect("only active transactions wait");
-        transaction.waiting.push(WaitingEnlist { resource: name.clone(), ticket, request });
+        transaction.waiting.push(WaitingEnlist { resource: name.clone(), position, request });
     }
 
     /// Lets transactions join that wait for a slot, first come first served (P9).
@@ -163,16 +163,16 @@ impl Coordinator {
             let Some(attachment) = self.attachments.get_mut(name) else {
                 return;
             };
-            if attachment.link != Link::Attached || !attachment.has_slot() {
+            if attachment.attach_state != AttachState::Attached || !attachment.has_slot() {
                 return;
             }
-            let Some((ticket, Waiter { id, request })) = attachment.waiting.pop_first() else {
+            let Some((position, Waiter { id, request })) = attachment.waiting.pop_first() else {
                 return;
             };
             let transaction = self.transactions.get_mut(&id).expect("who leaves a transaction leaves its places");
-            transaction.waiting.retain(|place| place.ticket != ticket);
+            transaction.waiting.retain(|place| place.position != position);
             self.join(id, name);
-            self.answer_enlisted(cx, request, id, name);
+            self.respond_enlisted(cx, request, id, name);
         }
     }
 
@@ -184,7 +184,7 @@ impl Coordinator {
         let places = std::mem::take(&mut transaction.waiting);
         for place in &places {
             if let Some(attachment) = self.attachments.get_mut(&place.resource) {
-                attachment.waiting.remove(&place.ticket);
+                attachment.waiting.remove(&place.position);
             }
         }
         places.into_iter().map(|place| place.request).collect()

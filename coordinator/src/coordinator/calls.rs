@@ -5,8 +5,8 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::{GlobalId, Outcome, RequestId, ResourceKind, ResourceName, Xid};
 use handfast_store::StoreError;
 
-use super::attachment::Link;
-use super::transaction::{Phase, Stage};
+use super::attachment::AttachState;
+use super::transaction::{BranchPhase, Phase};
 use super::{Action, Context, Coordinator};
 use crate::limits::CALLS_MAX;
 use crate::{Ask, CallFailed, CallId, Told};
@@ -23,7 +23,7 @@ pub(super) enum ResourceCall {
         id: GlobalId,
     },
     /// Phase two of a recorded transaction.
-    Tell {
+    Notify {
         id: GlobalId,
     },
     Fence {
@@ -52,24 +52,24 @@ impl Coordinator {
     pub(super) fn enqueue(&mut self, cx: &mut Context<'_>, name: &ResourceName, purpose: ResourceCall) {
         if let Some(attachment) = self.attachments.get_mut(name) {
             attachment.queue.push_back(purpose);
-            self.pump(cx, name);
+            self.dispatch_calls(cx, name);
         }
     }
 
     /// Issues queued calls as long as there is room for one more.
-    pub(super) fn pump(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
+    pub(super) fn dispatch_calls(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
         loop {
             let Some(attachment) = self.attachments.get_mut(name) else {
                 return;
             };
-            if attachment.link != Link::Attached || attachment.running >= CALLS_MAX {
+            if attachment.attach_state != AttachState::Attached || attachment.running >= CALLS_MAX {
                 return;
             }
-            if attachment.telling.is_none()
+            if attachment.notifying.is_none()
                 && let Some((_, id)) = attachment.ordered.first_key_value()
             {
-                attachment.telling = Some(*id);
-                attachment.queue.push_back(ResourceCall::Tell { id: *id });
+                attachment.notifying = Some(*id);
+                attachment.queue.push_back(ResourceCall::Notify { id: *id });
             }
             let Some(purpose) = attachment.queue.pop_front() else {
                 return;
@@ -91,7 +91,7 @@ impl Coordinator {
             ResourceCall::Attach { adopt } => Ask::Attach { identity, adopt: adopt.is_some() },
             ResourceCall::Scan => Ask::Scan { coordinator: identity.coordinator },
             ResourceCall::Prepare { id } => Ask::Prepare { xid: xid(*id) },
-            ResourceCall::Tell { id } => match self.transactions.get(id).map(|transaction| transaction.phase) {
+            ResourceCall::Notify { id } => match self.transactions.get(id).map(|transaction| transaction.phase) {
                 Some(Phase::Ending { outcome: Outcome::Committed }) => Ask::Commit { xid: xid(*id) },
                 _ => Ask::Rollback { xid: xid(*id) },
             },
@@ -114,13 +114,13 @@ impl Coordinator {
     /// The call to make for a queued one, now that there is room for it. `None` if nobody wants it any more.
     fn still_due(&mut self, name: &ResourceName, purpose: ResourceCall) -> Option<ResourceCall> {
         let found = |id: &GlobalId| self.transactions.get(id);
-        let stage = |id: &GlobalId| Some(found(id)?.branches.get(name)?.stage);
+        let phase = |id: &GlobalId| Some(found(id)?.branches.get(name)?.phase);
         let due = match &purpose {
             // The transaction was rolled back meanwhile. Its work at the service is undone instead.
-            ResourceCall::Prepare { id } if stage(id) != Some(Stage::Preparing) => {
+            ResourceCall::Prepare { id } if phase(id) != Some(BranchPhase::Preparing) => {
                 return Some(ResourceCall::Undo { id: *id });
             }
-            ResourceCall::Tell { id } => stage(id) == Some(Stage::Telling),
+            ResourceCall::Notify { id } => phase(id) == Some(BranchPhase::Notifying),
             ResourceCall::Fence { id } => found(id).is_some_and(|found| found.phase == Phase::InDoubt),
             ResourceCall::Attach { .. }
             | ResourceCall::Scan
@@ -147,7 +147,7 @@ impl Coordinator {
         let Some(attachment) = self.attachments.get_mut(&name) else {
             return Ok(());
         };
-        let result = result.and_then(|told| fitting(&name, &purpose, told));
+        let result = result.and_then(|reply| check_response_type(&name, &purpose, reply));
         attachment.problem = result.as_ref().err().cloned();
         if let Err(failure) = &result {
             self.note_failure(cx, &name, failure);
@@ -158,20 +158,20 @@ impl Coordinator {
             _ => attachment.running -= 1,
         }
         match purpose {
-            ResourceCall::Attach { adopt } => self.attach_answered(cx, &name, adopt, result),
+            ResourceCall::Attach { adopt } => self.attach_completed(cx, &name, adopt, result),
             ResourceCall::Scan => self.scanned(cx, &name, result),
             ResourceCall::Prepare { id } => self.voted(cx, id, &name, result)?,
-            ResourceCall::Tell { id } => self.told(cx, id, &name, result),
+            ResourceCall::Notify { id } => self.notified(cx, id, &name, result),
             ResourceCall::Fence { id } => self.fenced(cx, id, &name, result)?,
             ResourceCall::Undo { id } => self.undone(cx, id, &name, &result),
             ResourceCall::Sweep { xid, outcome } => self.swept(cx, &name, &xid, outcome, &result),
-            ResourceCall::Clear { through, .. } => self.markers_answered(cx, &name, through, &result),
+            ResourceCall::Clear { through, .. } => self.clear_markers_completed(cx, &name, through, &result),
             // If it failed and the service still keeps the branch, a later scan sees it.
             ResourceCall::Forget { xid } => {
                 attachment.sweep.ending.remove(&xid);
             }
         }
-        self.pump(cx, &name);
+        self.dispatch_calls(cx, &name);
         Ok(())
     }
 
@@ -183,24 +183,24 @@ impl Coordinator {
 }
 
 /// An answer that does not belong to the question is no answer: the service that gave it does not speak the protocol.
-fn fitting(name: &ResourceName, purpose: &ResourceCall, told: Told) -> Result<Told, CallFailed> {
+fn check_response_type(name: &ResourceName, purpose: &ResourceCall, reply: Told) -> Result<Told, CallFailed> {
     let fits = match purpose {
         ResourceCall::Attach { .. } => {
-            matches!(told, Told::Attached { .. } | Told::Ahead { .. } | Told::UnknownCoordinator)
+            matches!(reply, Told::Attached { .. } | Told::Ahead { .. } | Told::UnknownCoordinator)
         }
-        ResourceCall::Scan => matches!(told, Told::Scanned(_)),
-        ResourceCall::Prepare { .. } => matches!(told, Told::Voted(_)),
-        ResourceCall::Tell { .. } | ResourceCall::Undo { .. } | ResourceCall::Sweep { .. } => {
-            matches!(told, Told::Done | Told::Heuristic(_))
+        ResourceCall::Scan => matches!(reply, Told::Scanned(_)),
+        ResourceCall::Prepare { .. } => matches!(reply, Told::Voted(_)),
+        ResourceCall::Notify { .. } | ResourceCall::Undo { .. } | ResourceCall::Sweep { .. } => {
+            matches!(reply, Told::Done | Told::Heuristic(_))
         }
-        ResourceCall::Fence { .. } => matches!(told, Told::Fenced(_)),
-        ResourceCall::Clear { .. } | ResourceCall::Forget { .. } => matches!(told, Told::Done),
+        ResourceCall::Fence { .. } => matches!(reply, Told::Fenced(_)),
+        ResourceCall::Clear { .. } | ResourceCall::Forget { .. } => matches!(reply, Told::Done),
     };
     if fits {
-        return Ok(told);
+        return Ok(reply);
     }
     Err(CallFailed::Refused {
         resource: name.clone(),
-        cause: format!("its answer does not fit the question: {told:?}"),
+        cause: format!("its response does not match the request: {reply:?}"),
     })
 }

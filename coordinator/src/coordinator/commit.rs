@@ -10,7 +10,7 @@ use handfast_store::StoreError;
 use super::calls::ResourceCall;
 use super::proposals::Pending;
 use super::timer::Timer;
-use super::transaction::{Phase, Stage};
+use super::transaction::{BranchPhase, Phase};
 use super::{Context, Coordinator};
 use crate::{Answer, Branch, CallFailed, Command, Done, KnownOutcome, Refused, RequestRefused, Told, Votes};
 
@@ -41,15 +41,15 @@ impl Coordinator {
         }
         let transaction = self.transactions.get_mut(&id).expect("it is active");
         transaction.phase = Phase::Preparing;
-        transaction.reached.asked = Some(cx.now);
+        transaction.reached.commit_requested = Some(cx.now);
         transaction.committers.push(caller.request);
         let mut services = Vec::new();
         for (name, branch) in &mut transaction.branches {
-            branch.stage = if branch.kind == ResourceKind::Service {
+            branch.phase = if branch.kind == ResourceKind::Service {
                 services.push(name.clone());
-                Stage::Preparing
+                BranchPhase::Preparing
             } else {
-                Stage::Prepared
+                BranchPhase::Prepared
             };
         }
         for name in services {
@@ -126,22 +126,24 @@ impl Coordinator {
         let branch = transaction.branches.get_mut(name).expect("only branches of the transaction are prepared");
         let participant = name.to_string();
         match result {
-            Ok(Told::Voted(PrepareVote::Commit)) => branch.stage = Stage::Prepared,
-            Ok(Told::Voted(PrepareVote::Rollback)) if is(Mutant::TakesRefusalForVote) => branch.stage = Stage::Prepared,
+            Ok(Told::Voted(PrepareVote::Commit)) => branch.phase = BranchPhase::Prepared,
+            Ok(Told::Voted(PrepareVote::Rollback)) if is(Mutant::TakesRefusalForVote) => {
+                branch.phase = BranchPhase::Prepared
+            }
             Ok(Told::Voted(PrepareVote::ReadOnly)) => {
-                branch.stage = Stage::ReadOnly;
+                branch.phase = BranchPhase::ReadOnly;
                 self.leave(cx, id, name);
             }
             Ok(_) => {
-                branch.stage = Stage::Refused;
+                branch.phase = BranchPhase::Refused;
                 let reason = "it voted to roll back".to_owned();
                 self.rollback(cx, id, RollbackReason::Refused { participant, reason });
                 return Ok(());
             }
-            Err(_) if is(Mutant::TakesSilenceForVote) => branch.stage = Stage::Prepared,
+            Err(_) if is(Mutant::TakesSilenceForVote) => branch.phase = BranchPhase::Prepared,
             Err(failure) => {
                 // Nobody knows whether it is prepared, so it is undone as if it were.
-                branch.stage = Stage::Prepared;
+                branch.phase = BranchPhase::Prepared;
                 let reason = failure.to_string();
                 self.rollback(cx, id, RollbackReason::Refused { participant, reason });
                 return Ok(());
@@ -156,8 +158,9 @@ impl Coordinator {
         if !transaction.is_prepared() && !is(Mutant::DecidesBeforeVotes) {
             return;
         }
-        let is_voter = |stage| stage == Stage::Prepared || is(Mutant::DecidesBeforeVotes) && stage == Stage::Preparing;
-        let voted = transaction.branches.iter().filter(|(_, branch)| is_voter(branch.stage));
+        let is_voter =
+            |phase| phase == BranchPhase::Prepared || is(Mutant::DecidesBeforeVotes) && phase == BranchPhase::Preparing;
+        let voted = transaction.branches.iter().filter(|(_, branch)| is_voter(branch.phase));
         let branches: Vec<Branch> = voted.map(|(name, _)| Branch { resource: name.clone() }).collect();
         self.timers.cancel(transaction.deadline, Timer::Deadline(id));
         let command = match transaction.last.clone() {
@@ -165,7 +168,7 @@ impl Coordinator {
                 transaction.phase = Phase::Delegating;
                 if is(Mutant::GoesBeforeDelegated) {
                     let committers = std::mem::take(&mut transaction.committers);
-                    self.answer_all(cx, committers, &Ok(Answer::Go));
+                    self.respond_all(cx, committers, &Ok(Answer::Go));
                 }
                 Command::Delegate { id, resource, branches }
             }

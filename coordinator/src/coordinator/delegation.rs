@@ -28,7 +28,7 @@ impl Coordinator {
         let committers = std::mem::take(&mut transaction.committers);
         transaction.deadline = cx.now.after(SILENCE_MAX);
         self.timers.set(transaction.deadline, Timer::Silence(id));
-        self.answer_all(cx, committers, &Ok(Answer::Go));
+        self.respond_all(cx, committers, &Ok(Answer::Go));
     }
 
     /// The client reports the result of its commit. Only a report over the session that leads the transaction can decide, or make
@@ -69,7 +69,7 @@ impl Coordinator {
             Phase::Delegated | Phase::InDoubt | Phase::Concluding { .. }
                 if transaction.committers.len() >= WAITING_FOR_ONE_MAX =>
             {
-                self.outcome_asked(cx, caller.request, id, std::time::Duration::ZERO)?;
+                self.outcome_requested(cx, caller.request, id, std::time::Duration::ZERO)?;
             }
             Phase::Delegated | Phase::InDoubt => transaction.committers.push(caller.request),
             Phase::Concluding { outcome } | Phase::Ending { outcome } => match (&transaction.last, report) {
@@ -81,7 +81,7 @@ impl Coordinator {
                 (Some(_), _) if transaction.phase == (Phase::Concluding { outcome }) => {
                     transaction.committers.push(caller.request);
                 }
-                (Some(_), _) => self.outcome_asked(cx, caller.request, id, std::time::Duration::ZERO)?,
+                (Some(_), _) => self.outcome_requested(cx, caller.request, id, std::time::Duration::ZERO)?,
             },
         }
         Ok(())
@@ -94,13 +94,13 @@ impl Coordinator {
         request: RequestId,
         id: GlobalId,
     ) -> Result<(), StoreError> {
-        let kept = cx.state.transaction(id).and_then(|kept| Some((kept.outcome?, kept.delegated_to.clone())));
-        let decided = match kept {
+        let record = cx.state.transaction(id).and_then(|record| Some((record.outcome?, record.delegated_to.clone())));
+        let decided = match record {
             Some(decided) => Some(decided),
             None => cx.state.decided_by(cx.store, id)?,
         };
         match decided {
-            Some((_, Some(_))) => self.outcome_asked(cx, request, id, std::time::Duration::ZERO),
+            Some((_, Some(_))) => self.outcome_requested(cx, request, id, std::time::Duration::ZERO),
             // A report never makes a transaction live, nor decides one that was never delegated (P5).
             Some((_, None)) | None => {
                 let refused = self.not_active(cx, id)?;
@@ -129,18 +129,18 @@ impl Coordinator {
             let last = transaction.last.clone().expect("only a transaction with a last resource is delegated");
             self.note_doubt(cx, &last);
         }
-        self.ask_for_row(cx, id);
-        self.resolvers_hear_of_link(cx, id);
+        self.query_marker(cx, id);
+        self.fail_resolvers_if_detached(cx, id);
     }
 
-    pub(super) fn ask_for_row(&mut self, cx: &mut Context<'_>, id: GlobalId) {
+    pub(super) fn query_marker(&mut self, cx: &mut Context<'_>, id: GlobalId) {
         let Some(transaction) = self.transactions.get_mut(&id) else {
             return;
         };
-        if transaction.phase != Phase::InDoubt || transaction.fence.asked {
+        if transaction.phase != Phase::InDoubt || transaction.fence.in_flight {
             return;
         }
-        transaction.fence.asked = true;
+        transaction.fence.in_flight = true;
         let last = transaction.last.clone().expect("only a transaction with a last resource is delegated");
         self.enqueue(cx, &last, ResourceCall::Fence { id });
     }
@@ -160,14 +160,14 @@ impl Coordinator {
         let phase = self.transactions.get(&id).map(|transaction| transaction.phase);
         match (result, phase) {
             (Ok(Told::Fenced(outcome)), Some(Phase::InDoubt)) => self.conclude(cx, id, outcome, false),
-            (Ok(Told::Fenced(told)), Some(Phase::Concluding { outcome } | Phase::Ending { outcome })) => {
-                if told != outcome {
+            (Ok(Told::Fenced(reply)), Some(Phase::Concluding { outcome } | Phase::Ending { outcome })) => {
+                if reply != outcome {
                     self.contradict(cx, id, name.clone(), None);
                 }
             }
-            (Ok(Told::Fenced(told)), None) => {
+            (Ok(Told::Fenced(reply)), None) => {
                 let recorded = cx.state.outcome(cx.store, id)?;
-                if matches!(recorded, Recorded::Decided { outcome, heuristic: None } if outcome != told) {
+                if matches!(recorded, Recorded::Decided { outcome, heuristic: None } if outcome != reply) {
                     self.contradict(cx, id, name.clone(), None);
                 }
             }
@@ -176,12 +176,12 @@ impl Coordinator {
             }
             (Err(failure), Some(Phase::InDoubt)) => {
                 let transaction = self.transactions.get_mut(&id).expect("its phase was read above");
-                transaction.fence.asked = false;
+                transaction.fence.in_flight = false;
                 transaction.fence.attempts += 1;
                 transaction.fence.failure = Some(failure.clone());
                 let again = cx.now.after(backoff(transaction.fence.attempts));
                 self.timers.set(again, Timer::Fence(id));
-                self.database_is_silent(cx, id, &failure);
+                self.database_unavailable(cx, id, &failure);
             }
             (Ok(_) | Err(_), _) => {}
         }
@@ -207,7 +207,7 @@ impl Coordinator {
             Err(_) => {
                 let transaction = self.transactions.get_mut(&id).expect("a proposed transaction stays live");
                 transaction.phase = Phase::InDoubt;
-                transaction.fence.asked = false;
+                transaction.fence.in_flight = false;
                 transaction.fence.attempts += 1;
                 self.timers.set(cx.now.after(backoff(transaction.fence.attempts)), Timer::Fence(id));
             }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{GlobalId, ResourceKind, ResourceName};
 
-use super::attachment::Link;
+use super::attachment::AttachState;
 use super::calls::ResourceCall;
 use super::proposals::Pending;
 use super::timer::Timer;
@@ -22,24 +22,24 @@ impl Coordinator {
         };
         // Every database keeps the rows: they decide at a last resource (P12), and at the others they tell a branch that was
         // committed from one that was rolled back by hand (P7).
-        if attachment.resource.kind == ResourceKind::Service || attachment.link != Link::Attached {
+        if attachment.resource.kind == ResourceKind::Service || attachment.attach_state != AttachState::Attached {
             return;
         }
         self.timers.set(cx.now.after(MARKERS_PERIOD), Timer::Markers(name.clone()));
         let from = self.uncleared(cx, name);
-        let (drawn, newest) = (self.unneeded(cx, name), self.own_id(self.sequence));
+        let (next_range_end, newest) = (self.unneeded(cx, name), self.own_id(self.sequence));
         let markers = &mut self.attachments.get_mut(name).expect("it was there above").markers;
         if markers.clearing {
             return;
         }
-        let ripe = markers.drawn.take().filter(|through| from <= *through);
-        let ripe = if is(Mutant::ClearsMarkersEarly) { Some(newest) } else { ripe };
+        let eligible = markers.next_range_end.take().filter(|through| from <= *through);
+        let eligible = if is(Mutant::ClearsMarkersEarly) { Some(newest) } else { eligible };
         if markers.due {
-            markers.drawn = drawn;
+            markers.next_range_end = next_range_end;
             // If a needed row limits the range, the rows above it are left for a later range.
-            markers.due = drawn != Some(newest);
+            markers.due = next_range_end != Some(newest);
         }
-        if let Some(through) = ripe {
+        if let Some(through) = eligible {
             markers.clearing = true;
             self.enqueue(cx, name, ResourceCall::Clear { from, through });
         }
@@ -75,7 +75,7 @@ impl Coordinator {
         GlobalId { epoch: 0, ..self.own_id(0) }
     }
 
-    pub(super) fn markers_answered(
+    pub(super) fn clear_markers_completed(
         &mut self,
         cx: &mut Context<'_>,
         name: &ResourceName,
@@ -92,7 +92,7 @@ impl Coordinator {
                 let markers = &mut self.attachments.get_mut(name).expect("the caller found it").markers;
                 markers.clearing = false;
                 // A range that was drawn meanwhile includes this one.
-                markers.drawn.get_or_insert(through);
+                markers.next_range_end.get_or_insert(through);
             }
         }
     }

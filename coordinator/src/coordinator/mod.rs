@@ -72,7 +72,7 @@ pub struct Coordinator {
     /// Branches of a resource that may be ended once the log's barrier is passed (P8).
     barriers: BTreeMap<u64, (ResourceName, Vec<Xid>)>,
     last_barrier: u64,
-    last_ticket: u64,
+    last_wait_position: u64,
     /// Requests that have no answer yet.
     open: BTreeSet<RequestId>,
     reasons: Reasons,
@@ -125,7 +125,7 @@ impl Coordinator {
             last_proposal: 0,
             barriers: BTreeMap::new(),
             last_barrier: numbers_before(identity),
-            last_ticket: 0,
+            last_wait_position: 0,
             open: BTreeSet::new(),
             reasons: Reasons::default(),
             timers: Timers::default(),
@@ -220,8 +220,8 @@ impl Coordinator {
             Request::Enlist { id, resource } => self.enlist(cx, request, id, &resource)?,
             Request::Commit { id, votes } => self.commit(cx, caller, id, votes)?,
             Request::Report { id, report } => self.report(cx, caller, id, report)?,
-            Request::Rollback { id } => self.rollback_asked(cx, caller, id)?,
-            Request::Outcome { id, wait } => self.outcome_asked(cx, request, id, wait)?,
+            Request::Rollback { id } => self.rollback_requested(cx, caller, id)?,
+            Request::Outcome { id, wait } => self.outcome_requested(cx, request, id, wait)?,
             Request::AddResource { resource } => self.add_resource(cx, request, resource),
             Request::RemoveResource { name } => self.remove_resource(cx, request, name),
             Request::ListResources => self.list_resources(cx, request),
@@ -241,10 +241,10 @@ impl Coordinator {
             match timer {
                 Timer::Deadline(id) => self.deadline_passed(cx, id),
                 Timer::Silence(id) => self.silence_passed(cx, id),
-                Timer::Fence(id) => self.ask_for_row(cx, id),
-                Timer::Tell(id, name) => self.tell_again(cx, id, &name),
+                Timer::Fence(id) => self.query_marker(cx, id),
+                Timer::Notify(id, name) => self.retry_notify(cx, id, &name),
                 Timer::PhaseTwo(id) => self.phase_two_is_late(cx, id),
-                Timer::Resolvers(id) => self.answer_resolvers(cx, id),
+                Timer::Resolvers(id) => self.respond_to_resolvers(cx, id),
                 Timer::Watch(id, request) => self.watch_passed(cx, id, request),
                 Timer::Attach(name) => self.attach_again(cx, &name),
                 Timer::Scan(name) => self.scan(cx, &name),
@@ -261,7 +261,7 @@ impl Coordinator {
         cx.out.push(Action::Answer { request, answer });
     }
 
-    fn answer_all(&mut self, cx: &mut Context<'_>, requests: Vec<RequestId>, answer: &Result<Answer, RequestRefused>) {
+    fn respond_all(&mut self, cx: &mut Context<'_>, requests: Vec<RequestId>, answer: &Result<Answer, RequestRefused>) {
         for request in requests {
             self.answer(cx, request, answer.clone());
         }

@@ -7,7 +7,7 @@ use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
 
 use super::{Action, Context, Coordinator};
 use crate::CallFailed;
-use crate::limits::NOTED_AGAIN_AFTER;
+use crate::limits::NOTE_REPEAT_INTERVAL;
 use crate::state::State;
 
 /// One line of the log.
@@ -36,28 +36,31 @@ impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Note::Doubt { resource, count } => {
-                write!(f, "transactions in doubt at {resource}: {count}. It is asked, or told, by itself")
+                write!(f, "transactions in doubt at {resource}: {count}. The server resolves them automatically")
             }
             Note::Waiting { resource, count, failure } => write!(
                 f,
-                "transactions in doubt at {resource}: {count}. {failure}. It is tried again by itself; see: handfast transaction \
-                 list --in-doubt"
+                "transactions in doubt at {resource}: {count}. {failure}. The server retries automatically; see: \
+         handfast transaction list --in-doubt"
             ),
             Note::Damage { id, outcome, resource, heuristic } => {
                 let outcome = outcome.map_or_else(String::new, |outcome| format!(" is {outcome}, but"));
                 write!(
                     f,
-                    "transaction {id}{outcome} ended at {resource} as {heuristic}: compare the data by hand; see: handfast \
-                     transaction show {id}"
+                    "transaction {id}{outcome} ended at {resource} as {heuristic}: reconcile the data manually; see: \
+         handfast transaction show {id}"
                 )
             }
             Note::Forced { id, outcome, resource } => write!(
                 f,
-                "an operator has decided by force, without {resource}: transaction {id} is {outcome}. What {resource} did is not known: \
-                 compare the data by hand; see: handfast transaction show {id}"
+                "an operator forced an outcome without {resource}: transaction {id} is {outcome}. The outcome at \
+         {resource} is unknown: reconcile the data manually; see: handfast transaction show {id}"
             ),
             Note::EndedLate { id, outcome, resource } => {
-                write!(f, "{resource} is back after a decision by force: transaction {id} is {outcome} there now, too")
+                write!(
+                    f,
+                    "{resource} is reachable again after a forced outcome: transaction {id} is now {outcome} there too"
+                )
             }
         }
     }
@@ -128,7 +131,7 @@ fn waiting_for(state: &State, name: &ResourceName) -> u64 {
 }
 
 fn is_due(noted: &mut Option<Timestamp>, now: Timestamp) -> bool {
-    let is_due = noted.is_none_or(|at| now.since(at) >= NOTED_AGAIN_AFTER);
+    let is_due = noted.is_none_or(|at| now.since(at) >= NOTE_REPEAT_INTERVAL);
     if is_due {
         *noted = Some(now);
     }

@@ -3,11 +3,11 @@
 use handfast_protocol::{GlobalId, Heuristic, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason, Xid};
 use handfast_store::StoreError;
 
-use super::attachment::{Link, is_gone};
+use super::attachment::{AttachState, is_unreachable};
 use super::calls::ResourceCall;
 use super::note::Note;
 use super::proposals::Pending;
-use super::transaction::{Phase, Resolver, Stage};
+use super::transaction::{BranchPhase, Phase, Resolver};
 use super::{Action, Context, Coordinator};
 use crate::limits::WAITING_FOR_ONE_MAX;
 use crate::{Answer, CallFailed, Command, Done, KnownOutcome, Refused, RequestRefused};
@@ -36,7 +36,7 @@ impl Coordinator {
                 self.answer(cx, request, Err(RequestRefused::CommitUnderWay { id }));
             }
             Phase::Delegated | Phase::InDoubt | Phase::Concluding { .. } => {
-                self.ask_database_for(cx, id, Resolver { request, outcome, force });
+                self.resolve_via_database(cx, id, Resolver { request, outcome, force });
             }
             Phase::Ending { outcome: decided } if decided != outcome => {
                 self.answer(cx, request, Err(Refused::OtherwiseDecided { id, outcome: decided }.into()));
@@ -47,7 +47,7 @@ impl Coordinator {
             }
             Phase::Ending { .. } => {
                 transaction.resolvers.push(Resolver { request, outcome, force });
-                self.tell_all_again(cx, id);
+                self.retry_all_notifications(cx, id);
                 self.await_branches(cx, id);
             }
         }
@@ -60,8 +60,8 @@ impl Coordinator {
         id: GlobalId,
         outcome: Outcome,
     ) -> Result<Result<Answer, RequestRefused>, StoreError> {
-        let kept = cx.state.transaction(id).and_then(|kept| kept.outcome);
-        let decided = match (kept, self.known(cx, id)?) {
+        let record = cx.state.transaction(id).and_then(|record| record.outcome);
+        let decided = match (record, self.known(cx, id)?) {
             (Some(decided), _) => decided,
             (None, Ok(KnownOutcome::Committed)) => Outcome::Committed,
             (None, Ok(KnownOutcome::RolledBack(_))) => Outcome::RolledBack,
@@ -76,7 +76,7 @@ impl Coordinator {
         })
     }
 
-    fn ask_database_for(&mut self, cx: &mut Context<'_>, id: GlobalId, resolver: Resolver) {
+    fn resolve_via_database(&mut self, cx: &mut Context<'_>, id: GlobalId, resolver: Resolver) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         if transaction.resolvers.len() >= WAITING_FOR_ONE_MAX {
             return self.answer(cx, resolver.request, Err(RequestRefused::CommitUnderWay { id }));
@@ -90,17 +90,17 @@ impl Coordinator {
     }
 
     /// Answers the operators at once if the database cannot be asked now.
-    pub(super) fn resolvers_hear_of_link(&mut self, cx: &mut Context<'_>, id: GlobalId) {
+    pub(super) fn fail_resolvers_if_detached(&mut self, cx: &mut Context<'_>, id: GlobalId) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         let Some(name) = transaction.last.clone().filter(|_| !transaction.resolvers.is_empty()) else { return };
         let attachment = &self.attachments[&name];
-        match attachment.link {
-            Link::Attached => {}
-            Link::Attaching => {
+        match attachment.attach_state {
+            AttachState::Attached => {}
+            AttachState::Attaching => {
                 let failure = attachment.failure();
-                self.database_is_silent(cx, id, &failure);
+                self.database_unavailable(cx, id, &failure);
             }
-            Link::Barred { found } => {
+            AttachState::Blocked { found } => {
                 for resolver in std::mem::take(&mut transaction.resolvers) {
                     let refused = RequestRefused::Ahead { name: name.clone(), found };
                     self.answer(cx, resolver.request, Err(refused));
@@ -110,11 +110,11 @@ impl Coordinator {
     }
 
     /// The database did not answer. An operator may decide without it only by force, and only if it is gone.
-    pub(super) fn database_is_silent(&mut self, cx: &mut Context<'_>, id: GlobalId, failure: &CallFailed) {
+    pub(super) fn database_unavailable(&mut self, cx: &mut Context<'_>, id: GlobalId, failure: &CallFailed) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         let mut forced = None;
         for resolver in std::mem::take(&mut transaction.resolvers) {
-            if resolver.force && is_gone(failure) {
+            if resolver.force && is_unreachable(failure) {
                 forced = forced.or(Some(resolver.outcome));
                 self.transactions.get_mut(&id).expect("it was there above").resolvers.push(resolver);
             } else {
@@ -130,12 +130,12 @@ impl Coordinator {
         }
     }
 
-    fn tell_all_again(&mut self, cx: &mut Context<'_>, id: GlobalId) {
+    fn retry_all_notifications(&mut self, cx: &mut Context<'_>, id: GlobalId) {
         let branches = &self.transactions[&id].branches;
-        let silent = branches.iter().filter(|(_, branch)| branch.stage == Stage::Silent);
+        let silent = branches.iter().filter(|(_, branch)| branch.phase == BranchPhase::NotifyFailed);
         let names: Vec<ResourceName> = silent.map(|(name, _)| name.clone()).collect();
         for name in names {
-            self.tell_again(cx, id, &name);
+            self.retry_notify(cx, id, &name);
         }
     }
 
@@ -145,13 +145,13 @@ impl Coordinator {
         let Phase::Ending { outcome } = transaction.phase else {
             unreachable!("only a decided transaction has branches to give up");
         };
-        let open = transaction.branches.iter().filter(|(_, branch)| branch.stage.is_open());
+        let open = transaction.branches.iter().filter(|(_, branch)| branch.phase.is_open());
         let failures = open.map(|(name, branch)| {
             let attachment = &self.attachments[name];
             let failure = branch.failure.clone().unwrap_or_else(|| attachment.failure());
             (name.clone(), failure)
         });
-        let (gone, silent): (Vec<_>, Vec<_>) = failures.partition(|(_, failure)| is_gone(failure));
+        let (gone, silent): (Vec<_>, Vec<_>) = failures.partition(|(_, failure)| is_unreachable(failure));
         let Some((last, others)) = gone.split_last() else {
             let answer = match silent.into_iter().next() {
                 Some((_, cause)) => Err(RequestRefused::DatabaseSilent { id, cause }),
@@ -162,7 +162,7 @@ impl Coordinator {
         for (name, _) in &gone {
             self.unorder(cx, id, name);
             let transaction = self.transactions.get_mut(&id).expect("it was there above");
-            transaction.branches.get_mut(name).expect("it was found above").stage = Stage::Acknowledging;
+            transaction.branches.get_mut(name).expect("it was found above").phase = BranchPhase::Acknowledging;
         }
         for (name, _) in &gone {
             cx.out.push(Action::Note(Note::Forced { id, outcome, resource: name.clone() }));

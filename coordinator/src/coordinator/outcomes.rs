@@ -24,7 +24,7 @@ pub(super) fn ended_as(state: &State, id: GlobalId, outcome: Outcome) -> KnownOu
 }
 
 impl Coordinator {
-    pub(super) fn outcome_asked(
+    pub(super) fn outcome_requested(
         &mut self,
         cx: &mut Context<'_>,
         request: RequestId,
@@ -87,7 +87,7 @@ impl Coordinator {
             }
             Recorded::Delegated => Ok(KnownOutcome::Undecided(crate::TransactionState::InDoubt)),
             Recorded::Forgotten => Ok(KnownOutcome::Forgotten),
-            Recorded::Unknown if !self.has_given(id) => Err(RequestRefused::NotActive { id }),
+            Recorded::Unknown if !self.has_issued(id) => Err(RequestRefused::NotActive { id }),
             Recorded::Unknown if id.epoch < self.identity.epoch => {
                 Ok(KnownOutcome::RolledBack(RollbackReason::EpochEnded))
             }

@@ -6,7 +6,7 @@ use handfast_protocol::{GlobalId, Heuristic, Outcome, RequestId, ResourceKind, R
 use super::calls::ResourceCall;
 use super::proposals::Pending;
 use super::timer::{Timer, backoff};
-use super::transaction::{LiveBranch, LiveTransaction, Phase, Stage};
+use super::transaction::{BranchPhase, LiveBranch, LiveTransaction, Phase};
 use super::{Context, Coordinator};
 use crate::limits::PHASE_TWO_ANSWER_MAX;
 use crate::{Answer, CallFailed, Command, Done, KnownOutcome, Refused, RequestRefused, Told, state};
@@ -40,10 +40,10 @@ impl Coordinator {
         transaction.resolvers = agreeing;
         for name in &open {
             let branch = transaction.branches.get_mut(name).expect("a recorded branch was one of the transaction's");
-            branch.stage = Stage::Telling;
+            branch.phase = BranchPhase::Notifying;
         }
         let others = others.into_iter().map(|resolver| resolver.request).collect();
-        self.answer_all(cx, others, &Err(RequestRefused::DatabaseDisagrees { id, outcome }));
+        self.respond_all(cx, others, &Err(RequestRefused::DatabaseDisagrees { id, outcome }));
         if open.is_empty() {
             return self.retire(cx, id, outcome);
         }
@@ -52,14 +52,14 @@ impl Coordinator {
             transaction.deadline = cx.now.after(PHASE_TWO_ANSWER_MAX);
             self.timers.set(transaction.deadline, Timer::PhaseTwo(id));
         }
-        self.answer_if_heard(cx, id, outcome);
+        self.respond_if_acknowledged(cx, id, outcome);
         for name in open {
-            self.tell(cx, id, outcome, &name);
+            self.notify(cx, id, outcome, &name);
         }
         self.await_branches(cx, id);
     }
 
-    fn tell(&mut self, cx: &mut Context<'_>, id: GlobalId, outcome: Outcome, name: &ResourceName) {
+    fn notify(&mut self, cx: &mut Context<'_>, id: GlobalId, outcome: Outcome, name: &ResourceName) {
         if is(Mutant::ForgetsBeforeAcknowledged) {
             self.acknowledge(cx, id, name, None, None);
         }
@@ -68,23 +68,23 @@ impl Coordinator {
             if let Some(attachment) = self.attachments.get_mut(name) {
                 attachment.ordered.insert(decision, id);
             }
-            self.pump(cx, name);
+            self.dispatch_calls(cx, name);
         } else {
-            self.enqueue(cx, name, ResourceCall::Tell { id });
+            self.enqueue(cx, name, ResourceCall::Notify { id });
         }
     }
 
-    pub(super) fn tell_again(&mut self, cx: &mut Context<'_>, id: GlobalId, name: &ResourceName) {
+    pub(super) fn retry_notify(&mut self, cx: &mut Context<'_>, id: GlobalId, name: &ResourceName) {
         let found = self.transactions.get_mut(&id).and_then(|transaction| transaction.branches.get_mut(name));
-        if let Some(branch) = found.filter(|branch| branch.stage == Stage::Silent) {
-            branch.stage = Stage::Telling;
-            self.enqueue(cx, name, ResourceCall::Tell { id });
+        if let Some(branch) = found.filter(|branch| branch.phase == BranchPhase::NotifyFailed) {
+            branch.phase = BranchPhase::Notifying;
+            self.enqueue(cx, name, ResourceCall::Notify { id });
         }
     }
 
     /// A branch answered phase two. After a failure it is told again. If a service refuses one commit, it is told the next ones
     /// meanwhile. If it cannot be reached, it is told all of them later, in their order (P19).
-    pub(super) fn told(
+    pub(super) fn notified(
         &mut self,
         cx: &mut Context<'_>,
         id: GlobalId,
@@ -101,22 +101,23 @@ impl Coordinator {
             return;
         };
         let transaction = self.transactions.get_mut(&id).expect("its phase was read above");
-        let Some(branch) = transaction.branches.get_mut(name).filter(|branch| branch.stage == Stage::Telling) else {
+        let Some(branch) = transaction.branches.get_mut(name).filter(|branch| branch.phase == BranchPhase::Notifying)
+        else {
             return;
         };
         let heuristic = match result {
             Err(failure) => {
-                branch.stage = Stage::Silent;
+                branch.phase = BranchPhase::NotifyFailed;
                 branch.attempts += 1;
                 branch.failure = Some(failure);
                 let again = cx.now.after(backoff(branch.attempts));
-                self.timers.set(again, Timer::Tell(id, name.clone()));
-                return self.answer_resolvers(cx, id);
+                self.timers.set(again, Timer::Notify(id, name.clone()));
+                return self.respond_to_resolvers(cx, id);
             }
             Ok(Told::Heuristic(heuristic)) => Some(heuristic),
             Ok(_) => None,
         };
-        branch.stage = Stage::Acknowledging;
+        branch.phase = BranchPhase::Acknowledging;
         branch.failure = None;
         let damage = heuristic.filter(|heuristic| !agrees(outcome, *heuristic));
         branch.is_damaged = damage.is_some();
@@ -128,7 +129,7 @@ impl Coordinator {
             self.enqueue(cx, name, ResourceCall::Forget { xid: id.branch(name.bqual()) });
         }
         if damage.is_none() {
-            self.answer_if_heard(cx, id, outcome);
+            self.respond_if_acknowledged(cx, id, outcome);
         }
     }
 
@@ -154,8 +155,8 @@ impl Coordinator {
     ) {
         if let Some(request) = request {
             let outcome = cx.state.transaction(id).and_then(|record| record.outcome);
-            let told = |_| outcome.map_or(Answer::Done, |outcome| self.resolved(cx, id, outcome));
-            let answer = result.clone().map(told).map_err(RequestRefused::from);
+            let reply = |_| outcome.map_or(Answer::Done, |outcome| self.resolved(cx, id, outcome));
+            let answer = result.clone().map(reply).map_err(RequestRefused::from);
             self.answer(cx, request, answer);
         }
         let Some(Phase::Ending { outcome }) = self.transactions.get(&id).map(|found| found.phase) else {
@@ -165,27 +166,27 @@ impl Coordinator {
         let branch = transaction.branches.get_mut(name).expect("an acknowledged branch is one of the transaction's");
         if result.is_err() {
             // We know of no reason for a refusal. The branch is told again, which does no harm.
-            branch.stage = Stage::Silent;
+            branch.phase = BranchPhase::NotifyFailed;
             branch.attempts += 1;
             let again = cx.now.after(backoff(branch.attempts));
-            return self.timers.set(again, Timer::Tell(id, name.clone()));
+            return self.timers.set(again, Timer::Notify(id, name.clone()));
         }
-        branch.stage = Stage::Acknowledged;
+        branch.phase = BranchPhase::Acknowledged;
         self.leave(cx, id, name);
         if cx.state.transaction(id).is_none_or(|record| record.ended().is_some()) {
             self.retire(cx, id, outcome);
         } else {
-            self.answer_if_heard(cx, id, outcome);
+            self.respond_if_acknowledged(cx, id, outcome);
         }
     }
 
-    fn answer_if_heard(&mut self, cx: &mut Context<'_>, id: GlobalId, outcome: Outcome) {
+    fn respond_if_acknowledged(&mut self, cx: &mut Context<'_>, id: GlobalId, outcome: Outcome) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         if !transaction.waits_for_services() {
-            let mut asked = std::mem::take(&mut transaction.committers);
-            asked.append(&mut transaction.watchers);
+            let mut pending = std::mem::take(&mut transaction.committers);
+            pending.append(&mut transaction.watchers);
             let answer = Ok(Answer::Outcome(super::outcomes::ended_as(cx.state, id, outcome)));
-            self.answer_all(cx, asked, &answer);
+            self.respond_all(cx, pending, &answer);
         }
     }
 
@@ -197,7 +198,7 @@ impl Coordinator {
         };
         let answer = Ok(Answer::Outcome(KnownOutcome::Undecided(transaction.state())));
         let committers = std::mem::take(&mut transaction.committers);
-        self.answer_all(cx, committers, &answer);
+        self.respond_all(cx, committers, &answer);
     }
 
     /// Every branch has ended. Only the outcome is kept of the transaction, or a heuristic outcome for the operator.
@@ -207,7 +208,7 @@ impl Coordinator {
         if !transaction.resolvers.is_empty() {
             let resolvers = transaction.resolvers.iter().map(|resolver| resolver.request).collect();
             let resolved = Ok(self.resolved(cx, id, outcome));
-            self.answer_all(cx, resolvers, &resolved);
+            self.respond_all(cx, resolvers, &resolved);
         }
         for name in transaction.resources() {
             if let Some(attachment) = self.attachments.get_mut(name) {
@@ -215,8 +216,8 @@ impl Coordinator {
             }
             self.leave(cx, id, name);
         }
-        self.answer_all(cx, transaction.committers, &answer);
-        self.answer_all(cx, transaction.watchers, &answer);
+        self.respond_all(cx, transaction.committers, &answer);
+        self.respond_all(cx, transaction.watchers, &answer);
     }
 
     /// Takes a commit out of the list of those that a service has to be told in order.
@@ -224,8 +225,8 @@ impl Coordinator {
         let Some(attachment) = self.attachments.get_mut(name) else {
             return;
         };
-        if attachment.telling == Some(id) {
-            attachment.telling = None;
+        if attachment.notifying == Some(id) {
+            attachment.notifying = None;
         }
         if let Some(record) = cx.state.transaction(id) {
             attachment.ordered.remove(&record.decision);
@@ -245,7 +246,7 @@ impl Coordinator {
         if let (Phase::InDoubt, Some(last)) = (phase, &record.delegated_to)
             && let Some(attachment) = self.attachments.get_mut(last)
         {
-            transaction.fence.asked = true;
+            transaction.fence.in_flight = true;
             attachment.queue.push_back(ResourceCall::Fence { id });
         }
         if let Some(attachment) = record.delegated_to.as_ref().and_then(|last| self.attachments.get_mut(last)) {
@@ -257,23 +258,23 @@ impl Coordinator {
                 continue;
             };
             let kind = attachment.resource.kind;
-            let stage = match record.outcome {
-                None => Stage::Prepared,
-                Some(_) if recorded.acknowledged => Stage::Acknowledged,
-                Some(_) => Stage::Telling,
+            let phase = match record.outcome {
+                None => BranchPhase::Prepared,
+                Some(_) if recorded.acknowledged => BranchPhase::Acknowledged,
+                Some(_) => BranchPhase::Notifying,
             };
-            match (stage, record.outcome) {
-                (Stage::Telling, Some(Outcome::Committed)) if kind == ResourceKind::Service => {
+            match (phase, record.outcome) {
+                (BranchPhase::Notifying, Some(Outcome::Committed)) if kind == ResourceKind::Service => {
                     attachment.ordered.insert(record.decision, id);
                 }
-                (Stage::Telling, _) => attachment.queue.push_back(ResourceCall::Tell { id }),
+                (BranchPhase::Notifying, _) => attachment.queue.push_back(ResourceCall::Notify { id }),
                 _ => {}
             }
             attachment.markers.unended.insert(id);
-            if stage != Stage::Acknowledged {
+            if phase != BranchPhase::Acknowledged {
                 attachment.users.insert(id);
             }
-            transaction.branches.insert(recorded.resource.clone(), LiveBranch::new(kind, stage));
+            transaction.branches.insert(recorded.resource.clone(), LiveBranch::new(kind, phase));
         }
         self.transactions.insert(id, transaction);
     }

@@ -94,8 +94,8 @@ impl Coordinator {
     /// Forgets the old registration. Its answers to open calls are ignored.
     fn detach(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
         self.attachments.remove(name);
-        let asked: Vec<_> = self.calls.iter().filter(|(_, (of, _))| of == name).map(|(call, _)| *call).collect();
-        for call in asked {
+        let pending: Vec<_> = self.calls.iter().filter(|(_, (of, _))| of == name).map(|(call, _)| *call).collect();
+        for call in pending {
             if let Some((_, ResourceCall::Attach { adopt: Some(request) })) = self.calls.remove(&call) {
                 self.answer(cx, request, Err(RequestRefused::UnknownResource { name: name.clone() }));
             }

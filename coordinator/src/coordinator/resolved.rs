@@ -2,9 +2,9 @@
 
 use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName};
 
-use super::attachment::Link;
+use super::attachment::AttachState;
 use super::timer::Timer;
-use super::transaction::{Phase, Stage};
+use super::transaction::{BranchPhase, Phase};
 use super::{Context, Coordinator};
 use crate::limits::PHASE_TWO_ANSWER_MAX;
 use crate::{Answer, BranchView};
@@ -16,37 +16,39 @@ impl Coordinator {
         if transaction.resolvers.is_empty() {
             return;
         }
-        let is_attached = |name: &ResourceName| self.attachments.get(name).is_some_and(|at| at.link == Link::Attached);
-        let mut open = transaction.branches.iter().filter(|(_, branch)| branch.stage.is_open());
+        let is_attached =
+            |name: &ResourceName| self.attachments.get(name).is_some_and(|at| at.attach_state == AttachState::Attached);
+        let mut open = transaction.branches.iter().filter(|(_, branch)| branch.phase.is_open());
         if open.any(|(name, _)| is_attached(name)) {
             self.timers.set(cx.now.after(PHASE_TWO_ANSWER_MAX), Timer::Resolvers(id));
         } else {
-            self.answer_resolvers(cx, id);
+            self.respond_to_resolvers(cx, id);
         }
     }
 
     /// Tells the operators whose decision stands all that is known now.
-    pub(super) fn answer_resolvers(&mut self, cx: &mut Context<'_>, id: GlobalId) {
+    pub(super) fn respond_to_resolvers(&mut self, cx: &mut Context<'_>, id: GlobalId) {
         let Some(Phase::Ending { outcome }) = self.transactions.get(&id).map(|found| found.phase) else {
             return;
         };
         let answer = self.resolved(cx, id, outcome);
         let transaction = self.transactions.get_mut(&id).expect("its phase was read above");
         let requests = std::mem::take(&mut transaction.resolvers).into_iter().map(|resolver| resolver.request);
-        self.answer_all(cx, requests.collect(), &Ok(answer));
+        self.respond_all(cx, requests.collect(), &Ok(answer));
     }
 
     /// The answer if the transaction has ended, or is ending, as the operator asked.
     pub(super) fn resolved(&self, cx: &Context<'_>, id: GlobalId, outcome: Outcome) -> Answer {
         let live = |name: &ResourceName| self.transactions.get(&id)?.branches.get(name);
         // The branch has acknowledged, and the log does not know it yet.
-        let has_heard = |name: &ResourceName| live(name).is_some_and(|branch| branch.stage == Stage::Acknowledging);
+        let has_acknowledged =
+            |name: &ResourceName| live(name).is_some_and(|branch| branch.phase == BranchPhase::Acknowledging);
         let record = cx.state.transaction(id);
         let branches = record.into_iter().flat_map(|record| &record.branches);
         let untold = branches.filter(|branch| match branch.heuristic {
             // Given up: nobody has told it.
             Some(heuristic) => heuristic == Heuristic::Hazard,
-            None => !branch.acknowledged && !has_heard(&branch.resource),
+            None => !branch.acknowledged && !has_acknowledged(&branch.resource),
         });
         let view = |branch: &crate::state::RecordedBranch| {
             let failure = live(&branch.resource).and_then(|live| live.failure.as_ref()).map(ToString::to_string);

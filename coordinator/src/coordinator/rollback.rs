@@ -4,16 +4,16 @@
 use handfast_protocol::{Caller, ConnectionId, GlobalId, Heuristic, Outcome, ResourceName, RollbackReason, Timestamp};
 use handfast_store::StoreError;
 
-use super::attachment::{Attachment, Link};
+use super::attachment::{AttachState, Attachment};
 use super::calls::ResourceCall;
 use super::timer::Timer;
-use super::transaction::{Phase, Stage};
+use super::transaction::{BranchPhase, Phase};
 use super::{Action, Context, Coordinator};
-use crate::limits::OUTAGE_EXCUSES_FOR;
+use crate::limits::OUTAGE_GRACE_PERIOD;
 use crate::{Answer, CallFailed, KnownOutcome, RequestRefused, Told};
 
 impl Coordinator {
-    pub(super) fn rollback_asked(
+    pub(super) fn rollback_requested(
         &mut self,
         cx: &mut Context<'_>,
         caller: &Caller,
@@ -55,13 +55,14 @@ impl Coordinator {
     /// connects to its database first, and a last resource may join with the commit. Then only a recent outage counts, so that a
     /// retired database does not excuse every other consumer.
     pub fn has_outage(&self, now: Timestamp, id: GlobalId) -> bool {
-        let is_down =
-            |found: &Attachment| found.link == Link::Attaching || found.problem.is_some() || found.outage.is_some();
+        let is_down = |found: &Attachment| {
+            found.attach_state == AttachState::Attaching || found.problem.is_some() || found.outage.is_some()
+        };
         let joined: Vec<_> = self.transactions.get(&id).into_iter().flat_map(|live| live.resources()).collect();
         match joined.as_slice() {
             [] => {
                 let is_recent =
-                    |found: &&Attachment| found.last_up.is_some_and(|up| now.since(up) < OUTAGE_EXCUSES_FOR);
+                    |found: &&Attachment| found.last_up.is_some_and(|up| now.since(up) < OUTAGE_GRACE_PERIOD);
                 self.attachments.values().filter(is_recent).any(is_down)
             }
             joined => joined.iter().filter_map(|name| self.attachments.get(*name)).any(is_down),
@@ -99,21 +100,21 @@ impl Coordinator {
         }
         let transaction = self.take(id);
         let outcome = Ok(Answer::Outcome(KnownOutcome::RolledBack(reason.clone())));
-        self.answer_all(cx, transaction.committers, &outcome);
-        self.answer_all(cx, transaction.watchers, &outcome);
+        self.respond_all(cx, transaction.committers, &outcome);
+        self.respond_all(cx, transaction.watchers, &outcome);
         self.reasons.remember(id, reason);
         for (name, branch) in &transaction.branches {
-            match branch.stage {
+            match branch.phase {
                 // The client may have prepared the branch or be preparing it, or a service has work of it.
-                Stage::Enlisted | Stage::Prepared => self.enqueue(cx, name, ResourceCall::Undo { id }),
+                BranchPhase::Enlisted | BranchPhase::Prepared => self.enqueue(cx, name, ResourceCall::Undo { id }),
                 // Its vote, once it comes, says what there is to undo.
-                Stage::Preparing => {}
-                Stage::ReadOnly
-                | Stage::Refused
-                | Stage::Telling
-                | Stage::Silent
-                | Stage::Acknowledging
-                | Stage::Acknowledged => self.leave(cx, id, name),
+                BranchPhase::Preparing => {}
+                BranchPhase::ReadOnly
+                | BranchPhase::Refused
+                | BranchPhase::Notifying
+                | BranchPhase::NotifyFailed
+                | BranchPhase::Acknowledging
+                | BranchPhase::Acknowledged => self.leave(cx, id, name),
             }
         }
         if let Some(name) = &transaction.last {
@@ -158,14 +159,14 @@ impl Coordinator {
         result: &Result<Told, CallFailed>,
     ) {
         if let Ok(Told::Heuristic(heuristic)) = result {
-            self.ended_otherwise(cx, id, name, Outcome::RolledBack, *heuristic);
+            self.ended_heuristically(cx, id, name, Outcome::RolledBack, *heuristic);
         }
         self.leave(cx, id, name);
     }
 
     /// A branch that nothing waits for ended on its own. If it did as decided, there is no damage, and the service may drop it.
     /// Otherwise the log keeps it for the operator (G6).
-    pub(super) fn ended_otherwise(
+    pub(super) fn ended_heuristically(
         &mut self,
         cx: &mut Context<'_>,
         id: GlobalId,

@@ -9,13 +9,13 @@ use crate::{BranchView, TransactionState, TransactionView};
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Waits<'a> {
     /// It may not be used before the operator says so (P3).
-    Barred(&'a ResourceName),
+    Blocked(&'a ResourceName),
     /// The client is committing there, and that decides (P11).
     ForClient(&'a ResourceName),
     /// It is being asked for its row (P12).
     ForRow(&'a ResourceName),
     /// It is being told the outcome.
-    ToBeTold(&'a ResourceName),
+    ForNotification(&'a ResourceName),
     ForNothing,
 }
 
@@ -24,35 +24,37 @@ pub(super) fn suggestion(view: &TransactionView, waits: Waits<'_>) -> String {
     let id = view.id;
     let silent = view.branches.iter().find(|branch| branch.error.is_some());
     match (view.state, silent) {
-        _ if let Waits::Barred(name) = waits => format!(
-            "{name} was last used by another server, or by a later state of this one. If this server is the only one that uses \
-             {name}, say: handfast resource adopt {name}; then it is asked by itself. \
-             Before that nothing is asked or changed there, and what the transaction received and sent stays locked. If \
-             another server uses {name} with a copy of this directory, stop one of the two first."
+        _ if let Waits::Blocked(name) = waits => format!(
+            "{name} was last used by another server, or by a later state of this one. If this server is the only \
+         one that uses {name}, run: handfast resource adopt {name}; recovery then continues automatically. \
+         Until then the server does not query or change {name}, and the transaction's messages stay locked. \
+         If another server uses {name} with a copy of this data directory, stop one of the two servers first."
         ),
         (TransactionState::InDoubt, None) => undecided(waits),
         (TransactionState::InDoubt, Some(branch)) => format!(
-            "Bring {name} back ({error}): it is asked again by itself, and what it says decides. Until then what the \
-             transaction received and sent stays locked. Only if {name} is gone for good: handfast transaction resolve \
-             {id} commit --force, or rollback --force; if the database comes back after all and had decided otherwise, \
-             messages and database contradict each other.",
+            "Bring {name} back online ({error}). The server keeps querying it, and its response decides the \
+         outcome. Until then the transaction's messages stay locked. Only if {name} is permanently lost, run: \
+         handfast transaction resolve {id} commit --force, or rollback --force; if the database later \
+         returns with the opposite outcome, the messages and the database will be inconsistent.",
             name = branch.resource,
             error = error(branch),
         ),
         (TransactionState::CannotNotify, Some(branch)) => format!(
-            "Bring {name} back ({error}): it is told by itself that the transaction is {outcome}. Until then its rows stay \
-             locked. Only if {name} is gone for good: handfast transaction resolve {id} {verb} --force; what the branch \
-             did there is unknown from then on.",
+            "Bring {name} back online ({error}). The server keeps trying to notify it that the transaction is \
+         {outcome}. Until then its rows stay locked. Only if {name} is permanently lost, run: handfast \
+         transaction resolve {id} {verb} --force; the outcome of that branch is then unknown.",
             name = branch.resource,
             error = error(branch),
             outcome = view.outcome.map_or_else(|| "undecided".to_owned(), |outcome| outcome.to_string()),
             verb = verb(view.outcome),
         ),
         (TransactionState::Forced, _) => forced(view),
-        (TransactionState::Committing | TransactionState::Aborting, _) if let Waits::ToBeTold(name) = waits => format!(
-            "Wait: {name} is being told that the transaction is {}.",
-            view.outcome.map_or_else(|| "undecided".to_owned(), |outcome| outcome.to_string())
-        ),
+        (TransactionState::Committing | TransactionState::Aborting, _) if let Waits::ForNotification(name) = waits => {
+            format!(
+                "Wait: {name} is being notified that the transaction is {}.",
+                view.outcome.map_or_else(|| "undecided".to_owned(), |outcome| outcome.to_string())
+            )
+        }
         (
             TransactionState::Active
             | TransactionState::Preparing
@@ -69,15 +71,19 @@ pub(super) fn suggestion(view: &TransactionView, waits: Waits<'_>) -> String {
 fn undecided(waits: Waits<'_>) -> String {
     match waits {
         Waits::ForClient(name) => format!(
-            "Wait: the client is committing at {name}, which decides. If the client is lost or silent for {} s, {name} is asked by \
-             itself; nothing is lost meanwhile.",
+            "Wait: the client is committing at {name}, which decides the outcome. If the client disconnects or \
+         does not report within {} s, the server queries {name} automatically; no data is lost in the \
+         meantime.",
             SILENCE_MAX.as_secs()
         ),
         Waits::ForRow(name) => {
-            format!("Wait: {name} is being asked whether it has committed, and decides; nothing is lost meanwhile.")
+            format!(
+                "Wait: the server is querying {name}, whose commit decides the outcome; no data is lost in the \
+         meantime."
+            )
         }
-        Waits::Barred(_) | Waits::ToBeTold(_) | Waits::ForNothing => {
-            "Wait: the outcome is being written down.".to_owned()
+        Waits::Blocked(_) | Waits::ForNotification(_) | Waits::ForNothing => {
+            "Wait: the outcome is being written to the log.".to_owned()
         }
     }
 }
@@ -88,13 +94,15 @@ fn forced(view: &TransactionView) -> String {
     let mut unknown = view.branches.iter().filter(|branch| branch.heuristic == Some(Heuristic::Hazard));
     let back = unknown.next().map_or_else(String::new, |branch| {
         format!(
-            " If {name} was away, wait a minute after it is back: the server ends there what is still open.",
+            " If {name} was unreachable, wait a minute after it returns: the server completes any branch that is \
+         still open there.",
             name = branch.resource
         )
     });
     format!(
-        "Compare the data by hand: the transaction is {outcome}, but not everywhere ({branches}).{back} When that is put right: \
-         handfast transaction resolve {id} forget; only this notice goes away, no data changes.",
+        "Reconcile the data manually: the transaction is {outcome}, but not at every resource \
+         ({branches}).{back} Afterwards, run: handfast transaction resolve {id} forget; this only removes the \
+         notice and changes no data.",
         outcome = view.outcome.map_or_else(|| "undecided".to_owned(), |outcome| outcome.to_string()),
         branches = branches.join(", "),
         id = view.id,
@@ -102,7 +110,7 @@ fn forced(view: &TransactionView) -> String {
 }
 
 fn error(branch: &BranchView) -> &str {
-    branch.error.as_deref().unwrap_or("it does not answer")
+    branch.error.as_deref().unwrap_or("it does not respond")
 }
 
 fn verb(outcome: Option<Outcome>) -> &'static str {

@@ -7,7 +7,7 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceKind, ResourceName, Timestamp, Xid};
 use handfast_store::StoreError;
 
-use super::attachment::Link;
+use super::attachment::AttachState;
 use super::calls::ResourceCall;
 use super::note::Note;
 use super::timer::Timer;
@@ -26,7 +26,7 @@ enum Owner {
     /// Another incarnation of this coordinator, which may be alive (P3).
     OtherIncarnation,
     /// A later epoch, or an id of this one that it has not given: this leader knows less than it should.
-    Later,
+    FutureEpoch,
     /// Not of this coordinator or not of this resource: never touched (D9).
     Foreign,
 }
@@ -40,7 +40,7 @@ impl Coordinator {
         if attachment.resource.kind.is_last_resource() {
             return;
         }
-        if attachment.link == Link::Attached && attachment.sweep.scanning_since.is_none() {
+        if attachment.attach_state == AttachState::Attached && attachment.sweep.scanning_since.is_none() {
             attachment.sweep.scanning_since = Some(cx.now);
             self.call(cx.out, name, ResourceCall::Scan);
         }
@@ -48,7 +48,7 @@ impl Coordinator {
 
     pub(super) fn scanned(&mut self, cx: &mut Context<'_>, name: &ResourceName, result: Result<Told, CallFailed>) {
         let sweep = &mut self.attachments.get_mut(name).expect("the caller found it").sweep;
-        let asked_at = sweep.scanning_since.take().unwrap_or(cx.now);
+        let started_at = sweep.scanning_since.take().unwrap_or(cx.now);
         let found_nothing = matches!(&result, Ok(Told::Scanned(xids)) if xids.is_empty());
         if !(found_nothing && is(Mutant::SweepsOnce)) {
             self.timers.set(cx.now.after(SCAN_PERIOD), Timer::Scan(name.clone()));
@@ -57,7 +57,7 @@ impl Coordinator {
             return;
         };
         let mut seen = BTreeMap::new();
-        let (mut foreign, mut later) = (0, 0);
+        let (mut foreign, mut future_epoch) = (0, 0);
         for xid in xids.into_iter().take(SCANNED_BRANCHES_MAX) {
             match self.owner(cx, name, &xid) {
                 Owner::Nobody => {
@@ -65,52 +65,52 @@ impl Coordinator {
                     seen.insert(xid, first.unwrap_or(cx.now));
                 }
                 Owner::OtherIncarnation => foreign += 1,
-                Owner::Later => later += 1,
+                Owner::FutureEpoch => future_epoch += 1,
                 Owner::Attended | Owner::Foreign => {}
             }
         }
         let sweep = &mut self.attachments.get_mut(name).expect("the caller found it").sweep;
-        (sweep.seen, sweep.foreign, sweep.later) = (seen, foreign, later);
-        self.await_barrier(cx, name, asked_at);
+        (sweep.seen, sweep.foreign, sweep.future_epoch) = (seen, foreign, future_epoch);
+        self.await_barrier(cx, name, started_at);
         self.admit(cx, name);
     }
 
     /// Branches that were seen twice, far enough apart, may be ended. But first all that is in the log now must be applied here,
     /// because it may decide one of them.
-    fn await_barrier(&mut self, cx: &mut Context<'_>, name: &ResourceName, asked_at: Timestamp) {
+    fn await_barrier(&mut self, cx: &mut Context<'_>, name: &ResourceName, started_at: Timestamp) {
         let sweep = &mut self.attachments.get_mut(name).expect("the caller found it").sweep;
-        let ripe = |(xid, first): &(&Xid, &Timestamp)| {
-            **first < asked_at && asked_at.since(**first) >= SWEEP_AGE && !sweep.ending.contains(*xid)
+        let eligible = |(xid, first): &(&Xid, &Timestamp)| {
+            **first < started_at && started_at.since(**first) >= SWEEP_AGE && !sweep.ending.contains(*xid)
         };
-        let ripe: Vec<Xid> = sweep.seen.iter().filter(ripe).map(|(xid, _)| xid.clone()).collect();
-        if ripe.is_empty() || sweep.at_barrier {
+        let eligible: Vec<Xid> = sweep.seen.iter().filter(eligible).map(|(xid, _)| xid.clone()).collect();
+        if eligible.is_empty() || sweep.at_barrier {
             return;
         }
         sweep.at_barrier = true;
         self.last_barrier += 1;
-        self.barriers.insert(self.last_barrier, (name.clone(), ripe));
+        self.barriers.insert(self.last_barrier, (name.clone(), eligible));
         cx.out.push(Action::Barrier { barrier: self.last_barrier });
     }
 
     pub(super) fn barrier_passed(&mut self, cx: &mut Context<'_>, barrier: u64) -> Result<(), StoreError> {
         // The resource may have been removed, or registered anew, since.
-        let Some((name, ripe)) = self.barriers.remove(&barrier) else {
+        let Some((name, eligible)) = self.barriers.remove(&barrier) else {
             return Ok(());
         };
         let Some(attachment) = self.attachments.get_mut(&name) else { return Ok(()) };
         attachment.sweep.at_barrier = false;
         let is_service = attachment.resource.kind == ResourceKind::Service;
-        for xid in ripe {
+        for xid in eligible {
             if self.owner(cx, &name, &xid) != Owner::Nobody {
                 continue;
             }
             let id = GlobalId::try_from(&xid).expect("only branches of our own are seen");
-            let is_kept = cx.state.transaction(id).is_some();
+            let is_recorded = cx.state.transaction(id).is_some();
             let purpose = match cx.state.outcome(cx.store, id)? {
                 Recorded::Delegated => continue,
                 // The operator has seen that it ended on its own, and has said forget. A database lists no such branch.
                 Recorded::Decided { heuristic: Some(heuristic), .. }
-                    if !is_kept && is_service && heuristic != Heuristic::Hazard =>
+                    if !is_recorded && is_service && heuristic != Heuristic::Hazard =>
                 {
                     ResourceCall::Forget { xid }
                 }
@@ -142,12 +142,12 @@ impl Coordinator {
         let sweep = &mut self.attachments.get_mut(name).expect("the caller found it").sweep;
         sweep.ending.remove(xid);
         // If it failed, the next scan sees the branch again.
-        let Ok(told) = result else { return };
+        let Ok(reply) = result else { return };
         sweep.seen.remove(xid);
         let id = GlobalId::try_from(xid).expect("only branches of our own are swept");
-        match told {
+        match reply {
             Told::Heuristic(heuristic) if !is_given_up(cx, id, name) => {
-                self.ended_otherwise(cx, id, name, outcome, *heuristic);
+                self.ended_heuristically(cx, id, name, outcome, *heuristic);
             }
             Told::Done if is_given_up(cx, id, name) => {
                 cx.out.push(Action::Note(Note::EndedLate { id, outcome, resource: name.clone() }));
@@ -166,10 +166,11 @@ impl Coordinator {
         }
         // A heuristic end may have opened a record for a transaction that had none. Such a record covers only the branches that
         // it names, without those that were given up.
-        let kept = cx.state.transaction(id);
-        let is_kept = kept.is_some_and(|kept| kept.is_undecided() || kept.resources().any(|named| named == name))
+        let record = cx.state.transaction(id);
+        let is_recorded = record
+            .is_some_and(|record| record.is_undecided() || record.resources().any(|named| named == name))
             && !is_given_up(cx, id, name);
-        let is_attended = self.transactions.contains_key(&id) || is_kept;
+        let is_attended = self.transactions.contains_key(&id) || is_recorded;
         if is_attended && !is(Mutant::SweepsLive) {
             return Owner::Attended;
         }
@@ -178,13 +179,13 @@ impl Coordinator {
             return if adopted { Owner::Nobody } else { Owner::OtherIncarnation };
         }
         let is_lost = id.epoch == self.identity.epoch && adopted;
-        if self.has_given(id) || is_lost { Owner::Nobody } else { Owner::Later }
+        if self.has_issued(id) || is_lost { Owner::Nobody } else { Owner::FutureEpoch }
     }
 }
 
 /// Whether an operator gave the branch up because its resource was gone (P16). If it comes back after all, the branch is ended as
 /// decided.
 fn is_given_up(cx: &Context<'_>, id: GlobalId, name: &ResourceName) -> bool {
-    let branch = cx.state.transaction(id).and_then(|kept| kept.branch(name));
+    let branch = cx.state.transaction(id).and_then(|record| record.branch(name));
     branch.is_some_and(|branch| branch.heuristic == Some(Heuristic::Hazard))
 }

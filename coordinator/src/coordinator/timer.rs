@@ -17,7 +17,7 @@ pub(super) enum Timer {
     /// The last resource is asked again.
     Fence(GlobalId),
     /// A branch is told the outcome again.
-    Tell(GlobalId, ResourceName),
+    Notify(GlobalId, ResourceName),
     /// The answer to a commit waits no longer for services (P19).
     PhaseTwo(GlobalId),
     /// An operator waits no longer for branches to be told.

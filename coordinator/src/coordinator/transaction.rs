@@ -67,7 +67,7 @@ pub(super) struct LiveTransaction {
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct StepTimes {
     /// Its client asked for the commit.
-    pub asked: Option<Timestamp>,
+    pub commit_requested: Option<Timestamp>,
     pub delegated: Option<Timestamp>,
     pub doubted: Option<Timestamp>,
     pub decided: Option<Timestamp>,
@@ -77,7 +77,7 @@ pub(super) struct StepTimes {
 #[derive(Debug, Clone)]
 pub(super) struct WaitingEnlist {
     pub resource: ResourceName,
-    pub ticket: u64,
+    pub position: u64,
     pub request: RequestId,
 }
 
@@ -93,7 +93,7 @@ pub(super) struct Resolver {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Fence {
     /// The call is queued or under way.
-    pub asked: bool,
+    pub in_flight: bool,
     pub attempts: u32,
     pub failure: Option<CallFailed>,
 }
@@ -101,7 +101,7 @@ pub(super) struct Fence {
 #[derive(Debug, Clone)]
 pub(super) struct LiveBranch {
     pub kind: ResourceKind,
-    pub stage: Stage,
+    pub phase: BranchPhase,
     pub attempts: u32,
     pub failure: Option<CallFailed>,
     /// It reported that it ended otherwise than decided, and the log does not know yet.
@@ -109,7 +109,7 @@ pub(super) struct LiveBranch {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum BranchPhase {
     Enlisted,
     /// The call to prepare is queued or under way.
     Preparing,
@@ -119,9 +119,9 @@ pub(super) enum Stage {
     /// Voted to roll back: over.
     Refused,
     /// The call of phase two is queued or under way.
-    Telling,
+    Notifying,
     /// That call failed, and is made again when its time has come.
-    Silent,
+    NotifyFailed,
     /// It has ended; the log does not know yet.
     Acknowledging,
     Acknowledged,
@@ -159,7 +159,7 @@ impl LiveTransaction {
     /// The state as MSDTC shows it.
     pub fn state(&self) -> TransactionState {
         let silent =
-            self.branches.values().any(|branch| branch.failure.is_some() && branch.stage != Stage::Acknowledged);
+            self.branches.values().any(|branch| branch.failure.is_some() && branch.phase != BranchPhase::Acknowledged);
         match self.phase {
             Phase::Active => TransactionState::Active,
             Phase::Preparing | Phase::Deciding | Phase::Delegating => TransactionState::Preparing,
@@ -177,41 +177,41 @@ impl LiveTransaction {
 
     /// Every two-phase branch has voted to commit, or is over by a read-only vote.
     pub fn is_prepared(&self) -> bool {
-        self.branches.values().all(|branch| matches!(branch.stage, Stage::Prepared | Stage::ReadOnly))
+        self.branches.values().all(|branch| matches!(branch.phase, BranchPhase::Prepared | BranchPhase::ReadOnly))
     }
 
     /// Whether nobody may be told yet that the transaction has committed. Either a service, such as another queue manager, has
     /// not done as decided, and reads there would not see the transaction (P19). Or a branch has ended otherwise, and that is not
     /// recorded yet.
     pub fn waits_for_services(&self) -> bool {
-        let unheard = |branch: &LiveBranch| {
-            let is_open = branch.kind == ResourceKind::Service && branch.stage.is_open();
-            is_open || branch.is_damaged && branch.stage == Stage::Acknowledging
+        let unacknowledged = |branch: &LiveBranch| {
+            let is_open = branch.kind == ResourceKind::Service && branch.phase.is_open();
+            is_open || branch.is_damaged && branch.phase == BranchPhase::Acknowledging
         };
         self.phase == Phase::Ending { outcome: Outcome::Committed }
-            && self.branches.values().any(unheard)
+            && self.branches.values().any(unacknowledged)
             && !is(Mutant::AnswersBeforeServices)
     }
 }
 
 impl LiveBranch {
-    pub fn new(kind: ResourceKind, stage: Stage) -> LiveBranch {
-        LiveBranch { kind, stage, attempts: 0, failure: None, is_damaged: false }
+    pub fn new(kind: ResourceKind, phase: BranchPhase) -> LiveBranch {
+        LiveBranch { kind, phase, attempts: 0, failure: None, is_damaged: false }
     }
 }
 
-impl Stage {
+impl BranchPhase {
     /// In phase two: has not acknowledged.
     pub fn is_open(self) -> bool {
         match self {
-            Stage::Telling | Stage::Silent => true,
-            Stage::Enlisted
-            | Stage::Preparing
-            | Stage::Prepared
-            | Stage::ReadOnly
-            | Stage::Refused
-            | Stage::Acknowledging
-            | Stage::Acknowledged => false,
+            BranchPhase::Notifying | BranchPhase::NotifyFailed => true,
+            BranchPhase::Enlisted
+            | BranchPhase::Preparing
+            | BranchPhase::Prepared
+            | BranchPhase::ReadOnly
+            | BranchPhase::Refused
+            | BranchPhase::Acknowledging
+            | BranchPhase::Acknowledged => false,
         }
     }
 }

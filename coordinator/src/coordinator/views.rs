@@ -3,9 +3,9 @@
 use handfast_protocol::{Gauge, GlobalId, Outcome, RequestId, ResourceName, Timestamp};
 use handfast_store::StoreError;
 
-use super::attachment::Link;
+use super::attachment::AttachState;
 use super::suggestion::{Waits, suggestion};
-use super::transaction::{LiveBranch, LiveTransaction, Phase, Stage};
+use super::transaction::{BranchPhase, LiveBranch, LiveTransaction, Phase};
 use super::{Context, Coordinator, Ended};
 use crate::limits::{CALLS_MAX, LISTED_MAX, OPEN_TRANSACTIONS_MAX};
 use crate::state::{self, Recorded};
@@ -17,7 +17,8 @@ impl Coordinator {
             let attachment = self.attachments.get(&resource.name);
             ResourceView {
                 resource: resource.clone(),
-                attached: attachment.is_some_and(|found| found.link == Link::Attached && found.outage.is_none()),
+                attached: attachment
+                    .is_some_and(|found| found.attach_state == AttachState::Attached && found.outage.is_none()),
                 problem: attachment.and_then(super::Attachment::problem_text),
                 in_doubt: cx.state.in_doubt_of(&resource.name),
             }
@@ -32,12 +33,12 @@ impl Coordinator {
 
     /// Whether every resource has answered in this epoch, or could not be asked.
     pub fn has_heard_resources(&self) -> bool {
-        self.attachments.values().all(super::Attachment::is_heard)
+        self.attachments.values().all(super::Attachment::was_contacted)
     }
 
     /// The numbers of things that it holds in memory, each with its bound (G7).
     pub fn gauges(&self) -> [Gauge; 2] {
-        let calls = "Questions to databases and services that have no answer yet";
+        let calls = "Calls to databases and services that are awaiting a response";
         [
             Gauge::new("transactions_open", "Transactions that have not ended", self.transactions.len())
                 .of(OPEN_TRANSACTIONS_MAX),
@@ -106,7 +107,7 @@ impl Coordinator {
         let two_phase = live.branches.iter().map(|(name, branch)| BranchView {
             resource: name.clone(),
             state: branch_state(live.phase, branch).to_owned(),
-            error: branch.failure.as_ref().map(ToString::to_string).or_else(|| self.link_problem(name, branch.stage)),
+            error: branch.failure.as_ref().map(ToString::to_string).or_else(|| self.link_problem(name, branch.phase)),
             heuristic: heuristic(name),
         });
         let last = live.last.iter().map(|name| BranchView {
@@ -142,32 +143,36 @@ impl Coordinator {
 
     /// A resource that may not be used is named before all others.
     fn waits<'a>(&'a self, live: &'a LiveTransaction) -> Waits<'a> {
-        let mut open = live.branches.iter().filter(|(_, branch)| branch.stage.is_open()).map(|(name, _)| name);
-        let asked = live.last.iter().filter(|_| live.phase == Phase::InDoubt);
-        let barred = |name: &&ResourceName| {
-            let link = self.attachments.get(*name).map(|attachment| attachment.link);
-            matches!(link, Some(Link::Barred { .. }))
+        let mut open = live.branches.iter().filter(|(_, branch)| branch.phase.is_open()).map(|(name, _)| name);
+        let pending = live.last.iter().filter(|_| live.phase == Phase::InDoubt);
+        let blocked = |name: &&ResourceName| {
+            let attach_state = self.attachments.get(*name).map(|attachment| attachment.attach_state);
+            matches!(attach_state, Some(AttachState::Blocked { .. }))
         };
-        if let Some(name) = open.clone().chain(asked).find(barred) {
-            return Waits::Barred(name);
+        if let Some(name) = open.clone().chain(pending).find(blocked) {
+            return Waits::Blocked(name);
         }
         match (live.phase, &live.last, open.next()) {
             (Phase::Delegated, Some(name), _) => Waits::ForClient(name),
             (Phase::InDoubt, Some(name), _) => Waits::ForRow(name),
-            (_, _, Some(name)) => Waits::ToBeTold(name),
+            (_, _, Some(name)) => Waits::ForNotification(name),
             _ => Waits::ForNothing,
         }
     }
 
-    fn link_problem(&self, name: &ResourceName, stage: Stage) -> Option<String> {
+    fn link_problem(&self, name: &ResourceName, phase: BranchPhase) -> Option<String> {
         let attachment = self.attachments.get(name)?;
-        if stage.is_open() && attachment.link != Link::Attached { attachment.problem_text() } else { None }
+        if phase.is_open() && attachment.attach_state != AttachState::Attached {
+            attachment.problem_text()
+        } else {
+            None
+        }
     }
 
     fn fence_problem(&self, name: &ResourceName, phase: Phase) -> Option<String> {
         let attachment = self.attachments.get(name)?;
-        let asked = phase == Phase::InDoubt && attachment.link != Link::Attached;
-        if asked { attachment.problem_text() } else { None }
+        let pending = phase == Phase::InDoubt && attachment.attach_state != AttachState::Attached;
+        if pending { attachment.problem_text() } else { None }
     }
 }
 
@@ -178,9 +183,9 @@ fn steps(live: &LiveTransaction, outcome: Option<Outcome>) -> Vec<TransactionSte
     let reached = live.reached;
     let steps = [
         (Some(live.began_at), "Begun".to_owned()),
-        (reached.asked, "The client asked for the commit".to_owned()),
-        (reached.delegated, format!("Left to {last}: its own commit decides")),
-        (reached.doubted, format!("The client was lost or silent: {last} is asked")),
+        (reached.commit_requested, "The client requested the commit".to_owned()),
+        (reached.delegated, format!("Delegated to {last}, whose local commit decides the outcome")),
+        (reached.doubted, format!("The client disconnected or did not report: querying {last}")),
         (reached.decided, decided),
     ];
     steps.into_iter().filter_map(|(at, step)| Some(TransactionStep { at: at?, step })).collect()
@@ -230,16 +235,16 @@ fn ended_view(id: GlobalId, outcome: Outcome) -> TransactionView {
 
 fn branch_state(phase: Phase, branch: &LiveBranch) -> &'static str {
     let rolled_back = phase == (Phase::Ending { outcome: Outcome::RolledBack });
-    match branch.stage {
-        Stage::Enlisted => "enlisted",
-        Stage::Preparing => "preparing",
-        Stage::Prepared => "prepared",
-        Stage::ReadOnly => "read-only",
-        Stage::Refused => "refused",
-        Stage::Telling | Stage::Silent if rolled_back => "prepared, to be rolled back",
-        Stage::Telling | Stage::Silent => "prepared, to be committed",
-        Stage::Acknowledging | Stage::Acknowledged if rolled_back => "rolled back",
-        Stage::Acknowledging | Stage::Acknowledged => "committed",
+    match branch.phase {
+        BranchPhase::Enlisted => "enlisted",
+        BranchPhase::Preparing => "preparing",
+        BranchPhase::Prepared => "prepared",
+        BranchPhase::ReadOnly => "read-only",
+        BranchPhase::Refused => "refused",
+        BranchPhase::Notifying | BranchPhase::NotifyFailed if rolled_back => "prepared, to be rolled back",
+        BranchPhase::Notifying | BranchPhase::NotifyFailed => "prepared, to be committed",
+        BranchPhase::Acknowledging | BranchPhase::Acknowledged if rolled_back => "rolled back",
+        BranchPhase::Acknowledging | BranchPhase::Acknowledged => "committed",
     }
 }
 

@@ -30,7 +30,7 @@ fn the_settings_stay_as_long_as_the_address_does() {
 }
 
 #[test]
-fn an_older_client_is_not_asked_for_settings() {
+fn settings_are_not_compared_for_older_clients() {
     let older = Remembered { resource: before("/cash.db"), knows_settings: false };
     assert!(older.is(&now("/cash.db")));
     assert!(!older.is(&now("/other.db")));

@@ -7,12 +7,12 @@
 mod apply;
 mod ended;
 mod invariants;
-mod judge;
 mod keys;
 mod outcomes;
 #[cfg(test)]
 mod state_test;
 mod transaction;
+mod validation;
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};

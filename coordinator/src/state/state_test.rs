@@ -37,21 +37,21 @@ fn branches(names: &[&str]) -> Vec<Branch> {
 }
 
 /// A state over a store in memory, in epoch 1, with the resources `ledger` and `stock`.
-struct Kept {
+struct Fixture {
     store: MemStore,
     state: State,
 }
 
-impl Kept {
-    fn new() -> Kept {
+impl Fixture {
+    fn new() -> Fixture {
         let store = MemStore::default();
         let state = State::open(&store).unwrap();
-        let mut kept = Kept { store, state };
-        kept.begin(1);
+        let mut fixture = Fixture { store, state };
+        fixture.begin(1);
         for text in ["ledger", "stock"] {
-            assert_eq!(kept.apply(0, Command::AddResource { resource: resource(text) }), Ok(Done::Recorded));
+            assert_eq!(fixture.apply(0, Command::AddResource { resource: resource(text) }), Ok(Done::Recorded));
         }
-        kept
+        fixture
     }
 
     fn begin(&mut self, epoch: u64) {
@@ -101,104 +101,108 @@ fn acknowledge(id: GlobalId, at: &str, heuristic: Option<Heuristic>) -> Command 
 
 #[test]
 fn p3_resources_are_bounded_and_replaced_when_nothing_is_in_doubt() {
-    let mut kept = Kept::new();
+    let mut fixture = Fixture::new();
     for number in 2..RESOURCES_MAX {
         let command = Command::AddResource { resource: resource(&format!("r{number}")) };
-        assert_eq!(kept.apply(1, command), Ok(Done::Recorded));
+        assert_eq!(fixture.apply(1, command), Ok(Done::Recorded));
     }
     let one_more = Command::AddResource { resource: resource("one-more") };
-    assert_eq!(kept.apply(1, one_more), Err(Refused::TooManyResources { count: RESOURCES_MAX }));
+    assert_eq!(fixture.apply(1, one_more), Err(Refused::TooManyResources { count: RESOURCES_MAX }));
     let replaced = Resource { kind: ResourceKind::PostgresTwoPhase, ..resource("ledger") };
-    assert_eq!(kept.apply(1, Command::AddResource { resource: replaced.clone() }), Ok(Done::Recorded));
-    assert_eq!(kept.state.resource(&name("ledger")), Some(&replaced));
-    kept.check();
+    assert_eq!(fixture.apply(1, Command::AddResource { resource: replaced.clone() }), Ok(Done::Recorded));
+    assert_eq!(fixture.state.resource(&name("ledger")), Some(&replaced));
+    fixture.check();
 }
 
 /// The first record of a transaction is written in the epoch that began it, or never (P2).
 #[test]
 fn p2_an_epoch_that_has_ended_decides_nothing() {
-    let mut kept = Kept::new();
+    let mut fixture = Fixture::new();
     let id = identity(1).id(1);
-    kept.begin(2);
-    assert_eq!(kept.apply(1, decide(id, &[])), Err(Refused::EpochEnded { id, epoch: 2 }));
-    assert_eq!(kept.outcome(id), Recorded::Unknown);
+    fixture.begin(2);
+    assert_eq!(fixture.apply(1, decide(id, &[])), Err(Refused::EpochEnded { id, epoch: 2 }));
+    assert_eq!(fixture.outcome(id), Recorded::Unknown);
 }
 
 /// The host's sends stay locked while a branch is open. The last acknowledgment ends that (P10).
 #[test]
 fn p10_the_last_acknowledgment_ends_the_transaction() {
-    let mut kept = Kept::new();
+    let mut fixture = Fixture::new();
     let id = identity(1).id(1);
-    assert_eq!(kept.apply(1, decide(id, &["ledger", "stock"])), Ok(Done::Decided(Outcome::Committed)));
-    assert!(kept.state.has_open_branches(id));
-    assert_eq!(kept.apply(2, acknowledge(id, "stock", None)), Ok(Done::Recorded));
-    assert_eq!(kept.apply(2, acknowledge(id, "stock", None)), Ok(Done::Recorded), "asked twice");
-    assert!(kept.state.has_open_branches(id));
-    assert_eq!(kept.apply(3, acknowledge(id, "ledger", None)), Ok(Done::Ended(Outcome::Committed)));
-    assert!(!kept.state.has_open_branches(id));
-    assert_eq!(kept.apply(4, acknowledge(id, "ledger", None)), Ok(Done::Recorded), "asked again after the end");
-    assert_eq!(kept.outcome(id), decided(Outcome::Committed));
-    kept.check();
+    assert_eq!(fixture.apply(1, decide(id, &["ledger", "stock"])), Ok(Done::Decided(Outcome::Committed)));
+    assert!(fixture.state.has_open_branches(id));
+    assert_eq!(fixture.apply(2, acknowledge(id, "stock", None)), Ok(Done::Recorded));
+    assert_eq!(fixture.apply(2, acknowledge(id, "stock", None)), Ok(Done::Recorded), "asked twice");
+    assert!(fixture.state.has_open_branches(id));
+    assert_eq!(fixture.apply(3, acknowledge(id, "ledger", None)), Ok(Done::Ended(Outcome::Committed)));
+    assert!(!fixture.state.has_open_branches(id));
+    assert_eq!(fixture.apply(4, acknowledge(id, "ledger", None)), Ok(Done::Recorded), "asked again after the end");
+    assert_eq!(fixture.outcome(id), decided(Outcome::Committed));
+    fixture.check();
 }
 
 /// Every commit asks whether its transaction has an outcome already: a start that applies a long log must not look for each.
 #[test]
 fn a_start_knows_which_transactions_have_no_outcome() {
-    let mut kept = Kept::new();
+    let mut fixture = Fixture::new();
     // The highest is not the last to end.
     for sequence in [1, 2, 70, 9, 3] {
-        assert!(kept.apply(1, decide(identity(1).id(sequence), &[])).is_ok());
+        assert!(fixture.apply(1, decide(identity(1).id(sequence), &[])).is_ok());
     }
-    let known = |kept: &Kept, epoch| {
-        let ended = State::open(&kept.store).unwrap().outcomes.marks;
+    let known = |fixture: &Fixture, epoch| {
+        let ended = State::open(&fixture.store).unwrap().outcomes.marks;
         (1..=80).filter(|sequence| !ended.may_have(identity(epoch).id(*sequence))).collect::<Vec<u64>>()
     };
-    assert_eq!(known(&kept, 1), (71..=80).collect::<Vec<u64>>());
-    kept.begin(2);
-    assert_eq!((known(&kept, 1), known(&kept, 2)), (vec![], (1..=80).collect()));
+    assert_eq!(known(&fixture, 1), (71..=80).collect::<Vec<u64>>());
+    fixture.begin(2);
+    assert_eq!((known(&fixture, 1), known(&fixture, 2)), (vec![], (1..=80).collect()));
 }
 
 /// Without an answer of the database a delegated transaction has no outcome (P11).
 #[test]
 fn p11_delegated_is_not_presumed() {
-    let mut kept = Kept::new();
+    let mut fixture = Fixture::new();
     let id = identity(1).id(1);
-    assert_eq!(kept.apply(1, delegate(id, "ledger", &["stock"])), Ok(Done::Recorded));
-    kept.begin(2);
-    assert_eq!(kept.outcome(id), Recorded::Delegated);
-    assert_eq!(kept.apply(2, conclude(id, Outcome::RolledBack)), Ok(Done::Decided(Outcome::RolledBack)));
-    assert_eq!(kept.apply(2, conclude(id, Outcome::RolledBack)), Ok(Done::Decided(Outcome::RolledBack)), "asked twice");
-    assert_eq!(kept.apply(3, acknowledge(id, "stock", None)), Ok(Done::Ended(Outcome::RolledBack)));
-    assert_eq!(kept.outcome(id), decided(Outcome::RolledBack));
-    kept.check();
+    assert_eq!(fixture.apply(1, delegate(id, "ledger", &["stock"])), Ok(Done::Recorded));
+    fixture.begin(2);
+    assert_eq!(fixture.outcome(id), Recorded::Delegated);
+    assert_eq!(fixture.apply(2, conclude(id, Outcome::RolledBack)), Ok(Done::Decided(Outcome::RolledBack)));
+    assert_eq!(
+        fixture.apply(2, conclude(id, Outcome::RolledBack)),
+        Ok(Done::Decided(Outcome::RolledBack)),
+        "asked twice"
+    );
+    assert_eq!(fixture.apply(3, acknowledge(id, "stock", None)), Ok(Done::Ended(Outcome::RolledBack)));
+    assert_eq!(fixture.outcome(id), decided(Outcome::RolledBack));
+    fixture.check();
 }
 
 /// A decision without the database stays until it is forgotten, and a heuristic outcome opens an ended transaction again (G6).
 #[test]
 fn p16_heuristic_outcomes_are_kept_until_forgotten() {
-    let mut kept = Kept::new();
+    let mut fixture = Fixture::new();
     let [forced, reopened, undone] = [1, 2, 3].map(|sequence| identity(1).id(sequence));
     let hazard = |outcome| Recorded::Decided { outcome, heuristic: Some(Heuristic::Hazard) };
-    assert_eq!(kept.apply(1, delegate(forced, "ledger", &[])), Ok(Done::Recorded));
+    assert_eq!(fixture.apply(1, delegate(forced, "ledger", &[])), Ok(Done::Recorded));
     let by_force = Command::Conclude { id: forced, outcome: Outcome::Committed, forced: true };
-    assert_eq!(kept.apply(1, by_force), Ok(Done::Decided(Outcome::Committed)));
-    assert_eq!(kept.apply(1, decide(reopened, &[])), Ok(Done::Decided(Outcome::Committed)));
+    assert_eq!(fixture.apply(1, by_force), Ok(Done::Decided(Outcome::Committed)));
+    assert_eq!(fixture.apply(1, decide(reopened, &[])), Ok(Done::Decided(Outcome::Committed)));
     for (id, outcome) in [(reopened, Outcome::Committed), (undone, Outcome::RolledBack)] {
-        assert_eq!(kept.apply(2, acknowledge(id, "stock", Some(Heuristic::Hazard))), Ok(Done::Recorded));
-        assert_eq!(kept.outcome(id), hazard(outcome));
+        assert_eq!(fixture.apply(2, acknowledge(id, "stock", Some(Heuristic::Hazard))), Ok(Done::Recorded));
+        assert_eq!(fixture.outcome(id), hazard(outcome));
     }
-    assert_eq!((kept.state.in_doubt_of(&name("ledger")), kept.state.in_doubt_of(&name("stock"))), (1, 2));
-    kept.check();
+    assert_eq!((fixture.state.in_doubt_of(&name("ledger")), fixture.state.in_doubt_of(&name("stock"))), (1, 2));
+    fixture.check();
     for (id, outcome) in [(forced, Outcome::Committed), (reopened, Outcome::Committed), (undone, Outcome::RolledBack)] {
-        assert_eq!(kept.apply(3, Command::Forget { id }), Ok(Done::Recorded));
-        assert_eq!(kept.outcome(id), hazard(outcome));
+        assert_eq!(fixture.apply(3, Command::Forget { id }), Ok(Done::Recorded));
+        assert_eq!(fixture.outcome(id), hazard(outcome));
     }
-    assert_eq!(kept.state.transactions().count(), 0);
-    kept.check();
+    assert_eq!(fixture.state.transactions().count(), 0);
+    fixture.check();
     // The older end of the one that ended twice is forgotten first, and takes nothing of the later one with it.
-    assert_eq!(kept.apply(4, Command::ForgetOutcomes { before: Timestamp(3) }), Ok(Done::Recorded));
-    assert_eq!(kept.outcome(reopened), hazard(Outcome::Committed));
-    kept.check();
+    assert_eq!(fixture.apply(4, Command::ForgetOutcomes { before: Timestamp(3) }), Ok(Done::Recorded));
+    assert_eq!(fixture.outcome(reopened), hazard(Outcome::Committed));
+    fixture.check();
 }
 
 #[test]
@@ -235,11 +239,11 @@ fn the_heuristic_outcome_of_the_whole() {
 
 #[test]
 fn p14_what_is_cleared_survives() {
-    let mut kept = Kept::new();
+    let mut fixture = Fixture::new();
     let through = identity(1).id(9);
     let cleared = Command::MarkersCleared { resource: name("ledger"), through };
-    assert_eq!(kept.apply(1, cleared), Ok(Done::Recorded));
-    let reopened = State::open(&kept.store).unwrap();
+    assert_eq!(fixture.apply(1, cleared), Ok(Done::Recorded));
+    let reopened = State::open(&fixture.store).unwrap();
     assert_eq!(reopened.markers_cleared(&name("ledger")), Some(through));
     assert_eq!(reopened.markers_cleared(&name("stock")), None);
 }
@@ -267,11 +271,11 @@ fn every_key_is_of_its_kind_and_below_its_end() {
 /// A corrupt record stops the start with its key (P29).
 #[test]
 fn p29_an_unreadable_record_is_named() {
-    let mut kept = Kept::new();
-    let mut overlay = Overlay::new(&kept.store);
+    let mut fixture = Fixture::new();
+    let mut overlay = Overlay::new(&fixture.store);
     overlay.put(Family::State, keys::resource(&name("ledger")), vec![1, 2, 3]);
     let batch = overlay.into_batch();
-    kept.store.write(batch).unwrap();
-    let Err(StoreError::Unreadable { what, key, .. }) = State::open(&kept.store) else { panic!("it was read") };
+    fixture.store.write(batch).unwrap();
+    let Err(StoreError::Unreadable { what, key, .. }) = State::open(&fixture.store) else { panic!("it was read") };
     assert_eq!((what, key.as_str()), ("resource", "c16c6564676572"));
 }

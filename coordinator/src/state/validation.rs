@@ -9,28 +9,28 @@ use super::State;
 use crate::limits::{BRANCHES_MAX, RESOURCES_MAX};
 use crate::{Branch, Command, Identity, Refused};
 
-type Judgement = Result<Result<(), Refused>, StoreError>;
+type CheckResult = Result<Result<(), Refused>, StoreError>;
 
 impl State {
     /// Whether [`State::apply`] would refuse it now; nothing is changed.
-    pub fn check(&self, overlay: &Overlay<'_>, command: &Command) -> Judgement {
+    pub fn check(&self, overlay: &Overlay<'_>, command: &Command) -> CheckResult {
         match command {
-            Command::AddResource { resource } => Ok(self.judge_add(&resource.name)),
-            Command::RemoveResource { name } => Ok(self.judge_remove(name)),
-            Command::Delegate { id, resource, branches } => self.judge_delegate(overlay, *id, resource, branches),
-            Command::Decide { id, branches } => self.judge_decide(overlay, *id, branches),
-            Command::Conclude { id, outcome, forced: _ } => self.judge_conclude(overlay, *id, *outcome),
+            Command::AddResource { resource } => Ok(self.validate_add(&resource.name)),
+            Command::RemoveResource { name } => Ok(self.validate_remove(name)),
+            Command::Delegate { id, resource, branches } => self.validate_delegate(overlay, *id, resource, branches),
+            Command::Decide { id, branches } => self.validate_decide(overlay, *id, branches),
+            Command::Conclude { id, outcome, forced: _ } => self.validate_conclude(overlay, *id, *outcome),
             Command::Acknowledge { id, resource, heuristic } => {
-                self.judge_acknowledge(overlay, *id, resource, heuristic.is_some())
+                self.validate_acknowledge(overlay, *id, resource, heuristic.is_some())
             }
-            Command::Forget { id } => Ok(self.judge_forget(*id)),
+            Command::Forget { id } => Ok(self.validate_forget(*id)),
             Command::ForgetOutcomes { before: _ } => Ok(Ok(())),
             Command::MarkersCleared { resource, through: _ } => Ok(self.known(resource)),
         }
     }
 
     /// A registration may be replaced, but not while anything at the old one is in doubt (P3).
-    fn judge_add(&self, name: &ResourceName) -> Result<(), Refused> {
+    fn validate_add(&self, name: &ResourceName) -> Result<(), Refused> {
         self.none_in_doubt(name)?;
         let count = self.resources.len();
         if count >= RESOURCES_MAX && !self.resources.contains_key(name) {
@@ -39,19 +39,19 @@ impl State {
         Ok(())
     }
 
-    fn judge_remove(&self, name: &ResourceName) -> Result<(), Refused> {
+    fn validate_remove(&self, name: &ResourceName) -> Result<(), Refused> {
         self.known(name)?;
         self.none_in_doubt(name)
     }
 
-    fn judge_delegate(
+    fn validate_delegate(
         &self,
         overlay: &Overlay<'_>,
         id: GlobalId,
         resource: &ResourceName,
         branches: &[Branch],
-    ) -> Judgement {
-        if let Err(refused) = self.judge_new(id, branches).and_then(|()| self.known(resource)) {
+    ) -> CheckResult {
+        if let Err(refused) = self.validate_new(id, branches).and_then(|()| self.known(resource)) {
             return Ok(Err(refused));
         }
         if let Some(outcome) = self.decided(overlay, id)? {
@@ -60,8 +60,8 @@ impl State {
         Ok(self.not_delegated(id))
     }
 
-    fn judge_decide(&self, overlay: &Overlay<'_>, id: GlobalId, branches: &[Branch]) -> Judgement {
-        if let Err(refused) = self.judge_new(id, branches) {
+    fn validate_decide(&self, overlay: &Overlay<'_>, id: GlobalId, branches: &[Branch]) -> CheckResult {
+        if let Err(refused) = self.validate_new(id, branches) {
             return Ok(Err(refused));
         }
         match self.decided(overlay, id)? {
@@ -71,7 +71,7 @@ impl State {
         }
     }
 
-    fn judge_conclude(&self, overlay: &Overlay<'_>, id: GlobalId, outcome: Outcome) -> Judgement {
+    fn validate_conclude(&self, overlay: &Overlay<'_>, id: GlobalId, outcome: Outcome) -> CheckResult {
         Ok(match self.decided(overlay, id)? {
             Some(decided) if decided == outcome => Ok(()),
             Some(decided) => Err(Refused::OtherwiseDecided { id, outcome: decided }),
@@ -82,13 +82,13 @@ impl State {
 
     /// A branch may turn out to have ended otherwise when its transaction has no record any more, or never had one because it was
     /// rolled back. The transaction then gets a record, because a heuristic outcome must never go unnoticed (G6).
-    fn judge_acknowledge(
+    fn validate_acknowledge(
         &self,
         overlay: &Overlay<'_>,
         id: GlobalId,
         resource: &ResourceName,
         otherwise: bool,
-    ) -> Judgement {
+    ) -> CheckResult {
         if let Err(refused) = self.known(resource) {
             return Ok(Err(refused));
         }
@@ -105,7 +105,7 @@ impl State {
         })
     }
 
-    fn judge_forget(&self, id: GlobalId) -> Result<(), Refused> {
+    fn validate_forget(&self, id: GlobalId) -> Result<(), Refused> {
         let forced =
             |transaction: &super::Transaction| transaction.ended().is_some() && transaction.heuristic().is_some();
         match self.transactions.get(&id) {
@@ -115,7 +115,7 @@ impl State {
     }
 
     /// Refuses a transaction's first record if its epoch is over: a sweep may have rolled the transaction back already (P2).
-    fn judge_new(&self, id: GlobalId, branches: &[Branch]) -> Result<(), Refused> {
+    fn validate_new(&self, id: GlobalId, branches: &[Branch]) -> Result<(), Refused> {
         let epoch = self.identity.map_or(0, |identity| identity.epoch);
         let is_ours =
             |identity: Identity| identity.made(id) && (id.epoch == identity.epoch || is(Mutant::AppliesStaleEpochs));

@@ -13,7 +13,7 @@ proptest! {
     #![proptest_config(ProptestConfig { max_shrink_iters: 20_000, ..ProptestConfig::with_cases(400) })]
 
     #[test]
-    fn every_transaction_ends_the_same_everywhere(script in prop::collection::vec(any::<u16>(), 0..900)) {
+    fn every_transaction_is_atomic(script in prop::collection::vec(any::<u16>(), 0..900)) {
         let mut world = World::default();
         script.into_iter().for_each(|choice| world.step(choice));
         world.heal();
@@ -22,8 +22,8 @@ proptest! {
 
 /// The histories above would show nothing if the interesting things did not happen in them.
 #[test]
-fn the_histories_are_worth_checking() {
-    let mut total = crate::world::Happened::default();
+fn histories_cover_all_events() {
+    let mut total = crate::world::Coverage::default();
     for seed in 0..60 {
         let mut world = World::default();
         let mut choice = Choices { state: seed };
@@ -31,10 +31,10 @@ fn the_histories_are_worth_checking() {
             world.step(choice.next());
         }
         world.heal();
-        total.add(&world.happened);
+        total.add(&world.coverage);
     }
     println!("{total:?}");
-    total.check_all_happened();
+    total.check_all_covered();
 }
 
 /// A plain generator (SplitMix64): the same histories on every run.

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+mod harness;
 mod histories;
 mod scenarios;
-mod stage;
 mod world;

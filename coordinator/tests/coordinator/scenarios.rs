@@ -18,10 +18,10 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::stage::Stage;
+use crate::harness::Harness;
 
 #[test]
-fn every_scenario_plays_as_written() {
+fn every_scenario_matches_its_expected_output() {
     let mut played = 0;
     let mut differing = Vec::new();
     for path in scenarios() {
@@ -48,7 +48,7 @@ fn scenarios() -> Vec<PathBuf> {
 
 /// The same text with the actions as they are now. A block is commands, `----`, actions, and an empty line.
 fn play(written: &str) -> String {
-    let mut stage = Stage::default();
+    let mut harness = Harness::default();
     let mut played = String::new();
     let mut in_actions = false;
     for line in written.lines() {
@@ -60,14 +60,14 @@ fn play(written: &str) -> String {
         } else if line == "----" {
             in_actions = true;
             writeln!(played, "----").unwrap();
-            for action in stage.actions() {
+            for action in harness.actions() {
                 writeln!(played, "{action}").unwrap();
             }
         } else {
             writeln!(played, "{line}").unwrap();
             if !line.is_empty() && !line.starts_with('#') {
                 println!("  {line}");
-                stage.perform(line);
+                harness.perform(line);
             }
         }
     }

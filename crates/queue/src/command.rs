@@ -169,7 +169,7 @@ pub enum Blame {
 impl Blame {
     /// The blame for a transaction that its consumer did not end in time.
     pub fn timed_out() -> Blame {
-        Blame::Unknown { error: "the transaction timed out before its consumer ended it".to_owned() }
+        Blame::Unknown { error: "the transaction timed out before the consumer finished it".to_owned() }
     }
 
     /// Its error text within the limit, cut between characters.
@@ -217,31 +217,31 @@ pub enum Done {
 /// A command that changed nothing, and why.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    #[error("a queue named {name} exists already")]
+    #[error("a queue named {name} already exists")]
     QueueExists { name: QueueName },
-    #[error("there are {count} queues; this server allows no more")]
+    #[error("the server has reached its limit of {count} queues")]
     TooManyQueues { count: usize },
-    #[error("the queue is gone")]
+    #[error("the queue no longer exists")]
     QueueGone { queue: QueueId },
     #[error("the dead-letter queue cannot be created, deleted or sent to")]
     DeadLetterQueue,
     #[error("transaction {xid} is in doubt on queue {name}; resolve it first")]
     QueueInDoubt { name: QueueName, xid: Xid },
     /// A received message is gone or locked by another branch, or a queue that was sent to is gone (P17).
-    #[error("a message or queue of the transaction is gone")]
+    #[error("a message or queue used by the transaction no longer exists")]
     Conflict,
     #[error("transaction {xid} is unknown here")]
     UnknownXid { xid: Xid },
-    #[error("transaction {xid} is prepared already")]
+    #[error("transaction {xid} is already prepared")]
     DuplicateXid { xid: Xid },
-    #[error("a newer producer named {producer} has taken over (its epoch is {current})")]
+    #[error("producer {producer} was replaced by a newer producer with the same name (epoch {current})")]
     ProducerFenced { producer: String, current: u64 },
-    #[error("producer {producer} sent sequence {sequence}, but {expected} is next")]
+    #[error("producer {producer} sent sequence {sequence}, but the server expected {expected}")]
     ProducerGap { producer: String, sequence: u64, expected: u64 },
-    #[error("producer {producer} is not known here (any more); start it again with a new epoch at sequence 0")]
+    #[error("producer {producer} is unknown or has been evicted; restart it with a new epoch at sequence 0")]
     ProducerUnknown { producer: String },
     /// A repetition so old that its result is no longer kept.
-    #[error("the result of sequence {sequence} of producer {producer} is no longer kept")]
+    #[error("the result of sequence {sequence} of producer {producer} is no longer retained")]
     ProducerForgotten { producer: String, sequence: u64 },
     /// A repetition whose mark is not the one that its sequences were sent with: another stream was sent under this
     /// name.
@@ -249,28 +249,27 @@ pub enum Refused {
         "another stream was sent under the name of producer {producer}, up to sequence {through}; choose another name"
     )]
     ProducerDiverged { producer: String, through: u64 },
-    #[error("dead letter {message:?} is gone")]
+    #[error("dead letter {message:?} no longer exists")]
     DeadLetterGone { message: MessageKey },
     #[error(
-        "{id} was used for another message at {at}, or for another queue or delivery time; an id holds for all queues, so give each send its own"
+        "{id} was used for another message at {at}, or for another queue or delivery time; ids are shared by \
+         all queues, so use a unique id for each send"
     )]
     IdUsed { id: String, at: Timestamp },
     /// Without `to`, a dead letter goes back to the queue of the name it came from.
-    #[error("queue {name}, which the dead letter came from, is gone; name another")]
+    #[error("the dead letter's source queue {name} no longer exists; specify another queue")]
     OriginGone { name: QueueName },
     /// Staged work or a staged body that is not there whole, or is not this transaction's to name.
-    #[error("what was written ahead for the transaction is gone")]
+    #[error("the data staged for the transaction no longer exists")]
     StageGone,
-    #[error("the transaction's work exceeds {parts} parts of one log entry each")]
+    #[error("the transaction is too large: it needs more than {parts} log entries")]
     StageFull { parts: u32 },
     #[error("there is no remote {name}; add it with: handfast remote add {name} URL")]
     NoRemote { name: RemoteName },
-    #[error(
-        "queue {queue} is one of this server, and its name ends like those of a remote {name}; choose another name"
-    )]
+    #[error("the name of local queue {queue} would conflict with a remote named {name}; choose another name")]
     LocalQueue { name: RemoteName, queue: QueueName },
-    #[error("there are {count} remotes; this server allows no more")]
+    #[error("the server has reached its limit of {count} remotes")]
     TooManyRemotes { count: usize },
-    #[error("{waiting} messages wait for {name}; pause it, or say --dead-letter")]
+    #[error("{waiting} messages are waiting for {name}; pause the remote instead, or pass --dead-letter")]
     MessagesWait { name: RemoteName, waiting: u64 },
 }

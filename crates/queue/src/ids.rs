@@ -78,7 +78,7 @@ pub struct MessageKey {
 }
 
 impl MessageKey {
-    pub fn band_of(priority: Priority) -> u8 {
+    pub fn priority_level_of(priority: Priority) -> u8 {
         Priority::HIGHEST.get() - priority.get()
     }
 }

@@ -24,7 +24,7 @@ pub const STAGE_PARTS_MAX: u32 = 64;
 
 /// Stretches of taken messages above the heads of one queue that are remembered. Concurrent readers leave about one each;
 /// the queue's record holds them all, so that this bounds what every log entry writes.
-pub const GONE_STRETCHES_MAX: usize = 128;
+pub const EMPTY_RANGES_MAX: usize = 128;
 
 /// Recently read messages that are kept in memory for the commit of their receive. Normally fewer are locked at a time.
 /// Each takes about 200 bytes.
@@ -48,11 +48,11 @@ pub const GROUPS_MAX: usize = 10_000;
 pub const GROUP_ERROR_BYTES_MAX: usize = 200;
 
 /// The ids of senders' own that are remembered, and for how long (Q20). All members have to forget the same (P65).
-pub const ONCE_MAX: u64 = 1_000_000;
-pub const ONCE_KEPT: Duration = Duration::from_secs(86_400);
+pub const IDEMPOTENCY_KEYS_MAX: u64 = 1_000_000;
+pub const IDEMPOTENCY_KEY_TTL: Duration = Duration::from_secs(86_400);
 
 /// Old ids that one send under a new id removes: more than one, so that their number falls.
-pub const ONCE_FORGOTTEN_TOGETHER: usize = 4;
+pub const IDEMPOTENCY_EVICTION_BATCH: usize = 4;
 
 /// Producers that are remembered; the least recently used goes first (P24). They are mirrored in memory: 3 MB at this limit.
 pub const PRODUCERS_MAX: usize = 10_000;
@@ -67,7 +67,7 @@ pub const REMOTES_MAX: usize = 10_000;
 pub const LEADERSHIPS_MAX: usize = 64;
 
 /// Refusals of a stream that are kept after its source has written them down, for a source that was set back (P37).
-pub const REFUSALS_KEPT: usize = 1_000;
+pub const REFUSALS_RETAINED: usize = 1_000;
 
 /// Messages of one band that may leave beyond the last one that was confirmed.
 pub const CLEARED_AHEAD: u64 = 10_000;

@@ -113,7 +113,7 @@ impl StoredMessage {
     }
 
     /// The message starts again as a new arrival, with no attempts, no time of delivery and no time-to-be-received.
-    pub(crate) fn start_anew(&mut self, now: Timestamp) {
+    pub(crate) fn reset_as_new(&mut self, now: Timestamp) {
         self.change_more(|more| {
             (more.deliver_at, more.retry_at, more.received_at, more.transaction) = (None, None, None, None);
             more.grouping = Grouping::Numbers;
@@ -128,8 +128,8 @@ impl StoredMessage {
     /// The moment from which on it may no longer be received. Dead letters never expire.
     pub fn expires_at(&self) -> Option<Timestamp> {
         let from = self.deliver_at().map_or(self.sent_at, |at| at.max(self.sent_at));
-        let span = self.properties.time_to_be_received.filter(|_| self.dead_letter.is_none());
-        span.map(|span| from.after(span))
+        let duration = self.properties.time_to_be_received.filter(|_| self.dead_letter.is_none());
+        duration.map(|duration| from.after(duration))
     }
 
     pub fn departure(&self) -> Option<Departure> {
@@ -168,12 +168,12 @@ impl StoredMessage {
     /// Whether it is a dead letter from this queue, and not from an earlier one of the same name (S12). A message that was sent
     /// before the queue was created came from another one.
     pub fn died_in(&self, queue: &QueueName, created_at: Timestamp) -> bool {
-        self.sent_at > created_at && self.dead_letter.as_ref().is_some_and(|letter| letter.queue == *queue)
+        self.sent_at > created_at && self.dead_letter.as_ref().is_some_and(|dead_letter| dead_letter.queue == *queue)
     }
 
     /// The same for several queues, each with the time at which it was created.
-    pub fn died_in_one_of(&self, queues: &BTreeMap<QueueName, Timestamp>) -> bool {
-        let origin = self.dead_letter.as_ref().and_then(|letter| queues.get_key_value(&letter.queue));
+    pub fn dead_lettered_from_any(&self, queues: &BTreeMap<QueueName, Timestamp>) -> bool {
+        let origin = self.dead_letter.as_ref().and_then(|dead_letter| queues.get_key_value(&dead_letter.queue));
         origin.is_some_and(|(name, created_at)| self.died_in(name, *created_at))
     }
 }

@@ -23,7 +23,7 @@ impl Tally {
         self.dead_lettered[reason as usize]
     }
 
-    pub(crate) fn bury(&mut self, reason: DeadLetterReason) {
+    pub(crate) fn move_to_dead_letters(&mut self, reason: DeadLetterReason) {
         self.dead_lettered[reason as usize] += 1;
     }
 }

@@ -36,16 +36,16 @@ proptest! {
     /// The store holds the whole state (A18), with the same bytes for the same commands, even if a member restarts in between.
     #[test]
     fn any_commands_leave_a_state_that_the_store_holds(commands in prop::collection::vec(any_command(), 0..80)) {
-        let (mut one, mut other) = (Kept::new(), Kept::new());
+        let (mut one, mut other) = (Fixture::new(), Fixture::new());
         for (number, (restart, command)) in commands.into_iter().enumerate() {
             let now = 10 * number as u64;
             if number == 40 {
                 one.begin(2);
                 other.begin(2);
             }
-            let judged = one.state.check(&Overlay::new(&one.store), &command).unwrap();
+            let validated = one.state.check(&Overlay::new(&one.store), &command).unwrap();
             let result = one.apply(now, command.clone());
-            prop_assert_eq!(judged.err(), result.clone().err());
+            prop_assert_eq!(validated.err(), result.clone().err());
             if restart % 8 == 0 {
                 other.state = State::open(&other.store).unwrap();
             }
@@ -59,11 +59,11 @@ proptest! {
     /// The next ordinal is found from any number of outcomes.
     #[test]
     fn the_next_ordinal_is_found_again(count in 0..70u64, forgotten in 0..70u64) {
-        let mut kept = Kept::new();
+        let mut fixture = Fixture::new();
         for sequence in 0..count {
-            kept.apply(sequence, decide(identity(1).id(sequence), &[])).unwrap();
+            fixture.apply(sequence, decide(identity(1).id(sequence), &[])).unwrap();
         }
-        kept.apply(count, Command::ForgetOutcomes { before: Timestamp(forgotten) }).unwrap();
-        prop_assert_eq!(State::open(&kept.store).unwrap(), kept.state);
+        fixture.apply(count, Command::ForgetOutcomes { before: Timestamp(forgotten) }).unwrap();
+        prop_assert_eq!(State::open(&fixture.store).unwrap(), fixture.state);
     }
 }

@@ -4,7 +4,7 @@ use super::*;
 
 /// A log in which one transaction is delegated, one committed with an open branch, one ended, and one rolled back.
 struct Log {
-    kept: Kept,
+    fixture: Fixture,
     delegated: GlobalId,
     committed: GlobalId,
     ended: GlobalId,
@@ -15,7 +15,7 @@ struct Log {
 impl Log {
     fn new() -> Log {
         let [delegated, committed, ended, rolled_back, new] = [1, 2, 3, 4, 5].map(|sequence| identity(1).id(sequence));
-        let mut kept = Kept::new();
+        let mut fixture = Fixture::new();
         for command in [
             delegate(delegated, "ledger", &[]),
             decide(committed, &["stock"]),
@@ -23,19 +23,19 @@ impl Log {
             delegate(rolled_back, "ledger", &[]),
             conclude(rolled_back, Outcome::RolledBack),
         ] {
-            assert!(kept.apply(1, command).is_ok());
+            assert!(fixture.apply(1, command).is_ok());
         }
-        Log { kept, delegated, committed, ended, rolled_back, new }
+        Log { fixture, delegated, committed, ended, rolled_back, new }
     }
 
     fn refuses(mut self, table: Vec<(Command, Refused)>) {
-        let state = self.kept.state.clone();
+        let state = self.fixture.state.clone();
         for (command, refused) in table {
-            let result = self.kept.apply(2, command.clone());
+            let result = self.fixture.apply(2, command.clone());
             assert_eq!(result, Err(refused), "{command:?}");
-            assert_eq!(self.kept.state, state, "{command:?}");
+            assert_eq!(self.fixture.state, state, "{command:?}");
         }
-        self.kept.check();
+        self.fixture.check();
     }
 }
 

@@ -7,7 +7,7 @@ pub fn action(action: &Action) -> String {
     match action {
         Action::Propose { proposal: _, command } => format!("propose {}", command_text(command)),
         Action::Answer { .. } => unreachable!("answers are shown with their request"),
-        Action::Call { call: _, resource, ask } => format!("call {}: {}", resource.name, ask_text(ask)),
+        Action::Call { call: _, resource, ask } => format!("call {}: {}", resource.name, call_text(ask)),
         Action::RollbackLocal { id, reason, .. } => {
             format!("roll back local {}: {reason}", id_text(*id))
         }
@@ -45,7 +45,7 @@ fn names(branches: &[Branch]) -> String {
     branches.iter().map(|branch| branch.resource.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-fn ask_text(ask: &Ask) -> String {
+fn call_text(ask: &Ask) -> String {
     match ask {
         Ask::Attach { identity, adopt: false } => format!("attach in epoch {}", identity.epoch),
         Ask::Attach { identity, adopt: true } => format!("adopt in epoch {}", identity.epoch),

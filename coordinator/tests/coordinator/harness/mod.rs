@@ -1,7 +1,7 @@
 //! The stage of the scenarios: one coordinator over its state, with a clock, a log and resources that do what the text says.
 
-mod said;
-mod shown;
+mod display;
+mod parse;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub const INCARNATION: Incarnation = Incarnation(1);
 /// Another directory's: its ids begin with F.
 pub const OTHER_INCARNATION: Incarnation = Incarnation(2);
 
-pub struct Stage {
+pub struct Harness {
     store: MemStore,
     state: State,
     coordinator: Coordinator,
@@ -36,12 +36,12 @@ pub struct Stage {
     shown: Vec<String>,
 }
 
-impl Default for Stage {
-    fn default() -> Stage {
+impl Default for Harness {
+    fn default() -> Harness {
         let mut store = MemStore::default();
         let mut state = State::open(&store).unwrap();
         let coordinator = lead(&mut store, &mut state, 1, 0);
-        let mut stage = Stage {
+        let mut harness = Harness {
             store,
             state,
             coordinator,
@@ -55,9 +55,9 @@ impl Default for Stage {
             shown: Vec::new(),
         };
         let mut out = Vec::new();
-        stage.coordinator.start(&stage.state, stage.now, &mut out);
-        stage.take(out);
-        stage
+        harness.coordinator.start(&harness.state, harness.now, &mut out);
+        harness.take(out);
+        harness
     }
 }
 
@@ -70,7 +70,7 @@ fn lead(store: &mut MemStore, state: &mut State, epoch: u64, before_first: u64) 
     Coordinator::new(identity, before_first)
 }
 
-impl Stage {
+impl Harness {
     /// The actions since the last call.
     pub fn actions(&mut self) -> Vec<String> {
         std::mem::take(&mut self.shown)
@@ -81,7 +81,7 @@ impl Stage {
         match words.as_slice() {
             ["resource", name, kind] => self.register(name, kind, None),
             ["resource", name, kind, "slots", slots] => self.register(name, kind, Some(slots.parse().unwrap())),
-            ["after", span] => self.pass(said::span(span)),
+            ["after", duration] => self.pass(parse::duration(duration)),
             ["apply"] => self.apply_next(),
             ["apply", "all"] => {
                 while !self.proposals.is_empty() {
@@ -97,7 +97,7 @@ impl Stage {
                 let barrier = self.barriers.pop_front().expect("a barrier is awaited");
                 self.event(Event::BarrierPassed { barrier });
             }
-            ["disconnect", connection] => self.event(Event::Disconnected { connection: said::connection(connection) }),
+            ["disconnect", connection] => self.event(Event::Disconnected { connection: parse::connection(connection) }),
             ["crash"] => self.crash(0, 0),
             ["crash", "keeping", kept] => self.crash(kept.parse().unwrap(), 0),
             ["crash", "beginning", "after", before_first] => self.crash(0, before_first.parse().unwrap()),
@@ -112,10 +112,10 @@ impl Stage {
 
     fn request(&mut self, line: &str, words: &[&str]) {
         let (words, connection) = match words {
-            [words @ .., "on", connection] => (words, said::connection(connection)),
+            [words @ .., "on", connection] => (words, parse::connection(connection)),
             words => (words, ConnectionId(1)),
         };
-        let ask = said::request(words).unwrap_or_else(|| panic!("no such command: {line}"));
+        let ask = parse::request(words).unwrap_or_else(|| panic!("no such command: {line}"));
         self.last_request += 1;
         let request = RequestId(self.last_request);
         self.requests.insert(request, line.to_owned());
@@ -133,9 +133,9 @@ impl Stage {
             let shown = match &action {
                 Action::Answer { request, answer } => {
                     let line = self.requests.remove(request).expect("every request is answered once");
-                    format!("<{line}> {}", shown::answer(answer))
+                    format!("<{line}> {}", display::answer(answer))
                 }
-                action => shown::action(action),
+                action => display::action(action),
             };
             self.shown.push(shown);
             match action {
@@ -157,9 +157,9 @@ impl Stage {
 
     fn apply(&mut self, command: Command) -> Result<Done, Refused> {
         let mut overlay = Overlay::new(&self.store);
-        let judged = self.state.check(&overlay, &command).unwrap();
+        let validated = self.state.check(&overlay, &command).unwrap();
         let result = self.state.apply(&mut overlay, self.now, command).unwrap();
-        assert_eq!(judged.is_ok(), result.is_ok(), "check says what apply does");
+        assert_eq!(validated.is_ok(), result.is_ok(), "check says what apply does");
         let batch = overlay.into_batch();
         assert!(result.is_ok() || batch.is_empty(), "a refused command changes nothing");
         self.store.write(batch).unwrap();
@@ -185,19 +185,19 @@ impl Stage {
     fn call_back(&mut self, resource: &str, transaction: Option<&str>, answer: &[&str]) {
         let fits = |(_, (found, ask)): &(&CallId, &(Resource, Ask))| {
             found.name.as_str() == resource
-                && said::fits(ask, answer[0])
-                && transaction.is_none_or(|transaction| said::is_about(ask, transaction))
+                && parse::fits(ask, answer[0])
+                && transaction.is_none_or(|transaction| parse::is_about(ask, transaction))
         };
         let found = self.calls.iter().find(fits);
         let call = *found.unwrap_or_else(|| panic!("no call to {resource} awaits {answer:?}: {:?}", self.calls)).0;
         let (resource, _) = self.calls.remove(&call).expect("it was found above");
-        let result = said::told(&resource.name, answer);
+        let result = parse::told(&resource.name, answer);
         self.event(Event::Called { call, result });
     }
 
     /// Time passes, with a tick whenever one is wanted.
-    fn pass(&mut self, span: Duration) {
-        let end = self.now.after(span);
+    fn pass(&mut self, duration: Duration) {
+        let end = self.now.after(duration);
         while let Some(at) = self.coordinator.next_tick().filter(|at| *at <= end) {
             self.now = self.now.max(at);
             self.event(Event::Tick);

@@ -6,7 +6,7 @@ use handfast_protocol::{Heuristic, PrepareVote};
 pub fn request(words: &[&str]) -> Option<Request> {
     Some(match words {
         ["begin"] => Request::Begin { timeout: Duration::ZERO },
-        ["begin", timeout] => Request::Begin { timeout: span(timeout) },
+        ["begin", timeout] => Request::Begin { timeout: duration(timeout) },
         ["enlist", transaction, resource] => Request::Enlist { id: id(transaction), resource: name(resource) },
         ["commit", transaction] => Request::Commit { id: id(transaction), votes: Votes::default() },
         ["commit", transaction, "prepared", names @ ..] => {
@@ -21,7 +21,7 @@ pub fn request(words: &[&str]) -> Option<Request> {
         ["report", transaction, "uncertain"] => Request::Report { id: id(transaction), report: Report::Uncertain },
         ["rollback", transaction] => Request::Rollback { id: id(transaction) },
         ["outcome", transaction] => Request::Outcome { id: id(transaction), wait: Duration::ZERO },
-        ["outcome", transaction, "wait", wait] => Request::Outcome { id: id(transaction), wait: span(wait) },
+        ["outcome", transaction, "wait", wait] => Request::Outcome { id: id(transaction), wait: duration(wait) },
         ["add", resource, kind] => Request::AddResource { resource: resource_of(resource, kind) },
         ["remove", resource] => Request::RemoveResource { name: name(resource) },
         ["resources"] => Request::ListResources,
@@ -147,7 +147,7 @@ pub fn connection(text: &str) -> ConnectionId {
     ConnectionId(text.strip_prefix('C').unwrap().parse().unwrap())
 }
 
-pub fn span(text: &str) -> Duration {
+pub fn duration(text: &str) -> Duration {
     match (text.strip_suffix("ms"), text.strip_suffix('s'), text.strip_suffix('h')) {
         (Some(millis), _, _) => Duration::from_millis(millis.parse().unwrap()),
         (None, Some(seconds), _) => Duration::from_secs(seconds.parse().unwrap()),

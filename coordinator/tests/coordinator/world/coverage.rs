@@ -1,7 +1,7 @@
 //! Counts the events of the histories, so that histories in which nothing happens do not pass for a proof.
 
 #[derive(Debug, Default)]
-pub struct Happened {
+pub struct Coverage {
     pub committed: u64,
     pub rolled_back: u64,
     pub crashes: u64,
@@ -16,10 +16,10 @@ pub struct Happened {
     pub reports_after_a_crash: u64,
     pub waited_for_a_slot: u64,
     /// Strangers' reports on transactions whose client was told `go` and had not reported.
-    pub strangers_reports: u64,
+    pub other_session_reports: u64,
 }
 
-impl Happened {
+impl Coverage {
     fn counts(&self) -> [(&'static str, u64); 14] {
         [
             ("committed", self.committed),
@@ -35,11 +35,11 @@ impl Happened {
             ("host refusals", self.host_refusals),
             ("reports after a crash", self.reports_after_a_crash),
             ("waited for a slot", self.waited_for_a_slot),
-            ("strangers' reports", self.strangers_reports),
+            ("strangers' reports", self.other_session_reports),
         ]
     }
 
-    pub fn add(&mut self, other: &Happened) {
+    pub fn add(&mut self, other: &Coverage) {
         self.committed += other.committed;
         self.rolled_back += other.rolled_back;
         self.crashes += other.crashes;
@@ -53,10 +53,10 @@ impl Happened {
         self.host_refusals += other.host_refusals;
         self.reports_after_a_crash += other.reports_after_a_crash;
         self.waited_for_a_slot += other.waited_for_a_slot;
-        self.strangers_reports += other.strangers_reports;
+        self.other_session_reports += other.other_session_reports;
     }
 
-    pub fn check_all_happened(&self) {
+    pub fn check_all_covered(&self) {
         let never: Vec<&str> =
             self.counts().into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect();
         assert!(never.is_empty(), "never happened: {never:?}");

@@ -100,8 +100,8 @@ impl World {
             Choice::Barrier => self.pass_barrier(),
             Choice::Tick => self.pass_time([1, 40, 400, 400, 400, 2_000, 2_000, 6_000, 35_000][which % 9]),
             Choice::Vanish => self.vanish(which % self.clients.len()),
-            Choice::Stranger => self.meddle(which),
-            Choice::LateDeed => self.late_deed(which),
+            Choice::Stranger => self.interfere(which),
+            Choice::LateDeed => self.run_late_statement(which),
             Choice::UpOrDown => {
                 let database = self.databases.values_mut().nth(which % 3).unwrap();
                 database.up = !database.up;
@@ -159,7 +159,7 @@ impl World {
         };
         let for_a_slot = matches!(&ask, Request::Enlist { resource, .. } if resource.as_str() == "stock");
         let request = self.ask(connection, ask);
-        self.happened.waited_for_a_slot += u64::from(for_a_slot && self.open.contains(&request));
+        self.coverage.waited_for_a_slot += u64::from(for_a_slot && self.open.contains(&request));
     }
 
     fn votes(&self, index: usize) -> Votes {
@@ -170,7 +170,7 @@ impl World {
     }
 
     fn report(&mut self, id: GlobalId, report: Report) -> Request {
-        self.happened.reports_after_a_crash += u64::from(id.epoch < self.identity.epoch);
+        self.coverage.reports_after_a_crash += u64::from(id.epoch < self.identity.epoch);
         Request::Report { id, report }
     }
 
@@ -237,7 +237,7 @@ impl World {
 
     /// A stranger asks to commit a client's transaction, or reports on it, over a session that has not begun it. That has no
     /// effect (P11).
-    fn meddle(&mut self, which: usize) {
+    fn interfere(&mut self, which: usize) {
         let index = which % self.clients.len();
         let Some(id) = self.clients[index].step.id() else { return };
         let ask = match which / self.clients.len() % 3 {
@@ -246,28 +246,28 @@ impl World {
             _ => Request::Report { id, report: Report::Uncertain },
         };
         let delegated = matches!(self.clients[index].step, Step::Go(_));
-        self.happened.strangers_reports += u64::from(delegated && matches!(ask, Request::Report { .. }));
+        self.coverage.other_session_reports += u64::from(delegated && matches!(ask, Request::Report { .. }));
         self.ask(OPERATOR, ask);
     }
 
-    fn late_deed(&mut self, which: usize) {
+    fn run_late_statement(&mut self, which: usize) {
         match pick(&mut self.late, which) {
             Some(Late::Prepare { id, at }) => {
                 let xid = id.branch(at.bqual());
                 let done = self.databases.get_mut(&at).unwrap().prepare(&xid);
-                self.happened.late_prepares += u64::from(done);
+                self.coverage.late_prepares += u64::from(done);
                 self.prepared_late.extend(done.then_some(xid));
             }
             Some(Late::Commit { id, at }) => {
                 let seen = self.databases.get_mut(&at).unwrap().commit_with_row(id);
-                self.happened.late_commits_kept_out += u64::from(seen == Some(Outcome::RolledBack));
+                self.coverage.late_commits_kept_out += u64::from(seen == Some(Outcome::RolledBack));
             }
             None => {}
         }
     }
 
     /// An answer reaches the client that asked, if it is still there.
-    pub(super) fn hear(&mut self, request: RequestId, answer: &Result<Answer, RequestRefused>) {
+    pub(super) fn handle_response(&mut self, request: RequestId, answer: &Result<Answer, RequestRefused>) {
         if let Ok(Answer::Begun { id, .. }) = answer {
             self.local.insert(*id, Local::Active);
         }
@@ -281,13 +281,13 @@ impl World {
             (Ok(Answer::Enlisted(_)), _) => step,
             (Ok(Answer::Go), Some(id)) => Step::Go(id),
             (Ok(Answer::Outcome(known)), Some(id)) => match known {
-                KnownOutcome::Committed => self.is_told(id, true),
-                KnownOutcome::RolledBack(_) => self.is_told(id, false),
+                KnownOutcome::Committed => self.record_outcome(id, true),
+                KnownOutcome::RolledBack(_) => self.record_outcome(id, false),
                 KnownOutcome::Undecided(_) => Step::Ask(id),
                 KnownOutcome::Heuristic(heuristic) => panic!("A12: {id} has a {heuristic}"),
                 KnownOutcome::Forgotten => panic!("{id} was forgotten too early"),
             },
-            (Err(RequestRefused::RolledBack { .. }), Some(id)) => self.is_told(id, false),
+            (Err(RequestRefused::RolledBack { .. }), Some(id)) => self.record_outcome(id, false),
             (Err(RequestRefused::Unknown), Some(id)) => match step {
                 // It may still have its commit to do, or its report to give, to the next leadership.
                 Step::Go(_) | Step::ReportCommitted(_) | Step::ReportUncertain(_) => step,
@@ -301,13 +301,13 @@ impl World {
         self.clients[index].step = next;
     }
 
-    fn is_told(&mut self, id: GlobalId, committed: bool) -> Step {
+    fn record_outcome(&mut self, id: GlobalId, committed: bool) -> Step {
         let before = self.told.insert(id, committed);
         assert!(before.is_none_or(|before| before == committed), "A3: {id} was told otherwise before");
         if committed {
-            self.happened.committed += 1;
+            self.coverage.committed += 1;
         } else {
-            self.happened.rolled_back += 1;
+            self.coverage.rolled_back += 1;
         }
         Step::Begin
     }
@@ -318,11 +318,11 @@ impl World {
             .values_mut()
             .for_each(|database| (database.up, database.next_vote) = (true, PrepareVote::Commit));
         while !self.late.is_empty() {
-            self.late_deed(0);
+            self.run_late_statement(0);
         }
         (0..self.clients.len()).for_each(|index| self.vanish(index));
         while !self.late.is_empty() {
-            self.late_deed(0);
+            self.run_late_statement(0);
         }
         let orphans = std::mem::take(&mut self.orphans);
         for (name, ask) in orphans {
@@ -370,12 +370,12 @@ impl World {
                 Local::RolledBack => false,
                 local => panic!("A13: the local branch of {id} is {local:?}"),
             };
-            self.check_told(id, committed);
+            self.check_reported_outcome(id, committed);
         }
     }
 
     /// A question for the outcome is answered with the truth after all that (P20).
-    fn check_told(&mut self, id: GlobalId, committed: bool) {
+    fn check_reported_outcome(&mut self, id: GlobalId, committed: bool) {
         let mut out = Vec::new();
         self.last_request += 1;
         let request = RequestId(self.last_request);

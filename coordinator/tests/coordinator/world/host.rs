@@ -34,7 +34,7 @@ impl World {
         };
         let id = *id;
         let (proposal, _) = self.proposals.pop_front().unwrap();
-        self.happened.host_refusals += 1;
+        self.coverage.host_refusals += 1;
         self.event(Event::Applied { proposal, result: Err(Refused::LocalBranch { id }) });
     }
 
@@ -66,10 +66,10 @@ impl World {
 
     /// The leader is lost; the log keeps the first `kept` commands in flight.
     pub(super) fn crash(&mut self, kept: usize) {
-        self.happened.crashes += 1;
+        self.coverage.crashes += 1;
         for _ in 0..kept.min(self.proposals.len()) {
             let (_, command) = self.proposals.pop_front().unwrap();
-            self.happened.crashes_with_commands_kept += 1;
+            self.coverage.crashes_with_commands_kept += 1;
             self.apply(&command).expect("nothing makes a command of this leadership void");
         }
         self.proposals.clear();
@@ -98,16 +98,16 @@ impl World {
             && database.prepared() < held
             && self.prepared_late.remove(xid)
         {
-            self.happened.swept += 1;
+            self.coverage.swept += 1;
         }
-        self.happened.markers_cleared += cleared.len() as u64;
+        self.coverage.markers_cleared += cleared.len() as u64;
         for id in cleared {
             assert!(self.state.transaction(id).is_none(), "P14: the row of {id} is needed: it has not ended");
             assert_eq!(self.local[&id], Local::Committed, "P14: the row of {id} is needed");
         }
         match &result {
-            Ok(Told::Fenced(Outcome::Committed)) => self.happened.fenced_committed += 1,
-            Ok(Told::Fenced(Outcome::RolledBack)) => self.happened.fenced_rolled_back += 1,
+            Ok(Told::Fenced(Outcome::Committed)) => self.coverage.fenced_committed += 1,
+            Ok(Told::Fenced(Outcome::RolledBack)) => self.coverage.fenced_rolled_back += 1,
             _ => {}
         }
         result

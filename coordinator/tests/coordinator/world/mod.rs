@@ -1,8 +1,8 @@
 //! A small world around one coordinator: its host with local branches, databases, clients, and whatever can go wrong.
 
 mod client;
+mod coverage;
 mod database;
-mod happened;
 mod history;
 mod host;
 
@@ -21,8 +21,8 @@ use handfast_store::{MemStore, Overlay, Store};
 use uuid::Uuid;
 
 use client::{Client, Late, Step};
+pub use coverage::Coverage;
 use database::Database;
-pub use happened::Happened;
 use host::Local;
 
 const IDENTITY: Identity =
@@ -56,7 +56,7 @@ pub struct World {
     open: BTreeSet<RequestId>,
     last_request: u64,
     last_connection: u64,
-    pub happened: Happened,
+    pub coverage: Coverage,
 }
 
 impl Default for World {
@@ -84,7 +84,7 @@ impl Default for World {
             open: BTreeSet::new(),
             last_request: 0,
             last_connection: 0,
-            happened: Happened::default(),
+            coverage: Coverage::default(),
         };
         let mut out = Vec::new();
         world.coordinator.start(&world.state, world.now, &mut out);
@@ -156,7 +156,7 @@ impl World {
                 Action::Propose { proposal, command } => self.proposals.push_back((proposal, command)),
                 Action::Answer { request, answer } => {
                     assert!(self.open.remove(&request), "every request is answered once");
-                    self.hear(request, &answer);
+                    self.handle_response(request, &answer);
                 }
                 Action::Call { call, resource, ask } => self.calls.push((call, resource, ask)),
                 Action::RollbackLocal { id, .. } => self.roll_back_local(id),

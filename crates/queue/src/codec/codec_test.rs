@@ -393,7 +393,7 @@ const FIXTURES: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn the_stored_forms_are_what_they_were() {
+fn stored_formats_match_fixtures() {
     let hex = |bytes: &Bytes| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let commands = commands().into_iter().map(|(name, command)| (name, hex(&encoded(&command))));
     let found: Vec<(&str, String)> =
@@ -460,15 +460,15 @@ fn another_version_and_a_longer_record_are_refused() {
     let version = Bytes::from([&[2], &good[1..]].concat());
     assert_eq!(decode_command(&version), Err(CommandUnreadable::Version { version: 2, newest: 1 }));
     let longer = Bytes::from([&good[..], &[0]].concat());
-    let cause = "1 bytes follow its end".to_owned();
+    let cause = "1 trailing bytes".to_owned();
     assert_eq!(decode_command(&longer), Err(CommandUnreadable::Malformed { cause }));
     assert_eq!(decode_command(&Bytes::new()), Err(CommandUnreadable::Malformed { cause: "it is empty".to_owned() }));
 }
 
 #[test]
-fn a_length_that_was_never_written_is_not_believed() {
+fn implausible_lengths_are_rejected() {
     let body = Body::Apart { body: BodyId(1), length: u64::MAX };
-    let cause = format!("a body of {} bytes is longer than any", u64::MAX);
+    let cause = format!("a body of {} bytes exceeds the maximum length", u64::MAX);
     let malformed = || Unreadable::Malformed { cause: cause.clone() };
     let message = StoredMessage { body: body.clone(), ..message(None) };
     assert_eq!(decode_message(&encode_message(&message)), Err(malformed()));
@@ -488,7 +488,7 @@ fn read_all(bytes: &Bytes) {
 }
 
 #[test]
-fn every_cut_and_every_flip_is_read_or_refused() {
+fn truncation_and_bit_flips_never_panic() {
     let commands = commands().into_iter().map(|(_, command)| encoded(&command));
     for bytes in commands.chain(stored().into_iter().map(|(_, bytes)| bytes)) {
         for length in 0..bytes.len() {

@@ -35,9 +35,9 @@ pub(crate) use stored::{
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CommandUnreadable {
-    #[error("a command of the log has format version {version}; this version of Handfast reads up to {newest}")]
+    #[error("a log command has format version {version}; this version of Handfast reads up to {newest}")]
     Version { version: u8, newest: u8 },
-    #[error("a command of the log is malformed: {cause}")]
+    #[error("a log command is malformed: {cause}")]
     Malformed { cause: String },
 }
 
@@ -112,7 +112,7 @@ fn read_form<'a, R: Deserialize<'a>>(rest: &'a [u8]) -> Result<R, Unreadable> {
     let read = bincode::serde::borrow_decode_from_slice(rest, bincode::config::standard());
     let (record, length): (R, usize) = read.map_err(Unreadable::malformed)?;
     if length != rest.len() {
-        return Err(Unreadable::malformed(format_args!("{} bytes follow its end", rest.len() - length)));
+        return Err(Unreadable::malformed(format_args!("{} trailing bytes", rest.len() - length)));
     }
     Ok(record)
 }

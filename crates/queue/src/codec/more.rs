@@ -47,7 +47,7 @@ pub(super) fn more_of(pairs: MorePairs) -> Result<Option<Box<More>>, Unreadable>
                 let (leadership, bundle): ([u8; 16], u64) = read_form(&value)?;
                 more.departure = Some(Departure { leadership: Uuid::from_bytes(leadership), bundle });
             }
-            tag => return Err(Unreadable::malformed(format_args!("no property of a message has the tag {tag}"))),
+            tag => return Err(Unreadable::malformed(format_args!("unknown message property tag {tag}"))),
         }
     }
     Ok(more.boxed())

@@ -200,7 +200,9 @@ impl<'a> BodyRecord<'a> {
             BodyRecord::ApartWith { more, body, length } => {
                 Ok((Body::Apart { body: BodyId(body), length }, more_of(more)?))
             }
-            BodyRecord::Moved { .. } => Err(Unreadable::malformed("only a branch moves a message")),
+            BodyRecord::Moved { .. } => {
+                Err(Unreadable::malformed("a moved message is only valid in the work of a branch"))
+            }
         }
     }
 }
@@ -209,7 +211,7 @@ pub(super) fn check_length(length: u64) -> Result<(), Unreadable> {
     if length <= BODY_BYTES_MAX as u64 {
         Ok(())
     } else {
-        Err(Unreadable::malformed(format_args!("a body of {length} bytes is longer than any")))
+        Err(Unreadable::malformed(format_args!("a body of {length} bytes exceeds the maximum length")))
     }
 }
 

@@ -220,7 +220,7 @@ impl RemoteRecord<'_> {
             }
             RemoteRecord::Confirm { queue, band, through, refused } => RemoteCommand::Confirm {
                 queue: QueueId(queue),
-                band: band_of(band)?,
+                band: priority_level_of(band)?,
                 through: through.into(),
                 refused: refused.into_iter().map(BundleRefused::from).collect(),
             },
@@ -232,7 +232,7 @@ impl RemoteRecord<'_> {
                 RemoteCommand::Arrive(Box::new(Delivery {
                     source: Uuid::from_bytes(manager),
                     queue: queue_name(queue)?,
-                    band: band_of(band)?,
+                    band: priority_level_of(band)?,
                     leadership: Uuid::from_bytes(leadership),
                     follows: follows.map(DeliveryPlace::from),
                     written: written.map(DeliveryPlace::from),
@@ -243,7 +243,7 @@ impl RemoteRecord<'_> {
     }
 }
 
-fn band_of(band: u8) -> Result<u8, Unreadable> {
+fn priority_level_of(band: u8) -> Result<u8, Unreadable> {
     if band < 8 { Ok(band) } else { Err(Unreadable::malformed(format_args!("{band} is no band"))) }
 }
 

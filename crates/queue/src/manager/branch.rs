@@ -57,7 +57,7 @@ pub(super) struct LiveBranch {
     pub sent: Loads,
     pub taken: Loads,
     /// Its sends to queues of remotes.
-    pub away: Loads,
+    pub outgoing_load: Loads,
     /// Received messages that it sends on (Q9).
     pub moved: BTreeSet<MessageKey>,
     sends: Vec<OutgoingMessage>,
@@ -114,7 +114,7 @@ impl LiveBranch {
             staged_charge: 0,
             sent: Loads::default(),
             taken: Loads::default(),
-            away: Loads::default(),
+            outgoing_load: Loads::default(),
             moved: BTreeSet::new(),
             sends: Vec::new(),
             sends_bytes: 0,
@@ -180,8 +180,8 @@ impl LiveBranch {
 
     /// Whether it can receive one more message. Messages for a journal leave room, so that it can still send or move something.
     pub fn can_receive(&self) -> bool {
-        let room = if self.journaled > 0 { 8 * INLINE_BODY_BYTES_MAX } else { 0 };
-        self.size_with((self.waits.len() + 1) * RECEIVE_ENCODED_BYTES + room) <= TRANSACTION_BYTES_MAX
+        let headroom = if self.journaled > 0 { 8 * INLINE_BODY_BYTES_MAX } else { 0 };
+        self.size_with((self.waits.len() + 1) * RECEIVE_ENCODED_BYTES + headroom) <= TRANSACTION_BYTES_MAX
     }
 
     /// The size in a log entry of the work that is not staged yet.
@@ -249,8 +249,8 @@ pub(super) fn send_bytes(message: &OutgoingMessage) -> usize {
 /// The same without the body.
 pub(super) fn envelope_bytes(properties: &handfast_protocol::Properties) -> usize {
     let extension: usize = properties.extension.iter().map(|(name, value)| name.len() + value.len()).sum();
-    let answer = properties.response_queue.as_ref().map_or(0, |name| name.as_str().len());
-    SEND_BYTES + properties.label.len() + properties.correlation_id.len() + answer + extension
+    let response_queue_bytes = properties.response_queue.as_ref().map_or(0, |name| name.as_str().len());
+    SEND_BYTES + properties.label.len() + properties.correlation_id.len() + response_queue_bytes + extension
 }
 
 /// The charge for a record of `bytes` that is written ahead.

@@ -4,41 +4,41 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::{ConnectionId, RequestId, RollbackReason, Xid};
 
 use super::branch::{BranchId, LiveBranch, Phase};
+use super::context::StepContext;
 use super::in_flight::Continuation;
 use super::limits::RETURN_BATCH;
 use super::locks::Owner;
 use super::timers::Timer;
-use super::turn::Turn;
 use super::{Answer, Manager, RequestRefused};
 use crate::{Blame, Command, MessageKey, QueueId};
 
 /// The caller that a rollback answers, if any.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum AnswerTo {
+pub(super) enum RespondTo {
     Caller(RequestId),
     Nobody,
 }
 
 impl Manager {
     /// No operation joins the branch any more: its waiting receives end, its timeout is over (D6).
-    pub(super) fn freeze(&mut self, turn: &mut Turn<'_>, id: BranchId, phase: Phase) {
+    pub(super) fn freeze(&mut self, cx: &mut StepContext<'_>, id: BranchId, phase: Phase) {
         let branch = self.branches.get(id).expect("only a live branch is frozen");
         self.timers.cancel(branch.deadline, Timer::Branch(id));
-        self.close(turn, id, phase);
+        self.close(cx, id, phase);
     }
 
     /// No operation joins the branch any more: its waiting receives end.
-    pub(super) fn close(&mut self, turn: &mut Turn<'_>, id: BranchId, phase: Phase) {
+    pub(super) fn close(&mut self, cx: &mut StepContext<'_>, id: BranchId, phase: Phase) {
         let branch = self.branches.get_mut(id).expect("only a live branch is closed");
         branch.phase = phase;
         let refused = RequestRefused::TransactionNotActive { xid: branch.xid.clone() };
         for wait in branch.waits.clone() {
-            self.end_wait(turn, wait, Err(refused.clone()));
+            self.end_wait(cx, wait, Err(refused.clone()));
         }
     }
 
     /// Takes the branch out of everything but its locks and what it wrote ahead.
-    fn dissolve(&mut self, id: BranchId) -> LiveBranch {
+    fn remove_branch(&mut self, id: BranchId) -> LiveBranch {
         let branch = self.branches.remove(id);
         assert!(branch.waits.is_empty(), "the waits of a branch end before it");
         self.timers.cancel(branch.deadline, Timer::Branch(id));
@@ -48,15 +48,15 @@ impl Manager {
             });
         }
         self.active.release(branch.charge);
-        self.free_room_of(&branch);
+        self.release_capacity_of(&branch);
         branch
     }
 
     /// The branch's commit or prepare was applied. The state holds its work now, and the locks of a prepared branch.
     pub(super) fn branch_done(&mut self, id: BranchId) {
-        let branch = self.dissolve(id);
+        let branch = self.remove_branch(id);
         self.staged.release(branch.staged_charge);
-        branch.locked().for_each(|key| self.let_go(&key));
+        branch.locked().for_each(|key| self.unlock_removed(&key));
         if branch.expires.is_some() {
             self.expiry.mark_stale();
         }
@@ -66,95 +66,101 @@ impl Manager {
     /// places. With `blame` they stay locked until the attempt is counted, in one record with its consequences (P22).
     pub(super) fn roll_back(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         id: BranchId,
         reason: RollbackReason,
         blame: Option<Blame>,
-        to: AnswerTo,
+        to: RespondTo,
     ) {
         let branch = self.branches.get(id).expect("only a live branch is rolled back");
         let refused = RequestRefused::RolledBack { xid: branch.xid.clone(), reason: reason.clone() };
         for wait in branch.waits.clone() {
-            self.end_wait(turn, wait, Err(refused.clone()));
+            self.end_wait(cx, wait, Err(refused.clone()));
         }
-        let branch = self.dissolve(id);
+        let branch = self.remove_branch(id);
         if is(Mutant::KeepsAccount) {
             assert!(self.active.charge(branch.charge), "so much was released just above");
         }
-        self.unstage(turn, branch.stage(), &branch.bodies, branch.staged_charge);
+        self.unstage(cx, branch.stage(), &branch.bodies, branch.staged_charge);
         let keys: Vec<MessageKey> = branch.locked().collect();
         self.branches.remember(branch.xid, reason);
         match blame {
-            Some(blame) if !keys.is_empty() => self.count_attempt(turn, &keys, &blame.shortened(), to),
+            Some(blame) if !keys.is_empty() => self.count_attempt(cx, &keys, &blame.shortened(), to),
             Some(_) | None => {
-                keys.into_iter().for_each(|key| self.put_back(turn, key));
-                if let AnswerTo::Caller(request) = to {
-                    turn.answer(request, Ok(Answer::Done));
+                keys.into_iter().for_each(|key| self.requeue(cx, key));
+                if let RespondTo::Caller(request) = to {
+                    cx.answer(request, Ok(Answer::Done));
                 }
             }
         }
     }
 
-    pub(super) fn count_attempt(&mut self, turn: &mut Turn<'_>, keys: &[MessageKey], blame: &Blame, to: AnswerTo) {
+    pub(super) fn count_attempt(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        keys: &[MessageKey],
+        blame: &Blame,
+        to: RespondTo,
+    ) {
         let batches = keys.chunks(RETURN_BATCH);
         let last = batches.len().saturating_sub(1);
         for (index, batch) in batches.enumerate() {
             batch.iter().for_each(|key| self.locks.pass_on(key, Owner::Command));
             let reply = match to {
-                AnswerTo::Caller(request) if index == last => Some(request),
-                AnswerTo::Caller(_) | AnswerTo::Nobody => None,
+                RespondTo::Caller(request) if index == last => Some(request),
+                RespondTo::Caller(_) | RespondTo::Nobody => None,
             };
             let command = Command::Return { messages: batch.to_vec(), blame: blame.clone() };
             let continuation = Continuation::Return { messages: batch.to_vec(), reply };
-            self.in_flight.propose(turn.out, command, continuation);
+            self.in_flight.propose(cx.out, command, continuation);
         }
     }
 
     /// An undecided branch ran out of time. That counts against its messages, unless its consumer had finished and only the
     /// coordinator was late (P103).
-    pub(super) fn time_out_branch(&mut self, turn: &mut Turn<'_>, id: BranchId) {
+    pub(super) fn time_out_branch(&mut self, cx: &mut StepContext<'_>, id: BranchId) {
         let phase = self.branches.get(id).map(|branch| branch.phase);
         assert!(phase.is_some_and(Phase::is_undecided), "the timer of a branch is cancelled when it ends");
         let blame = (phase == Some(Phase::Active)).then(Blame::timed_out);
-        self.roll_back(turn, id, RollbackReason::TimedOut, blame, AnswerTo::Nobody);
+        self.roll_back(cx, id, RollbackReason::TimedOut, blame, RespondTo::Nobody);
     }
 
     /// The consumer is gone, so the branch's messages count as abandoned (P22).
-    pub(super) fn abandon(&mut self, turn: &mut Turn<'_>, id: BranchId) {
-        self.roll_back(turn, id, RollbackReason::Disconnected, Some(Blame::Vanished), AnswerTo::Nobody);
+    pub(super) fn abandon(&mut self, cx: &mut StepContext<'_>, id: BranchId) {
+        self.roll_back(cx, id, RollbackReason::Disconnected, Some(Blame::Vanished), RespondTo::Nobody);
     }
 
     /// The loss of a connection ends its waits, its unnamed bodies, its exclusive rights, and the active branches that
     /// it started. Branches whose work was ended belong to their xid alone and survive.
     pub(super) fn disconnected(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         id: ConnectionId,
     ) -> Result<(), handfast_store::StoreError> {
         let connection = self.connections.remove(id);
         for wait in connection.waits {
             // The other waits have a command in flight: their messages are received for good.
             if self.waiting.get(wait).is_some() {
-                self.end_wait(turn, wait, Ok(Answer::NoMessage));
+                self.end_wait(cx, wait, Ok(Answer::NoMessage));
             }
         }
         for (queue, wait) in connection.openers {
-            self.time_out_opener(turn, queue, wait);
+            self.time_out_opener(cx, queue, wait);
         }
         for (queue, wait) in connection.senders {
-            self.end_sender(turn, queue, wait, Ok(Answer::Done));
+            self.end_sender(cx, queue, wait, Ok(Answer::Done));
         }
-        self.room.kept_by(id).into_iter().for_each(|queue| self.give_up_room(id, queue));
+        self.capacity.reserved_by(id).into_iter().for_each(|queue| self.cancel_reservation(id, queue));
         let bodies: Vec<_> = connection.bodies.into_iter().collect();
-        self.drop_bodies(turn, &bodies);
+        self.drop_bodies(cx, &bodies);
         for branch in connection.branches {
             if self.branches.get(branch).is_some_and(|branch| branch.phase == Phase::Active) {
-                self.abandon(turn, branch);
+                self.abandon(cx, branch);
             }
         }
         for queue in self.exclusive.queues_of(id) {
-            self.abandon_read(turn, queue, id);
-            self.release_exclusive(turn, queue);
+            self.abandon_read(cx, queue, id);
+            self.release_exclusive(cx, queue);
         }
         self.exclusive.forget_lost(id, None);
         Ok(())
@@ -171,7 +177,7 @@ impl Manager {
 
     /// The undecided branches that hold messages of a queue.
     pub(super) fn undecided_on(&self, queue: QueueId) -> std::collections::BTreeSet<BranchId> {
-        let (from, through) = super::purge::everything(queue);
+        let (from, through) = super::purge::full_range(queue);
         let owners = self.locks.range(from, through).filter_map(|(_, lock)| match lock.owner {
             Owner::Branch(id) => Some(id),
             Owner::Command => None,

@@ -6,7 +6,7 @@ use handfast_protocol::ConnectionId;
 
 use super::RequestRefused;
 use super::branch::BranchId;
-use super::limits::REFUSED_LINES_MAX;
+use super::limits::REFUSED_PIPELINES_MAX;
 use super::waiting::WaitId;
 use crate::{BodyId, QueueId};
 
@@ -24,7 +24,7 @@ pub(super) struct Connection {
     /// Its waits for room in a queue.
     pub senders: BTreeSet<(QueueId, WaitId)>,
     /// Lines of sends of which one was refused, with the refusal (Q5). A client numbers its lines, so the oldest is first.
-    refused_lines: BTreeMap<u64, RequestRefused>,
+    refused_pipelines: BTreeMap<u64, RequestRefused>,
 }
 
 /// The connections with something open.
@@ -62,20 +62,20 @@ impl Connections {
 
 impl Connection {
     fn is_idle(&self) -> bool {
-        let Connection { branches, waits, openers, bodies, senders, refused_lines } = self;
+        let Connection { branches, waits, openers, bodies, senders, refused_pipelines } = self;
         let is_quiet = branches.is_empty() && waits.is_empty() && openers.is_empty() && bodies.is_empty();
-        is_quiet && senders.is_empty() && refused_lines.is_empty()
+        is_quiet && senders.is_empty() && refused_pipelines.is_empty()
     }
 
     /// The refusal of an earlier send of this line.
-    pub fn refused_in(&self, line: u64) -> Option<&RequestRefused> {
-        self.refused_lines.get(&line)
+    pub fn refused_in(&self, pipeline: u64) -> Option<&RequestRefused> {
+        self.refused_pipelines.get(&pipeline)
     }
 
-    pub fn refuse_line(&mut self, line: u64, refusal: RequestRefused) {
-        if self.refused_lines.len() >= REFUSED_LINES_MAX {
-            self.refused_lines.pop_first();
+    pub fn refuse_line(&mut self, pipeline: u64, refusal: RequestRefused) {
+        if self.refused_pipelines.len() >= REFUSED_PIPELINES_MAX {
+            self.refused_pipelines.pop_first();
         }
-        self.refused_lines.insert(line, refusal);
+        self.refused_pipelines.insert(pipeline, refusal);
     }
 }

@@ -8,14 +8,14 @@ use crate::Refused;
 use crate::state::State;
 
 /// One step: the durable state as far as it is applied, the time, and the actions so far.
-pub(super) struct Turn<'a> {
+pub(super) struct StepContext<'a> {
     pub state: &'a State,
     pub store: &'a dyn Store,
     pub now: Timestamp,
     pub out: &'a mut Vec<Action>,
 }
 
-impl Turn<'_> {
+impl StepContext<'_> {
     pub fn answer(&mut self, request: RequestId, answer: Result<Answer, RequestRefused>) {
         self.out.push(Action::Answer { request, answer });
     }

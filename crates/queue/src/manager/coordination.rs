@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use handfast_protocol::{ConnectionId, QueueName, RollbackReason, Timestamp, UserId, Xid};
 use handfast_store::{Store, StoreError};
 
-use super::applied::SOME_DEAD;
+use super::applied::ANY_DEAD_LETTER;
 use super::branch::Phase;
-use super::ending::AnswerTo;
+use super::completion::RespondTo;
+use super::context::StepContext;
 use super::locks::Owner;
-use super::turn::Turn;
 use super::window::WindowEntry;
 use super::{Action, Manager, NewMessage, RequestRefused, Resolved};
 use crate::state::State;
@@ -47,7 +47,7 @@ impl Manager {
             return Err(self.branches.reason(xid).cloned().unwrap_or(RollbackReason::EpochEnded));
         };
         let work = branch.take_work();
-        self.freeze(&mut Turn { state, store, now, out }, id, Phase::Ended);
+        self.freeze(&mut StepContext { state, store, now, out }, id, Phase::Ended);
         Ok(work)
     }
 
@@ -63,10 +63,10 @@ impl Manager {
         messages: Vec<NewMessage>,
         out: &mut Vec<Action>,
     ) -> Result<Result<(), RequestRefused>, StoreError> {
-        let mut turn = Turn { state, store, now, out };
-        self.resume_deletes(&mut turn);
-        let sent = self.send_in_branch(&mut turn, connection, xid, messages);
-        self.round_off(&mut turn)?;
+        let mut cx = StepContext { state, store, now, out };
+        self.resume_deletes(&mut cx);
+        let sent = self.send_in_branch(&mut cx, connection, xid, messages);
+        self.finish_step(&mut cx)?;
         Ok(sent.map(drop))
     }
 
@@ -80,18 +80,18 @@ impl Manager {
         how: Resolved,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        let mut turn = Turn { state, store, now, out };
+        let mut cx = StepContext { state, store, now, out };
         let (id, branch) = self.branches.find(xid).expect("only a frozen branch is resolved");
         assert_eq!(branch.phase, Phase::Ended, "branch {xid} is resolved by who ended it");
         match how {
             Resolved::Committed(places) => {
                 self.branch_done(id);
-                places.into_iter().for_each(|key| self.arrive(&turn, key, WindowEntry::Fresh));
+                places.into_iter().for_each(|key| self.arrive(&cx, key, WindowEntry::Fresh));
             }
             Resolved::Prepared => self.branch_done(id),
-            Resolved::RolledBack => self.roll_back(&mut turn, id, RollbackReason::Conflict, None, AnswerTo::Nobody),
+            Resolved::RolledBack => self.roll_back(&mut cx, id, RollbackReason::Conflict, None, RespondTo::Nobody),
         }
-        self.round_off(&mut turn)
+        self.finish_step(&mut cx)
     }
 
     /// Rolls back a branch that is active or frozen; one that is gone already stays gone.
@@ -108,9 +108,9 @@ impl Manager {
     ) -> Result<(), StoreError> {
         let Some((id, branch)) = self.branches.find(xid) else { return Ok(()) };
         assert_ne!(branch.phase, Phase::Deciding, "branch {xid} is decided by a command of the manager's own");
-        let mut turn = Turn { state, store, now, out };
-        self.roll_back(&mut turn, id, reason, blame, AnswerTo::Nobody);
-        self.round_off(&mut turn)
+        let mut cx = StepContext { state, store, now, out };
+        self.roll_back(&mut cx, id, reason, blame, RespondTo::Nobody);
+        self.finish_step(&mut cx)
     }
 
     /// A command of the caller settled these messages: prepared receives that were returned or committed, and sends that
@@ -125,20 +125,20 @@ impl Manager {
         blame: Option<Blame>,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        let mut turn = Turn { state, store, now, out };
+        let mut cx = StepContext { state, store, now, out };
         if let Some(blame) = blame {
-            let free = keys.iter().copied().filter(|key| self.is_free(&turn, key));
+            let free = keys.iter().copied().filter(|key| self.is_free(&cx, key));
             let failed: Vec<MessageKey> = free.collect::<BTreeSet<_>>().into_iter().collect();
             failed.iter().for_each(|key| self.locks.lock(*key, Owner::Command));
-            self.count_attempt(&mut turn, &failed, &blame.shortened(), AnswerTo::Nobody);
+            self.count_attempt(&mut cx, &failed, &blame.shortened(), RespondTo::Nobody);
         }
-        keys.iter().for_each(|key| self.arrive(&turn, *key, WindowEntry::Unread));
+        keys.iter().for_each(|key| self.arrive(&cx, *key, WindowEntry::Unread));
         // A purge may have waited for one of the messages, which may be a dead letter now.
-        self.arrived_by(turn.state, SOME_DEAD);
-        self.look_soon(now, keys);
+        self.arrived_by(cx.state, ANY_DEAD_LETTER);
+        self.schedule_expiry_check(now, keys);
         // Prepared sends that are gone have left room.
-        self.stirred.extend(self.room.lines());
-        self.round_off(&mut turn)
+        self.dirty_queues.extend(self.capacity.wait_lists());
+        self.finish_step(&mut cx)
     }
 
     /// Creates an outgoing queue before its first message, and returns the id that it will have. `None`: it exists, or the name
@@ -151,12 +151,12 @@ impl Manager {
         name: &QueueName,
         out: &mut Vec<Action>,
     ) -> Option<QueueId> {
-        self.open_outgoing(&mut Turn { state, store, now, out }, UserId::ADMINISTRATOR, name);
+        self.open_outgoing(&mut StepContext { state, store, now, out }, UserId::ADMINISTRATOR, name);
         self.opening.get(name).copied()
     }
 
     /// Whether somebody waits for room in a queue.
     pub fn has_waiting_senders(&self) -> bool {
-        self.room.waiting() > 0
+        self.capacity.waiting() > 0
     }
 }

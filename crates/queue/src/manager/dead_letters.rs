@@ -2,13 +2,13 @@
 
 use handfast_protocol::{Caller, MessageId, QueueName};
 
+use super::context::{Reply, StepContext, Stop};
 use super::in_flight::Continuation;
 use super::limits::REQUEST_MESSAGES_MAX;
 use super::locks::Owner;
-use super::purge::what_is_there;
+use super::purge::occupied_ranges;
 use super::queues::{named, received};
 use super::removals::{Kind, Removal};
-use super::turn::{Reply, Stop, Turn};
 use super::window::Reading;
 use super::{Answer, Manager, RequestRefused};
 use crate::command::RemovalFate;
@@ -16,10 +16,10 @@ use crate::state::DeadLetterGroup;
 use crate::{Command, GroupId, MessageKey, QueueId, Refused, StoredMessage};
 
 impl Manager {
-    pub(super) fn show_dead_letter(turn: &Turn<'_>, id: MessageId) -> Reply {
-        let (key, message) = dead_letter(turn, id)?;
-        let status = turn.state.status(turn.store, &key)?;
-        let queue = turn.state.queue(key.queue).map_or_else(QueueName::dead_letter, |record| record.name.clone());
+    pub(super) fn show_dead_letter(cx: &StepContext<'_>, id: MessageId) -> Reply {
+        let (key, message) = dead_letter(cx, id)?;
+        let status = cx.state.status(cx.store, &key)?;
+        let queue = cx.state.queue(key.queue).map_or_else(QueueName::dead_letter, |record| record.name.clone());
         let shown = received(&queue, key, Reading { message, status });
         Ok(Some(Answer::Peeked(vec![shown])))
     }
@@ -27,7 +27,7 @@ impl Manager {
     /// Sends back all of them or none. Until the command is applied, nobody else can receive them.
     pub(super) fn return_dead_letters(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         ids: &[MessageId],
         to: Option<QueueName>,
@@ -36,7 +36,7 @@ impl Manager {
             return Err(RequestRefused::TooManyMessages { count: ids.len(), limit: REQUEST_MESSAGES_MAX }.into());
         }
         let to = match to {
-            Some(name) => Some(named(turn, &name)?.id),
+            Some(name) => Some(named(cx, &name)?.id),
             None => None,
         };
         if to == Some(QueueId::DEAD_LETTER) {
@@ -44,13 +44,13 @@ impl Manager {
         }
         let mut messages: Vec<MessageKey> = Vec::new();
         for id in ids {
-            let (key, message) = dead_letter(turn, *id)?;
-            if !self.is_free(turn, &key) {
+            let (key, message) = dead_letter(cx, *id)?;
+            if !self.is_free(cx, &key) {
                 return Err(RequestRefused::DeadLetterLocked { id: *id }.into());
             }
-            let origin = message.dead_letter.map(|letter| letter.queue);
+            let origin = message.dead_letter.map(|dead_letter| dead_letter.queue);
             if let (None, Some(name)) = (to, origin)
-                && turn.state.queue_named(&name).is_none()
+                && cx.state.queue_named(&name).is_none()
             {
                 return Err(RequestRefused::OriginGone { id: *id, name }.into());
             }
@@ -67,16 +67,16 @@ impl Manager {
         }
         let command = Command::ReturnDeadLetters { messages: messages.clone(), to };
         let continuation = Continuation::ReturnDeadLetters { request: caller.request, messages };
-        self.in_flight.propose(turn.out, command, continuation);
+        self.in_flight.propose(cx.out, command, continuation);
         Ok(None)
     }
 }
 
 impl Manager {
-    pub(super) fn list_groups(turn: &Turn<'_>) -> Answer {
-        let (groups, older) = turn.state.groups();
+    pub(super) fn list_groups(cx: &StepContext<'_>) -> Answer {
+        let (groups, older) = cx.state.groups();
         let named = |(id, group): (GroupId, &DeadLetterGroup)| {
-            let rests_in = turn.state.queue(group.rests_in).expect("the letters of a group rest in a queue");
+            let rests_in = cx.state.queue(group.rests_in).expect("the letters of a group rest in a queue");
             (id, group.clone(), rests_in.name.clone())
         };
         Answer::Groups { groups: groups.map(named).collect(), older }
@@ -84,42 +84,42 @@ impl Manager {
 
     pub(super) fn return_group(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         group: GroupId,
         to: Option<&QueueName>,
     ) -> Reply {
-        let to = to.map(|name| named(turn, name).map(|record| record.id)).transpose()?;
+        let to = to.map(|name| named(cx, name).map(|record| record.id)).transpose()?;
         if to == Some(QueueId::DEAD_LETTER) {
             return Err(Refused::DeadLetterQueue.into());
         }
-        let origin = turn.state.group(group).filter(|_| to.is_none() && group != GroupId::OTHERS);
-        if let Some(name) = origin.map(|found| &found.queue).filter(|name| turn.state.queue_named(name).is_none()) {
+        let origin = cx.state.group(group).filter(|_| to.is_none() && group != GroupId::OTHERS);
+        if let Some(name) = origin.map(|found| &found.queue).filter(|name| cx.state.queue_named(name).is_none()) {
             return Err(Refused::OriginGone { name: name.clone() }.into());
         }
-        self.end_group(turn, caller, group, RemovalFate::ReturnGroup { group, to })
+        self.end_group(cx, caller, group, RemovalFate::ReturnGroup { group, to })
     }
 
     /// Goes through the queue of the group's letters, in bounded steps, and takes them out.
     pub(super) fn end_group(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         group: GroupId,
         fate: RemovalFate,
     ) -> Reply {
-        let Some(DeadLetterGroup { rests_in, .. }) = turn.state.group(group) else {
+        let Some(DeadLetterGroup { rests_in, .. }) = cx.state.group(group) else {
             return Err(RequestRefused::GroupNotFound { group }.into());
         };
-        let record = turn.state.queue(*rests_in).expect("the letters of a group rest in a queue");
-        let removal = Removal::new(Kind::Move, caller.request, fate, what_is_there(record));
-        self.line_up_removal(turn, &record.name, record.id, removal)
+        let record = cx.state.queue(*rests_in).expect("the letters of a group rest in a queue");
+        let removal = Removal::new(Kind::Move, caller.request, fate, occupied_ranges(record));
+        self.enqueue_removal(cx, &record.name, record.id, removal)
     }
 }
 
-fn dead_letter(turn: &Turn<'_>, id: MessageId) -> Result<(MessageKey, StoredMessage), Stop> {
+fn dead_letter(cx: &StepContext<'_>, id: MessageId) -> Result<(MessageKey, StoredMessage), Stop> {
     let gone = RequestRefused::DeadLetterNotFound { id };
-    let Some(key) = turn.state.dead_letter_key(turn.store, id)? else { return Err(gone.into()) };
-    let Some(message) = turn.state.message(turn.store, &key)? else { return Err(gone.into()) };
+    let Some(key) = cx.state.dead_letter_key(cx.store, id)? else { return Err(gone.into()) };
+    let Some(message) = cx.state.message(cx.store, &key)? else { return Err(gone.into()) };
     Ok((key, message))
 }

@@ -4,13 +4,13 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::Timestamp;
 use handfast_store::StoreError;
 
+use super::context::StepContext;
 use super::in_flight::Continuation;
-use super::limits::{RECEIVE_BYTES, REMOVE_BATCH, VISITS_MAX};
+use super::limits::{RECEIVE_BYTES, REMOVE_BATCH, SEARCH_SKIPS_MAX};
 use super::locks::Owner;
 use super::purge::purge_fate;
 use super::queues::{has_expired, received, scan};
 use super::timers::Timer;
-use super::turn::Turn;
 use super::waiting::{WaitId, Waiter};
 use super::window::{Reading, Window, WindowEntry};
 use super::{Answer, Manager, Received, RequestRefused};
@@ -20,11 +20,11 @@ use crate::{Command, Load, MessageKey, QueueId, Status, Work};
 #[derive(Default)]
 struct Search {
     /// Messages looked at that could not be handed out.
-    visits: usize,
+    skipped: usize,
     /// Messages whose time ran out, locked for the command that removes them.
     expired: Vec<MessageKey>,
     /// Failed messages with a long wait, locked for the command that takes them out of the line.
-    aside: Vec<MessageKey>,
+    deferred: Vec<MessageKey>,
 }
 
 /// The result of a search.
@@ -38,12 +38,12 @@ enum Found {
 
 impl Manager {
     /// Serves the line of a queue as far as messages and rules allow.
-    pub(super) fn serve(&mut self, turn: &mut Turn<'_>, queue: QueueId) -> Result<(), StoreError> {
+    pub(super) fn serve(&mut self, cx: &mut StepContext<'_>, queue: QueueId) -> Result<(), StoreError> {
         let mut search = Search::default();
         let mut unfinished = false;
-        while let Some(wait) = self.next_served(turn, queue) {
-            match self.next_receivable(turn, queue, &mut search)? {
-                Found::Message(key, reading) => self.hand_out(turn, wait, key, *reading),
+        while let Some(wait) = self.next_served(cx, queue) {
+            match self.next_receivable(cx, queue, &mut search)? {
+                Found::Message(key, reading) => self.dispatch(cx, wait, key, *reading),
                 Found::Nothing => break,
                 Found::Unfinished => {
                     unfinished = true;
@@ -52,26 +52,26 @@ impl Manager {
             }
         }
         // If messages leave, the result of their removal continues the search, so no timer is needed.
-        let wake_at_once = unfinished && search.expired.is_empty() && search.aside.is_empty();
-        self.expire(turn, search.expired, false);
-        self.set_aside(turn, search.aside);
+        let wake_at_once = unfinished && search.expired.is_empty() && search.deferred.is_empty();
+        self.expire(cx, search.expired, false);
+        self.defer_retries(cx, search.deferred);
         self.ready.touch(queue, |window| window.unfinished = unfinished);
-        self.set_wake(turn.now, queue, wake_at_once);
+        self.set_wake(cx.now, queue, wake_at_once);
         Ok(())
     }
 
     /// The first in line that may be served. A queue that is closed to receives serves nobody. An exclusive reader gets nothing while another branch holds a message of
     /// the queue (P23).
-    fn next_served(&self, turn: &Turn<'_>, queue: QueueId) -> Option<WaitId> {
-        let mut line = self.waiting.line(queue).peekable();
-        let first = line.peek()?.id;
-        if turn.state.queue(queue).is_some_and(|record| record.settings.closed.to_receives()) {
+    fn next_served(&self, cx: &StepContext<'_>, queue: QueueId) -> Option<WaitId> {
+        let mut wait_list = self.waiting.wait_list(queue).peekable();
+        let first = wait_list.peek()?.id;
+        if cx.state.queue(queue).is_some_and(|record| record.settings.closed.to_receives()) {
             return None;
         }
         if self.exclusive.reader(queue).is_none() {
             return Some(first);
         }
-        if turn.state.in_doubt_on(queue) > 0 && !is(Mutant::ReadsPastHeld) {
+        if cx.state.in_doubt_on(queue) > 0 && !is(Mutant::ReadsPastHeld) {
             return None;
         }
         let locked = self.locks.count(queue);
@@ -79,22 +79,22 @@ impl Manager {
             let branch = waiter.branch.and_then(|branch| self.branches.get(branch));
             branch.map_or(0, |branch| branch.held_on(queue)) == locked
         };
-        line.find(holds_all).map(|waiter| waiter.id)
+        wait_list.find(holds_all).map(|waiter| waiter.id)
     }
 
     fn next_receivable(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         queue: QueueId,
         search: &mut Search,
     ) -> Result<Found, StoreError> {
         let strict = self.exclusive.reader(queue).is_some();
         loop {
-            if search.visits >= VISITS_MAX || search.expired.len().max(search.aside.len()) >= REMOVE_BATCH {
+            if search.skipped >= SEARCH_SKIPS_MAX || search.expired.len().max(search.deferred.len()) >= REMOVE_BATCH {
                 return Ok(Found::Unfinished);
             }
             let (first, delayed) = self.ready.edit(queue, |window| {
-                window.mature(turn.now);
+                window.promote_due_retries(cx.now);
                 (window.first(), window.first_delayed())
             });
             // In strict order, the others wait as long as the first message is delayed.
@@ -103,13 +103,13 @@ impl Manager {
                 return Ok(Found::Nothing);
             }
             let Some(key) = first else {
-                if self.refill(turn, queue, search)? { continue } else { return Ok(Found::Nothing) }
+                if self.refill(cx, queue, search)? { continue } else { return Ok(Found::Nothing) }
             };
             let entry = self.ready.edit(queue, |window| window.take(&key)).expect("the first entry is there");
-            if let Some(reading) = self.examine(turn, key, entry, search)? {
+            if let Some(reading) = self.examine(cx, key, entry, search)? {
                 return Ok(Found::Message(key, reading));
             }
-            search.visits += 1;
+            search.skipped += 1;
         }
     }
 
@@ -117,34 +117,34 @@ impl Manager {
     /// purged, delayed or expired. A purge, a delay or an expiry is arranged here.
     fn examine(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         key: MessageKey,
         entry: WindowEntry,
         search: &mut Search,
     ) -> Result<Option<Box<Reading>>, StoreError> {
-        if !self.is_free(turn, &key) {
+        if !self.is_free(cx, &key) {
             return Ok(None);
         }
         let reading = match entry {
             WindowEntry::Read(reading) => reading,
             WindowEntry::Fresh | WindowEntry::Unread => {
-                let Some(message) = turn.state.message(turn.store, &key)? else { return Ok(None) };
+                let Some(message) = cx.state.message(cx.store, &key)? else { return Ok(None) };
                 let status = match entry {
                     WindowEntry::Fresh => Status::default(),
-                    _ => turn.state.status(turn.store, &key)?,
+                    _ => cx.state.status(cx.store, &key)?,
                 };
                 Box::new(Reading { message, status })
             }
         };
         if let Some(to_dead_letter) = reading.status.purge {
-            self.sweep_freed(turn, key, purge_fate(to_dead_letter));
+            self.sweep_freed(cx, key, purge_fate(to_dead_letter));
             return Ok(None);
         }
-        if reading.status.not_before > turn.now {
+        if reading.status.not_before > cx.now {
             let until = reading.status.not_before;
-            if self.leaves_line(turn.now, &key, until) {
+            if self.is_long_retry(cx.now, &key, until) {
                 self.locks.lock(key, Owner::Command);
-                search.aside.push(key);
+                search.deferred.push(key);
                 return Ok(None);
             }
             self.ready.edit(key.queue, |window| {
@@ -154,7 +154,7 @@ impl Manager {
             });
             return Ok(None);
         }
-        if has_expired(turn, &key, &reading.message) {
+        if has_expired(cx, &key, &reading.message) {
             self.locks.lock(key, Owner::Command);
             search.expired.push(key);
             return Ok(None);
@@ -163,42 +163,42 @@ impl Manager {
     }
 
     /// Reads the messages behind the window's end into it. `false`: there are none, or no more fit.
-    fn refill(&mut self, turn: &mut Turn<'_>, queue: QueueId, search: &mut Search) -> Result<bool, StoreError> {
+    fn refill(&mut self, cx: &mut StepContext<'_>, queue: QueueId, search: &mut Search) -> Result<bool, StoreError> {
         let (stop, frontier) =
             self.ready.edit(queue, |window| (window.is_complete() || window.delays_full(), window.frontier()));
         if stop {
             return Ok(false);
         }
-        let found = scan(turn, queue, frontier, self.sizes.ready_keys_max)?;
+        let found = scan(cx, queue, frontier, self.sizes.ready_keys_max)?;
         if found.is_empty() {
             self.ready.edit(queue, Window::reach_end);
             return Ok(false);
         }
         for (key, message) in found {
-            if !self.is_free(turn, &key) {
-                search.visits += 1;
+            if !self.is_free(cx, &key) {
+                search.skipped += 1;
                 self.ready.edit(queue, |window| window.pass(key));
                 continue;
             }
-            let status = turn.state.status(turn.store, &key)?;
+            let status = cx.state.status(cx.store, &key)?;
             let until = status.not_before;
-            if until > turn.now {
-                search.visits += 1;
-                if self.leaves_line(turn.now, &key, until) {
+            if until > cx.now {
+                search.skipped += 1;
+                if self.is_long_retry(cx.now, &key, until) {
                     self.locks.lock(key, Owner::Command);
-                    search.aside.push(key);
+                    search.deferred.push(key);
                     self.ready.edit(queue, |window| window.pass(key));
                     continue;
                 }
-                let aside = self.ready.edit(queue, |window| window.delay(key, until));
-                if !aside {
+                let deferred = self.ready.edit(queue, |window| window.delay(key, until));
+                if !deferred {
                     break;
                 }
                 self.ready.edit(queue, |window| window.pass(key));
                 continue;
             }
             let reading = Reading { message, status };
-            let keep = reading.bytes() <= self.ready.room();
+            let keep = reading.bytes() <= self.ready.free_bytes();
             let entry = if keep { WindowEntry::Read(Box::new(reading)) } else { WindowEntry::Unread };
             self.ready.edit(queue, |window| window.append(key, entry));
         }
@@ -207,9 +207,9 @@ impl Manager {
 
     /// Locks the message for the receive that it was found for. A branch gets it at once; a receive without a branch
     /// gets it when its commit is applied.
-    fn hand_out(&mut self, turn: &mut Turn<'_>, wait: WaitId, key: MessageKey, reading: Reading) {
-        let waiter = self.leave_line(wait);
-        let queue = turn.state.queue(key.queue).expect("a queue with a receivable message exists");
+    fn dispatch(&mut self, cx: &mut StepContext<'_>, wait: WaitId, key: MessageKey, reading: Reading) {
+        let waiter = self.dequeue_waiter(wait);
+        let queue = cx.state.queue(key.queue).expect("a queue with a receivable message exists");
         let size = self.has_limits(queue).then(|| reading.message.size());
         let journaled = queue.has_journal().then(|| reading.message.size());
         let received = Box::new(received(&queue.name, key, reading));
@@ -221,20 +221,20 @@ impl Manager {
                 branch.charge += RECEIVE_BYTES;
                 journaled.into_iter().for_each(|bytes| branch.will_journal(bytes));
                 if let Some(bytes) = size {
-                    self.makes_room(turn, id, key.queue, Load::of(bytes));
+                    self.credit_receive(cx, id, key.queue, Load::of(bytes));
                 }
                 self.close_wait(&waiter);
-                turn.answer(waiter.request, Ok(Answer::Received(received)));
-                self.stage_overgrown(turn, id);
+                cx.answer(waiter.request, Ok(Answer::Received(received)));
+                self.stage_excess_work(cx, id);
             }
-            None => self.receive_for_good(turn, waiter, received),
+            None => self.receive_autocommit(cx, waiter, received),
         }
     }
 
-    fn receive_for_good(&mut self, turn: &mut Turn<'_>, waiter: Waiter, received: Box<Received>) {
+    fn receive_autocommit(&mut self, cx: &mut StepContext<'_>, waiter: Waiter, received: Box<Received>) {
         // The commit would delete the parts of a body that rests apart before anybody could ask for them.
         let whole = match received.apart {
-            None => self.ordinals.draw_xid(),
+            None => self.ordinals.allocate_xid(),
             Some((_, bytes)) => Err(RequestRefused::BodyApart { id: received.message.id, bytes }),
         };
         let xid = match whole {
@@ -243,7 +243,7 @@ impl Manager {
                 self.ready.insert(received.key, WindowEntry::Unread);
                 self.close_wait(&waiter);
                 self.active.release(RECEIVE_BYTES);
-                turn.answer(waiter.request, Err(refused));
+                cx.answer(waiter.request, Err(refused));
                 return;
             }
         };
@@ -251,36 +251,36 @@ impl Manager {
         let work = Work { sends: Vec::new(), receives: vec![received.key], stage: None };
         let command = Command::Commit { xid, work, hold: false };
         let continuation = Continuation::Receive { waiter, received };
-        self.in_flight.propose(turn.out, command, continuation);
+        self.in_flight.propose(cx.out, command, continuation);
     }
 
     /// A message may have become receivable: it joins the window if that covers its place.
-    pub(super) fn arrive(&mut self, turn: &Turn<'_>, key: MessageKey, entry: WindowEntry) {
+    pub(super) fn arrive(&mut self, cx: &StepContext<'_>, key: MessageKey, entry: WindowEntry) {
         if is(Mutant::WakesNobody) {
             return;
         }
-        if self.is_free(turn, &key) {
+        if self.is_free(cx, &key) {
             self.ready.insert(key, entry);
         }
-        self.stirred.insert(key.queue);
+        self.dirty_queues.insert(key.queue);
     }
 
     /// A message goes back to its place, unless a purge passed over it.
-    pub(super) fn put_back(&mut self, turn: &mut Turn<'_>, key: MessageKey) {
+    pub(super) fn requeue(&mut self, cx: &mut StepContext<'_>, key: MessageKey) {
         let lock = self.locks.release(&key);
-        if self.expiry.passed_over > 0 {
-            self.expiry.note(Some(turn.now));
+        if self.expiry.skipped_locked > 0 {
+            self.expiry.note(Some(cx.now));
         }
         match lock.purge {
-            Some(fate) => self.sweep_freed(turn, key, fate),
-            None => self.arrive(turn, key, WindowEntry::Unread),
+            Some(fate) => self.sweep_freed(cx, key, fate),
+            None => self.arrive(cx, key, WindowEntry::Unread),
         }
     }
 
     /// Removes the lock of a message that is gone for good, or that the state holds now.
-    pub(super) fn let_go(&mut self, key: &MessageKey) {
+    pub(super) fn unlock_removed(&mut self, key: &MessageKey) {
         self.locks.release(key);
-        self.stirred.insert(key.queue);
+        self.dirty_queues.insert(key.queue);
     }
 
     /// Sets the timer for the next delayed message while somebody waits; otherwise marks the window as one that may be

@@ -116,26 +116,26 @@ impl ExclusiveReaders {
     }
 
     pub fn next_opener(&mut self, queue: QueueId) -> Option<Opener> {
-        let line = self.openers.get_mut(&queue)?;
-        let opener = line.pop_front();
-        if line.is_empty() {
+        let wait_list = self.openers.get_mut(&queue)?;
+        let opener = wait_list.pop_front();
+        if wait_list.is_empty() {
             self.openers.remove(&queue);
         }
         opener
     }
 
     pub fn remove_opener(&mut self, queue: QueueId, id: WaitId) -> Option<Opener> {
-        let line = self.openers.get_mut(&queue)?;
-        let place = line.iter().position(|opener| opener.id == id)?;
-        let opener = line.remove(place);
-        if line.is_empty() {
+        let wait_list = self.openers.get_mut(&queue)?;
+        let place = wait_list.iter().position(|opener| opener.id == id)?;
+        let opener = wait_list.remove(place);
+        if wait_list.is_empty() {
             self.openers.remove(&queue);
         }
         opener
     }
 
     /// The readers whose user may not read their queue any more.
-    pub fn barred_readers(&self, may: &dyn Fn(UserId, QueueId) -> bool) -> Vec<(QueueId, ConnectionId)> {
+    pub fn unauthorized_readers(&self, may: &dyn Fn(UserId, QueueId) -> bool) -> Vec<(QueueId, ConnectionId)> {
         let is_barred = |(queue, connection): &(&QueueId, &ConnectionId)| {
             self.leases.get(connection).is_some_and(|lease| !may(lease.user, **queue))
         };
@@ -143,8 +143,8 @@ impl ExclusiveReaders {
     }
 
     /// The same for those who wait to become a reader.
-    pub fn barred_openers(&self, may: &dyn Fn(UserId, QueueId) -> bool) -> Vec<(QueueId, WaitId)> {
-        let all = self.openers.iter().flat_map(|(queue, line)| line.iter().map(|opener| (*queue, opener)));
+    pub fn unauthorized_openers(&self, may: &dyn Fn(UserId, QueueId) -> bool) -> Vec<(QueueId, WaitId)> {
+        let all = self.openers.iter().flat_map(|(queue, wait_list)| wait_list.iter().map(|opener| (*queue, opener)));
         all.filter(|(queue, opener)| !may(opener.user, *queue)).map(|(queue, opener)| (queue, opener.id)).collect()
     }
 

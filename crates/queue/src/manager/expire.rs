@@ -6,31 +6,31 @@ use handfast_protocol::Timestamp;
 use handfast_store::StoreError;
 
 use super::Manager;
+use super::context::StepContext;
 use super::in_flight::Continuation;
 use super::limits::{EXPIRY_NOTICE, EXPIRY_RETRY, REMOVE_BATCH};
 use super::locks::Owner;
-use super::turn::Turn;
 use crate::{Command, MessageKey};
 
 impl Manager {
     /// Removes expired messages and moves due ones, one batch at a time. The result of a batch starts the next look.
-    pub(super) fn look_at_times(&mut self, turn: &mut Turn<'_>) -> Result<(), StoreError> {
-        if !self.expiry.is_due(turn.now) {
+    pub(super) fn process_due(&mut self, cx: &mut StepContext<'_>) -> Result<(), StoreError> {
+        if !self.expiry.is_due(cx.now) {
             return Ok(());
         }
-        let limit = REMOVE_BATCH + self.expiry.passed_over;
-        let mut due = turn.state.due(turn.store, turn.now, limit)?;
+        let limit = REMOVE_BATCH + self.expiry.skipped_locked;
+        let mut due = cx.state.due(cx.store, cx.now, limit)?;
         let found = due.len();
-        due.retain(|key| self.is_free(turn, key) || is(Mutant::ExpiresHeld) || is(Mutant::DeliversCancelled));
-        self.expiry.passed_over = found - due.len();
-        if due.is_empty() && self.expiry.passed_over == limit {
+        due.retain(|key| self.is_free(cx, key) || is(Mutant::ExpiresHeld) || is(Mutant::DeliversCancelled));
+        self.expiry.skipped_locked = found - due.len();
+        if due.is_empty() && self.expiry.skipped_locked == limit {
             // All of them are locked; the next look sees further.
-            self.expiry.end(Some(turn.now));
+            self.expiry.end(Some(cx.now));
             return Ok(());
         }
         if due.is_empty() {
-            let next = turn.state.next_expiry(turn.store)?;
-            self.expiry.end(next.map(|at| if at > turn.now { at } else { turn.now.after(EXPIRY_RETRY) }));
+            let next = cx.state.next_expiry(cx.store)?;
+            self.expiry.end(next.map(|at| if at > cx.now { at } else { cx.now.after(EXPIRY_RETRY) }));
             return Ok(());
         }
         due.truncate(REMOVE_BATCH);
@@ -39,28 +39,28 @@ impl Manager {
             self.locks.lock(*key, Owner::Command);
         }
         self.expiry.begin();
-        let (later, expired): (Vec<_>, Vec<_>) = due.into_iter().partition(|key| key.queue.part().is_some());
-        self.expire(turn, expired, later.is_empty());
-        if !later.is_empty() {
-            self.bring_due(turn, later);
+        let (scheduled, expired): (Vec<_>, Vec<_>) = due.into_iter().partition(|key| key.queue.part().is_some());
+        self.expire(cx, expired, scheduled.is_empty());
+        if !scheduled.is_empty() {
+            self.promote_due(cx, scheduled);
         }
         Ok(())
     }
 
     /// Messages were let go by a branch that had prepared. Time may have passed over some of them. One look then serves all branches
     /// that end together, but a message that is due comes at once.
-    pub(super) fn look_soon(&mut self, now: Timestamp, keys: &[MessageKey]) {
-        let is_later = keys.iter().any(|key| key.queue.part().is_some());
-        self.expiry.note(Some(if is_later { now } else { now.after(EXPIRY_NOTICE) }));
+    pub(super) fn schedule_expiry_check(&mut self, now: Timestamp, keys: &[MessageKey]) {
+        let is_scheduled = keys.iter().any(|key| key.queue.part().is_some());
+        self.expiry.note(Some(if is_scheduled { now } else { now.after(EXPIRY_NOTICE) }));
     }
 
-    /// Removes expired messages that the caller has locked. `looked`: they come from [`Manager::look_at_times`], not
+    /// Removes expired messages that the caller has locked. `from_scan`: they come from [`Manager::process_due`], not
     /// from the search for a receive.
-    pub(super) fn expire(&mut self, turn: &mut Turn<'_>, messages: Vec<MessageKey>, looked: bool) {
+    pub(super) fn expire(&mut self, cx: &mut StepContext<'_>, messages: Vec<MessageKey>, from_scan: bool) {
         if messages.is_empty() {
             return;
         }
         let command = Command::Expire { messages: messages.clone() };
-        self.in_flight.propose(turn.out, command, Continuation::Expire { messages, looked });
+        self.in_flight.propose(cx.out, command, Continuation::Expire { messages, from_scan });
     }
 }

@@ -13,13 +13,13 @@ pub(super) struct Expiry {
     /// A look found messages, and their removal is in flight. Its result starts the next look.
     busy: bool,
     /// Due messages that the last look found locked: the next one looks past them.
-    pub passed_over: usize,
+    pub skipped_locked: usize,
 }
 
 impl Default for Expiry {
     /// A new leader knows nothing yet.
     fn default() -> Expiry {
-        Expiry { next: None, stale: true, busy: false, passed_over: 0 }
+        Expiry { next: None, stale: true, busy: false, skipped_locked: 0 }
     }
 }
 

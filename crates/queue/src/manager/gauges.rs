@@ -7,27 +7,24 @@ use super::limits::{BRANCH_BYTES, STAGED_RECORD_BYTES, WAITING_MAX, WINDOWS_MAX}
 
 impl Manager {
     pub fn gauges(&self) -> [Gauge; 10] {
-        let Manager { active, staged, ready, waiting, locks, branches, bodies, room, sizes, .. } = self;
+        let Manager { active, staged, ready, waiting, locks, branches, bodies, capacity, sizes, .. } = self;
         [
-            Gauge::new("branches_active", "Branches that are at work or are being ended", branches.len())
+            Gauge::new("branches_active", "Transaction branches that are active or completing", branches.len())
                 .of(active.limit() / BRANCH_BYTES),
-            Gauge::new("active_bytes", "What active branches hold in memory", active.used()).of(active.limit()),
-            Gauge::new(
-                "staged_bytes",
-                "What active branches have written ahead; a part of a body counts as 1 KiB",
-                staged.used(),
-            )
-            .of(staged.limit()),
-            Gauge::new("staged_bodies", "Bodies that no send has named yet", bodies.len())
+            Gauge::new("active_bytes", "Memory used by active branches", active.used()).of(active.limit()),
+            Gauge::new("staged_bytes", "Data staged by active branches; each body part counts as 1 KiB", staged.used())
+                .of(staged.limit()),
+            Gauge::new("staged_bodies", "Staged bodies that no send references yet", bodies.len())
                 .of(staged.limit() / STAGED_RECORD_BYTES),
-            Gauge::new("locked_messages", "Messages that active branches have received", locks.len()),
-            Gauge::new("waiting_receives", "Receives that wait for a message", waiting.len()).of(WAITING_MAX),
-            Gauge::new("waiting_senders", "Senders that wait for room in a full queue", room.waiting()).of(WAITING_MAX),
-            Gauge::new("full_refused_total", "Sends that were refused because their queue was full", room.refused),
+            Gauge::new("locked_messages", "Messages locked by active branches", locks.len()),
+            Gauge::new("waiting_receives", "Receives waiting for a message", waiting.len()).of(WAITING_MAX),
+            Gauge::new("waiting_senders", "Senders waiting for capacity in a full queue", capacity.waiting())
+                .of(WAITING_MAX),
+            Gauge::new("full_refused_total", "Sends that were refused because their queue was full", capacity.refused),
             // Windows that somebody waits on are kept in addition.
-            Gauge::new("ready_windows", "Queues whose next messages are known", ready.windows().count())
+            Gauge::new("ready_windows", "Queues with a cached window of their next messages", ready.windows().count())
                 .of(WINDOWS_MAX + waiting.queues()),
-            Gauge::new("ready_bytes", "Messages that are kept to be handed out next", ready.cached())
+            Gauge::new("ready_bytes", "Bytes of messages cached for upcoming receives", ready.cached())
                 .of(sizes.ready_bytes_max),
         ]
     }

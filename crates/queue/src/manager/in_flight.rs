@@ -28,7 +28,7 @@ pub(super) enum Continuation {
         staged_charge: usize,
         expires: Option<Timestamp>,
         /// The room that the messages took.
-        room: Loads,
+        capacity: Loads,
         name: Option<Box<SendName>>,
     },
     /// A part of a body. The part that ends a request answers it.
@@ -85,10 +85,10 @@ pub(super) enum Continuation {
         key: MessageKey,
         fate: RemovalFate,
     },
-    /// `looked`: the look for expired messages found them, and it has to look again.
+    /// `from_scan`: the look for expired messages found them, and it has to look again.
     Expire {
         messages: Vec<MessageKey>,
-        looked: bool,
+        from_scan: bool,
     },
     /// Messages in `+later` are due.
     Due {
@@ -105,7 +105,7 @@ pub(super) enum Continuation {
     /// Messages of another queue manager. `waits`: why the rest of the delivery is not taken now.
     Arrive {
         request: RequestId,
-        room: Loads,
+        capacity: Loads,
         waits: Option<String>,
         bodies: Vec<BodyId>,
     },
@@ -115,7 +115,7 @@ pub(super) enum Continuation {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum SendName {
     Producer(ProducerSequence),
-    Once(ProducerName),
+    Idempotent(ProducerName),
 }
 
 impl Continuation {
@@ -197,9 +197,9 @@ impl InFlight {
     }
 
     /// The room that messages in flight have taken.
-    pub fn rooms(&self) -> impl Iterator<Item = &Loads> {
+    pub fn reservations(&self) -> impl Iterator<Item = &Loads> {
         self.queue.iter().filter_map(|(_, continuation)| match continuation {
-            Continuation::Send { room, .. } | Continuation::Arrive { room, .. } => Some(room),
+            Continuation::Send { capacity, .. } | Continuation::Arrive { capacity, .. } => Some(capacity),
             _ => None,
         })
     }

@@ -21,7 +21,7 @@ pub enum Leak {
     #[error("M4: windows keep {cached} bytes of messages and count {counted}")]
     Cached { cached: usize, counted: usize },
     #[error("M6: {queue:?} counts {counted:?} as accepted, and {held:?} is")]
-    Room { queue: QueueId, counted: Load, held: Load },
+    Capacity { queue: QueueId, counted: Load, held: Load },
     #[error("M5: with nothing open, {what} is left")]
     Left { what: &'static str },
 }
@@ -57,19 +57,21 @@ impl Manager {
         if counted != self.ready.cached() {
             return Err(Leak::Cached { cached: self.ready.cached(), counted });
         }
-        self.check_room()
+        self.check_capacity()
     }
 
-    fn check_room(&self) -> Result<(), Leak> {
+    fn check_capacity(&self) -> Result<(), Leak> {
         let mut held = Loads::default();
         for (_, branch) in self.branches.iter() {
             branch.sent.iter().for_each(|(queue, _)| held.add(queue, branch.net(queue)));
         }
-        let in_flight = self.in_flight.rooms().flat_map(Loads::iter);
-        in_flight.chain(self.room.all_kept()).for_each(|(queue, load)| held.add(queue, load));
-        let mut queues = held.iter().chain(self.room.accepted.iter()).map(|(queue, _)| queue);
-        match queues.find(|queue| held.of(*queue) != self.room.accepted.of(*queue)) {
-            Some(queue) => Err(Leak::Room { queue, counted: self.room.accepted.of(queue), held: held.of(queue) }),
+        let in_flight = self.in_flight.reservations().flat_map(Loads::iter);
+        in_flight.chain(self.capacity.all_reserved()).for_each(|(queue, load)| held.add(queue, load));
+        let mut queues = held.iter().chain(self.capacity.accepted.iter()).map(|(queue, _)| queue);
+        match queues.find(|queue| held.of(*queue) != self.capacity.accepted.of(*queue)) {
+            Some(queue) => {
+                Err(Leak::Capacity { queue, counted: self.capacity.accepted.of(queue), held: held.of(queue) })
+            }
             None => Ok(()),
         }
     }
@@ -82,7 +84,7 @@ impl Manager {
             ("a waiting receive", self.waiting.is_empty()),
             ("a connection", self.connections.is_empty()),
             ("a staged body", self.bodies.is_empty()),
-            ("room for a sender", self.room.is_empty()),
+            ("a capacity reservation", self.capacity.is_empty()),
             ("a purge or delete", self.removals.is_empty()),
             ("a command in flight", self.in_flight.is_empty()),
             ("charged memory", self.active.used() == 0),

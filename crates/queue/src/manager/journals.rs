@@ -8,8 +8,8 @@ use handfast_protocol::{QueuePart, Timestamp};
 use handfast_store::StoreError;
 
 use super::Manager;
+use super::context::StepContext;
 use super::removals::{Kind, Removal};
-use super::turn::Turn;
 use crate::command::RemovalFate;
 use crate::{MessageKey, QueueId, QueueRecord};
 
@@ -17,16 +17,16 @@ use crate::{MessageKey, QueueId, QueueRecord};
 const SLACK: u64 = 16;
 
 /// The shortest time between two looks at the age of a journal's messages.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time of the next look at each journal that has messages and an age.
 #[derive(Debug, Clone, Default)]
-pub(super) struct JournalLooks {
+pub(super) struct JournalChecks {
     at: BTreeMap<QueueId, Timestamp>,
     due: BTreeSet<(Timestamp, QueueId)>,
 }
 
-impl JournalLooks {
+impl JournalChecks {
     fn set(&mut self, journal: QueueId, at: Timestamp) {
         self.cancel(journal);
         self.at.insert(journal, at);
@@ -52,85 +52,91 @@ impl JournalLooks {
 
 impl Manager {
     /// A new leader looks at every journal once.
-    pub(super) fn look_at_journals(&mut self, turn: &Turn<'_>) {
-        self.stirred.extend(turn.state.journals());
+    pub(super) fn check_all_journals(&mut self, cx: &StepContext<'_>) {
+        self.dirty_queues.extend(cx.state.journals());
     }
 
     /// A setting of the queue has changed.
-    pub(super) fn look_again(&mut self, queue: QueueId) {
+    pub(super) fn recheck_journal(&mut self, queue: QueueId) {
         let journal = queue.with(QueuePart::Journal);
-        self.journal_looks.cancel(journal);
-        self.stirred.insert(journal);
+        self.journal_checks.cancel(journal);
+        self.dirty_queues.insert(journal);
     }
 
     /// The oldest messages of some journals may be over the age.
-    pub(super) fn look_at_old_journals(&mut self, now: Timestamp) {
-        while let Some(journal) = self.journal_looks.pop_due(now) {
-            self.stirred.insert(journal);
+    pub(super) fn check_due_journals(&mut self, now: Timestamp) {
+        while let Some(journal) = self.journal_checks.pop_due(now) {
+            self.dirty_queues.insert(journal);
         }
     }
 
     /// Something has changed in the journal: the oldest messages may have to go.
-    pub(super) fn trim_journal(&mut self, turn: &mut Turn<'_>, journal: QueueId) -> Result<(), StoreError> {
-        let record = turn.state.queue(journal).filter(|record| record.messages > 0 && record.deleting.is_none());
-        let (Some(record), Some(whole)) = (record, turn.state.queue(journal.whole())) else { return Ok(()) };
-        if self.removals.has(journal) || self.looks_soon(turn, journal) {
+    pub(super) fn trim_journal(&mut self, cx: &mut StepContext<'_>, journal: QueueId) -> Result<(), StoreError> {
+        let record = cx.state.queue(journal).filter(|record| record.messages > 0 && record.deleting.is_none());
+        let (Some(record), Some(whole)) = (record, cx.state.queue(journal.whole())) else { return Ok(()) };
+        if self.removals.has(journal) || self.defer_journal_check(cx, journal) {
             return Ok(());
         }
         let quota = whole.settings.journal_quota.unwrap_or(u64::MAX);
         if record.bytes > quota.saturating_add(quota / SLACK) {
             let excess = u128::from(record.bytes - quota) * u128::from(record.messages);
             let count = excess.div_ceil(u128::from(record.bytes));
-            let all = super::purge::what_is_there(record);
-            self.trim(turn, journal, all, u64::try_from(count).unwrap_or(u64::MAX));
+            let all = super::purge::occupied_ranges(record);
+            self.trim(cx, journal, all, u64::try_from(count).unwrap_or(u64::MAX));
             return Ok(());
         }
-        let Some(age) = whole.settings.journal.filter(|_| !self.journal_looks.at.contains_key(&journal)) else {
+        let Some(age) = whole.settings.journal.filter(|_| !self.journal_checks.at.contains_key(&journal)) else {
             return Ok(());
         };
         let first = first_of(record);
-        let since = Timestamp(turn.now.0.saturating_sub(u64::try_from(age.as_millis()).unwrap_or(u64::MAX)));
-        let kept = turn.state.first_since(turn.store, first, since)?;
-        if kept > first {
-            let last = MessageKey { sequence: kept.sequence - 1, ..kept };
-            self.trim(turn, journal, VecDeque::from([(first, last)]), u64::MAX);
+        let since = Timestamp(cx.now.0.saturating_sub(u64::try_from(age.as_millis()).unwrap_or(u64::MAX)));
+        let first_retained = cx.state.first_since(cx.store, first, since)?;
+        if first_retained > first {
+            let last = MessageKey { sequence: first_retained.sequence - 1, ..first_retained };
+            self.trim(cx, journal, VecDeque::from([(first, last)]), u64::MAX);
             return Ok(());
         }
-        let oldest = turn.state.first_came_at(turn.store, first)?.unwrap_or(turn.now);
-        let next = oldest.after(age).max(turn.now.after(LOOK_EVERY));
-        self.journal_looks.set(journal, next);
+        let oldest = cx.state.first_came_at(cx.store, first)?.unwrap_or(cx.now);
+        let next = oldest.after(age).max(cx.now.after(CHECK_INTERVAL));
+        self.journal_checks.set(journal, next);
         Ok(())
     }
 
     /// Messages that somebody holds stay, so a second look at once would find them again. The next one comes soon.
-    fn looks_soon(&mut self, turn: &Turn<'_>, journal: QueueId) -> bool {
-        let soon = turn.now.after(LOOK_EVERY);
-        let Some(next) = self.journal_looks.at.get(&journal).copied().filter(|_| self.is_held(turn, journal)) else {
+    fn defer_journal_check(&mut self, cx: &StepContext<'_>, journal: QueueId) -> bool {
+        let soon = cx.now.after(CHECK_INTERVAL);
+        let Some(next) = self.journal_checks.at.get(&journal).copied().filter(|_| self.is_held(cx, journal)) else {
             return false;
         };
         if next > soon {
-            self.journal_looks.cancel(journal);
-            self.journal_looks.set(journal, soon);
+            self.journal_checks.cancel(journal);
+            self.journal_checks.set(journal, soon);
         }
         true
     }
 
-    fn is_held(&self, turn: &Turn<'_>, journal: QueueId) -> bool {
-        self.locks.count(journal) > 0 || turn.state.in_doubt_on(journal) > 0
+    fn is_held(&self, cx: &StepContext<'_>, journal: QueueId) -> bool {
+        self.locks.count(journal) > 0 || cx.state.in_doubt_on(journal) > 0
     }
 
-    fn trim(&mut self, turn: &mut Turn<'_>, journal: QueueId, ranges: VecDeque<(MessageKey, MessageKey)>, left: u64) {
-        if self.is_held(turn, journal) {
-            self.journal_looks.set(journal, turn.now.after(LOOK_EVERY));
+    fn trim(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        journal: QueueId,
+        ranges: VecDeque<(MessageKey, MessageKey)>,
+        left: u64,
+    ) {
+        if self.is_held(cx, journal) {
+            self.journal_checks.set(journal, cx.now.after(CHECK_INTERVAL));
         }
-        let purge = Removal { left, ..Removal::of_nobody(Kind::Purge, RemovalFate::Discard, ranges) };
+        let purge = Removal { left, ..Removal::internal(Kind::Purge, RemovalFate::Discard, ranges) };
         self.removals.push(journal, purge);
-        self.start_first_removal(turn, journal);
+        self.start_first_removal(cx, journal);
     }
 }
 
 /// The first place of a journal. Its messages are in the order in which they were received.
 fn first_of(record: &QueueRecord) -> MessageKey {
-    let band = MessageKey::band_of(handfast_protocol::Priority::default());
+    let band = MessageKey::priority_level_of(handfast_protocol::Priority::default());
     MessageKey { queue: record.id, band, sequence: record.head[usize::from(band)] }
 }

@@ -52,7 +52,7 @@ pub const STAGED_RECORD_BYTES: usize = 1 << 10;
 
 /// The time for which a staged body waits for its next piece or its send, before it is dropped. One send may name many
 /// large bodies, and it comes only after the last of them.
-pub const STAGED_BODY_KEPT: Duration = Duration::from_secs(600);
+pub const STAGED_BODY_TTL: Duration = Duration::from_secs(600);
 
 /// Messages of one send outside a transaction, and dead letters of one return: the largest window of a producer (P24).
 pub const REQUEST_MESSAGES_MAX: usize = 1_000;
@@ -72,9 +72,9 @@ pub const REMOTE_BUNDLE_MESSAGES_MAX: u64 = 2_000;
 pub const REMOTE_BUNDLE_BYTES_MAX: u64 = 2 << 20;
 
 /// The size of a delivery from another server. It is one log entry, and an honest one has at most half of this.
-pub const ARRIVAL_BYTES_MAX: usize = 6 << 20;
+pub const DELIVERY_BYTES_MAX: usize = 6 << 20;
 /// The log entry has so many bytes more for each message and each bundle.
-pub const ARRIVAL_MESSAGE_BYTES: usize = 256;
+pub const DELIVERY_MESSAGE_BYTES: usize = 256;
 
 /// Keys in the ready window of one queue: one scan of the store fills it.
 pub const READY_KEYS_MAX: usize = 256;
@@ -84,7 +84,7 @@ pub const READY_KEYS_MAX: usize = 256;
 pub const DELAYED_KEYS_MAX: usize = 1_024;
 
 /// The longest wait of a failed message in its place. After a longer one it comes back at the end of its queue (Q11).
-pub const WAIT_IN_LINE_MAX: Duration = Duration::from_secs(60);
+pub const RETRY_IN_PLACE_MAX: Duration = Duration::from_secs(60);
 
 /// Windows kept of queues that nobody waits on; the least recently used goes (G7).
 pub const WINDOWS_MAX: usize = 256;
@@ -96,7 +96,7 @@ pub const READY_BYTES_MAX: usize = 16 << 20;
 pub const REFILL_BYTES_MAX: usize = 1 << 20;
 
 /// Messages that one search for a receivable message passes over before it lets other work through.
-pub const VISITS_MAX: usize = 4_096;
+pub const SEARCH_SKIPS_MAX: usize = 4_096;
 
 /// A look at a user's own dead letters passes over so many of other queues, and is refused if none of its own came by then.
 pub const OTHERS_MAX: usize = 16_384;
@@ -105,14 +105,14 @@ pub const OTHERS_MAX: usize = 16_384;
 pub const WAITING_PER_QUEUE_MAX: usize = 16_384;
 
 /// The time for which room is kept for a sender that has waited for it: one round trip, and the pieces of a large body.
-pub const ROOM_KEPT: Duration = Duration::from_secs(1);
+pub const RESERVATION_TTL: Duration = Duration::from_secs(1);
 
 /// The most bytes that one request for room can name: the largest bodies, as many as a send may have.
-pub const ROOM_BYTES_MAX: u64 = REQUEST_MESSAGES_MAX as u64 * (BODY_BYTES_MAX as u64 + 65_536);
+pub const RESERVATION_BYTES_MAX: u64 = REQUEST_MESSAGES_MAX as u64 * (BODY_BYTES_MAX as u64 + 65_536);
 
 /// Lines of one connection that are remembered because a send of them was refused (Q5). A client ends a line when it hears of the
 /// refusal.
-pub const REFUSED_LINES_MAX: usize = 1_024;
+pub const REFUSED_PIPELINES_MAX: usize = 1_024;
 
 /// Waiting receives on all queues: about 75 MB.
 pub const WAITING_MAX: usize = 65_536;

@@ -22,46 +22,46 @@ mod bodies;
 mod branch;
 mod branches;
 mod budget;
+mod capacity;
+mod completion;
 mod connections;
+mod context;
 mod coordination;
 mod dead_letters;
-mod ending;
+mod dispatch;
 mod event;
 mod exclusive;
 mod expire;
 mod expiry;
 mod gauges;
-mod handout;
 mod in_flight;
 mod invariants;
 mod journals;
-mod later;
 pub mod limits;
 mod locks;
 mod moves;
 mod ordinals;
-mod picks;
+mod permissions;
 mod purge;
 mod queues;
 mod quotas;
 mod readers;
 mod ready;
+mod receive_at;
 mod receives;
 mod remotes;
 mod removals;
 pub mod request;
-mod rights;
-mod room;
+mod scheduled;
 mod search;
 mod sends;
 mod sizes;
 mod staging;
 mod step;
 mod timers;
-mod turn;
-mod verbs;
 mod waiting;
 mod window;
+mod xa;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,16 +80,16 @@ use crate::QueueId;
 use bodies::StagedBodies;
 use branches::LiveBranches;
 use budget::Budget;
+use capacity::Capacity;
 use connections::Connections;
 use exclusive::ExclusiveReaders;
 use expiry::Expiry;
 use in_flight::InFlight;
-use journals::JournalLooks;
+use journals::JournalChecks;
 use locks::Locks;
 use ordinals::Ordinals;
 use ready::Ready;
 use removals::Removals;
-use room::Room;
 use timers::Timers;
 use waiting::Waiting;
 
@@ -105,9 +105,9 @@ pub struct Manager {
     exclusive: ExclusiveReaders,
     removals: Removals,
     expiry: Expiry,
-    journal_looks: JournalLooks,
+    journal_checks: JournalChecks,
     bodies: StagedBodies,
-    room: Room,
+    capacity: Capacity,
     in_flight: InFlight,
     timers: Timers,
     /// The memory of all active branches together (P26).
@@ -117,7 +117,7 @@ pub struct Manager {
     space: Space,
     sizes: Sizes,
     /// Queues where something changed in this step: their lines are served at its end.
-    stirred: BTreeSet<QueueId>,
+    dirty_queues: BTreeSet<QueueId>,
     /// Outgoing queues where something changed.
     departures: BTreeSet<QueueId>,
     /// Outgoing queues that are being made, and the number of the last one.
@@ -143,16 +143,16 @@ impl Manager {
             exclusive: ExclusiveReaders::default(),
             removals: Removals::default(),
             expiry: Expiry::default(),
-            journal_looks: JournalLooks::default(),
+            journal_checks: JournalChecks::default(),
             bodies: StagedBodies::default(),
-            room: Room::default(),
+            capacity: Capacity::default(),
             in_flight: InFlight::default(),
             timers: Timers::default(),
             active: Budget::new(limits::ACTIVE_BYTES_MAX),
             staged: Budget::new(limits::STAGED_BYTES_MAX),
             space: Space::default(),
             sizes,
-            stirred: BTreeSet::new(),
+            dirty_queues: BTreeSet::new(),
             departures: BTreeSet::new(),
             opening: BTreeMap::new(),
             last_opened: 0,

@@ -7,11 +7,11 @@ use handfast_protocol::{Caller, MessageId, Properties, QueueName, QueuePart, Tim
 use handfast_store::StoreError;
 
 use super::branch::{send_bytes, staged_bytes};
+use super::context::{Reply, StepContext};
 use super::limits::TRANSACTION_BYTES_MAX;
-use super::purge::what_is_there;
+use super::purge::occupied_ranges;
 use super::queues::named;
 use super::removals::{Kind, Removal};
-use super::turn::{Reply, Turn};
 use super::{Manager, RequestRefused, Space};
 use crate::command::RemovalFate;
 use crate::{Body, Load, Loads, MessageKey, Moved, OutgoingMessage, QueueId, QueueRecord, Refused};
@@ -29,7 +29,7 @@ impl Manager {
     /// is judged like them. A rejected one always has room (Q3).
     pub(super) fn move_received(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         xid: &Xid,
         (id, from): (MessageId, MessageKey),
@@ -42,9 +42,9 @@ impl Manager {
         if branch.moved.contains(&from) {
             return Err(RequestRefused::MovedAlready { id }.into());
         }
-        let message = turn.state.message(turn.store, &from)?.filter(|message| message.id == id);
+        let message = cx.state.message(cx.store, &from)?.filter(|message| message.id == id);
         let message = message.ok_or(RequestRefused::NotReceived { id })?;
-        let (mut room, size) = (Loads::default(), message.size());
+        let (mut capacity, size) = (Loads::default(), message.size());
         let (queue, rejected) = match way {
             Way::Rejected(_) if from.queue == QueueId::DEAD_LETTER => {
                 return Err(RequestRefused::DeadAlready { id }.into());
@@ -53,11 +53,11 @@ impl Manager {
                 return Err(RequestRefused::InJournal { id }.into());
             }
             Way::Rejected(error) => (QueueId::DEAD_LETTER, Some(error)),
-            Way::To(name) if self.opening.contains_key(&name) || self.open_outgoing(turn, caller.user, &name) => {
+            Way::To(name) if self.opening.contains_key(&name) || self.open_outgoing(cx, caller.user, &name) => {
                 (self.opening[&name], None)
             }
             Way::To(name) => {
-                let record = named(turn, &name)?;
+                let record = named(cx, &name)?;
                 if record.id == QueueId::DEAD_LETTER {
                     return Err(Refused::DeadLetterQueue.into());
                 }
@@ -68,8 +68,8 @@ impl Manager {
                     return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }.into());
                 }
                 if self.has_limits(record) {
-                    self.judge_size(record, message.body.len(), size, &mut room)?;
-                    self.judge_room(turn, Some(caller.connection), Some(branch_id), &room)?;
+                    self.validate_size(record, message.body.len(), size, &mut capacity)?;
+                    self.validate_capacity(cx, Some(caller.connection), Some(branch_id), &capacity)?;
                 }
                 (record.id, None)
             }
@@ -78,22 +78,25 @@ impl Manager {
         let (properties, body, sent_at) = (Properties::default(), Body::Inline(Bytes::new()), message.sent_at);
         let message = OutgoingMessage { queue, id, properties, body, sent_at, moved, more: None };
         let bytes = send_bytes(&message);
-        let is_journaled = turn.state.queue(from.queue).is_some_and(QueueRecord::has_journal);
+        let is_journaled = cx.state.queue(from.queue).is_some_and(QueueRecord::has_journal);
         let (_, branch) = self.branches.active(xid)?;
         if branch.size_with(bytes) > TRANSACTION_BYTES_MAX {
             return Err(RequestRefused::TransactionTooLarge { xid: xid.clone(), limit: TRANSACTION_BYTES_MAX }.into());
         }
-        let away = queue.is_outgoing().then(|| Manager::add_away(&branch.away, &[(queue, bytes)])).transpose()?;
+        let outgoing_load = queue
+            .is_outgoing()
+            .then(|| Manager::add_outgoing_load(&branch.outgoing_load, &[(queue, bytes)]))
+            .transpose()?;
         self.charge(bytes, staged_bytes(bytes))?;
-        self.take_room_in(caller.connection, branch_id, &room);
+        self.take_capacity_in(caller.connection, branch_id, &capacity);
         let (_, branch) = self.branches.active(xid)?;
         branch.charge += bytes;
         branch.staged_charge += staged_bytes(bytes);
         branch.moved.insert(from);
         branch.will_not_journal(if is_journaled { size } else { 0 });
-        branch.away = away.unwrap_or_else(|| std::mem::take(&mut branch.away));
+        branch.outgoing_load = outgoing_load.unwrap_or_else(|| std::mem::take(&mut branch.outgoing_load));
         branch.add_send(message);
-        self.stage_overgrown(turn, branch_id);
+        self.stage_excess_work(cx, branch_id);
         Ok(Some(super::Answer::Done))
     }
 
@@ -101,13 +104,13 @@ impl Manager {
     /// record, so a message is always in one of both queues (Q9). Messages that somebody holds stay.
     pub(super) fn move_queue(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         (name, to): (&QueueName, &QueueName),
         count: Option<u64>,
         (since, before): (Option<Timestamp>, Option<Timestamp>),
     ) -> Reply {
-        let (record, target) = (named(turn, name)?, named(turn, to)?);
+        let (record, target) = (named(cx, name)?, named(cx, to)?);
         if target.id == record.id {
             return Err(RequestRefused::ThereAlready { name: to.clone() }.into());
         }
@@ -117,36 +120,36 @@ impl Manager {
         if self.space == Space::Low {
             return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }.into());
         }
-        let ranges = came_between(turn, record, since, before)?;
+        let ranges = arrived_between(cx, record, since, before)?;
         let places: u64 = ranges.iter().map(|(from, through)| through.sequence - from.sequence + 1).sum();
         let messages = count.unwrap_or(u64::MAX).min(record.messages).min(places);
         if self.has_limits(target) && messages > 0 {
             // The messages that are not read yet count with their average size.
             let share = u128::from(record.bytes) * u128::from(messages) / u128::from(record.messages);
             let load = Load { messages, bytes: u64::try_from(share).unwrap_or(u64::MAX) };
-            self.find_room(turn, target.id, load)?;
+            self.find_capacity(cx, target.id, load)?;
         }
         let (queue, fate) = (record.id, RemovalFate::MoveTo(target.id));
         let moves =
             Removal { left: count.unwrap_or(u64::MAX), ..Removal::new(Kind::Move, caller.request, fate, ranges) };
-        self.line_up_removal(turn, name, queue, moves)
+        self.enqueue_removal(cx, name, queue, moves)
     }
 }
 
 /// The messages that are in the queue now and came at `since` or later, and before `before`, band by band.
-fn came_between(
-    turn: &Turn<'_>,
+fn arrived_between(
+    cx: &StepContext<'_>,
     record: &QueueRecord,
     since: Option<Timestamp>,
     before: Option<Timestamp>,
 ) -> Result<VecDeque<(MessageKey, MessageKey)>, StoreError> {
     let mut ranges = VecDeque::new();
-    for (mut from, mut through) in what_is_there(record) {
+    for (mut from, mut through) in occupied_ranges(record) {
         if let Some(since) = since {
-            from = turn.state.first_since(turn.store, from, since)?;
+            from = cx.state.first_since(cx.store, from, since)?;
         }
         if let Some(before) = before {
-            let end = turn.state.first_since(turn.store, from, before)?;
+            let end = cx.state.first_since(cx.store, from, before)?;
             let Some(last) = end.sequence.checked_sub(1) else { continue };
             through.sequence = through.sequence.min(last);
         }

@@ -25,7 +25,7 @@ impl Ordinals {
         Ordinals { manager, epoch, counter: 0 }
     }
 
-    pub fn draw(&mut self) -> Result<u64, RequestRefused> {
+    pub fn allocate(&mut self) -> Result<u64, RequestRefused> {
         if self.counter >> ORDINAL_COUNTER_BITS != 0 {
             return Err(RequestRefused::OrdinalsUsedUp);
         }
@@ -34,13 +34,13 @@ impl Ordinals {
         Ok(ordinal)
     }
 
-    pub fn draw_message_id(&mut self) -> Result<MessageId, RequestRefused> {
-        Ok(MessageId { manager: self.manager, ordinal: self.draw()? })
+    pub fn allocate_message_id(&mut self) -> Result<MessageId, RequestRefused> {
+        Ok(MessageId { manager: self.manager, ordinal: self.allocate()? })
     }
 
     /// A transaction of the manager's own.
-    pub fn draw_xid(&mut self) -> Result<Xid, RequestRefused> {
-        let ordinal = self.draw()?;
+    pub fn allocate_xid(&mut self) -> Result<Xid, RequestRefused> {
+        let ordinal = self.allocate()?;
         let gtrid = [self.manager.as_bytes().as_slice(), &ordinal.to_be_bytes()].concat();
         Ok(Xid {
             format_id: Ordinals::FORMAT_RECEIVE,
@@ -57,11 +57,11 @@ mod tests {
     #[test]
     fn ordinals_end_and_never_repeat() {
         let mut ordinals = Ordinals::new(Uuid::nil(), 3);
-        assert_eq!(ordinals.draw(), Ok(3 << 40));
-        assert_eq!(ordinals.draw(), Ok(3 << 40 | 1));
+        assert_eq!(ordinals.allocate(), Ok(3 << 40));
+        assert_eq!(ordinals.allocate(), Ok(3 << 40 | 1));
         ordinals.counter = (1 << 40) - 1;
-        assert_eq!(ordinals.draw(), Ok((4 << 40) - 1));
-        assert_eq!(ordinals.draw(), Err(RequestRefused::OrdinalsUsedUp));
-        assert_eq!(Ordinals::new(Uuid::nil(), 4).draw(), Ok(4 << 40));
+        assert_eq!(ordinals.allocate(), Ok((4 << 40) - 1));
+        assert_eq!(ordinals.allocate(), Err(RequestRefused::OrdinalsUsedUp));
+        assert_eq!(Ordinals::new(Uuid::nil(), 4).allocate(), Ok(4 << 40));
     }
 }

@@ -3,9 +3,9 @@
 use handfast_protocol::{Caller, Timestamp, UserId};
 use handfast_store::{Store, StoreError};
 
+use super::context::StepContext;
 use super::limits::{RECEIVE_BYTES, WAITING_MAX};
 use super::sends::staged_bodies;
-use super::turn::Turn;
 use super::waiting::WaitId;
 use super::{Action, Answer, Manager, NewMessage, RequestRefused};
 use crate::QueueId;
@@ -42,13 +42,13 @@ impl Manager {
         store: &dyn Store,
         now: Timestamp,
         caller: &Caller,
-        (line, messages): (u64, &[NewMessage]),
+        (pipeline, messages): (u64, &[NewMessage]),
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        let mut turn = Turn { state, store, now, out };
-        self.forget_bodies(&mut turn, caller.connection, &staged_bodies(messages));
-        self.connections.entry(caller.connection).refuse_line(line, RequestRefused::BehindRefused);
-        self.round_off(&mut turn)
+        let mut cx = StepContext { state, store, now, out };
+        self.forget_bodies(&mut cx, caller.connection, &staged_bodies(messages));
+        self.connections.entry(caller.connection).refuse_line(pipeline, RequestRefused::BehindRefused);
+        self.finish_step(&mut cx)
     }
 
     /// Rights have changed. `may_receive` judges each user who waits for messages of a queue, or reads it alone. A receive that
@@ -61,18 +61,18 @@ impl Manager {
         may_receive: &dyn Fn(UserId, QueueId) -> bool,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        let mut turn = Turn { state, store, now, out };
+        let mut cx = StepContext { state, store, now, out };
         // Those in line come first, because a reader that ends makes room for the next one.
-        for (queue, opener) in self.exclusive.barred_openers(may_receive) {
-            self.time_out_opener(&mut turn, queue, opener);
+        for (queue, opener) in self.exclusive.unauthorized_openers(may_receive) {
+            self.time_out_opener(&mut cx, queue, opener);
         }
-        for (queue, connection) in self.exclusive.barred_readers(may_receive) {
-            self.lose_right(&mut turn, queue, connection);
+        for (queue, connection) in self.exclusive.unauthorized_readers(may_receive) {
+            self.revoke_exclusive(&mut cx, queue, connection);
         }
         let barred = self.waiting.iter().filter(|waiter| !may_receive(waiter.user, waiter.queue));
         for wait in barred.map(|waiter| waiter.id).collect::<Vec<WaitId>>() {
-            self.end_wait(&mut turn, wait, Ok(Answer::NoMessage));
+            self.end_wait(&mut cx, wait, Ok(Answer::NoMessage));
         }
-        self.round_off(&mut turn)
+        self.finish_step(&mut cx)
     }
 }

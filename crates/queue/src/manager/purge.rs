@@ -6,13 +6,13 @@ use std::collections::VecDeque;
 use handfast_protocol::{Caller, DeadLetterReason, QueueName, QueuePart, RequestId, RollbackReason};
 use handfast_store::StoreError;
 
-use super::ending::AnswerTo;
+use super::completion::RespondTo;
+use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
 use super::limits::{MOVE_BATCH, REMOVALS_PER_QUEUE_MAX, REMOVE_BATCH, SWEEP_LOCKED_MAX};
 use super::locks::Owner;
 use super::queues::named;
 use super::removals::{Kind, Removal};
-use super::turn::{Reply, Turn};
 use super::window::Window;
 use super::{Answer, Manager, RequestRefused};
 use crate::command::RemovalFate;
@@ -22,63 +22,63 @@ use crate::{Command, Done, MessageKey, QueueId, QueueRecord, Refused};
 impl Manager {
     pub(super) fn purge(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         name: &QueueName,
         to_dead_letter: bool,
     ) -> Reply {
-        let record = named(turn, name)?;
+        let record = named(cx, name)?;
         let fate = purge_fate(to_dead_letter);
         let is_journal = record.id.part() == Some(QueuePart::Journal);
         if to_dead_letter && (record.id == QueueId::DEAD_LETTER || is_journal) {
             return Err(RequestRefused::Reason { reason: DeadLetterReason::Purged }.into());
         }
         // Messages that wait for their time go too.
-        let later = turn.state.queue(record.id.with(QueuePart::Later)).filter(|_| record.id.part().is_none());
-        let ranges = later.into_iter().chain([record]).flat_map(what_is_there).collect();
+        let scheduled = cx.state.queue(record.id.with(QueuePart::Later)).filter(|_| record.id.part().is_none());
+        let ranges = scheduled.into_iter().chain([record]).flat_map(occupied_ranges).collect();
         let purge = Removal::new(Kind::Purge, caller.request, fate, ranges);
-        self.line_up_removal(turn, name, record.id, purge)
+        self.enqueue_removal(cx, name, record.id, purge)
     }
 
     pub(super) fn delete_queue(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         name: &QueueName,
         discard: bool,
         journal: bool,
     ) -> Reply {
-        let queue = named(turn, name)?.id;
+        let queue = named(cx, name)?.id;
         if queue == QueueId::DEAD_LETTER {
             return Err(Refused::DeadLetterQueue.into());
         }
-        if let Some(outgoing) = turn.state.outgoing(queue) {
+        if let Some(outgoing) = cx.state.outgoing(queue) {
             return Err(RequestRefused::GoesWithRemote { name: name.clone(), remote: outgoing.remote.clone() }.into());
         }
-        let received = turn.state.queue(queue.with(QueuePart::Journal)).map_or(0, |record| record.messages);
+        let received = cx.state.queue(queue.with(QueuePart::Journal)).map_or(0, |record| record.messages);
         if received > 0 && !journal {
             return Err(RequestRefused::HasJournal { name: name.with(QueuePart::Journal), messages: received }.into());
         }
         let fate = if discard { RemovalFate::Discard } else { RemovalFate::DeadLetter(DeadLetterReason::QueueDeleted) };
-        self.line_up_removal(turn, name, queue, Removal::delete(queue, caller.request, fate))
+        self.enqueue_removal(cx, name, queue, Removal::delete(queue, caller.request, fate))
     }
 
     /// Resumes the deletes that an earlier leader began.
-    pub(super) fn resume_deletes(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn resume_deletes(&mut self, cx: &mut StepContext<'_>) {
         if std::mem::replace(&mut self.resumed, true) {
             return;
         }
-        self.look_at_journals(turn);
-        let going: Vec<(QueueId, RemovalFate)> = turn.state.deleting().collect();
+        self.check_all_journals(cx);
+        let going: Vec<(QueueId, RemovalFate)> = cx.state.deleting().collect();
         for (queue, fate) in going {
             self.removals.push(queue, Removal::resumed_delete(queue, fate));
-            self.next_sweep(turn, queue);
+            self.next_sweep(cx, queue);
         }
     }
 
-    pub(super) fn line_up_removal(
+    pub(super) fn enqueue_removal(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         name: &QueueName,
         queue: QueueId,
         removal: Removal,
@@ -88,12 +88,12 @@ impl Manager {
             return Err(RequestRefused::TooManyRemovals { name: name.clone(), limit }.into());
         }
         self.removals.push(queue, removal);
-        self.start_first_removal(turn, queue);
+        self.start_first_removal(cx, queue);
         Ok(None)
     }
 
     /// Starts the first in line, unless it is under way.
-    pub(super) fn start_first_removal(&mut self, turn: &mut Turn<'_>, queue: QueueId) {
+    pub(super) fn start_first_removal(&mut self, cx: &mut StepContext<'_>, queue: QueueId) {
         let Some(first) = self.removals.first_mut(queue) else { return };
         if std::mem::replace(&mut first.running, true) {
             return;
@@ -103,43 +103,43 @@ impl Manager {
                 // The windows may hold messages that are removed.
                 let queues: Vec<QueueId> = first.ranges.iter().map(|(from, _)| from.queue).collect();
                 queues.into_iter().for_each(|queue| self.ready.drop_window(queue));
-                self.next_sweep(turn, queue);
+                self.next_sweep(cx, queue);
             }
             Kind::Delete => {
                 let command = Command::DeleteQueue { queue, fate: first.fate };
-                self.in_flight.propose(turn.out, command, Continuation::DeleteQueue { queue });
+                self.in_flight.propose(cx.out, command, Continuation::DeleteQueue { queue });
             }
         }
     }
 
-    pub(super) fn delete_applied(&mut self, turn: &mut Turn<'_>, queue: QueueId, result: Result<Done, Refused>) {
+    pub(super) fn delete_applied(&mut self, cx: &mut StepContext<'_>, queue: QueueId, result: Result<Done, Refused>) {
         if let Err(refused) = result {
-            self.finish_removal(turn, queue, Err(refused.into()));
+            self.finish_removal(cx, queue, Err(refused.into()));
             return;
         }
-        let name = &turn.state.queue(queue).expect("a queue that is being deleted is there until its last sweep").name;
+        let name = &cx.state.queue(queue).expect("a queue that is being deleted is there until its last sweep").name;
         let refused = RequestRefused::QueueNotFound { name: name.clone() };
-        self.end_exclusive(turn, queue, &refused);
-        self.end_waits(turn, queue, |_| true, &refused);
-        self.end_senders(turn, queue, &refused);
+        self.end_exclusive(cx, queue, &refused);
+        self.end_waits(cx, queue, |_| true, &refused);
+        self.end_senders(cx, queue, &refused);
         // These branches hold messages of the queue and cannot commit any more (P17). A branch whose command is in
         // flight fails with the command's result.
         for branch in self.undecided_on(queue) {
-            self.roll_back(turn, branch, RollbackReason::Conflict, None, AnswerTo::Nobody);
+            self.roll_back(cx, branch, RollbackReason::Conflict, None, RespondTo::Nobody);
         }
         self.ready.drop_window(queue);
         // The same record has marked its parts, and each of them goes by itself.
-        let deleting = |part: QueueId| Some((part, turn.state.queue(part)?.deleting?));
+        let deleting = |part: QueueId| Some((part, cx.state.queue(part)?.deleting?));
         for (part, fate) in queue.parts().filter_map(deleting).collect::<Vec<_>>() {
             let delete = Removal { request: None, ..Removal::delete(part, RequestId(0), fate) };
             self.removals.push(part, delete);
-            self.start_first_removal(turn, part);
+            self.start_first_removal(cx, part);
         }
-        self.next_sweep(turn, queue);
+        self.next_sweep(cx, queue);
     }
 
     /// Proposes the next step of the first in line, or ends it.
-    fn next_sweep(&mut self, turn: &mut Turn<'_>, queue: QueueId) {
+    fn next_sweep(&mut self, cx: &mut StepContext<'_>, queue: QueueId) {
         let first = self.removals.first_mut(queue).expect("the removal that steps is first in line");
         let (kind, fate, left) = (first.kind, first.fate, first.left);
         let Some((from, through)) = first.ranges.front().copied().filter(|_| left > 0) else {
@@ -148,18 +148,18 @@ impl Manager {
                 (Kind::Move, None) => {
                     let held = match fate {
                         RemovalFate::ReturnGroup { group, .. } | RemovalFate::DiscardGroup(group) => {
-                            turn.state.group(group).map_or(0, |group| group.letters)
+                            cx.state.group(group).map_or(0, |group| group.letters)
                         }
-                        _ => self.locks.count(queue) as u64 + turn.state.in_doubt_on(queue),
+                        _ => self.locks.count(queue) as u64 + cx.state.in_doubt_on(queue),
                     };
                     Ok(Answer::Moved { moved: first.removed, held })
                 }
                 (Kind::Purge, _) => {
-                    Ok(Answer::Purged { removed: first.removed, on_their_way: turn.state.on_the_way(queue) })
+                    Ok(Answer::Purged { removed: first.removed, on_their_way: cx.state.on_the_way(queue) })
                 }
                 (Kind::Delete, _) => Ok(Answer::Done),
             };
-            self.finish_removal(turn, queue, answer);
+            self.finish_removal(cx, queue, answer);
             return;
         };
         // No receive from a queue that is being deleted can commit, so its sweeps pass over no message.
@@ -179,12 +179,12 @@ impl Manager {
         let batch = if kind == Kind::Move { MOVE_BATCH } else { REMOVE_BATCH };
         let limit = u32::try_from(left.min(batch as u64)).expect("a batch is small");
         let command = Command::Sweep { queue: from.queue, from, through, limit, locked: locked.clone(), fate };
-        self.in_flight.propose(turn.out, command, Continuation::Sweep { queue, through, locked });
+        self.in_flight.propose(cx.out, command, Continuation::Sweep { queue, through, locked });
     }
 
     pub(super) fn sweep_applied(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         queue: QueueId,
         through: MessageKey,
         locked: &[MessageKey],
@@ -214,52 +214,52 @@ impl Manager {
                 first.refused = Some(refused);
             }
         }
-        self.arrived_by(turn.state, fate);
+        self.arrived_by(cx.state, fate);
         // A move leaves alone what somebody holds: it would jump into the other queue at any later time.
         let marked = if first_is_move { &[] } else { locked };
         for key in marked.iter().filter(|key| end.is_none_or(|end| **key < end)) {
             if let Some(lock) = self.locks.get_mut(key) {
                 lock.purge = Some(fate);
-            } else if turn.state.holder(key).is_none() && turn.state.status(turn.store, key)?.purge.is_some() {
+            } else if cx.state.holder(key).is_none() && cx.state.status(cx.store, key)?.purge.is_some() {
                 // The message was given back between the step's proposal and now.
-                self.sweep_freed(turn, *key, fate);
+                self.sweep_freed(cx, *key, fate);
             }
         }
-        self.next_sweep(turn, queue);
+        self.next_sweep(cx, queue);
         Ok(())
     }
 
     /// A message that a purge passed over is free now and is removed like the others (P17).
-    pub(super) fn sweep_freed(&mut self, turn: &mut Turn<'_>, key: MessageKey, fate: RemovalFate) {
+    pub(super) fn sweep_freed(&mut self, cx: &mut StepContext<'_>, key: MessageKey, fate: RemovalFate) {
         self.locks.lock(key, Owner::Command);
         let (queue, locked) = (key.queue, Vec::new());
         let command = Command::Sweep { queue, from: key, through: key, limit: 1, locked, fate };
-        self.in_flight.propose(turn.out, command, Continuation::SweepFreed { key, fate });
+        self.in_flight.propose(cx.out, command, Continuation::SweepFreed { key, fate });
     }
 
-    fn finish_removal(&mut self, turn: &mut Turn<'_>, queue: QueueId, answer: Result<Answer, RequestRefused>) {
+    fn finish_removal(&mut self, cx: &mut StepContext<'_>, queue: QueueId, answer: Result<Answer, RequestRefused>) {
         let done = self.removals.pop(queue);
-        self.stirred.insert(queue);
+        self.dirty_queues.insert(queue);
         if done.kind == Kind::Move || done.left == 0 {
             // The search for messages passed over those that it left.
             self.ready.drop_window(queue);
         }
         let gone = done.kind == Kind::Delete && answer.is_ok();
         if let Some(request) = done.request {
-            turn.answer(request, answer);
+            cx.answer(request, answer);
         }
         if gone {
-            self.fail_removals(turn, queue);
+            self.fail_removals(cx, queue);
         } else {
-            self.start_first_removal(turn, queue);
+            self.start_first_removal(cx, queue);
         }
     }
 
     /// The queue is gone: refuses the other purges and deletes that waited in its line.
-    fn fail_removals(&mut self, turn: &mut Turn<'_>, queue: QueueId) {
+    fn fail_removals(&mut self, cx: &mut StepContext<'_>, queue: QueueId) {
         while self.removals.first_mut(queue).is_some() {
             if let Some(request) = self.removals.pop(queue).request {
-                turn.answer(request, Err(Refused::QueueGone { queue }.into()));
+                cx.answer(request, Err(Refused::QueueGone { queue }.into()));
             }
         }
     }
@@ -270,24 +270,24 @@ impl Manager {
             RemovalFate::Discard | RemovalFate::DiscardGroup(_) => {}
             RemovalFate::MoveTo(queue) | RemovalFate::ReturnGroup { to: Some(queue), .. } => {
                 self.ready.drop_window(queue);
-                self.stirred.insert(queue);
+                self.dirty_queues.insert(queue);
             }
             // They may have come to any queue. One that somebody waits on has a window.
             RemovalFate::ReturnGroup { to: None, .. } => {
                 for queue in self.ready.windows().map(|(queue, _)| queue).collect::<Vec<_>>() {
                     self.ready.drop_window(queue);
-                    self.stirred.insert(queue);
+                    self.dirty_queues.insert(queue);
                 }
-                self.stirred.extend(state.outgoing_queues().map(|(queue, _)| queue));
+                self.dirty_queues.extend(state.outgoing_queues().map(|(queue, _)| queue));
             }
             // Dead letters lie above all older ones, in one band.
             RemovalFate::DeadLetter(_) => {
                 self.ready.touch(QueueId::DEAD_LETTER, Window::reopen);
-                self.stirred.insert(QueueId::DEAD_LETTER);
+                self.dirty_queues.insert(QueueId::DEAD_LETTER);
                 // Another queue may have messages of any priority.
-                for queue in state.letter_queues() {
+                for queue in state.dead_letter_queues() {
                     self.ready.drop_window(queue);
-                    self.stirred.insert(queue);
+                    self.dirty_queues.insert(queue);
                 }
             }
         }
@@ -296,7 +296,7 @@ impl Manager {
 
 impl Removal {
     fn delete(queue: QueueId, request: RequestId, fate: RemovalFate) -> Removal {
-        Removal::new(Kind::Delete, request, fate, VecDeque::from([everything(queue)]))
+        Removal::new(Kind::Delete, request, fate, VecDeque::from([full_range(queue)]))
     }
 
     /// An earlier leader began it, and nobody waits for its end.
@@ -310,16 +310,16 @@ pub(super) fn purge_fate(to_dead_letter: bool) -> RemovalFate {
 }
 
 /// Every place a message of the queue can have.
-pub(super) fn everything(queue: QueueId) -> (MessageKey, MessageKey) {
+pub(super) fn full_range(queue: QueueId) -> (MessageKey, MessageKey) {
     let place = |band, sequence| MessageKey { queue, band, sequence };
     (place(0, 0), place(u8::MAX, u64::MAX))
 }
 
 /// The messages that are in the queue now, band by band. Messages that arrive later lie above them in their band.
-pub(super) fn what_is_there(record: &QueueRecord) -> VecDeque<(MessageKey, MessageKey)> {
+pub(super) fn occupied_ranges(record: &QueueRecord) -> VecDeque<(MessageKey, MessageKey)> {
     let place = |band, sequence| MessageKey { queue: record.id, band, sequence };
-    let bands = (0..).zip(record.head.into_iter().zip(record.next_sequence));
-    let occupied = bands.filter(|(_, (head, next))| head < next);
+    let levels = (0..).zip(record.head.into_iter().zip(record.next_sequence));
+    let occupied = levels.filter(|(_, (head, next))| head < next);
     occupied.map(|(band, (head, next))| (place(band, head), place(band, next - 1))).collect()
 }
 

@@ -10,9 +10,9 @@ use handfast_protocol::{Caller, Message, ProducerName, QueueName, QueuePart, Set
 use handfast_store::StoreError;
 
 use super::branch::envelope_bytes;
+use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
 use super::limits::{BACK_BATCH, OTHERS_MAX, PEEK_BYTES_MAX, PEEK_MESSAGES_MAX, REFILL_BYTES_MAX};
-use super::turn::{Reply, Turn};
 use super::window::Reading;
 use super::{Answer, Manager, QueueView, Received, RequestRefused};
 use crate::state::expiry_of;
@@ -31,34 +31,34 @@ pub(super) struct PageSize {
 impl Manager {
     pub(super) fn create_queue(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         name: QueueName,
         settings: Arc<SettingsInForce>,
     ) -> Reply {
         if let Some((queue, name)) = name.at_remote()
-            && let Some(remote) = turn.state.remote(&name)
+            && let Some(remote) = cx.state.remote(&name)
         {
             return Err(RequestRefused::CreatedThere { queue, remote: name, address: remote.address.clone() }.into());
         }
-        judge_letter_queue(turn, &name, settings.dead_letter_queue())?;
+        validate_dead_letter_queue(cx, &name, settings.dead_letter_queue())?;
         let principal = if caller.user == UserId::ADMINISTRATOR { String::new() } else { caller.user.0.to_string() };
         let command = Command::CreateQueue { name, settings, principal };
-        self.in_flight.propose(turn.out, command, Continuation::Create { request: caller.request });
+        self.in_flight.propose(cx.out, command, Continuation::Create { request: caller.request });
         Ok(None)
     }
 
     pub(super) fn set_queue(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         name: &QueueName,
         changes: Settings,
     ) -> Reply {
-        let queue = match named(turn, name) {
+        let queue = match named(cx, name) {
             Ok(record) => record.id,
             Err(refused) => {
-                self.open_outgoing(turn, caller.user, name);
+                self.open_outgoing(cx, caller.user, name);
                 *self.opening.get(name).ok_or(refused)?
             }
         };
@@ -69,37 +69,37 @@ impl Manager {
         if queue.is_outgoing() && changes.changes().any(|(row, _)| row.name == "journal") {
             return Err(RequestRefused::NoJournal { name: name.clone() }.into());
         }
-        judge_letter_queue(turn, name, changes.dead_letter_queue())?;
-        let changes = match turn.state.queue(queue) {
+        validate_dead_letter_queue(cx, name, changes.dead_letter_queue())?;
+        let changes = match cx.state.queue(queue) {
             Some(record) => changes.completed(&record.settings),
             None => changes.completed(&SettingsInForce::default()),
         };
         let continuation = Continuation::SetQueue { request: caller.request, queue };
-        self.in_flight.propose(turn.out, Command::SetQueue { queue, changes }, continuation);
+        self.in_flight.propose(cx.out, Command::SetQueue { queue, changes }, continuation);
         Ok(None)
     }
 
-    pub(super) fn list_queues(&self, turn: &Turn<'_>) -> Answer {
+    pub(super) fn list_queues(&self, cx: &StepContext<'_>) -> Answer {
         // An outgoing queue stays as long as its remote, and is shown while it has messages.
         let is_shown = |record: &&QueueRecord| !record.id.is_outgoing() || record.messages > 0;
-        Answer::Queues(turn.state.queues().filter(is_shown).map(|record| self.view(turn, record)).collect())
+        Answer::Queues(cx.state.queues().filter(is_shown).map(|record| self.view(cx, record)).collect())
     }
 
-    pub(super) fn show_queue(&self, turn: &Turn<'_>, name: &QueueName) -> Reply {
-        let record = match named(turn, name) {
+    pub(super) fn show_queue(&self, cx: &StepContext<'_>, name: &QueueName) -> Reply {
+        let record = match named(cx, name) {
             Ok(record) => record,
             // Nothing was ever in it.
-            Err(RequestRefused::PartUnused { .. }) => return Ok(Some(unused(turn, name))),
-            Err(_) if is_of_remote(turn, name) => return Ok(Some(unused(turn, name))),
+            Err(RequestRefused::PartUnused { .. }) => return Ok(Some(unused(cx, name))),
+            Err(_) if is_of_remote(cx, name) => return Ok(Some(unused(cx, name))),
             Err(refused) => return Err(refused.into()),
         };
-        let oldest = turn.state.oldest(turn.store, name)?;
-        Ok(Some(Answer::Queue(Box::new(QueueView { oldest, ..self.view(turn, record) }))))
+        let oldest = cx.state.oldest(cx.store, name)?;
+        Ok(Some(Answer::Queue(Box::new(QueueView { oldest, ..self.view(cx, record) }))))
     }
 
-    pub(super) fn view(&self, turn: &Turn<'_>, record: &QueueRecord) -> QueueView {
+    pub(super) fn view(&self, cx: &StepContext<'_>, record: &QueueRecord) -> QueueView {
         let count = |part| match record.id.part() {
-            None => turn.state.queue(record.id.with(part)).map_or(0, |part| part.messages),
+            None => cx.state.queue(record.id.with(part)).map_or(0, |part| part.messages),
             Some(_) => 0,
         };
         QueueView {
@@ -113,17 +113,17 @@ impl Manager {
             journaled: count(QueuePart::Journal),
             arrived: record.next_sequence.iter().map(|next| next - record.id.first_sequence()).sum(),
             oldest: None,
-            full: self.has_limits(record) && self.is_full(turn, record.id),
+            full: self.has_limits(record) && self.is_full(cx, record.id),
             locked: self.locks.count(record.id) as u64,
-            in_doubt: turn.state.in_doubt_on(record.id),
+            in_doubt: cx.state.in_doubt_on(record.id),
             waiting_receives: self.waiting.count(record.id) as u64,
             exclusive_reader: self.exclusive.reader(record.id).is_some(),
-            tally: turn.state.tally_of(record.id),
+            tally: cx.state.tally_of(record.id),
         }
     }
 
-    pub(super) fn show_producer(turn: &Turn<'_>, caller: &Caller, producer: ProducerName) -> Answer {
-        match turn.state.producer(&producer.of(caller.user)) {
+    pub(super) fn show_producer(cx: &StepContext<'_>, caller: &Caller, producer: ProducerName) -> Answer {
+        match cx.state.producer(&producer.of(caller.user)) {
             Some(place) => Answer::Producer(place),
             None => Answer::UnknownProducer,
         }
@@ -133,13 +133,13 @@ impl Manager {
     /// those queues are shown, and a look passes over a bounded number of others.
     pub(super) fn peek(
         &self,
-        turn: &Turn<'_>,
+        cx: &StepContext<'_>,
         name: &QueueName,
         origins: Option<&BTreeMap<QueueName, Timestamp>>,
         after: Option<MessageKey>,
         size: PageSize,
     ) -> Reply {
-        let queue = match named(turn, name) {
+        let queue = match named(cx, name) {
             Err(RequestRefused::PartUnused { .. }) => return Ok(Some(Answer::Peeked(Vec::new()))),
             found => found?.id,
         };
@@ -147,16 +147,16 @@ impl Manager {
         let mut page: Vec<Received> = Vec::new();
         let (mut bytes, mut from, mut others) = (0, after, 0);
         while page.len() < size.limit && bytes < PEEK_BYTES_MAX && others < OTHERS_MAX {
-            let found = scan(turn, queue, from, size.limit)?;
+            let found = scan(cx, queue, from, size.limit)?;
             let Some((last, _)) = found.last() else { break };
             from = Some(*last);
             let looked_at = found.len();
             let is_shown = |(_, message): &(MessageKey, StoredMessage)| {
-                origins.is_none_or(|origins| message.died_in_one_of(origins))
+                origins.is_none_or(|origins| message.dead_lettered_from_any(origins))
             };
             let found: Vec<_> = found.into_iter().filter(is_shown).collect();
             others += looked_at - found.len();
-            self.show(turn, name, found, size, &mut page, &mut bytes)?;
+            self.show(cx, name, found, size, &mut page, &mut bytes)?;
         }
         // An empty page would mean that there are no more.
         if page.is_empty() && others >= OTHERS_MAX {
@@ -168,19 +168,19 @@ impl Manager {
     /// The page that ends right before `before`.
     pub(super) fn peek_back(
         &self,
-        turn: &Turn<'_>,
+        cx: &StepContext<'_>,
         name: &QueueName,
         (band, sequence): (u8, u64),
         size: PageSize,
     ) -> Reply {
-        let mut before = MessageKey { queue: named(turn, name)?.id, band, sequence };
+        let mut before = MessageKey { queue: named(cx, name)?.id, band, sequence };
         let size = PageSize { limit: size.limit.min(PEEK_MESSAGES_MAX), ..size };
         let (mut page, mut bytes) = (Vec::new(), 0);
         while page.len() < size.limit && bytes < PEEK_BYTES_MAX {
-            let found = turn.state.scan_back(turn.store, before, size.limit.min(BACK_BATCH))?;
+            let found = cx.state.scan_back(cx.store, before, size.limit.min(BACK_BATCH))?;
             let Some((last, _)) = found.last() else { break };
             before = *last;
-            self.show(turn, name, found, size, &mut page, &mut bytes)?;
+            self.show(cx, name, found, size, &mut page, &mut bytes)?;
         }
         page.reverse();
         Ok(Some(Answer::Peeked(page)))
@@ -189,7 +189,7 @@ impl Manager {
     /// Adds those of the messages to the page that can be received now, and perhaps those that transactions hold.
     fn show(
         &self,
-        turn: &Turn<'_>,
+        cx: &StepContext<'_>,
         name: &QueueName,
         found: Vec<(MessageKey, StoredMessage)>,
         PageSize { limit, body_bytes, held }: PageSize,
@@ -200,11 +200,11 @@ impl Manager {
             if page.len() == limit || *bytes >= PEEK_BYTES_MAX {
                 break;
             }
-            let holder = if held { self.holder(turn, &key).cloned() } else { None };
-            if holder.is_none() && (has_expired(turn, &key, &message) || !self.is_free(turn, &key)) {
+            let holder = if held { self.holder(cx, &key).cloned() } else { None };
+            if holder.is_none() && (has_expired(cx, &key, &message) || !self.is_free(cx, &key)) {
                 continue;
             }
-            let status = turn.state.status(turn.store, &key)?;
+            let status = cx.state.status(cx.store, &key)?;
             let mut shown = Received { held_by: holder, ..received(name, key, Reading { message, status }) };
             if shown.message.body.len() > body_bytes {
                 // A copy, so that a short look does not keep a long body alive.
@@ -216,39 +216,43 @@ impl Manager {
         Ok(())
     }
 
-    pub(super) fn read_body(turn: &Turn<'_>, body: BodyId, part: u32) -> Reply {
-        let bytes = turn.state.body_part(turn.store, body, part)?;
+    pub(super) fn read_body(cx: &StepContext<'_>, body: BodyId, part: u32) -> Reply {
+        let bytes = cx.state.body_part(cx.store, body, part)?;
         let bytes = bytes.ok_or(RequestRefused::BodyNotStaged { body })?;
         Ok(Some(Answer::BodyPart(bytes)))
     }
 
     /// Whether nobody holds the message and no sweep is about to take it.
-    pub(super) fn is_free(&self, turn: &Turn<'_>, key: &MessageKey) -> bool {
-        !self.locks.contains(key) && turn.state.holder(key).is_none() && !self.removals.sweeps_over(key)
+    pub(super) fn is_free(&self, cx: &StepContext<'_>, key: &MessageKey) -> bool {
+        !self.locks.contains(key) && cx.state.holder(key).is_none() && !self.removals.sweeps_over(key)
     }
 }
 
 /// Whether the message's time-to-be-received ran out.
-pub(super) fn has_expired(turn: &Turn<'_>, key: &MessageKey, message: &StoredMessage) -> bool {
-    expiry_of(key, message).is_some_and(|at| at <= turn.now)
+pub(super) fn has_expired(cx: &StepContext<'_>, key: &MessageKey, message: &StoredMessage) -> bool {
+    expiry_of(key, message).is_some_and(|at| at <= cx.now)
 }
 
 /// Checks that a queue can take the dead letters of `name`.
-fn judge_letter_queue(turn: &Turn<'_>, name: &QueueName, letters: Option<QueueName>) -> Result<(), RequestRefused> {
-    let Some(to) = letters else { return Ok(()) };
+fn validate_dead_letter_queue(
+    cx: &StepContext<'_>,
+    name: &QueueName,
+    dead_letter_queue: Option<QueueName>,
+) -> Result<(), RequestRefused> {
+    let Some(to) = dead_letter_queue else { return Ok(()) };
     if to == *name || *name == QueueName::dead_letter() {
         return Err(RequestRefused::NoQueueOfLetters { name: name.clone(), to });
     }
-    named(turn, &to).map(|_| ())
+    named(cx, &to).map(|_| ())
 }
 
 /// A queue that comes into being with its first message.
-fn unused(turn: &Turn<'_>, name: &QueueName) -> Answer {
+fn unused(cx: &StepContext<'_>, name: &QueueName) -> Answer {
     Answer::Queue(Box::new(QueueView {
         name: name.clone(),
         settings: Arc::default(),
-        created_at: turn.now,
-        modified_at: turn.now,
+        created_at: cx.now,
+        modified_at: cx.now,
         messages: 0,
         bytes: 0,
         scheduled: 0,
@@ -265,47 +269,47 @@ fn unused(turn: &Turn<'_>, name: &QueueName) -> Answer {
 }
 
 /// Whether messages under this name are for a remote that is known.
-pub(super) fn is_of_remote(turn: &Turn<'_>, name: &QueueName) -> bool {
-    name.at_remote().is_some_and(|(_, remote)| turn.state.remote(&remote).is_some())
+pub(super) fn is_of_remote(cx: &StepContext<'_>, name: &QueueName) -> bool {
+    name.at_remote().is_some_and(|(_, remote)| cx.state.remote(&remote).is_some())
 }
 
 /// The queue of that name, unless it is being deleted.
-pub(super) fn named<'a>(turn: &Turn<'a>, name: &QueueName) -> Result<&'a QueueRecord, RequestRefused> {
-    turn.state.queue_named(name).ok_or_else(|| not_found(turn, name))
+pub(super) fn named<'a>(cx: &StepContext<'a>, name: &QueueName) -> Result<&'a QueueRecord, RequestRefused> {
+    cx.state.queue_named(name).ok_or_else(|| not_found(cx, name))
 }
 
-fn not_found(turn: &Turn<'_>, name: &QueueName) -> RequestRefused {
+fn not_found(cx: &StepContext<'_>, name: &QueueName) -> RequestRefused {
     match name.at_remote() {
-        _ if turn.state.queue_named(&name.whole()).is_some() => RequestRefused::PartUnused { name: name.clone() },
-        Some((_, remote)) if turn.state.remote(&remote).is_none() => RequestRefused::NoRemote { remote },
+        _ if cx.state.queue_named(&name.whole()).is_some() => RequestRefused::PartUnused { name: name.clone() },
+        Some((_, remote)) if cx.state.remote(&remote).is_none() => RequestRefused::NoRemote { remote },
         _ => RequestRefused::QueueNotFound { name: name.whole().into_owned() },
     }
 }
 
 /// The same for a receive. Messages for a remote cannot be received here.
-pub(super) fn receivable(turn: &Turn<'_>, name: &QueueName) -> Result<QueueId, RequestRefused> {
+pub(super) fn receivable(cx: &StepContext<'_>, name: &QueueName) -> Result<QueueId, RequestRefused> {
     let sent_on = |queue, remote| {
-        let address = turn.state.remote(&remote).map(|remote| remote.address.clone())?;
+        let address = cx.state.remote(&remote).map(|remote| remote.address.clone())?;
         Some(RequestRefused::SentOn { name: name.clone(), queue, remote, address })
     };
-    match turn.state.queue_named(name) {
+    match cx.state.queue_named(name) {
         Some(record) if !record.id.is_outgoing() => Ok(record.id),
         _ => {
             let refused = name.at_remote().and_then(|(queue, remote)| sent_on(queue, remote));
-            Err(refused.unwrap_or_else(|| not_found(turn, name)))
+            Err(refused.unwrap_or_else(|| not_found(cx, name)))
         }
     }
 }
 
 /// The next messages of a queue in order. The list is empty only at the queue's end.
 pub(super) fn scan(
-    turn: &Turn<'_>,
+    cx: &StepContext<'_>,
     queue: QueueId,
     after: Option<MessageKey>,
     limit: usize,
 ) -> Result<Vec<(MessageKey, StoredMessage)>, StoreError> {
     let mut found = Vec::new();
-    turn.state.scan(turn.store, queue, after, limit, REFILL_BYTES_MAX, &mut |key, message| {
+    cx.state.scan(cx.store, queue, after, limit, REFILL_BYTES_MAX, &mut |key, message| {
         found.push((key, message));
         ControlFlow::Continue(())
     })?;

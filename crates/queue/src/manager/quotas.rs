@@ -9,17 +9,17 @@ use std::time::Duration;
 use handfast_protocol::{Caller, ConnectionId, QueueName, QueuePart, Timestamp};
 
 use super::branch::{BranchId, LiveBranch};
-use super::limits::{REQUEST_MESSAGES_MAX, ROOM_BYTES_MAX, ROOM_KEPT, WAITING_MAX, WAITING_PER_QUEUE_MAX};
+use super::capacity::WaitingSender;
+use super::context::{Reply, StepContext};
+use super::limits::{REQUEST_MESSAGES_MAX, RESERVATION_BYTES_MAX, RESERVATION_TTL, WAITING_MAX, WAITING_PER_QUEUE_MAX};
 use super::queues::named;
-use super::room::WaitingSender;
 use super::timers::Timer;
-use super::turn::{Reply, Turn};
 use super::waiting::WaitId;
 use super::{Answer, Manager, QueueLimit, RequestRefused};
 use crate::{Load, Loads, QueueId, QueueRecord, Refused};
 
 /// Stands for all queues together, which share the server's own limit. No queue has this id.
-const EVERYTHING: QueueId = QueueId(u32::MAX);
+const ALL_QUEUES: QueueId = QueueId(u32::MAX);
 
 impl Manager {
     /// Whether a send to the queue has to be judged by more than its name.
@@ -38,14 +38,14 @@ impl Manager {
         }
         // Journals do not count there.
         if self.has_limit_of_all() && record.id.part() != Some(QueuePart::Journal) {
-            loads.add(EVERYTHING, load);
+            loads.add(ALL_QUEUES, load);
         }
     }
 
     /// Checks that the loads fit, beside everything that counts already. Room that is kept for `connection` may be used.
-    pub(super) fn judge_room(
+    pub(super) fn validate_capacity(
         &self,
-        turn: &Turn<'_>,
+        cx: &StepContext<'_>,
         connection: Option<ConnectionId>,
         branch: Option<BranchId>,
         loads: &Loads,
@@ -57,77 +57,78 @@ impl Manager {
                 continue;
             }
             // A number that does not grow may stay beyond its limit.
-            let limit = self.limit(turn, queue).for_growth_of(more);
+            let limit = self.limit(cx, queue).for_growth_of(more);
             let whole = branch.map_or(load, |branch| branch.net_with(queue, load));
-            if let Some(reached) = beyond(whole, limit).filter(|_| queue != EVERYTHING) {
-                return Err(RequestRefused::NeverFits { name: name_of(turn, queue), limit: reached, load: whole });
+            if let Some(reached) = beyond(whole, limit).filter(|_| queue != ALL_QUEUES) {
+                return Err(RequestRefused::NeverFits { name: name_of(cx, queue), limit: reached, load: whole });
             }
-            let kept = connection.map(|connection| self.room.kept_for(connection, queue)).unwrap_or_default();
-            let there = self.there(turn, queue).without(kept);
-            if let Some(reached) = beyond(there + more, limit) {
-                return Err(full(turn, queue, reached));
+            let reserved =
+                connection.map(|connection| self.capacity.reserved_for(connection, queue)).unwrap_or_default();
+            let used = self.used(cx, queue).without(reserved);
+            if let Some(reached) = beyond(used + more, limit) {
+                return Err(full(cx, queue, reached));
             }
         }
         Ok(())
     }
 
     /// Whether the queue has no room for the smallest message.
-    pub(super) fn is_full(&self, turn: &Turn<'_>, queue: QueueId) -> bool {
-        beyond(self.there(turn, queue) + Load::of(1), self.limit(turn, queue)).is_some()
+    pub(super) fn is_full(&self, cx: &StepContext<'_>, queue: QueueId) -> bool {
+        beyond(self.used(cx, queue) + Load::of(1), self.limit(cx, queue)).is_some()
     }
 
-    fn limit(&self, turn: &Turn<'_>, queue: QueueId) -> Load {
-        let settings = turn.state.queue(queue).map(|record| &record.settings);
+    fn limit(&self, cx: &StepContext<'_>, queue: QueueId) -> Load {
+        let settings = cx.state.queue(queue).map(|record| &record.settings);
         let (messages, bytes) = match settings {
             Some(settings) => (settings.quota_messages, settings.quota),
-            None => (None, (queue == EVERYTHING).then_some(self.sizes.stored_bytes_max)),
+            None => (None, (queue == ALL_QUEUES).then_some(self.sizes.stored_bytes_max)),
         };
         Load { messages: messages.unwrap_or(u64::MAX), bytes: bytes.unwrap_or(u64::MAX) }
     }
 
-    fn there(&self, turn: &Turn<'_>, queue: QueueId) -> Load {
-        let (stored, promised) = match turn.state.queue(queue) {
+    fn used(&self, cx: &StepContext<'_>, queue: QueueId) -> Load {
+        let (stored, promised) = match cx.state.queue(queue) {
             Some(record) => {
                 let load = |record: &QueueRecord| Load { messages: record.messages, bytes: record.bytes };
-                let later = turn.state.queue(queue.with(QueuePart::Later)).map(load).unwrap_or_default();
-                (load(record) + later, turn.state.promised().of(queue))
+                let scheduled = cx.state.queue(queue.with(QueuePart::Later)).map(load).unwrap_or_default();
+                (load(record) + scheduled, cx.state.promised().of(queue))
             }
-            None => (Load { messages: 0, bytes: turn.state.stored_bytes() }, turn.state.promised().total()),
+            None => (Load { messages: 0, bytes: cx.state.stored_bytes() }, cx.state.promised().total()),
         };
-        stored + promised + self.room.accepted.of(queue)
+        stored + promised + self.capacity.accepted.of(queue)
     }
 
     /// Takes room for messages that were judged. It is taken until they are stored (Q2).
-    pub(super) fn take_room(&mut self, connection: ConnectionId, loads: &Loads) {
+    pub(super) fn take_capacity(&mut self, connection: ConnectionId, loads: &Loads) {
         for (queue, load) in loads.iter() {
-            self.free_kept(connection, queue, load);
-            self.room.accepted.add(queue, load);
+            self.release_reserved(connection, queue, load);
+            self.capacity.accepted.add(queue, load);
         }
     }
 
     /// The messages are stored now, or refused.
-    pub(super) fn free_room(&mut self, loads: &Loads) {
+    pub(super) fn release_capacity(&mut self, loads: &Loads) {
         for (queue, load) in loads.iter() {
-            self.room.accepted.take(queue, load);
-            self.stirred.insert(queue);
+            self.capacity.accepted.take(queue, load);
+            self.dirty_queues.insert(queue);
         }
     }
 
     /// The same for messages that a branch sends.
-    pub(super) fn take_room_in(&mut self, connection: ConnectionId, id: BranchId, loads: &Loads) {
+    pub(super) fn take_capacity_in(&mut self, connection: ConnectionId, id: BranchId, loads: &Loads) {
         for (queue, load) in loads.iter() {
-            self.free_kept(connection, queue, load);
+            self.release_reserved(connection, queue, load);
             let branch = self.branches.get_mut(id).expect("only a live branch sends");
             let before = branch.net(queue);
             branch.sent.add(queue, load);
-            self.room.accepted.add(queue, branch.net(queue).without(before));
+            self.capacity.accepted.add(queue, branch.net(queue).without(before));
         }
     }
 
     /// The branch has received a message, so it may put as much back.
-    pub(super) fn makes_room(&mut self, turn: &Turn<'_>, id: BranchId, queue: QueueId, load: Load) {
+    pub(super) fn credit_receive(&mut self, cx: &StepContext<'_>, id: BranchId, queue: QueueId, load: Load) {
         let mut loads = Loads::default();
-        if let Some(record) = turn.state.queue(queue) {
+        if let Some(record) = cx.state.queue(queue) {
             self.count_in(record, load, &mut loads);
         }
         for (queue, load) in loads.iter() {
@@ -136,35 +137,35 @@ impl Manager {
             branch.taken.add(queue, load);
             let freed = before.without(branch.net(queue));
             if !freed.is_nothing() {
-                self.room.accepted.take(queue, freed);
-                self.stirred.insert(queue);
+                self.capacity.accepted.take(queue, freed);
+                self.dirty_queues.insert(queue);
             }
         }
     }
 
     /// The branch has ended: its messages are stored, promised or gone.
-    pub(super) fn free_room_of(&mut self, branch: &LiveBranch) {
+    pub(super) fn release_capacity_of(&mut self, branch: &LiveBranch) {
         for (queue, _) in branch.sent.iter() {
-            self.room.accepted.take(queue, branch.net(queue));
-            self.stirred.insert(queue);
+            self.capacity.accepted.take(queue, branch.net(queue));
+            self.dirty_queues.insert(queue);
         }
     }
 
     /// Answers when there is room for a message, and keeps the room for a moment. The sender holds no message here meanwhile
     /// (Q4).
-    pub(super) fn ask_room(
+    pub(super) fn wait_for_capacity(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         name: &QueueName,
         load: Load,
         wait: Duration,
     ) -> Reply {
         // The queue of a remote that is not there yet has no limit.
-        if self.opening.contains_key(name) || self.open_outgoing(turn, caller.user, name) {
+        if self.opening.contains_key(name) || self.open_outgoing(cx, caller.user, name) {
             return Ok(Some(Answer::Done));
         }
-        let record = named(turn, name)?;
+        let record = named(cx, name)?;
         if record.id == QueueId::DEAD_LETTER {
             return Err(Refused::DeadLetterQueue.into());
         }
@@ -172,85 +173,90 @@ impl Manager {
             let count = usize::try_from(load.messages).unwrap_or(usize::MAX);
             return Err(RequestRefused::TooManyMessages { count, limit: REQUEST_MESSAGES_MAX }.into());
         }
-        if load.bytes > ROOM_BYTES_MAX {
+        if load.bytes > RESERVATION_BYTES_MAX {
             let bytes = usize::try_from(load.bytes).unwrap_or(usize::MAX);
-            return Err(RequestRefused::SendTooLarge { bytes, limit: ROOM_BYTES_MAX as usize }.into());
+            return Err(RequestRefused::SendTooLarge { bytes, limit: RESERVATION_BYTES_MAX as usize }.into());
         }
         if record.settings.closed.to_sends() {
             return Err(RequestRefused::QueueClosed { name: name.clone() }.into());
         }
         let (queue, connection) = (record.id, caller.connection);
-        match self.find_room(turn, queue, load) {
-            Ok(loads) if self.room.waiting_on(queue) == 0 => {
-                self.keep_room(turn.now, connection, &loads);
+        match self.find_capacity(cx, queue, load) {
+            Ok(loads) if self.capacity.waiting_on(queue) == 0 => {
+                self.reserve_capacity(cx.now, connection, &loads);
                 return Ok(Some(Answer::Done));
             }
             Ok(_) => {}
             Err(refused) if !refused.is_full() || wait.is_zero() => return Err(refused.into()),
             Err(_) => {}
         }
-        if self.room.waiting_on(queue) >= WAITING_PER_QUEUE_MAX || self.room.waiting() >= WAITING_MAX {
+        if self.capacity.waiting_on(queue) >= WAITING_PER_QUEUE_MAX || self.capacity.waiting() >= WAITING_MAX {
             let limit = WAITING_PER_QUEUE_MAX;
             return Err(RequestRefused::TooManyWaiting { name: name.clone(), limit }.into());
         }
-        let (id, deadline) = (self.waiting.next_id(), turn.now.after(wait));
-        self.room.line_up(queue, WaitingSender { id, request: caller.request, connection, load, deadline });
+        let (id, deadline) = (self.waiting.next_id(), cx.now.after(wait));
+        self.capacity.enqueue_waiter(queue, WaitingSender { id, request: caller.request, connection, load, deadline });
         self.connections.entry(connection).senders.insert((queue, id));
         self.timers.set(deadline, Timer::Sender(queue, id));
         Ok(None)
     }
 
-    pub(super) fn find_room(&self, turn: &Turn<'_>, queue: QueueId, load: Load) -> Result<Loads, RequestRefused> {
-        let record = turn.state.queue(queue).expect("nobody waits on a queue that is gone");
+    pub(super) fn find_capacity(
+        &self,
+        cx: &StepContext<'_>,
+        queue: QueueId,
+        load: Load,
+    ) -> Result<Loads, RequestRefused> {
+        let record = cx.state.queue(queue).expect("nobody waits on a queue that is gone");
         if record.settings.closed.to_sends() {
             return Err(RequestRefused::QueueClosed { name: record.name.clone() });
         }
         let mut loads = Loads::default();
         self.count_in(record, load, &mut loads);
-        self.judge_room(turn, None, None, &loads).map(|()| loads)
+        self.validate_capacity(cx, None, None, &loads).map(|()| loads)
     }
 
-    fn keep_room(&mut self, now: Timestamp, connection: ConnectionId, loads: &Loads) {
-        let until = now.after(ROOM_KEPT);
+    fn reserve_capacity(&mut self, now: Timestamp, connection: ConnectionId, loads: &Loads) {
+        let until = now.after(RESERVATION_TTL);
         for (queue, load) in loads.iter() {
-            if let Some(before) = self.room.keep(connection, queue, load, until) {
-                self.timers.cancel(before, Timer::Room(connection, queue));
+            if let Some(before) = self.capacity.keep(connection, queue, load, until) {
+                self.timers.cancel(before, Timer::Reservation(connection, queue));
             }
-            self.timers.set(until, Timer::Room(connection, queue));
+            self.timers.set(until, Timer::Reservation(connection, queue));
         }
     }
 
-    fn free_kept(&mut self, connection: ConnectionId, queue: QueueId, load: Load) {
-        if let Some(until) = self.room.free_kept(connection, queue, load) {
-            self.timers.cancel(until, Timer::Room(connection, queue));
+    fn release_reserved(&mut self, connection: ConnectionId, queue: QueueId, load: Load) {
+        if let Some(until) = self.capacity.release_reserved(connection, queue, load) {
+            self.timers.cancel(until, Timer::Reservation(connection, queue));
         }
     }
 
     /// The sender did not use its room in time, or is gone.
-    pub(super) fn give_up_room(&mut self, connection: ConnectionId, queue: QueueId) {
-        self.free_kept(connection, queue, Load { messages: u64::MAX, bytes: u64::MAX });
-        self.stirred.insert(queue);
+    pub(super) fn cancel_reservation(&mut self, connection: ConnectionId, queue: QueueId) {
+        self.release_reserved(connection, queue, Load { messages: u64::MAX, bytes: u64::MAX });
+        self.dirty_queues.insert(queue);
     }
 
     /// Something has changed in the queue: gives room to the senders that wait, in the order of their requests.
-    pub(super) fn serve_senders(&mut self, turn: &mut Turn<'_>, queue: QueueId) {
-        if self.room.waiting() == 0 {
+    pub(super) fn serve_senders(&mut self, cx: &mut StepContext<'_>, queue: QueueId) {
+        if self.capacity.waiting() == 0 {
             return;
         }
         // Messages that wait in a part count in its queue.
         let queue = queue.whole();
         // A message that leaves any queue makes room in the server.
-        let lines = if self.has_limit_of_all() { self.room.lines().collect() } else { vec![queue] };
-        for queue in lines {
-            while let Some(first) = self.room.first(queue).cloned() {
-                let found = self.find_room(turn, queue, first.load);
+        let wait_lists = if self.has_limit_of_all() { self.capacity.wait_lists().collect() } else { vec![queue] };
+        for queue in wait_lists {
+            while let Some(first) = self.capacity.first(queue).cloned() {
+                let found = self.find_capacity(cx, queue, first.load);
                 if found.as_ref().is_err_and(RequestRefused::is_full) {
                     break;
                 }
                 if let Ok(loads) = &found {
-                    self.keep_room(turn.now, first.connection, loads);
+                    self.reserve_capacity(cx.now, first.connection, loads);
                 }
-                self.end_sender(turn, queue, first.id, found.map(|_| Answer::Done));
+                self.end_sender(cx, queue, first.id, found.map(|_| Answer::Done));
             }
         }
     }
@@ -258,38 +264,38 @@ impl Manager {
     /// Ends a sender's wait.
     pub(super) fn end_sender(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         queue: QueueId,
         id: WaitId,
         answer: Result<Answer, RequestRefused>,
     ) {
-        let sender = self.room.leave_line(queue, id).expect("only who stands in line leaves it");
+        let sender = self.capacity.dequeue_waiter(queue, id).expect("only who stands in line leaves it");
         self.timers.cancel(sender.deadline, Timer::Sender(queue, id));
         // There may be room for the next in line.
-        self.stirred.insert(queue);
+        self.dirty_queues.insert(queue);
         self.connections.close(sender.connection, |connection| {
             connection.senders.remove(&(queue, id));
         });
-        turn.answer(sender.request, answer);
+        cx.answer(sender.request, answer);
     }
 
     /// The queue is still full, or somebody else is before this sender.
-    pub(super) fn time_out_sender(&mut self, turn: &mut Turn<'_>, queue: QueueId, id: WaitId) {
-        let load = self.room.load_of(queue, id);
-        let before_others = |queue| match self.limit(turn, queue) {
+    pub(super) fn time_out_sender(&mut self, cx: &mut StepContext<'_>, queue: QueueId, id: WaitId) {
+        let load = self.capacity.load_of(queue, id);
+        let before_others = |queue| match self.limit(cx, queue) {
             Load { bytes: u64::MAX, messages: u64::MAX } => None,
-            Load { bytes: u64::MAX, messages } => Some(full(turn, queue, QueueLimit::Messages(messages))),
-            Load { bytes, .. } => Some(full(turn, queue, QueueLimit::Bytes(bytes))),
+            Load { bytes: u64::MAX, messages } => Some(full(cx, queue, QueueLimit::Messages(messages))),
+            Load { bytes, .. } => Some(full(cx, queue, QueueLimit::Bytes(bytes))),
         };
-        let refused = self.find_room(turn, queue, load).err();
-        let refused = refused.or_else(|| [queue, EVERYTHING].into_iter().find_map(before_others));
-        self.end_sender(turn, queue, id, refused.map_or(Ok(Answer::Done), Err));
+        let refused = self.find_capacity(cx, queue, load).err();
+        let refused = refused.or_else(|| [queue, ALL_QUEUES].into_iter().find_map(before_others));
+        self.end_sender(cx, queue, id, refused.map_or(Ok(Answer::Done), Err));
     }
 
     /// The queue is being deleted.
-    pub(super) fn end_senders(&mut self, turn: &mut Turn<'_>, queue: QueueId, refused: &RequestRefused) {
-        while let Some(id) = self.room.first(queue).map(|first| first.id) {
-            self.end_sender(turn, queue, id, Err(refused.clone()));
+    pub(super) fn end_senders(&mut self, cx: &mut StepContext<'_>, queue: QueueId, refused: &RequestRefused) {
+        while let Some(id) = self.capacity.first(queue).map(|first| first.id) {
+            self.end_sender(cx, queue, id, Err(refused.clone()));
         }
     }
 }
@@ -302,13 +308,13 @@ fn beyond(load: Load, limit: Load) -> Option<QueueLimit> {
     (load.messages > limit.messages).then_some(QueueLimit::Messages(limit.messages))
 }
 
-fn full(turn: &Turn<'_>, queue: QueueId, reached: QueueLimit) -> RequestRefused {
+fn full(cx: &StepContext<'_>, queue: QueueId, reached: QueueLimit) -> RequestRefused {
     match (queue, reached) {
-        (EVERYTHING, QueueLimit::Bytes(limit) | QueueLimit::Messages(limit)) => RequestRefused::ServerFull { limit },
-        (queue, limit) => RequestRefused::QueueFull { name: name_of(turn, queue), limit },
+        (ALL_QUEUES, QueueLimit::Bytes(limit) | QueueLimit::Messages(limit)) => RequestRefused::ServerFull { limit },
+        (queue, limit) => RequestRefused::QueueFull { name: name_of(cx, queue), limit },
     }
 }
 
-fn name_of(turn: &Turn<'_>, queue: QueueId) -> QueueName {
-    turn.state.queue(queue).expect("a queue with a limit is there").name.clone()
+fn name_of(cx: &StepContext<'_>, queue: QueueId) -> QueueName {
+    cx.state.queue(queue).expect("a queue with a limit is there").name.clone()
 }

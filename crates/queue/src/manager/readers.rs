@@ -5,11 +5,11 @@ use std::time::Duration;
 use handfast_protocol::{Caller, ConnectionId, QueueName, Timestamp, UserId};
 
 use super::branch::{LiveBranch, Phase};
+use super::context::{Reply, StepContext};
 use super::exclusive::Opener;
 use super::limits::{LEASE, WAITING_PER_QUEUE_MAX};
 use super::queues::{named, receivable};
 use super::timers::Timer;
-use super::turn::{Reply, Turn};
 use super::waiting::WaitId;
 use super::{Answer, Manager, RequestRefused};
 use crate::QueueId;
@@ -17,15 +17,15 @@ use crate::QueueId;
 impl Manager {
     pub(super) fn open_exclusive(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         name: &QueueName,
         wait: Duration,
     ) -> Reply {
-        let queue = receivable(turn, name)?;
+        let queue = receivable(cx, name)?;
         let Caller { request, connection, user } = *caller;
         if self.exclusive.reader(queue).is_none_or(|reader| reader == connection) {
-            self.grant_exclusive(turn, queue, connection, user);
+            self.grant_exclusive(cx, queue, connection, user);
             return Ok(Some(Answer::Done));
         }
         if wait.is_zero() {
@@ -36,7 +36,7 @@ impl Manager {
             return Err(RequestRefused::TooManyWaiting { name: name.clone(), limit }.into());
         }
         let id = self.waiting.next_id();
-        let deadline = turn.now.after(wait);
+        let deadline = cx.now.after(wait);
         self.exclusive.wait(queue, Opener { id, request, connection, user, deadline });
         self.connections.entry(connection).openers.insert((queue, id));
         self.timers.set(deadline, Timer::Opener(queue, id));
@@ -45,12 +45,12 @@ impl Manager {
 
     /// From now on the receives of other connections are refused, also those that wait already. Messages that other
     /// branches hold stay theirs.
-    fn grant_exclusive(&mut self, turn: &mut Turn<'_>, queue: QueueId, connection: ConnectionId, user: UserId) {
-        let until = turn.now.after(LEASE);
+    fn grant_exclusive(&mut self, cx: &mut StepContext<'_>, queue: QueueId, connection: ConnectionId, user: UserId) {
+        let until = cx.now.after(LEASE);
         let before = self.exclusive.grant(queue, connection, user, until);
         self.rearm_lease(connection, before, until);
-        let refused = sharing_violation(turn, queue);
-        self.end_waits(turn, queue, |waiter| waiter.connection != connection, &refused);
+        let refused = sharing_violation(cx, queue);
+        self.end_waits(cx, queue, |waiter| waiter.connection != connection, &refused);
     }
 
     fn rearm_lease(&mut self, connection: ConnectionId, before: Option<Timestamp>, until: Timestamp) {
@@ -67,26 +67,26 @@ impl Manager {
         }
     }
 
-    pub(super) fn close_exclusive(&mut self, turn: &mut Turn<'_>, caller: &Caller, name: &QueueName) -> Reply {
-        let queue = named(turn, name)?.id;
+    pub(super) fn close_exclusive(&mut self, cx: &mut StepContext<'_>, caller: &Caller, name: &QueueName) -> Reply {
+        let queue = named(cx, name)?.id;
         self.exclusive.forget_lost(caller.connection, Some(queue));
         if self.exclusive.reader(queue) == Some(caller.connection) {
-            self.release_exclusive(turn, queue);
+            self.release_exclusive(cx, queue);
         }
         Ok(Some(Answer::Done))
     }
 
     /// Ends the reader's right. The next in line becomes the reader; if there is none, everybody can receive.
-    pub(super) fn release_exclusive(&mut self, turn: &mut Turn<'_>, queue: QueueId) {
+    pub(super) fn release_exclusive(&mut self, cx: &mut StepContext<'_>, queue: QueueId) {
         let Some((connection, over)) = self.exclusive.release(queue) else { return };
         if let Some(until) = over {
             self.timers.cancel(until, Timer::Lease(connection));
         }
-        self.stirred.insert(queue);
+        self.dirty_queues.insert(queue);
         if let Some(opener) = self.exclusive.next_opener(queue) {
             self.close_opener(queue, &opener);
-            self.grant_exclusive(turn, queue, opener.connection, opener.user);
-            turn.answer(opener.request, Ok(Answer::Done));
+            self.grant_exclusive(cx, queue, opener.connection, opener.user);
+            cx.answer(opener.request, Ok(Answer::Done));
         }
     }
 
@@ -97,53 +97,53 @@ impl Manager {
         });
     }
 
-    pub(super) fn time_out_opener(&mut self, turn: &mut Turn<'_>, queue: QueueId, id: WaitId) {
+    pub(super) fn time_out_opener(&mut self, cx: &mut StepContext<'_>, queue: QueueId, id: WaitId) {
         let opener = self.exclusive.remove_opener(queue, id).expect("the timer of an opener is cancelled when it ends");
         self.close_opener(queue, &opener);
-        let refused = sharing_violation(turn, queue);
-        turn.answer(opener.request, Err(refused));
+        let refused = sharing_violation(cx, queue);
+        cx.answer(opener.request, Err(refused));
     }
 
     /// The queue is being deleted: ends its reader's right, and refuses the requests that wait to become its reader.
-    pub(super) fn end_exclusive(&mut self, turn: &mut Turn<'_>, queue: QueueId, refused: &RequestRefused) {
+    pub(super) fn end_exclusive(&mut self, cx: &mut StepContext<'_>, queue: QueueId, refused: &RequestRefused) {
         while let Some(opener) = self.exclusive.next_opener(queue) {
             self.close_opener(queue, &opener);
-            turn.answer(opener.request, Err(refused.clone()));
+            cx.answer(opener.request, Err(refused.clone()));
         }
-        self.release_exclusive(turn, queue);
+        self.release_exclusive(cx, queue);
     }
 
     /// Rolls back the active branches that last received from the queue through this connection, even if another
     /// connection started them: they received under an exclusive right that is lost. A branch whose work was ended no
     /// longer belongs to its reader and stays.
-    pub(super) fn abandon_read(&mut self, turn: &mut Turn<'_>, queue: QueueId, connection: ConnectionId) {
+    pub(super) fn abandon_read(&mut self, cx: &mut StepContext<'_>, queue: QueueId, connection: ConnectionId) {
         for id in self.undecided_on(queue) {
             let read =
                 |branch: &LiveBranch| branch.phase == Phase::Active && branch.readers.get(&queue) == Some(&connection);
             if self.branches.get(id).is_some_and(read) {
-                self.abandon(turn, id);
+                self.abandon(cx, id);
             }
         }
     }
 
     /// The reader was silent for too long. Its messages of the queue count as abandoned. It has to open the queue again
     /// before it can receive, because somebody else may have received in between.
-    pub(super) fn lose_lease(&mut self, turn: &mut Turn<'_>, connection: ConnectionId) {
+    pub(super) fn lose_lease(&mut self, cx: &mut StepContext<'_>, connection: ConnectionId) {
         for queue in self.exclusive.queues_of(connection) {
-            self.lose_right(turn, queue, connection);
+            self.revoke_exclusive(cx, queue, connection);
         }
     }
 
-    pub(super) fn lose_right(&mut self, turn: &mut Turn<'_>, queue: QueueId, connection: ConnectionId) {
-        self.abandon_read(turn, queue, connection);
+    pub(super) fn revoke_exclusive(&mut self, cx: &mut StepContext<'_>, queue: QueueId, connection: ConnectionId) {
+        self.abandon_read(cx, queue, connection);
         self.exclusive.note_lost(connection, queue);
-        let refused = sharing_violation(turn, queue);
-        self.end_waits(turn, queue, |waiter| waiter.connection == connection, &refused);
-        self.release_exclusive(turn, queue);
+        let refused = sharing_violation(cx, queue);
+        self.end_waits(cx, queue, |waiter| waiter.connection == connection, &refused);
+        self.release_exclusive(cx, queue);
     }
 }
 
-fn sharing_violation(turn: &Turn<'_>, queue: QueueId) -> RequestRefused {
-    let record = turn.state.queue(queue).expect("exclusive readers and waits end with their queue");
+fn sharing_violation(cx: &StepContext<'_>, queue: QueueId) -> RequestRefused {
+    let record = cx.state.queue(queue).expect("exclusive readers and waits end with their queue");
     RequestRefused::SharingViolation { name: record.name.clone() }
 }

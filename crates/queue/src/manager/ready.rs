@@ -13,7 +13,7 @@ pub(super) struct Ready {
     sizes: Sizes,
     windows: BTreeMap<QueueId, Held>,
     /// Windows that nobody waits on, the least recently used first.
-    resting: BTreeSet<(u64, QueueId)>,
+    occupied: BTreeSet<(u64, QueueId)>,
     uses: u64,
     /// Bytes of messages that all windows keep.
     cached: usize,
@@ -22,13 +22,13 @@ pub(super) struct Ready {
 #[derive(Debug, Clone)]
 struct Held {
     window: Window,
-    /// Its place in `resting`; `None` while somebody waits.
+    /// Its place in `occupied`; `None` while somebody waits.
     rests: Option<u64>,
 }
 
 impl Ready {
     pub fn new(sizes: Sizes) -> Ready {
-        Ready { sizes, windows: BTreeMap::new(), resting: BTreeSet::new(), uses: 0, cached: 0 }
+        Ready { sizes, windows: BTreeMap::new(), occupied: BTreeSet::new(), uses: 0, cached: 0 }
     }
 
     /// Works on a queue's window, and makes one if there is none.
@@ -58,7 +58,7 @@ impl Ready {
     }
 
     /// Bytes of messages that windows may keep beside those they have.
-    pub fn room(&self) -> usize {
+    pub fn free_bytes(&self) -> usize {
         self.sizes.ready_bytes_max.saturating_sub(self.cached)
     }
 
@@ -67,11 +67,11 @@ impl Ready {
         let Some(held) = self.windows.get_mut(&queue) else { return };
         self.uses += 1;
         if let Some(before) = held.rests.replace(self.uses) {
-            self.resting.remove(&(before, queue));
+            self.occupied.remove(&(before, queue));
         }
-        self.resting.insert((self.uses, queue));
-        if self.resting.len() > WINDOWS_MAX {
-            let (_, idle) = self.resting.first().copied().expect("it is over its limit");
+        self.occupied.insert((self.uses, queue));
+        if self.occupied.len() > WINDOWS_MAX {
+            let (_, idle) = self.occupied.first().copied().expect("it is over its limit");
             self.drop_window(idle);
         }
     }
@@ -80,7 +80,7 @@ impl Ready {
     pub fn pin(&mut self, queue: QueueId) {
         let Some(held) = self.windows.get_mut(&queue) else { return };
         if let Some(before) = held.rests.take() {
-            self.resting.remove(&(before, queue));
+            self.occupied.remove(&(before, queue));
         }
     }
 
@@ -89,7 +89,7 @@ impl Ready {
         let Some(held) = self.windows.remove(&queue) else { return };
         self.cached -= held.window.cached();
         if let Some(place) = held.rests {
-            self.resting.remove(&(place, queue));
+            self.occupied.remove(&(place, queue));
         }
     }
 

@@ -2,10 +2,10 @@
 
 use handfast_protocol::{Caller, QueueName, Xid};
 
+use super::context::{Reply, StepContext};
 use super::limits::{RECEIVE_BYTES, TRANSACTION_BYTES_MAX};
 use super::locks::Owner;
 use super::queues::{has_expired, named, receivable, received};
-use super::turn::{Reply, Turn};
 use super::window::Reading;
 use super::{Answer, Manager, RequestRefused};
 use crate::{Load, MessageKey};
@@ -14,7 +14,7 @@ impl Manager {
     /// Hands out exactly this message, or says at once why not. It waits for nothing, and passes over the order of the queue.
     pub(super) fn receive_at(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         xid: &Xid,
         name: &QueueName,
@@ -24,8 +24,8 @@ impl Manager {
         if !branch.can_receive() {
             return Err(RequestRefused::TransactionTooLarge { xid: xid.clone(), limit: TRANSACTION_BYTES_MAX }.into());
         }
-        receivable(turn, name)?;
-        let record = named(turn, name)?;
+        receivable(cx, name)?;
+        let record = named(cx, name)?;
         if !self.exclusive.admits(record.id, caller.connection) {
             return Err(RequestRefused::SharingViolation { name: name.clone() }.into());
         }
@@ -33,12 +33,12 @@ impl Manager {
             return Err(RequestRefused::ClosedToReceives { name: name.clone() }.into());
         }
         let key = MessageKey { queue: record.id, band, sequence };
-        if let Some(xid) = self.holder(turn, &key) {
+        if let Some(xid) = self.holder(cx, &key) {
             return Err(RequestRefused::HeldBy { name: name.clone(), key, xid: xid.clone() }.into());
         }
-        let message = turn.state.message(turn.store, &key)?.filter(|message| !has_expired(turn, &key, message));
+        let message = cx.state.message(cx.store, &key)?.filter(|message| !has_expired(cx, &key, message));
         // A command that is under way takes it out of the queue, or counts its attempt.
-        let Some(message) = message.filter(|_| self.is_free(turn, &key)) else {
+        let Some(message) = message.filter(|_| self.is_free(cx, &key)) else {
             return Err(RequestRefused::NotAt { name: name.clone(), key }.into());
         };
         self.charge(RECEIVE_BYTES, 0)?;
@@ -51,20 +51,20 @@ impl Manager {
             branch.will_journal(message.size());
         }
         if self.has_limits(record) {
-            self.makes_room(turn, id, key.queue, Load::of(message.size()));
+            self.credit_receive(cx, id, key.queue, Load::of(message.size()));
         }
-        let status = turn.state.status(turn.store, &key)?;
+        let status = cx.state.status(cx.store, &key)?;
         let received = received(&record.name, key, Reading { message, status });
-        self.stage_overgrown(turn, id);
+        self.stage_excess_work(cx, id);
         Ok(Some(Answer::Received(Box::new(received))))
     }
 
     /// The transaction that holds the message: it has received it, or its send waits for a database.
-    pub(super) fn holder<'a>(&'a self, turn: &Turn<'a>, key: &MessageKey) -> Option<&'a Xid> {
+    pub(super) fn holder<'a>(&'a self, cx: &StepContext<'a>, key: &MessageKey) -> Option<&'a Xid> {
         match self.locks.get(key).map(|lock| lock.owner) {
             Some(Owner::Branch(id)) => self.branches.get(id).map(|branch| &branch.xid),
             Some(Owner::Command) => None,
-            None => turn.state.holder(key),
+            None => cx.state.holder(key),
         }
     }
 }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use handfast_protocol::{Caller, QueueName, Xid};
 
+use super::context::{Reply, StepContext};
 use super::limits::{OVERDUE_RETRY, RECEIVE_BYTES, TRANSACTION_BYTES_MAX};
 use super::queues::receivable;
 use super::timers::Timer;
-use super::turn::{Reply, Turn};
 use super::waiting::{WaitId, Waiter};
 use super::{Answer, Manager, RequestRefused};
 use crate::QueueId;
@@ -16,7 +16,7 @@ impl Manager {
     /// Every receive joins the line of its queue, and then the line is served. So no receive overtakes another.
     pub(super) fn receive(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         xid: Option<&Xid>,
         name: &QueueName,
@@ -33,7 +33,7 @@ impl Manager {
             }
             None => None,
         };
-        let queue = receivable(turn, name)?;
+        let queue = receivable(cx, name)?;
         if !self.exclusive.admits(queue, caller.connection) {
             return Err(RequestRefused::SharingViolation { name: name.clone() }.into());
         }
@@ -44,13 +44,13 @@ impl Manager {
 
         let id = self.waiting.next_id();
         let Caller { request, connection, user } = *caller;
-        let deadline = turn.now.after(wait);
-        self.line_up(Waiter { id, request, connection, user, branch, queue, deadline });
-        self.serve(turn, queue)?;
+        let deadline = cx.now.after(wait);
+        self.enqueue_waiter(Waiter { id, request, connection, user, branch, queue, deadline });
+        self.serve(cx, queue)?;
         if self.waiting.get(id).is_some() {
             let searching = self.ready.get(queue).is_some_and(|window| window.unfinished);
             if wait.is_zero() && !searching {
-                self.end_wait(turn, id, Ok(Answer::NoMessage));
+                self.end_wait(cx, id, Ok(Answer::NoMessage));
             } else {
                 self.timers.set(deadline, Timer::Receive(id));
             }
@@ -58,7 +58,7 @@ impl Manager {
         Ok(None)
     }
 
-    pub(super) fn line_up(&mut self, waiter: Waiter) {
+    pub(super) fn enqueue_waiter(&mut self, waiter: Waiter) {
         self.connections.entry(waiter.connection).waits.insert(waiter.id);
         if let Some(branch) = waiter.branch {
             let branch = self.branches.get_mut(branch).expect("only a live branch receives");
@@ -69,7 +69,7 @@ impl Manager {
 
     /// Takes a waiter out of its line, because its turn has come or its wait is over. Its connection still lists the
     /// wait.
-    pub(super) fn leave_line(&mut self, id: WaitId) -> Waiter {
+    pub(super) fn dequeue_waiter(&mut self, id: WaitId) -> Waiter {
         let waiter = self.waiting.remove(id).expect("only who stands in line leaves it");
         self.timers.cancel(waiter.deadline, Timer::Receive(id));
         if let Some(branch) = waiter.branch.and_then(|branch| self.branches.get_mut(branch)) {
@@ -86,40 +86,40 @@ impl Manager {
     }
 
     /// Ends a wait without a message.
-    pub(super) fn end_wait(&mut self, turn: &mut Turn<'_>, id: WaitId, answer: Result<Answer, RequestRefused>) {
-        let waiter = self.leave_line(id);
+    pub(super) fn end_wait(&mut self, cx: &mut StepContext<'_>, id: WaitId, answer: Result<Answer, RequestRefused>) {
+        let waiter = self.dequeue_waiter(id);
         self.close_wait(&waiter);
         self.active.release(RECEIVE_BYTES);
-        turn.answer(waiter.request, answer);
+        cx.answer(waiter.request, answer);
     }
 
     /// Refuses the waiting receives that `whose` selects, because their queue is closed to them now.
     pub(super) fn end_waits(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         queue: QueueId,
         whose: impl Fn(&Waiter) -> bool,
         refused: &RequestRefused,
     ) {
         let ended: Vec<WaitId> =
-            self.waiting.line(queue).filter(|waiter| whose(waiter)).map(|waiter| waiter.id).collect();
+            self.waiting.wait_list(queue).filter(|waiter| whose(waiter)).map(|waiter| waiter.id).collect();
         for id in ended {
-            self.end_wait(turn, id, Err(refused.clone()));
+            self.end_wait(cx, id, Err(refused.clone()));
         }
     }
 
-    pub(super) fn time_out_receive(&mut self, turn: &mut Turn<'_>, id: WaitId) {
+    pub(super) fn time_out_receive(&mut self, cx: &mut StepContext<'_>, id: WaitId) {
         let Some(waiter) = self.waiting.get(id) else { return };
         // As long as the search is unfinished, nobody knows that there is no message.
         if self.ready.get(waiter.queue).is_some_and(|window| window.unfinished) {
-            let (queue, again) = (waiter.queue, turn.now.after(OVERDUE_RETRY));
+            let (queue, again) = (waiter.queue, cx.now.after(OVERDUE_RETRY));
             let mut waiter = self.waiting.remove(id).expect("it was found above");
             waiter.deadline = again;
             self.waiting.insert(waiter);
             self.timers.set(again, Timer::Receive(id));
-            self.stirred.insert(queue);
+            self.dirty_queues.insert(queue);
             return;
         }
-        self.end_wait(turn, id, Ok(Answer::NoMessage));
+        self.end_wait(cx, id, Ok(Answer::NoMessage));
     }
 }

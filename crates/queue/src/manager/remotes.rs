@@ -9,13 +9,13 @@ use handfast_protocol::{
 use uuid::Uuid;
 
 use super::branch::envelope_bytes;
+use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
-use super::limits::{ARRIVAL_BYTES_MAX, ARRIVAL_MESSAGE_BYTES, REMOTE_BUNDLE_BYTES_MAX, REMOTE_BUNDLE_MESSAGES_MAX};
+use super::limits::{DELIVERY_BYTES_MAX, DELIVERY_MESSAGE_BYTES, REMOTE_BUNDLE_BYTES_MAX, REMOTE_BUNDLE_MESSAGES_MAX};
 use super::queues::is_of_remote;
-use super::turn::{Reply, Turn};
 use super::window::WindowEntry;
 use super::{Answer, Manager, NewBody, RequestRefused, Space};
-use crate::limits::{INLINE_BODY_BYTES_MAX, REFUSALS_KEPT, STREAMS_MAX};
+use crate::limits::{INLINE_BODY_BYTES_MAX, REFUSALS_RETAINED, STREAMS_MAX};
 use crate::remote::{Arrived, Bundle, Delivery, Refusal, RemoteCommand};
 use crate::state::State;
 use crate::{Body, BodyId, Command, Done, Load, Loads, More, OutgoingMessage, QueueId, Refused};
@@ -75,25 +75,25 @@ pub struct Taken {
 }
 
 /// How far a delivery is taken now.
-struct JudgedBundles {
+struct ValidatedBundles {
     bundles: Vec<Bundle>,
-    room: Loads,
+    capacity: Loads,
     waits: Option<String>,
 }
 
 impl Manager {
     /// Makes the outgoing queue of that name, so that messages can be sent there at once. `false`: its remote is unknown, or it
     /// is there.
-    pub(super) fn open_outgoing(&mut self, turn: &mut Turn<'_>, user: UserId, name: &QueueName) -> bool {
-        if !is_of_remote(turn, name) || turn.state.queue_named(name).is_some() || self.opening.contains_key(name) {
+    pub(super) fn open_outgoing(&mut self, cx: &mut StepContext<'_>, user: UserId, name: &QueueName) -> bool {
+        if !is_of_remote(cx, name) || cx.state.queue_named(name).is_some() || self.opening.contains_key(name) {
             return false;
         }
-        let last = self.last_opened.max(turn.state.last_outgoing());
+        let last = self.last_opened.max(cx.state.last_outgoing());
         self.last_opened = last + 1;
         let queue = QueueId::outgoing(last + 1);
         let principal = if user == UserId::ADMINISTRATOR { String::new() } else { user.0.to_string() };
         let command = Command::Remote(RemoteCommand::Open { queue, name: name.clone(), principal });
-        self.in_flight.propose(turn.out, command, Continuation::OpenOutgoing { name: name.clone() });
+        self.in_flight.propose(cx.out, command, Continuation::OpenOutgoing { name: name.clone() });
         self.opening.insert(name.clone(), queue);
         true
     }
@@ -103,23 +103,19 @@ impl Manager {
         std::mem::take(&mut self.departures).into_iter().collect()
     }
 
-    pub fn has_departures(&self) -> bool {
-        !self.departures.is_empty()
-    }
-
     /// Messages of an outgoing queue have left, or may be ended here again.
     pub fn marks_moved(&mut self, state: &State, queue: QueueId, has_dead: bool) {
         self.expiry.mark_stale();
-        self.stirred.insert(queue);
+        self.dirty_queues.insert(queue);
         if has_dead {
-            self.arrived_by(state, super::applied::SOME_DEAD);
+            self.arrived_by(state, super::applied::ANY_DEAD_LETTER);
         }
     }
 
     /// Messages from another queue manager. `denied`: why their source may not send to the queue.
-    pub(super) fn take_in(
+    pub(super) fn accept_delivery(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         incoming: Incoming,
         denied: Option<&Refusal>,
@@ -128,12 +124,12 @@ impl Manager {
         check_size(&bundles)?;
         self.check_bodies(caller.connection, &bundles)?;
         let empty = Delivery { source, queue, band, leadership, follows, written, bundles: Vec::new() };
-        let JudgedBundles { bundles, room, waits } =
-            self.judge_incoming(turn, caller.connection, &empty, bundles, denied);
+        let ValidatedBundles { bundles, capacity, waits } =
+            self.validate_incoming(cx, caller.connection, &empty, bundles, denied);
         if bundles.is_empty() {
             return Ok(Some(Answer::Taken(Box::new(Taken { waits, ..Taken::default() }))));
         }
-        self.take_room(caller.connection, &room);
+        self.take_capacity(caller.connection, &capacity);
         let messages = bundles.iter().flat_map(|bundle| &bundle.messages);
         let apart = messages.filter_map(|message| match message.body {
             Body::Apart { body, .. } => Some(body),
@@ -141,8 +137,8 @@ impl Manager {
         });
         let bodies = apart.collect();
         let command = Command::Remote(RemoteCommand::Arrive(Box::new(Delivery { bundles, ..empty })));
-        let continuation = Continuation::Arrive { request: caller.request, room, waits, bodies };
-        self.in_flight.propose(turn.out, command, continuation);
+        let continuation = Continuation::Arrive { request: caller.request, capacity, waits, bodies };
+        self.in_flight.propose(cx.out, command, continuation);
         Ok(None)
     }
 
@@ -164,62 +160,64 @@ impl Manager {
     }
 
     /// Judges the bundles one by one. If one has to wait, so have all behind it.
-    fn judge_incoming(
+    fn validate_incoming(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         connection: ConnectionId,
         delivery: &Delivery,
         incoming: Vec<IncomingBundle>,
         denied: Option<&Refusal>,
-    ) -> JudgedBundles {
-        let mut judged = JudgedBundles { bundles: Vec::new(), room: Loads::default(), waits: None };
-        let is_crowded = turn.state.refusals_unwritten(delivery) >= REFUSALS_KEPT
-            || turn.state.streams() >= STREAMS_MAX && !turn.state.has_stream(delivery);
+    ) -> ValidatedBundles {
+        let mut validated = ValidatedBundles { bundles: Vec::new(), capacity: Loads::default(), waits: None };
+        let is_crowded = cx.state.refusals_unwritten(delivery) >= REFUSALS_RETAINED
+            || cx.state.streams() >= STREAMS_MAX && !cx.state.has_stream(delivery);
         for IncomingBundle { first, last, messages } in incoming {
             let mut bundle = Bundle { first, last, messages: Vec::new(), refused: denied.cloned() };
-            let is_known = turn.state.has_reached(delivery, &bundle);
-            let mut room = Loads::default();
-            let result = match judged.waits {
+            let is_known = cx.state.has_reached(delivery, &bundle);
+            let mut capacity = Loads::default();
+            let result = match validated.waits {
                 Some(_) => Err(RequestRefused::BehindRefused),
                 None if is_known => Ok(()),
                 None if self.space == Space::Low => Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }),
                 None if is_crowded => Err(RequestRefused::BehindRefused),
                 // The state and the limits of a queue are not for a source that may not send to it (S7).
                 None if denied.is_some() => Ok(()),
-                None => self.judge_bundle(turn, connection, &delivery.queue, &messages, &judged.room, &mut room),
+                None => {
+                    self.validate_bundle(cx, connection, &delivery.queue, &messages, &validated.capacity, &mut capacity)
+                }
             };
             match result {
-                Ok(()) => room.iter().for_each(|(queue, load)| judged.room.add(queue, load)),
+                Ok(()) => capacity.iter().for_each(|(queue, load)| validated.capacity.add(queue, load)),
                 Err(refused) if is_final(&refused) => {
                     let text = refused.to_string();
                     bundle.refused = bundle.refused.or(Some(Refusal { reason: DeadLetterReason::BodyTooLarge, text }));
                 }
                 Err(refused) => {
-                    judged.waits.get_or_insert_with(|| refused.to_string());
+                    validated.waits.get_or_insert_with(|| refused.to_string());
                     let staged = messages.iter().filter_map(|message| match message.body {
                         NewBody::Staged(body) => Some(body),
                         NewBody::Inline(_) => None,
                     });
-                    self.forget_bodies(turn, connection, &staged.collect::<Vec<_>>());
+                    self.forget_bodies(cx, connection, &staged.collect::<Vec<_>>());
                     continue;
                 }
             }
-            bundle.messages = messages.into_iter().map(|message| self.arriving(turn, message)).collect();
-            judged.bundles.push(bundle);
+            bundle.messages = messages.into_iter().map(|message| self.arriving(cx, message)).collect();
+            validated.bundles.push(bundle);
         }
-        judged
+        validated
     }
 
-    fn judge_bundle(
+    fn validate_bundle(
         &self,
-        turn: &Turn<'_>,
+        cx: &StepContext<'_>,
         connection: ConnectionId,
         queue: &QueueName,
         messages: &[IncomingMessage],
         before: &Loads,
-        room: &mut Loads,
+        capacity: &mut Loads,
     ) -> Result<(), RequestRefused> {
-        let record = turn.state.queue_named(queue);
+        let record = cx.state.queue_named(queue);
         for message in messages {
             message.properties.check()?;
             let bytes = match &message.body {
@@ -234,29 +232,29 @@ impl Manager {
                 return Err(RequestRefused::BehindRefused);
             }
             if let Some(record) = record.filter(|record| self.has_limits(record)) {
-                self.judge_size(record, bytes as u64, message.properties.size() + bytes as u64, room)?;
+                self.validate_size(record, bytes as u64, message.properties.size() + bytes as u64, capacity)?;
             }
         }
-        if room.is_empty() {
+        if capacity.is_empty() {
             return Ok(());
         }
-        self.judge_room(turn, Some(connection), None, room)?;
+        self.validate_capacity(cx, Some(connection), None, capacity)?;
         let mut all = before.clone();
-        room.iter().for_each(|(queue, load)| all.add(queue, load));
+        capacity.iter().for_each(|(queue, load)| all.add(queue, load));
         // It would fit alone, so it has to wait for those before it.
-        self.judge_room(turn, Some(connection), None, &all).map_err(|_| RequestRefused::BehindRefused)
+        self.validate_capacity(cx, Some(connection), None, &all).map_err(|_| RequestRefused::BehindRefused)
     }
 
     /// A large body was written ahead here, so it has an id of this server.
-    fn arriving(&mut self, turn: &mut Turn<'_>, message: IncomingMessage) -> OutgoingMessage {
+    fn arriving(&mut self, cx: &mut StepContext<'_>, message: IncomingMessage) -> OutgoingMessage {
         let IncomingMessage { id, properties, body, age, deliver_in, too_large: _ } = message;
-        let more = More { deliver_at: deliver_in.map(|span| turn.now.after(span)), ..More::default() }.boxed();
+        let more = More { deliver_at: deliver_in.map(|duration| cx.now.after(duration)), ..More::default() }.boxed();
         let age = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
-        let sent_at = Timestamp(turn.now.0.saturating_sub(age));
+        let sent_at = Timestamp(cx.now.0.saturating_sub(age));
         let body = match body {
             NewBody::Inline(bytes) => Body::Inline(bytes),
             NewBody::Staged(body) => {
-                let (body, charge) = self.name_body(turn, body);
+                let (body, charge) = self.claim_body(cx, body);
                 self.staged.release(charge);
                 body
             }
@@ -267,14 +265,14 @@ impl Manager {
 
     pub(super) fn arrive_applied(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         request: RequestId,
         (waits, bodies): (Option<String>, Vec<BodyId>),
         result: Result<Done, Refused>,
     ) {
         let answer = match result {
             Ok(Done::Arrived(arrived)) => {
-                arrived.places.iter().for_each(|key| self.arrive(turn, *key, WindowEntry::Fresh));
+                arrived.places.iter().for_each(|key| self.arrive(cx, *key, WindowEntry::Fresh));
                 if !arrived.places.is_empty() {
                     self.expiry.mark_stale();
                 }
@@ -282,25 +280,28 @@ impl Manager {
             }
             Ok(other) => unreachable!("an arrival answers Arrived, not {other:?}"),
             Err(refused) => {
-                self.unstage(turn, None, &bodies, 0);
+                self.unstage(cx, None, &bodies, 0);
                 Err(refused.into())
             }
         };
-        turn.answer(request, answer);
+        cx.answer(request, answer);
     }
 
     /// A transaction's sends to one queue of a remote travel together, so there is a limit.
-    pub(super) fn add_away(away: &Loads, queues: &[(QueueId, usize)]) -> Result<Loads, RequestRefused> {
+    pub(super) fn add_outgoing_load(
+        outgoing_load: &Loads,
+        queues: &[(QueueId, usize)],
+    ) -> Result<Loads, RequestRefused> {
         let (messages, bytes) = (REMOTE_BUNDLE_MESSAGES_MAX, REMOTE_BUNDLE_BYTES_MAX);
-        let mut away = away.clone();
+        let mut outgoing_load = outgoing_load.clone();
         for (queue, size) in queues.iter().filter(|(queue, _)| queue.is_outgoing()) {
-            away.add(*queue, Load::of(*size as u64));
-            let load = away.of(*queue);
+            outgoing_load.add(*queue, Load::of(*size as u64));
+            let load = outgoing_load.of(*queue);
             if load.messages > messages || load.bytes > bytes {
                 return Err(RequestRefused::BundleTooLarge { messages, bytes });
             }
         }
-        Ok(away)
+        Ok(outgoing_load)
     }
 }
 
@@ -311,12 +312,12 @@ fn check_size(bundles: &[IncomingBundle]) -> Result<(), RequestRefused> {
             NewBody::Inline(bytes) => bytes.len(),
             NewBody::Staged(_) => 0,
         };
-        envelope_bytes(&message.properties) + inline + ARRIVAL_MESSAGE_BYTES
+        envelope_bytes(&message.properties) + inline + DELIVERY_MESSAGE_BYTES
     };
     let messages = bundles.iter().flat_map(|bundle| &bundle.messages).map(of_message).sum::<usize>();
-    let bytes = messages + bundles.len() * ARRIVAL_MESSAGE_BYTES;
-    if bytes > ARRIVAL_BYTES_MAX {
-        return Err(RequestRefused::SendTooLarge { bytes, limit: ARRIVAL_BYTES_MAX });
+    let bytes = messages + bundles.len() * DELIVERY_MESSAGE_BYTES;
+    if bytes > DELIVERY_BYTES_MAX {
+        return Err(RequestRefused::SendTooLarge { bytes, limit: DELIVERY_BYTES_MAX });
     }
     Ok(())
 }

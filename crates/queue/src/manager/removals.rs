@@ -40,53 +40,53 @@ impl Removal {
         fate: RemovalFate,
         ranges: VecDeque<(MessageKey, MessageKey)>,
     ) -> Removal {
-        Removal { request: Some(request), ..Removal::of_nobody(kind, fate, ranges) }
+        Removal { request: Some(request), ..Removal::internal(kind, fate, ranges) }
     }
 
     /// The leader's own.
-    pub fn of_nobody(kind: Kind, fate: RemovalFate, ranges: VecDeque<(MessageKey, MessageKey)>) -> Removal {
+    pub fn internal(kind: Kind, fate: RemovalFate, ranges: VecDeque<(MessageKey, MessageKey)>) -> Removal {
         Removal { kind, request: None, fate, ranges, removed: 0, left: u64::MAX, running: false, refused: None }
     }
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Removals {
-    lines: BTreeMap<QueueId, VecDeque<Removal>>,
+    wait_lists: BTreeMap<QueueId, VecDeque<Removal>>,
 }
 
 impl Removals {
     /// Whether one more of this kind on `queue` would be too many.
     pub fn is_full(&self, queue: QueueId, kind: Kind) -> bool {
-        let same = self.lines.get(&queue).into_iter().flatten().filter(|removal| removal.kind == kind);
+        let same = self.wait_lists.get(&queue).into_iter().flatten().filter(|removal| removal.kind == kind);
         same.count() >= REMOVALS_PER_QUEUE_MAX
     }
 
     pub fn push(&mut self, queue: QueueId, removal: Removal) {
-        self.lines.entry(queue).or_default().push_back(removal);
+        self.wait_lists.entry(queue).or_default().push_back(removal);
     }
 
     pub fn first_mut(&mut self, queue: QueueId) -> Option<&mut Removal> {
-        self.lines.get_mut(&queue)?.front_mut()
+        self.wait_lists.get_mut(&queue)?.front_mut()
     }
 
     pub fn pop(&mut self, queue: QueueId) -> Removal {
-        let line = self.lines.get_mut(&queue).expect("a removal that ends stands in a line");
-        let removal = line.pop_front().expect("a line is not empty");
-        if line.is_empty() {
-            self.lines.remove(&queue);
+        let wait_list = self.wait_lists.get_mut(&queue).expect("a removal that ends stands in a line");
+        let removal = wait_list.pop_front().expect("a line is not empty");
+        if wait_list.is_empty() {
+            self.wait_lists.remove(&queue);
         }
         removal
     }
 
     /// Whether anything is under way on the queue.
     pub fn has(&self, queue: QueueId) -> bool {
-        self.lines.contains_key(&queue)
+        self.wait_lists.contains_key(&queue)
     }
 
     /// Whether a running sweep is about to take this message. Then nobody else may.
     pub fn sweeps_over(&self, key: &MessageKey) -> bool {
         // The purge of a queue sweeps over its part `+later` too.
-        let first = |queue| self.lines.get(&queue).and_then(VecDeque::front);
+        let first = |queue| self.wait_lists.get(&queue).and_then(VecDeque::front);
         let of_whole = (key.queue.part().is_some()).then(|| first(key.queue.whole())).flatten();
         first(key.queue).into_iter().chain(of_whole).any(|removal| {
             removal.running && removal.ranges.iter().any(|(from, through)| from <= key && key <= through)
@@ -94,10 +94,10 @@ impl Removals {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.lines.is_empty()
+        self.wait_lists.is_empty()
     }
 
     pub fn drain(&mut self) -> impl Iterator<Item = Removal> {
-        std::mem::take(&mut self.lines).into_values().flatten()
+        std::mem::take(&mut self.wait_lists).into_values().flatten()
     }
 }

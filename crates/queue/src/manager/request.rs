@@ -239,9 +239,9 @@ pub enum Deliver {
 
 impl Deliver {
     /// `None`: its time has come.
-    pub(super) fn later_than(self, now: Timestamp) -> Option<Timestamp> {
+    pub(super) fn future_time(self, now: Timestamp) -> Option<Timestamp> {
         let at = match self {
-            Deliver::After(span) => now.after(span),
+            Deliver::After(duration) => now.after(duration),
             Deliver::At(at) => at,
         };
         (at > now).then_some(at)
@@ -406,88 +406,104 @@ fn place(key: &MessageKey) -> String {
 pub enum RequestRefused {
     #[error("queue {name} does not exist; create it with: handfast queue create {name}")]
     QueueNotFound { name: QueueName },
-    #[error("nothing was ever in {name}")]
+    #[error("{name} has never contained a message")]
     PartUnused { name: QueueName },
     #[error("there is no remote {remote}; add it with: handfast remote add {remote} URL")]
     NoRemote { remote: RemoteName },
-    #[error("{name} is sent on to {remote}; receive it there: handfast --server {address} receive {queue}")]
+    #[error("{name} is forwarded to {remote}; receive it there: handfast --server {address} receive {queue}")]
     SentOn { name: QueueName, queue: QueueName, remote: RemoteName, address: String },
-    #[error("{name} has no journal yet; the queue at its remote can have one")]
+    #[error("outgoing queue {name} cannot have a journal; enable the journal on the destination queue instead")]
     NoJournal { name: QueueName },
-    #[error("a queue of {remote} is created there: handfast --server {address} queue create {queue}")]
+    #[error("a queue of remote {remote} must be created there: handfast --server {address} queue create {queue}")]
     CreatedThere { queue: QueueName, remote: RemoteName, address: String },
-    #[error("{name} belongs to {remote} and goes with it: handfast remote remove {remote}")]
+    #[error("{name} belongs to remote {remote} and is deleted with it: handfast remote remove {remote}")]
     GoesWithRemote { name: QueueName, remote: RemoteName },
     #[error(
-        "one transaction sends at most {messages} messages or {} to one queue of a remote; use several", exact_byte_count(*bytes)
+        "a transaction can send at most {messages} messages or {} to one remote queue; use several \
+         transactions", exact_byte_count(*bytes)
     )]
     BundleTooLarge { messages: u64, bytes: u64 },
-    #[error("queue {name} is opened by an exclusive reader")]
+    #[error("queue {name} is locked by an exclusive reader")]
     SharingViolation { name: QueueName },
-    #[error("transaction {xid} is not active here; it has ended, timed out or never begun")]
+    #[error("transaction {xid} is not active here; it has ended, timed out or was never started")]
     TransactionNotActive { xid: Xid },
     #[error("transaction {xid} was rolled back: {reason}")]
     RolledBack { xid: Xid, reason: RollbackReason },
-    #[error("transaction {xid} exists already")]
+    #[error("transaction {xid} already exists")]
     DuplicateXid { xid: Xid },
-    #[error("a message of the transaction cannot be accepted: {0}")]
+    #[error("the transaction contains an invalid message: {0}")]
     Message(#[from] handfast_protocol::MessageInvalid),
     #[error("transaction {xid} is not prepared; prepare it first, or commit it in one phase")]
     NotPrepared { xid: Xid },
     /// XAER_PROTO: its client may still be at work.
-    #[error("transaction {xid} has not been ended here; end its work before its commit")]
+    #[error("transaction {xid} has not been ended here; end the branch before committing it")]
     NotEnded { xid: Xid },
-    #[error("transaction {xid} is prepared; commit it in its second phase")]
+    #[error("transaction {xid} is already prepared and cannot be committed in one phase")]
     PreparedAlready { xid: Xid },
-    #[error("a producer's sequence cannot be used inside transaction {xid}: its commit happens once by itself")]
+    #[error(
+        "a producer sequence cannot be used inside transaction {xid}; a transaction already commits at most \
+         once"
+    )]
     ProducerInTransaction { xid: Xid },
-    #[error("the server's memory for open transactions is used up ({limit} bytes); commit some and try again")]
+    #[error(
+        "the server has reached its memory limit for open transactions ({limit} bytes); commit some and try \
+         again"
+    )]
     TooMuchActive { limit: usize },
-    #[error("open transactions and bodies on their way have written ahead as much as this server allows ({} records); commit some and try again", limit / STAGED_RECORD_BYTES)]
+    #[error("open transactions and body uploads have reached the server's staging limit ({} records); commit some \
+         and try again", limit / STAGED_RECORD_BYTES)]
     TooMuchStaged { limit: usize },
-    #[error("transaction {xid} does too much for one commit ({limit} bytes); split it")]
+    #[error("transaction {xid} exceeds the size limit of {limit} bytes; split it into smaller transactions")]
     TransactionTooLarge { xid: Xid, limit: usize },
-    #[error("one request names {count} messages; at most {limit} are allowed: use a transaction or several requests")]
+    #[error(
+        "the request contains {count} messages, but the limit is {limit}; use a transaction or several \
+         requests"
+    )]
     TooManyMessages { count: usize, limit: usize },
-    #[error("the messages of one request hold {bytes} bytes beside their bodies; at most {limit} are allowed")]
+    #[error("the messages in the request take {bytes} bytes excluding their bodies, but the limit is {limit}")]
     SendTooLarge { bytes: usize, limit: usize },
-    #[error("this server has given out all message ids of its epoch; restart it to begin another")]
+    #[error("the server has used all message ids of the current epoch; restart it to begin a new epoch")]
     OrdinalsUsedUp,
     #[error(
-        "the body has {bytes} bytes or more, and this server takes at most {limit}; it takes larger ones with: handfast serve --max-body SIZE"
+        "the body has at least {bytes} bytes, but this server accepts at most {limit}; raise the limit with: \
+         handfast serve --max-body SIZE"
     )]
     BodyTooLarge { bytes: usize, limit: usize },
     #[error(
-        "the server has no disk space left for new messages; receives and commits go on. It keeps {} MiB free: make room on its \
-         disk, or start it with a smaller reserve: handfast serve --reserve SIZE. Sends go on with more than {} MiB free",
+        "the server has no disk space left for new messages; receives and commits still work. It reserves {} \
+         MiB: free some disk space, or restart it with a smaller reserve: handfast serve --reserve SIZE. \
+         Sends resume with more than {} MiB free",
         reserve >> 20, reserve.saturating_add(super::limits::space_margin(*reserve)).div_ceil(1 << 20)
     )]
     NoSpace { reserve: u64 },
     #[error(
-        "the server has little disk space left, and keeps it for its own queues; messages for remotes are taken again with more \
-         than {} MiB free", reserve.saturating_mul(2).saturating_add(super::limits::space_margin(*reserve)).div_ceil(1 << 20)
+        "the server is low on disk space and reserves the rest for local queues; sends to remotes resume with \
+         more than {} MiB free", reserve.saturating_mul(2).saturating_add(super::limits::space_margin(*reserve)).div_ceil(1 << 20)
     )]
     NoSpaceForRemotes { reserve: u64 },
     #[error("queue {name} is full ({limit}); wait with --wait 30s, or: handfast queue set {name} {}", limit.raised(Load::default()))]
     QueueFull { name: QueueName, limit: QueueLimit },
-    #[error("the server is full ({}); wait with --wait 30s, or start it with more: handfast serve --max-stored SIZE", exact_byte_count(*limit))]
+    #[error("the server is full ({}); wait with --wait 30s, or restart it with a higher limit: handfast serve \
+         --max-stored SIZE", exact_byte_count(*limit))]
     ServerFull { limit: u64 },
-    #[error("this never fits into queue {name}, which takes {limit} in all; send less at a time, or: handfast queue set {name} {}", limit.raised(*load))]
+    #[error("this send can never fit into queue {name}, whose quota is {limit}; send less at a time, or: handfast \
+         queue set {name} {}", limit.raised(*load))]
     NeverFits { name: QueueName, limit: QueueLimit, load: Load },
-    #[error("the body has {bytes} bytes, and queue {name} takes at most {}; it takes larger ones with: handfast queue set {name} --max-body SIZE", exact_byte_count(*limit))]
+    #[error("the body has {bytes} bytes, but queue {name} accepts at most {}; raise the limit with: handfast \
+         queue set {name} --max-body SIZE", exact_byte_count(*limit))]
     AboveMaxBody { name: QueueName, bytes: u64, limit: u64 },
     #[error("queue {name} is closed to sends; open it with: handfast queue set {name} --closed none")]
     QueueClosed { name: QueueName },
     #[error("message {} of queue {name} is held by transaction {xid}", place(key))]
     HeldBy { name: QueueName, key: MessageKey, xid: Xid },
-    #[error("{id} does not wait in {name}: it has arrived, or never was there")]
+    #[error("{id} is not scheduled in {name}: it has already been delivered, or was never scheduled there")]
     NotWaiting { name: QueueName, id: MessageId },
     #[error(
-        "a scheduled message for a remote is forwarded at once, and waits at {remote}; once it has arrived, cancel it there: \
-         handfast --server {address} cancel {queue} {id}"
+        "a scheduled message for a remote is forwarded immediately and waits at {remote}; once it has \
+         arrived, cancel it there: handfast --server {address} cancel {queue} {id}"
     )]
     CancelAtRemote { queue: QueueName, remote: RemoteName, address: String, id: MessageId },
-    #[error("a message can wait at most {} days", DELAY_MAX.as_secs() / 86_400)]
+    #[error("a message can be scheduled at most {} days ahead", DELAY_MAX.as_secs() / 86_400)]
     TooLate,
     #[error("queue {name} has no message at {}; see: handfast peek {name} --places", place(key))]
     NotAt { name: QueueName, key: MessageKey },
@@ -495,42 +511,45 @@ pub enum RequestRefused {
     ClosedToReceives { name: QueueName },
     #[error("message {id} was not received in this transaction")]
     NotReceived { id: MessageId },
-    #[error("message {id} is moved or rejected by this transaction already")]
+    #[error("message {id} was already moved or rejected in this transaction")]
     MovedAlready { id: MessageId },
-    #[error("message {id} is a dead letter already; move it, or receive it for good")]
+    #[error("message {id} is already a dead letter and cannot be rejected; move it or consume it")]
     DeadAlready { id: MessageId },
-    #[error("{name} is already there")]
+    #[error("the source and the destination are both {name}")]
     ThereAlready { name: QueueName },
-    #[error("the dead-letter queue takes every dead letter and has no quota")]
+    #[error("the dead-letter queue accepts every dead letter and cannot have a quota")]
     DeadLetterQuota,
     #[error("{name} has {messages} messages; delete them too with --journal")]
     HasJournal { name: QueueName, messages: u64 },
-    #[error("message {id} was received before, and cannot die any more; move it, or receive it for good")]
+    #[error("message {id} is in a journal and cannot be dead-lettered; move it or consume it")]
     InJournal { id: MessageId },
     #[error("dead letters of queue {name} cannot go to {to}")]
     NoQueueOfLetters { name: QueueName, to: QueueName },
-    #[error("too many requests wait on queue {name} ({limit})")]
+    #[error("too many requests are waiting on queue {name} (limit {limit})")]
     TooManyWaiting { name: QueueName, limit: usize },
-    #[error("{limit} of your receives wait already, and the other half of the places is for other users")]
+    #[error(
+        "you already have {limit} waiting receives; the other half of the server's limit is reserved for \
+         other users"
+    )]
     TooManyWaits { limit: usize },
     #[error(
-        "{others} dead letters of other queues come first, and you may not see them; an administrator can let you: handfast user grant \
-         NAME PeekDeadLetter"
+        "the next {others} dead letters belong to queues that you have no permission to view; an \
+         administrator can grant it: handfast user grant NAME PeekDeadLetter"
     )]
     BehindOthers { others: usize },
-    #[error("an earlier message of the same client was refused, and this one may not overtake it")]
+    #[error("an earlier message from the same client was refused, so this one is refused to preserve the order")]
     BehindRefused,
-    #[error("too many purges or deletes of queue {name} are under way ({limit}); wait until some have ended")]
+    #[error("too many purges or deletes of queue {name} are in progress (limit {limit}); wait for some to finish")]
     TooManyRemovals { name: QueueName, limit: usize },
     #[error("body {body:?} is not staged on this connection")]
     BodyNotStaged { body: BodyId },
-    #[error("the body of message {id} has {bytes} bytes, which are read part by part: receive it in a transaction")]
+    #[error("the body of message {id} has {bytes} bytes and must be read in parts; receive it in a transaction")]
     BodyApart { id: MessageId, bytes: u64 },
     #[error("no dead letter {id} exists")]
     DeadLetterNotFound { id: MessageId },
-    #[error("dead letter {id} is held by a transaction; try again when that has ended")]
+    #[error("dead letter {id} is locked by a transaction; try again after that transaction has ended")]
     DeadLetterLocked { id: MessageId },
-    #[error("queue {name} of dead letter {id} is gone; name another with --to")]
+    #[error("source queue {name} of dead letter {id} no longer exists; specify another queue with --to")]
     OriginGone { id: MessageId, name: QueueName },
     #[error("there is no group {group} of dead letters; see: handfast dead-letter groups")]
     GroupNotFound { group: GroupId },

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_protocol::QueueName;
 
-use super::turn::{Reply, Turn};
+use super::context::{Reply, StepContext};
 use super::{Answer, Manager, QueueView};
 use crate::QueueId;
 
@@ -36,39 +36,39 @@ pub enum QueueOrder {
 
 impl Manager {
     /// The queue for dead letters is left out, because it has a page of its own.
-    pub(super) fn find_queues(&self, turn: &Turn<'_>, search: &QueueSearch) -> Reply {
+    pub(super) fn find_queues(&self, cx: &StepContext<'_>, search: &QueueSearch) -> Reply {
         let is_shown = |id: QueueId| {
-            let waits = || turn.state.queue(id).is_some_and(|queue| queue.messages > 0);
+            let waits = || cx.state.queue(id).is_some_and(|queue| queue.messages > 0);
             id != QueueId::DEAD_LETTER
                 && search.among.as_ref().is_none_or(|among| among.contains(&id))
                 && (!id.is_outgoing() || waits())
         };
         let (mut all, mut found) = (0, Vec::new());
-        for (name, id) in turn.state.names().filter(|(_, id)| is_shown(*id)) {
+        for (name, id) in cx.state.names().filter(|(_, id)| is_shown(*id)) {
             all += 1;
             if name.contains(&search.wanted) {
                 found.push(id);
             }
         }
-        self.sort(turn, &search.order, &mut found);
+        self.sort(cx, &search.order, &mut found);
         let mut page = Vec::with_capacity(search.limit.min(found.len()));
         for id in found.iter().skip(search.from).take(search.limit) {
-            let record = turn.state.queue(*id).expect("a name leads to its queue");
-            let oldest = turn.state.oldest(turn.store, &record.name)?;
-            page.push(QueueView { oldest, ..self.view(turn, record) });
+            let record = cx.state.queue(*id).expect("a name leads to its queue");
+            let oldest = cx.state.oldest(cx.store, &record.name)?;
+            page.push(QueueView { oldest, ..self.view(cx, record) });
         }
         Ok(Some(Answer::Found { all, found: found.len(), page }))
     }
 
-    fn sort(&self, turn: &Turn<'_>, order: &QueueOrder, found: &mut [QueueId]) {
+    fn sort(&self, cx: &StepContext<'_>, order: &QueueOrder, found: &mut [QueueId]) {
         let given: BTreeMap<QueueId, u64>;
         let number: &dyn Fn(QueueId) -> u64 = match order {
             QueueOrder::Names => return,
-            QueueOrder::Messages => &|id| turn.state.queue(id).map_or(0, |queue| queue.messages),
+            QueueOrder::Messages => &|id| cx.state.queue(id).map_or(0, |queue| queue.messages),
             QueueOrder::Readers => &|id| self.waiting.count(id) as u64 + u64::from(self.exclusive.reader(id).is_some()),
-            QueueOrder::InDoubt => &|id| turn.state.in_doubt_on(id),
+            QueueOrder::InDoubt => &|id| cx.state.in_doubt_on(id),
             QueueOrder::Given(numbers) => {
-                let known = |(name, number): (&QueueName, &u64)| Some((turn.state.queue_named(name)?.id, *number));
+                let known = |(name, number): (&QueueName, &u64)| Some((cx.state.queue_named(name)?.id, *number));
                 given = numbers.iter().filter_map(known).collect();
                 &|id| given.get(&id).copied().unwrap_or(0)
             }

@@ -11,13 +11,13 @@ use handfast_protocol::{
 use handfast_store::StoreError;
 
 use super::branch::{BranchId, envelope_bytes, send_bytes};
+use super::context::{Reply, StepContext, Stop};
 use super::event::earlier;
 use super::in_flight::{Continuation, SendName};
 use super::limits::{
     REQUEST_ENVELOPES_BYTES_MAX, REQUEST_INLINE_BYTES_MAX, REQUEST_MESSAGES_MAX, TRANSACTION_BYTES_MAX,
 };
 use super::queues::named;
-use super::turn::{Reply, Stop, Turn};
 use super::{Answer, Deliver, Manager, NewBody, NewMessage, RequestRefused, Space, bodies};
 use crate::digest::Digest;
 use crate::limits::INLINE_BODY_BYTES_MAX;
@@ -53,7 +53,7 @@ struct Outgoing {
 impl Manager {
     pub(super) fn send(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         xid: Option<Xid>,
         producer: Option<ProducerSequence>,
@@ -61,26 +61,26 @@ impl Manager {
     ) -> Reply {
         match (xid, producer) {
             (Some(xid), Some(_)) => Err(RequestRefused::ProducerInTransaction { xid }.into()),
-            (Some(xid), None) => Ok(Some(self.send_in_branch(turn, caller.connection, &xid, messages)?)),
+            (Some(xid), None) => Ok(Some(self.send_in_branch(cx, caller.connection, &xid, messages)?)),
             (None, producer) => {
                 let own = |at: ProducerSequence| ProducerSequence { producer: at.producer.of(caller.user), ..at };
-                self.send_outside(turn, caller, producer.map(|at| SendName::Producer(own(at))), messages)
+                self.send_outside(cx, caller, producer.map(|at| SendName::Producer(own(at))), messages)
             }
         }
     }
 
-    pub(super) fn send_once(
+    pub(super) fn send_idempotent(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         id: ProducerName,
         messages: Vec<NewMessage>,
     ) -> Reply {
         let id = id.of(caller.user);
-        let sent = self.send_outside(turn, caller, Some(SendName::Once(id.clone())), messages);
+        let sent = self.send_outside(cx, caller, Some(SendName::Idempotent(id.clone())), messages);
         if is(Mutant::RemembersRefusals) && matches!(&sent, Err(Stop::Refused(refused)) if refused.is_full()) {
             let command = Command::SendOnce { once: Once { id, digest: 0 }, sends: Vec::new() };
-            self.in_flight.propose(turn.out, command, Continuation::Unstage { staged_charge: 0 });
+            self.in_flight.propose(cx.out, command, Continuation::Unstage { staged_charge: 0 });
         }
         sent
     }
@@ -88,53 +88,53 @@ impl Manager {
     /// A send outside a transaction. One that is refused leaves no body behind.
     fn send_outside(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         name: Option<SendName>,
         messages: Vec<NewMessage>,
     ) -> Reply {
         let bodies = staged_bodies(&messages);
-        let sent = self.send_alone(turn, caller, name, messages);
+        let sent = self.send_autocommit(cx, caller, name, messages);
         if let Err(stop) = &sent {
-            self.forget_bodies(turn, caller.connection, &bodies);
-            self.room.refused += u64::from(matches!(stop, Stop::Refused(refused) if refused.is_full()));
+            self.forget_bodies(cx, caller.connection, &bodies);
+            self.capacity.refused += u64::from(matches!(stop, Stop::Refused(refused) if refused.is_full()));
         }
         sent
     }
 
     /// A message must not stand before an earlier one that was refused. So once a send of a line is refused, all later ones
     /// are refused too (Q5).
-    pub(super) fn send_in_line(
+    pub(super) fn send_pipelined(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
-        line: u64,
+        pipeline: u64,
         messages: Vec<NewMessage>,
     ) -> Reply {
-        let refused = self.connections.get(caller.connection).and_then(|connection| connection.refused_in(line));
+        let refused = self.connections.get(caller.connection).and_then(|connection| connection.refused_in(pipeline));
         if let Some(refused) = refused.cloned().filter(|_| !is(Mutant::OvertakesRefusal)) {
-            self.forget_bodies(turn, caller.connection, &staged_bodies(&messages));
+            self.forget_bodies(cx, caller.connection, &staged_bodies(&messages));
             return Err(refused.into());
         }
-        let sent = self.send(turn, caller, None, None, messages);
+        let sent = self.send(cx, caller, None, None, messages);
         if let Err(Stop::Refused(refused)) = &sent {
-            self.connections.entry(caller.connection).refuse_line(line, refused.clone());
+            self.connections.entry(caller.connection).refuse_line(pipeline, refused.clone());
         }
         sent
     }
 
     pub(super) fn send_in_branch(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         connection: ConnectionId,
         xid: &Xid,
         messages: Vec<NewMessage>,
     ) -> Result<Answer, RequestRefused> {
         let bodies = staged_bodies(&messages);
-        let sent = self.add_to_branch(turn, connection, xid, messages);
+        let sent = self.add_to_branch(cx, connection, xid, messages);
         if let Err(refused) = &sent {
-            self.forget_bodies(turn, connection, &bodies);
-            self.room.refused += u64::from(refused.is_full());
+            self.forget_bodies(cx, connection, &bodies);
+            self.capacity.refused += u64::from(refused.is_full());
         }
         sent
     }
@@ -142,7 +142,7 @@ impl Manager {
     /// Keeps the messages in the branch. Nothing is durable before its commit, so the answer can leave at once.
     fn add_to_branch(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         connection: ConnectionId,
         xid: &Xid,
         messages: Vec<NewMessage>,
@@ -154,29 +154,29 @@ impl Manager {
             return Err(RequestRefused::TransactionTooLarge { xid: xid.clone(), limit: TRANSACTION_BYTES_MAX });
         }
         let origin = Origin { connection, user: branch.user, branch: Some(id), is_repeated: false };
-        let (targets, room) = self.judge_anywhere(turn, origin, &messages)?;
-        let away = self.judge_away(id, &targets, &sizes)?;
+        let (targets, capacity) = self.validate_opening_outgoing(cx, origin, &messages)?;
+        let outgoing_load = self.validate_outgoing_load(id, &targets, &sizes)?;
         let staged = sizes.iter().map(|bytes| super::branch::staged_bytes(*bytes)).sum();
         self.charge(bytes, staged)?;
-        let outgoing = self.outgoing(turn, messages, targets, usize::MAX);
+        let outgoing = self.outgoing(cx, messages, targets, usize::MAX);
         let mut outgoing = outgoing.inspect_err(|_| self.discharge(bytes, staged))?;
-        self.take_room_in(connection, id, &room);
+        self.take_capacity_in(connection, id, &capacity);
         let ids = outgoing.messages.iter().map(|message| message.id).collect();
         let branch = self.branches.get_mut(id).expect("it was found active above");
         branch.charge += bytes;
         branch.staged_charge += staged + outgoing.staged_charge;
-        branch.away = away.unwrap_or_default();
+        branch.outgoing_load = outgoing_load.unwrap_or_default();
         branch.expires = earlier(branch.expires, outgoing.expires);
         branch.bodies.append(&mut outgoing.bodies);
         assert_eq!(bytes, outgoing.messages.iter().map(send_bytes).sum::<usize>(), "what is kept is what was charged");
         outgoing.messages.into_iter().for_each(|message| branch.add_send(message));
-        self.stage_overgrown(turn, id);
+        self.stage_excess_work(cx, id);
         Ok(Answer::Sent { ids, repeated: false })
     }
 
-    fn send_alone(
+    fn send_autocommit(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         name: Option<SendName>,
         messages: Vec<NewMessage>,
@@ -190,21 +190,22 @@ impl Manager {
         }
         let is_repeated = match &name {
             None => false,
-            Some(name) => is_known(turn, name)?,
+            Some(name) => is_known(cx, name)?,
         };
         let origin = Origin { connection: caller.connection, user: caller.user, branch: None, is_repeated };
         // The first copy may still be on its way, and have taken the last room.
-        let is_under_way = name.as_ref().is_some_and(|name| self.in_flight.has_send(name));
-        let (targets, room) = match self.judge_anywhere(turn, origin, &messages) {
-            Err(_) if is_under_way => self.judge(turn, Origin { is_repeated: true, ..origin }, &messages)?,
-            judged => judged?,
+        let is_in_flight = name.as_ref().is_some_and(|name| self.in_flight.has_send(name));
+        let (targets, capacity) = match self.validate_opening_outgoing(cx, origin, &messages) {
+            Err(_) if is_in_flight => self.validate(cx, Origin { is_repeated: true, ..origin }, &messages)?,
+            validated => validated?,
         };
         if messages.is_empty() {
             return Ok(Some(Answer::Sent { ids: Vec::new(), repeated: false }));
         }
-        let digests = if matches!(name, Some(SendName::Once(_))) { digests(&messages) } else { Digests::default() };
-        let outgoing = self.outgoing(turn, messages, targets, REQUEST_INLINE_BYTES_MAX)?;
-        self.take_room(caller.connection, &room);
+        let digests =
+            if matches!(name, Some(SendName::Idempotent(_))) { digests(&messages) } else { Digests::default() };
+        let outgoing = self.outgoing(cx, messages, targets, REQUEST_INLINE_BYTES_MAX)?;
+        self.take_capacity(caller.connection, &capacity);
         let Outgoing { messages: sends, bodies, staged_charge, expires } = outgoing;
         let ids = sends.iter().map(|message| message.id).collect();
         let continuation = Continuation::Send {
@@ -213,58 +214,61 @@ impl Manager {
             bodies,
             staged_charge,
             expires,
-            room,
+            capacity,
             name: name.clone().map(Box::new),
         };
         let command = match name {
             None => Command::Send { producer: None, sends },
             Some(SendName::Producer(at)) => Command::Send { producer: Some(at), sends },
-            Some(SendName::Once(id)) => {
+            Some(SendName::Idempotent(id)) => {
                 // Up to feature level 7 no digest had a time.
                 let untimed = Once { id, digest: digests.untimed };
                 let digest = match digests.timed {
-                    Some(_) if is_repeated && turn.state.repeats_with_time(turn.store, &untimed, &sends)? => {
-                        untimed.digest
-                    }
+                    Some(_) if is_repeated && cx.state.repeats_with_time(cx.store, &untimed, &sends)? => untimed.digest,
                     timed => timed.unwrap_or(untimed.digest),
                 };
                 Command::SendOnce { once: Once { digest, ..untimed }, sends }
             }
         };
-        self.in_flight.propose(turn.out, command, continuation);
+        self.in_flight.propose(cx.out, command, continuation);
         Ok(None)
     }
 
-    /// The same as [`Manager::judge`]. The first message to a queue of a remote makes the queue in which it waits here.
-    fn judge_anywhere(
+    /// The same as [`Manager::validate`]. The first message to a queue of a remote makes the queue in which it waits here.
+    fn validate_opening_outgoing(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         origin: Origin,
         messages: &[NewMessage],
     ) -> Result<(Vec<Target>, Loads), RequestRefused> {
         loop {
-            match self.judge(turn, origin, messages) {
-                Err(RequestRefused::QueueNotFound { name }) if self.open_outgoing(turn, origin.user, &name) => {}
-                judged => return judged,
+            match self.validate(cx, origin, messages) {
+                Err(RequestRefused::QueueNotFound { name }) if self.open_outgoing(cx, origin.user, &name) => {}
+                validated => return validated,
             }
         }
     }
 
     /// The load that the branch sends to remotes, with these messages; `None` if that is nothing.
-    fn judge_away(&self, id: BranchId, targets: &[Target], sizes: &[usize]) -> Result<Option<Loads>, RequestRefused> {
-        let before = &self.branches.get(id).expect("it was found active above").away;
+    fn validate_outgoing_load(
+        &self,
+        id: BranchId,
+        targets: &[Target],
+        sizes: &[usize],
+    ) -> Result<Option<Loads>, RequestRefused> {
+        let before = &self.branches.get(id).expect("it was found active above").outgoing_load;
         if before.is_empty() && !targets.iter().any(|target| target.queue.is_outgoing()) {
             return Ok(None);
         }
         let queues: Vec<_> = targets.iter().map(|target| target.queue).zip(sizes.iter().copied()).collect();
-        Manager::add_away(before, &queues).map(Some)
+        Manager::add_outgoing_load(before, &queues).map(Some)
     }
 
     /// Checks everything that can refuse the messages, before anything is changed. Returns their queues, and the room that they
     /// need.
-    fn judge(
+    fn validate(
         &self,
-        turn: &Turn<'_>,
+        cx: &StepContext<'_>,
         origin: Origin,
         messages: &[NewMessage],
     ) -> Result<(Vec<Target>, Loads), RequestRefused> {
@@ -272,11 +276,11 @@ impl Manager {
         if self.space == Space::Low {
             return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes });
         }
-        let (mut named_bodies, mut room) = (BTreeSet::new(), Loads::default());
-        let judge = |message: &NewMessage| {
+        let (mut named_bodies, mut capacity) = (BTreeSet::new(), Loads::default());
+        let validate = |message: &NewMessage| {
             message.properties.check()?;
-            let deliver_at = message.deliver.and_then(|deliver| deliver.later_than(turn.now));
-            if deliver_at.is_some_and(|at| at > turn.now.after(DELAY_MAX)) {
+            let deliver_at = message.deliver.and_then(|deliver| deliver.future_time(cx.now));
+            if deliver_at.is_some_and(|at| at > cx.now.after(DELAY_MAX)) {
                 return Err(RequestRefused::TooLate);
             }
             match &message.body {
@@ -291,7 +295,7 @@ impl Manager {
                     }
                 }
             }
-            let found = named(turn, &message.queue);
+            let found = named(cx, &message.queue);
             let opening = if found.is_err() { self.opening.get(&message.queue) } else { None };
             let is_leaving = opening.is_some() || found.as_ref().is_ok_and(|record| record.id.is_outgoing());
             if is_leaving && self.space == Space::Scarce {
@@ -310,39 +314,39 @@ impl Manager {
                 return Err(Refused::DeadLetterQueue.into());
             }
             if self.has_limits(record) && !is_repeated {
-                self.judge_by_queue(record, connection, message, &mut room)?;
+                self.validate_against_settings(record, connection, message, &mut capacity)?;
             }
             Ok(Target { queue: record.id, time_to_be_received: record.settings.ttbr })
         };
-        let targets = messages.iter().map(judge).collect::<Result<_, _>>()?;
-        if !room.is_empty() {
-            self.judge_room(turn, Some(connection), branch, &room)?;
+        let targets = messages.iter().map(validate).collect::<Result<_, _>>()?;
+        if !capacity.is_empty() {
+            self.validate_capacity(cx, Some(connection), branch, &capacity)?;
         }
-        Ok((targets, room))
+        Ok((targets, capacity))
     }
 
     /// Judges a message by the settings of its queue, except for the quota, which all messages of the request share.
-    fn judge_by_queue(
+    fn validate_against_settings(
         &self,
         record: &QueueRecord,
         connection: ConnectionId,
         message: &NewMessage,
-        room: &mut Loads,
+        capacity: &mut Loads,
     ) -> Result<(), RequestRefused> {
         let bytes = match &message.body {
             NewBody::Inline(bytes) => bytes.len() as u64,
             NewBody::Staged(body) => self.bodies.get(*body, connection).map_or(0, |staged| staged.length as u64),
         };
-        self.judge_size(record, bytes, message.properties.size() + bytes, room)
+        self.validate_size(record, bytes, message.properties.size() + bytes, capacity)
     }
 
     /// The same for a message whose body has `bytes`, and which has `size` in all.
-    pub(super) fn judge_size(
+    pub(super) fn validate_size(
         &self,
         record: &QueueRecord,
         bytes: u64,
         size: u64,
-        room: &mut Loads,
+        capacity: &mut Loads,
     ) -> Result<(), RequestRefused> {
         let (name, settings) = (&record.name, &record.settings);
         if settings.closed.to_sends() {
@@ -351,7 +355,7 @@ impl Manager {
         if let Some(limit) = settings.max_body.filter(|limit| bytes > *limit) {
             return Err(RequestRefused::AboveMaxBody { name: name.clone(), bytes, limit });
         }
-        self.count_in(record, Load::of(size), room);
+        self.count_in(record, Load::of(size), capacity);
         Ok(())
     }
 
@@ -359,7 +363,7 @@ impl Manager {
     /// room or of ids refuses them here.
     fn outgoing(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         messages: Vec<NewMessage>,
         targets: Vec<Target>,
         inline_max: usize,
@@ -367,9 +371,9 @@ impl Manager {
         let (mut inline, mut charge) = (0, 0);
         // The id of a message, and whether its body has to rest apart.
         let place = |message: &NewMessage| {
-            let id = self.ordinals.draw_message_id()?;
+            let id = self.ordinals.allocate_message_id()?;
             let NewBody::Inline(bytes) = &message.body else { return Ok((id, false)) };
-            let fits = rests_inline(bytes.len()) && inline + bytes.len() <= inline_max;
+            let fits = is_stored_inline(bytes.len()) && inline + bytes.len() <= inline_max;
             inline += if fits { bytes.len() } else { 0 };
             charge += if fits { 0 } else { bodies::staged_charge(bytes.len()) };
             Ok((id, !fits))
@@ -382,14 +386,14 @@ impl Manager {
         // A message is large, so it is not copied into pairs with the rest.
         let mut rest = targets.into_iter().zip(places);
         for NewMessage { queue: _, mut properties, body, deliver } in messages {
-            let (target, (id, rests_apart)) = rest.next().expect("both lists have an entry for each message");
+            let (target, (id, is_out_of_line)) = rest.next().expect("both lists have an entry for each message");
             let Target { queue, time_to_be_received } = target;
             properties.time_to_be_received = properties.time_to_be_received.or(time_to_be_received);
             let body = match body {
-                NewBody::Inline(bytes) if rests_apart => self.put_apart(turn, BodyId(id.ordinal), &bytes),
+                NewBody::Inline(bytes) if is_out_of_line => self.store_out_of_line(cx, BodyId(id.ordinal), &bytes),
                 NewBody::Inline(bytes) => Body::Inline(bytes),
                 NewBody::Staged(body) => {
-                    let (body, charge) = self.name_body(turn, body);
+                    let (body, charge) = self.claim_body(cx, body);
                     outgoing.staged_charge += charge;
                     body
                 }
@@ -397,19 +401,11 @@ impl Manager {
             if let Body::Apart { body, .. } = &body {
                 outgoing.bodies.push(*body);
             }
-            let deliver_at = deliver.and_then(|deliver| deliver.later_than(turn.now));
-            let expires = properties.time_to_be_received.map(|span| turn.now.after(span));
+            let deliver_at = deliver.and_then(|deliver| deliver.future_time(cx.now));
+            let expires = properties.time_to_be_received.map(|duration| cx.now.after(duration));
             outgoing.expires = earlier(outgoing.expires, deliver_at.or(expires));
             let more = deliver_at.map(|_| Box::new(More { deliver_at, ..More::default() }));
-            outgoing.messages.push(OutgoingMessage {
-                queue,
-                id,
-                properties,
-                body,
-                sent_at: turn.now,
-                moved: None,
-                more,
-            });
+            outgoing.messages.push(OutgoingMessage { queue, id, properties, body, sent_at: cx.now, moved: None, more });
         }
         Ok(outgoing)
     }
@@ -433,13 +429,13 @@ impl Manager {
 }
 
 /// Whether the send was accepted before. Its first result is the answer, whatever holds for the queue now (P24, Q20).
-fn is_known(turn: &Turn<'_>, name: &SendName) -> Result<bool, StoreError> {
+fn is_known(cx: &StepContext<'_>, name: &SendName) -> Result<bool, StoreError> {
     match name {
         SendName::Producer(at) => {
-            let known = turn.state.producer(&at.producer);
+            let known = cx.state.producer(&at.producer);
             Ok(known.is_some_and(|known| known.epoch == at.epoch && at.sequence < known.next))
         }
-        SendName::Once(id) => turn.state.was_sent(turn.store, id, turn.now),
+        SendName::Idempotent(id) => cx.state.was_sent(cx.store, id, cx.now),
     }
 }
 
@@ -455,11 +451,11 @@ fn digests(messages: &[NewMessage]) -> Digests {
     let mut digest = Digest::default();
     for NewMessage { queue, properties, .. } in messages {
         let Properties { label, correlation_id, response_queue, priority, .. } = properties;
-        let answer = response_queue.as_ref().map_or("", QueueName::folded);
-        for part in [queue.folded().as_bytes(), label.as_bytes(), correlation_id, answer.as_bytes()] {
+        let reply_to = response_queue.as_ref().map_or("", QueueName::folded);
+        for part in [queue.folded().as_bytes(), label.as_bytes(), correlation_id, reply_to.as_bytes()] {
             digest.add_part(part);
         }
-        let lives = properties.time_to_be_received.map_or(u64::MAX, |span| Timestamp(0).after(span).0);
+        let lives = properties.time_to_be_received.map_or(u64::MAX, |duration| Timestamp(0).after(duration).0);
         digest.add(&[priority.get(), u8::from(properties.drop_expired)]);
         digest.add(&lives.to_be_bytes());
         for (name, value) in &properties.extension {
@@ -486,14 +482,14 @@ pub(super) fn staged_bodies(messages: &[NewMessage]) -> Vec<BodyId> {
     staged.collect()
 }
 
-fn rests_inline(length: usize) -> bool {
+fn is_stored_inline(length: usize) -> bool {
     length <= INLINE_BODY_BYTES_MAX
 }
 
 /// The size of a branch's message in a log entry: its envelope, and its body if that rests inline.
 fn entry_bytes(message: &NewMessage) -> usize {
     let inline = match &message.body {
-        NewBody::Inline(bytes) if rests_inline(bytes.len()) => bytes.len(),
+        NewBody::Inline(bytes) if is_stored_inline(bytes.len()) => bytes.len(),
         NewBody::Inline(_) | NewBody::Staged(_) => 0,
     };
     envelope_bytes(&message.properties) + inline

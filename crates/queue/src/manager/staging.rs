@@ -5,10 +5,10 @@ use handfast_protocol::{Caller, ConnectionId};
 
 use super::bodies::{self, StagedBody, cut, staged_charge};
 use super::branch::{BranchId, Part};
+use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
-use super::limits::{STAGED_BODY_KEPT, UNSTAGE_BATCH};
+use super::limits::{STAGED_BODY_TTL, UNSTAGE_BATCH};
 use super::timers::Timer;
-use super::turn::{Reply, Turn};
 use super::{Answer, Manager, RequestRefused, Space};
 use crate::limits::BODY_PART_BYTES;
 use crate::{Body, BodyId, Command, StageId};
@@ -18,21 +18,21 @@ impl Manager {
     /// their way.
     pub(super) fn stage_body(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         body: Option<BodyId>,
         bytes: Bytes,
     ) -> Reply {
-        let staged = self.stage_piece(turn, caller, body, bytes);
+        let staged = self.stage_piece(cx, caller, body, bytes);
         if staged.is_err() {
-            self.forget_bodies(turn, caller.connection, body.as_slice());
+            self.forget_bodies(cx, caller.connection, body.as_slice());
         }
         staged
     }
 
     /// Whole parts go to the log, the rest waits for the next piece. The answer leaves when its parts are applied, which
     /// slows a fast sender down.
-    fn stage_piece(&mut self, turn: &mut Turn<'_>, caller: &Caller, body: Option<BodyId>, bytes: Bytes) -> Reply {
+    fn stage_piece(&mut self, cx: &mut StepContext<'_>, caller: &Caller, body: Option<BodyId>, bytes: Bytes) -> Reply {
         if self.space == Space::Low {
             return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }.into());
         }
@@ -48,7 +48,7 @@ impl Manager {
         }
         let id = match body {
             Some(id) => id,
-            None => BodyId(self.ordinals.draw()?),
+            None => BodyId(self.ordinals.allocate()?),
         };
         let rest = (begun.tail.len() + bytes.len()) % BODY_PART_BYTES;
         let charge = staged_charge(length);
@@ -60,7 +60,7 @@ impl Manager {
         let (parts, tail) = cut(&begun.tail, bytes);
         let first = begun.parts;
         let count = first + u32::try_from(parts.len()).expect("a body has at most 256 parts");
-        let until = turn.now.after(STAGED_BODY_KEPT);
+        let until = cx.now.after(STAGED_BODY_TTL);
         self.timers.cancel(begun.until, Timer::Body(id));
         self.timers.set(until, Timer::Body(id));
         self.bodies.insert(id, StagedBody { length, parts: count, tail, staged_charge: charge, until, ..begun });
@@ -69,14 +69,14 @@ impl Manager {
         for (index, (bytes, part)) in parts.into_iter().zip(first..).enumerate() {
             let reply = (index == last).then_some((caller.request, id));
             let continuation = Continuation::StageBody { reply };
-            self.in_flight.propose(turn.out, Command::StageBody { body: id, part, bytes }, continuation);
+            self.in_flight.propose(cx.out, Command::StageBody { body: id, part, bytes }, continuation);
         }
         Ok(None)
     }
 
     /// A send names a staged body, so its last part goes to the log too. Returns the body and its share of the budget of
     /// staged bytes.
-    pub(super) fn name_body(&mut self, turn: &mut Turn<'_>, id: BodyId) -> (Body, usize) {
+    pub(super) fn claim_body(&mut self, cx: &mut StepContext<'_>, id: BodyId) -> (Body, usize) {
         let staged = self.bodies.remove(id).expect("the send was judged: the body is staged");
         self.timers.cancel(staged.until, Timer::Body(id));
         self.connections.close(staged.connection, |connection| {
@@ -85,7 +85,7 @@ impl Manager {
         self.active.release(staged.tail.len());
         if !staged.tail.is_empty() {
             let command = Command::StageBody { body: id, part: staged.parts, bytes: staged.tail };
-            self.in_flight.propose(turn.out, command, Continuation::StageBody { reply: None });
+            self.in_flight.propose(cx.out, command, Continuation::StageBody { reply: None });
         }
         let body = match staged.length {
             0 => Body::Inline(Bytes::new()),
@@ -95,21 +95,21 @@ impl Manager {
     }
 
     /// Writes a body apart that came inline and is too large to stay there. The caller has charged it.
-    pub(super) fn put_apart(&mut self, turn: &mut Turn<'_>, id: BodyId, bytes: &Bytes) -> Body {
+    pub(super) fn store_out_of_line(&mut self, cx: &mut StepContext<'_>, id: BodyId, bytes: &Bytes) -> Body {
         for (bytes, part) in bodies::parts(bytes).zip(0..) {
             let command = Command::StageBody { body: id, part, bytes };
-            self.in_flight.propose(turn.out, command, Continuation::StageBody { reply: None });
+            self.in_flight.propose(cx.out, command, Continuation::StageBody { reply: None });
         }
         Body::Apart { body: id, length: bytes.len() as u64 }
     }
 
     /// A branch that outgrew one log entry is written ahead, part by part, until the rest fits one.
-    pub(super) fn stage_overgrown(&mut self, turn: &mut Turn<'_>, id: BranchId) {
+    pub(super) fn stage_excess_work(&mut self, cx: &mut StepContext<'_>, id: BranchId) {
         let branch = self.branches.get_mut(id).expect("only a live branch grows");
         while branch.outgrows(self.sizes.work_bytes_max) {
             let Part { stage, part, work, charge } = branch.take_part(self.sizes.work_bytes_max);
             let command = Command::StageWork { stage, part, work };
-            self.in_flight.propose(turn.out, command, Continuation::StageWork { charge });
+            self.in_flight.propose(cx.out, command, Continuation::StageWork { charge });
         }
     }
 
@@ -117,7 +117,7 @@ impl Manager {
     /// gone.
     pub(super) fn unstage(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         stage: Option<StageId>,
         bodies: &[BodyId],
         staged_charge: usize,
@@ -131,33 +131,33 @@ impl Manager {
         let last = batches.pop().unwrap_or_default();
         for bodies in batches {
             let command = Command::Unstage { stages: std::mem::take(&mut stages), bodies };
-            self.in_flight.propose(turn.out, command, Continuation::Unstage { staged_charge: 0 });
+            self.in_flight.propose(cx.out, command, Continuation::Unstage { staged_charge: 0 });
         }
         let command = Command::Unstage { stages, bodies: last };
-        self.in_flight.propose(turn.out, command, Continuation::Unstage { staged_charge });
+        self.in_flight.propose(cx.out, command, Continuation::Unstage { staged_charge });
     }
 
     /// Drops the staged bodies of a refused request: its client stages them again for the next one. Bodies that are not
     /// there are passed over.
-    pub(super) fn forget_bodies(&mut self, turn: &mut Turn<'_>, connection: ConnectionId, ids: &[BodyId]) {
+    pub(super) fn forget_bodies(&mut self, cx: &mut StepContext<'_>, connection: ConnectionId, ids: &[BodyId]) {
         for id in ids {
             if self.bodies.get(*id, connection).is_some() {
-                self.forget_body(turn, *id);
+                self.forget_body(cx, *id);
             }
         }
     }
 
     /// Drops a body that no send will name any more.
-    pub(super) fn forget_body(&mut self, turn: &mut Turn<'_>, id: BodyId) {
+    pub(super) fn forget_body(&mut self, cx: &mut StepContext<'_>, id: BodyId) {
         let connection = self.bodies.connection(id).expect("a body is forgotten once");
         self.connections.close(connection, |connection| {
             connection.bodies.remove(&id);
         });
-        self.drop_bodies(turn, &[id]);
+        self.drop_bodies(cx, &[id]);
     }
 
     /// Drops bodies that are off their connection's list already.
-    pub(super) fn drop_bodies(&mut self, turn: &mut Turn<'_>, ids: &[BodyId]) {
+    pub(super) fn drop_bodies(&mut self, cx: &mut StepContext<'_>, ids: &[BodyId]) {
         let mut charge = 0;
         let mut written = Vec::new();
         for id in ids {
@@ -169,6 +169,6 @@ impl Manager {
                 written.push(*id);
             }
         }
-        self.unstage(turn, None, &written, charge);
+        self.unstage(cx, None, &written, charge);
     }
 }

@@ -4,11 +4,11 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, QueueName, QueuePart, Timestamp};
 use handfast_store::{Store, StoreError};
 
+use super::context::{StepContext, Stop};
 use super::event::earlier;
 use super::limits::TIMERS_PER_TICK;
 use super::queues::PageSize;
 use super::timers::Timer;
-use super::turn::{Stop, Turn};
 use super::{Action, Event, Manager, Request, Space};
 use crate::state::State;
 
@@ -22,16 +22,16 @@ impl Manager {
         event: Event,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        let mut turn = Turn { state, store, now, out };
-        self.resume_deletes(&mut turn);
+        let mut cx = StepContext { state, store, now, out };
+        self.resume_deletes(&mut cx);
         match event {
-            Event::Request { caller, ask } => self.request(&mut turn, &caller, ask)?,
-            Event::Applied { proposal, result } => self.applied(&mut turn, proposal, result)?,
-            Event::Disconnected { connection } => self.disconnected(&mut turn, connection)?,
+            Event::Request { caller, ask } => self.request(&mut cx, &caller, ask)?,
+            Event::Applied { proposal, result } => self.applied(&mut cx, proposal, result)?,
+            Event::Disconnected { connection } => self.disconnected(&mut cx, connection)?,
             Event::KeepAlive { connection } => self.keep_alive(now, connection),
-            Event::Tick => self.tick(&mut turn)?,
+            Event::Tick => self.tick(&mut cx)?,
         }
-        self.round_off(&mut turn)
+        self.finish_step(&mut cx)
     }
 
     /// The time at which the manager needs an [`Event::Tick`]. A new manager needs one at once: there may be deletes to
@@ -40,7 +40,7 @@ impl Manager {
         if !self.resumed {
             return Some(Timestamp::default());
         }
-        earlier(earlier(self.timers.next(), self.expiry.next()), self.journal_looks.next())
+        earlier(earlier(self.timers.next(), self.expiry.next()), self.journal_checks.next())
     }
 
     /// Tells the manager whether sends and prepares have room (P18).
@@ -55,95 +55,95 @@ impl Manager {
         let removals = self.removals.drain().filter_map(|removal| removal.request);
         let waiting = self.waiting.drain().map(|waiter| waiter.request);
         let openers = self.exclusive.drain_openers().map(|opener| opener.request);
-        let senders = self.room.drain().map(|sender| sender.request);
+        let senders = self.capacity.drain().map(|sender| sender.request);
         let open = in_flight.into_iter().chain(removals).chain(waiting).chain(openers).chain(senders);
         let unknown = |request| Action::Answer { request, answer: Err(super::RequestRefused::Unknown) };
         out.extend(open.map(unknown));
     }
 
-    fn request(&mut self, turn: &mut Turn<'_>, caller: &Caller, ask: Request) -> Result<(), StoreError> {
+    fn request(&mut self, cx: &mut StepContext<'_>, caller: &Caller, ask: Request) -> Result<(), StoreError> {
         let reply = match ask {
-            Request::CreateQueue { name, settings } => self.create_queue(turn, caller, name, settings),
-            Request::SetQueue { name, changes } => self.set_queue(turn, caller, &name, changes),
-            Request::DeleteQueue { name, discard, journal } => self.delete_queue(turn, caller, &name, discard, journal),
-            Request::Purge { name, to_dead_letter } => self.purge(turn, caller, &name, to_dead_letter),
-            Request::ListQueues => Ok(Some(self.list_queues(turn))),
-            Request::FindQueues(search) => self.find_queues(turn, &search),
-            Request::ShowQueue { name } => self.show_queue(turn, &name),
+            Request::CreateQueue { name, settings } => self.create_queue(cx, caller, name, settings),
+            Request::SetQueue { name, changes } => self.set_queue(cx, caller, &name, changes),
+            Request::DeleteQueue { name, discard, journal } => self.delete_queue(cx, caller, &name, discard, journal),
+            Request::Purge { name, to_dead_letter } => self.purge(cx, caller, &name, to_dead_letter),
+            Request::ListQueues => Ok(Some(self.list_queues(cx))),
+            Request::FindQueues(search) => self.find_queues(cx, &search),
+            Request::ShowQueue { name } => self.show_queue(cx, &name),
             Request::MoveQueue { name, to, count, since, before } => {
-                self.move_queue(turn, caller, (&name, &to), count, (since, before))
+                self.move_queue(cx, caller, (&name, &to), count, (since, before))
             }
 
-            Request::Send { xid, producer, messages } => self.send(turn, caller, xid, producer, messages),
-            Request::SendInLine { line, messages } => self.send_in_line(turn, caller, line, messages),
-            Request::SendOnce { id, messages } => self.send_once(turn, caller, id, messages),
-            Request::AskRoom { queue, load, wait } => self.ask_room(turn, caller, &queue, load, wait),
-            Request::StageBody { body, bytes } => self.stage_body(turn, caller, body, bytes),
-            Request::ShowProducer { producer } => Ok(Some(Manager::show_producer(turn, caller, producer))),
+            Request::Send { xid, producer, messages } => self.send(cx, caller, xid, producer, messages),
+            Request::SendInLine { line, messages } => self.send_pipelined(cx, caller, line, messages),
+            Request::SendOnce { id, messages } => self.send_idempotent(cx, caller, id, messages),
+            Request::AskRoom { queue, load, wait } => self.wait_for_capacity(cx, caller, &queue, load, wait),
+            Request::StageBody { body, bytes } => self.stage_body(cx, caller, body, bytes),
+            Request::ShowProducer { producer } => Ok(Some(Manager::show_producer(cx, caller, producer))),
 
-            Request::Receive { xid, queue, wait } => self.receive(turn, caller, xid.as_ref(), &queue, wait),
-            Request::ReceiveAt { xid, queue, place } => self.receive_at(turn, caller, &xid, &queue, place),
-            Request::Cancel { xid, queue, id } => self.cancel(turn, caller, &xid, &queue, id),
-            Request::MoveReceived { xid, id, from, way } => self.move_received(turn, caller, &xid, (id, from), way),
+            Request::Receive { xid, queue, wait } => self.receive(cx, caller, xid.as_ref(), &queue, wait),
+            Request::ReceiveAt { xid, queue, place } => self.receive_at(cx, caller, &xid, &queue, place),
+            Request::Cancel { xid, queue, id } => self.cancel(cx, caller, &xid, &queue, id),
+            Request::MoveReceived { xid, id, from, way } => self.move_received(cx, caller, &xid, (id, from), way),
             Request::PeekBack { queue, before, limit, body_bytes, held } => {
-                self.peek_back(turn, &queue, before, PageSize { limit, body_bytes, held })
+                self.peek_back(cx, &queue, before, PageSize { limit, body_bytes, held })
             }
             Request::Peek { queue, after, limit, body_bytes, held } => {
-                self.peek(turn, &queue, None, after, PageSize { limit, body_bytes, held })
+                self.peek(cx, &queue, None, after, PageSize { limit, body_bytes, held })
             }
             Request::PeekDeadLettersOf { origins, after, limit, body_bytes } => {
                 let size = PageSize { limit, body_bytes, held: false };
-                self.peek(turn, &QueueName::dead_letter(), Some(&origins), after, size)
+                self.peek(cx, &QueueName::dead_letter(), Some(&origins), after, size)
             }
-            Request::ReadBody { body, part } => Manager::read_body(turn, body, part),
-            Request::OpenExclusive { queue, wait } => self.open_exclusive(turn, caller, &queue, wait),
-            Request::CloseExclusive { queue } => self.close_exclusive(turn, caller, &queue),
+            Request::ReadBody { body, part } => Manager::read_body(cx, body, part),
+            Request::OpenExclusive { queue, wait } => self.open_exclusive(cx, caller, &queue, wait),
+            Request::CloseExclusive { queue } => self.close_exclusive(cx, caller, &queue),
 
-            Request::Start { xid, timeout } => self.start_branch(turn, caller, xid, timeout),
-            Request::End { xid } => self.end_branch(turn, &xid),
-            Request::Prepare { xid } => self.prepare(turn, caller, &xid),
-            Request::Commit { xid, one_phase } => self.commit(turn, caller, &xid, one_phase),
-            Request::Rollback { xid, blame } => self.rollback_asked(turn, caller, &xid, blame),
-            Request::Recover { after, limit } => Ok(Some(Manager::recover(turn, after.as_ref(), limit))),
+            Request::Start { xid, timeout } => self.start_branch(cx, caller, xid, timeout),
+            Request::End { xid } => self.end_branch(cx, &xid),
+            Request::Prepare { xid } => self.prepare(cx, caller, &xid),
+            Request::Commit { xid, one_phase } => self.commit(cx, caller, &xid, one_phase),
+            Request::Rollback { xid, blame } => self.rollback_requested(cx, caller, &xid, blame),
+            Request::Recover { after, limit } => Ok(Some(Manager::recover(cx, after.as_ref(), limit))),
             Request::Forget { xid: _ } => Ok(Some(super::Answer::Done)),
 
-            Request::ShowDeadLetter { id } => Manager::show_dead_letter(turn, id),
-            Request::ReturnDeadLetters { ids, to } => self.return_dead_letters(turn, caller, &ids, to),
-            Request::ListGroups => Ok(Some(Manager::list_groups(turn))),
-            Request::ReturnGroup { group, to } => self.return_group(turn, caller, group, to.as_ref()),
-            Request::TakeIn { incoming, denied } => self.take_in(turn, caller, *incoming, denied.as_ref()),
+            Request::ShowDeadLetter { id } => Manager::show_dead_letter(cx, id),
+            Request::ReturnDeadLetters { ids, to } => self.return_dead_letters(cx, caller, &ids, to),
+            Request::ListGroups => Ok(Some(Manager::list_groups(cx))),
+            Request::ReturnGroup { group, to } => self.return_group(cx, caller, group, to.as_ref()),
+            Request::TakeIn { incoming, denied } => self.accept_delivery(cx, caller, *incoming, denied.as_ref()),
             Request::DiscardGroup { group } => {
-                self.end_group(turn, caller, group, crate::command::RemovalFate::DiscardGroup(group))
+                self.end_group(cx, caller, group, crate::command::RemovalFate::DiscardGroup(group))
             }
         };
         match reply {
-            Ok(Some(answer)) => turn.answer(caller.request, Ok(answer)),
+            Ok(Some(answer)) => cx.answer(caller.request, Ok(answer)),
             Ok(None) => {}
-            Err(Stop::Refused(refused)) => turn.answer(caller.request, Err(refused)),
+            Err(Stop::Refused(refused)) => cx.answer(caller.request, Err(refused)),
             Err(Stop::Store(error)) => return Err(error),
         }
         Ok(())
     }
 
-    fn tick(&mut self, turn: &mut Turn<'_>) -> Result<(), StoreError> {
+    fn tick(&mut self, cx: &mut StepContext<'_>) -> Result<(), StoreError> {
         for _ in 0..TIMERS_PER_TICK {
-            let Some(timer) = self.timers.pop_due(turn.now) else { break };
+            let Some(timer) = self.timers.pop_due(cx.now) else { break };
             match timer {
-                Timer::Branch(branch) => self.time_out_branch(turn, branch),
-                Timer::Receive(wait) => self.time_out_receive(turn, wait),
-                Timer::Opener(queue, wait) => self.time_out_opener(turn, queue, wait),
-                Timer::Lease(connection) => self.lose_lease(turn, connection),
-                Timer::Body(body) => self.forget_body(turn, body),
-                Timer::Sender(queue, wait) => self.time_out_sender(turn, queue, wait),
-                Timer::Room(connection, queue) => self.give_up_room(connection, queue),
+                Timer::Branch(branch) => self.time_out_branch(cx, branch),
+                Timer::Receive(wait) => self.time_out_receive(cx, wait),
+                Timer::Opener(queue, wait) => self.time_out_opener(cx, queue, wait),
+                Timer::Lease(connection) => self.lose_lease(cx, connection),
+                Timer::Body(body) => self.forget_body(cx, body),
+                Timer::Sender(queue, wait) => self.time_out_sender(cx, queue, wait),
+                Timer::Reservation(connection, queue) => self.cancel_reservation(connection, queue),
                 Timer::Queue(queue) => {
                     self.ready.touch(queue, |window| window.wake = None);
-                    self.stirred.insert(queue);
+                    self.dirty_queues.insert(queue);
                 }
             }
         }
-        self.look_at_old_journals(turn.now);
-        self.look_at_times(turn)
+        self.check_due_journals(cx.now);
+        self.process_due(cx)
     }
 
     /// From here to [`Manager::caught_up`] the manager hears, one by one, of commands that are all applied already.
@@ -162,26 +162,26 @@ impl Manager {
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         self.is_behind = false;
-        self.round_off(&mut Turn { state, store, now, out })
+        self.finish_step(&mut StepContext { state, store, now, out })
     }
 
     /// The end of every step: the lines of the queues where something changed are served.
-    pub(super) fn round_off(&mut self, turn: &mut Turn<'_>) -> Result<(), StoreError> {
+    pub(super) fn finish_step(&mut self, cx: &mut StepContext<'_>) -> Result<(), StoreError> {
         if self.is_behind {
             return Ok(());
         }
-        while let Some(queue) = self.stirred.pop_first() {
+        while let Some(queue) = self.dirty_queues.pop_first() {
             if queue.is_outgoing() {
                 self.departures.insert(queue);
             }
-            self.serve(turn, queue)?;
-            self.serve_senders(turn, queue);
+            self.serve(cx, queue)?;
+            self.serve_senders(cx, queue);
             if queue.part() == Some(QueuePart::Journal) {
-                self.trim_journal(turn, queue)?;
+                self.trim_journal(cx, queue)?;
             }
         }
         if self.expiry.take_stale() {
-            self.expiry.note(turn.state.next_expiry(turn.store)?);
+            self.expiry.note(cx.state.next_expiry(cx.store)?);
         }
         Ok(())
     }

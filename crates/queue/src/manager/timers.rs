@@ -24,7 +24,7 @@ pub(super) enum Timer {
     /// A sender has waited long enough for room.
     Sender(QueueId, WaitId),
     /// Room was kept long enough for a connection.
-    Room(ConnectionId, QueueId),
+    Reservation(ConnectionId, QueueId),
     /// A delayed message becomes receivable, or a search goes on.
     Queue(QueueId),
 }

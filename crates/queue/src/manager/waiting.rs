@@ -29,7 +29,7 @@ pub(super) struct Waiter {
 pub(super) struct Waiting {
     waiters: BTreeMap<WaitId, Waiter>,
     /// Only queues that somebody waits on.
-    lines: BTreeMap<QueueId, BTreeSet<WaitId>>,
+    wait_lists: BTreeMap<QueueId, BTreeSet<WaitId>>,
     next: u64,
 }
 
@@ -49,16 +49,16 @@ impl Waiting {
 
     /// Puts a waiter in its place in line: a new one at the end, one that returns without a message at its old place.
     pub fn insert(&mut self, waiter: Waiter) {
-        self.lines.entry(waiter.queue).or_default().insert(waiter.id);
+        self.wait_lists.entry(waiter.queue).or_default().insert(waiter.id);
         self.waiters.insert(waiter.id, waiter);
     }
 
     pub fn remove(&mut self, id: WaitId) -> Option<Waiter> {
         let waiter = self.waiters.remove(&id)?;
-        let line = self.lines.get_mut(&waiter.queue).expect("a waiter stands in a line");
-        line.remove(&id);
-        if line.is_empty() {
-            self.lines.remove(&waiter.queue);
+        let wait_list = self.wait_lists.get_mut(&waiter.queue).expect("a waiter stands in a line");
+        wait_list.remove(&id);
+        if wait_list.is_empty() {
+            self.wait_lists.remove(&waiter.queue);
         }
         Some(waiter)
     }
@@ -72,12 +72,12 @@ impl Waiting {
     }
 
     /// The line of a queue, first come first.
-    pub fn line(&self, queue: QueueId) -> impl Iterator<Item = &Waiter> {
-        self.lines.get(&queue).into_iter().flatten().map(|id| &self.waiters[id])
+    pub fn wait_list(&self, queue: QueueId) -> impl Iterator<Item = &Waiter> {
+        self.wait_lists.get(&queue).into_iter().flatten().map(|id| &self.waiters[id])
     }
 
     pub fn count(&self, queue: QueueId) -> usize {
-        self.lines.get(&queue).map_or(0, BTreeSet::len)
+        self.wait_lists.get(&queue).map_or(0, BTreeSet::len)
     }
 
     pub fn len(&self) -> usize {
@@ -86,7 +86,7 @@ impl Waiting {
 
     /// Queues that somebody waits on.
     pub fn queues(&self) -> usize {
-        self.lines.len()
+        self.wait_lists.len()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -94,7 +94,7 @@ impl Waiting {
     }
 
     pub fn drain(&mut self) -> impl Iterator<Item = Waiter> {
-        self.lines.clear();
+        self.wait_lists.clear();
         std::mem::take(&mut self.waiters).into_values()
     }
 }

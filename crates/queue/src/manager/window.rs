@@ -126,7 +126,7 @@ impl Window {
     }
 
     /// Delayed messages whose time has come are ready again.
-    pub fn mature(&mut self, now: Timestamp) {
+    pub fn promote_due_retries(&mut self, now: Timestamp) {
         while let Some((at, key)) = self.due.first().copied().filter(|(at, _)| *at <= now) {
             self.due.remove(&(at, key));
             self.delayed.remove(&key);
@@ -218,8 +218,8 @@ impl Reading {
             crate::Body::Inline(bytes) => bytes.len(),
             crate::Body::Apart { .. } => 0,
         };
-        let words = self.message.size().saturating_sub(self.message.body.len());
-        size_of::<Reading>() + usize::try_from(words).unwrap_or(usize::MAX) + inline + self.status.error.len()
+        let metadata = self.message.size().saturating_sub(self.message.body.len());
+        size_of::<Reading>() + usize::try_from(metadata).unwrap_or(usize::MAX) + inline + self.status.error.len()
     }
 }
 

@@ -6,11 +6,11 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, ConnectionId, PrepareVote, RollbackReason, Timestamp, UserId, Xid};
 
 use super::branch::{LiveBranch, Phase};
-use super::ending::AnswerTo;
+use super::completion::RespondTo;
+use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
 use super::limits::{BRANCH_BYTES, RECOVER_MAX};
 use super::timers::Timer;
-use super::turn::{Reply, Turn};
 use super::{Answer, Manager, RequestRefused, Space};
 use crate::{Blame, Command, StageId};
 
@@ -26,7 +26,7 @@ impl Manager {
         if self.branches.find(&xid).is_some() {
             return Err(RequestRefused::DuplicateXid { xid });
         }
-        let stage = StageId(self.ordinals.draw()?);
+        let stage = StageId(self.ordinals.allocate()?);
         self.charge(BRANCH_BYTES, 0)?;
         let id = self.branches.insert(LiveBranch::new(xid, user, connection, deadline, stage));
         self.timers.set(deadline, Timer::Branch(id));
@@ -37,19 +37,25 @@ impl Manager {
     }
 
     /// XA+ xa_start: XAER_DUPID for a branch that is known in any state.
-    pub(super) fn start_branch(&mut self, turn: &mut Turn<'_>, caller: &Caller, xid: Xid, timeout: Duration) -> Reply {
-        if turn.state.is_prepared(&xid) {
+    pub(super) fn start_branch(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        caller: &Caller,
+        xid: Xid,
+        timeout: Duration,
+    ) -> Reply {
+        if cx.state.is_prepared(&xid) {
             return Err(RequestRefused::DuplicateXid { xid }.into());
         }
-        self.start(xid, caller.user, Some(caller.connection), turn.now.after(timeout))?;
+        self.start(xid, caller.user, Some(caller.connection), cx.now.after(timeout))?;
         Ok(Some(Answer::Done))
     }
 
     /// XA+ xa_end with TMSUCCESS. A second call changes nothing.
-    pub(super) fn end_branch(&mut self, turn: &mut Turn<'_>, xid: &Xid) -> Reply {
+    pub(super) fn end_branch(&mut self, cx: &mut StepContext<'_>, xid: &Xid) -> Reply {
         let (id, branch) = self.branches.undecided(xid)?;
         let connection = branch.connection.take();
-        self.close(turn, id, Phase::Idle);
+        self.close(cx, id, Phase::Idle);
         if let Some(connection) = connection {
             self.connections.close(connection, |connection| {
                 connection.branches.remove(&id);
@@ -60,13 +66,13 @@ impl Manager {
 
     /// XA+ xa_prepare. A branch that did nothing votes read-only and ends. A prepared branch that is asked again votes
     /// the same.
-    pub(super) fn prepare(&mut self, turn: &mut Turn<'_>, caller: &Caller, xid: &Xid) -> Reply {
-        if turn.state.is_prepared(xid) {
+    pub(super) fn prepare(&mut self, cx: &mut StepContext<'_>, caller: &Caller, xid: &Xid) -> Reply {
+        if cx.state.is_prepared(xid) {
             return Ok(Some(Answer::Voted(PrepareVote::Commit)));
         }
         let (id, branch) = self.branches.idle(xid)?;
         if branch.is_empty() {
-            self.freeze(turn, id, Phase::Deciding);
+            self.freeze(cx, id, Phase::Deciding);
             if !is(Mutant::KeepsReadOnly) {
                 self.branch_done(id);
             }
@@ -76,15 +82,15 @@ impl Manager {
             return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }.into());
         }
         let command = Command::Prepare { xid: xid.clone(), work: branch.take_work() };
-        self.freeze(turn, id, Phase::Deciding);
+        self.freeze(cx, id, Phase::Deciding);
         let continuation = Continuation::PrepareBranch { branch: id, request: caller.request };
-        self.in_flight.propose(turn.out, command, continuation);
+        self.in_flight.propose(cx.out, command, continuation);
         Ok(None)
     }
 
     /// XA+ xa_commit: TMONEPHASE for an ended branch, plain for a prepared one; anything else is XAER_PROTO.
-    pub(super) fn commit(&mut self, turn: &mut Turn<'_>, caller: &Caller, xid: &Xid, one_phase: bool) -> Reply {
-        if let Some(prepared) = turn.state.branch(xid) {
+    pub(super) fn commit(&mut self, cx: &mut StepContext<'_>, caller: &Caller, xid: &Xid, one_phase: bool) -> Reply {
+        if let Some(prepared) = cx.state.branch(xid) {
             if one_phase {
                 return Err(RequestRefused::PreparedAlready { xid: xid.clone() }.into());
             }
@@ -93,7 +99,7 @@ impl Manager {
             queues.dedup();
             let command = Command::CommitPrepared { xid: xid.clone(), hold: false };
             let continuation = Continuation::CommitPrepared { request: caller.request, xid: xid.clone(), queues };
-            self.in_flight.propose(turn.out, command, continuation);
+            self.in_flight.propose(cx.out, command, continuation);
             return Ok(None);
         }
         if !one_phase {
@@ -102,35 +108,35 @@ impl Manager {
         }
         let (id, branch) = self.branches.idle(xid)?;
         if branch.is_empty() {
-            self.freeze(turn, id, Phase::Deciding);
+            self.freeze(cx, id, Phase::Deciding);
             self.branch_done(id);
             return Ok(Some(Answer::Done));
         }
         let command = Command::Commit { xid: xid.clone(), work: branch.take_work(), hold: false };
-        self.freeze(turn, id, Phase::Deciding);
+        self.freeze(cx, id, Phase::Deciding);
         let continuation = Continuation::CommitBranch { branch: id, request: caller.request };
-        self.in_flight.propose(turn.out, command, continuation);
+        self.in_flight.propose(cx.out, command, continuation);
         Ok(None)
     }
 
     /// XA+ xa_rollback. The rollback of a prepared branch counts no attempt, because its consumer had finished without
     /// an error (P22).
-    pub(super) fn rollback_asked(
+    pub(super) fn rollback_requested(
         &mut self,
-        turn: &mut Turn<'_>,
+        cx: &mut StepContext<'_>,
         caller: &Caller,
         xid: &Xid,
         blame: Option<Blame>,
     ) -> Reply {
-        if turn.state.is_prepared(xid) {
+        if cx.state.is_prepared(xid) {
             let command = Command::RollbackPrepared { xid: xid.clone() };
             let continuation = Continuation::RollbackPrepared { request: caller.request, xid: xid.clone() };
-            self.in_flight.propose(turn.out, command, continuation);
+            self.in_flight.propose(cx.out, command, continuation);
             return Ok(None);
         }
         match self.branches.find(xid) {
             Some((id, branch)) if branch.phase.is_undecided() => {
-                self.roll_back(turn, id, RollbackReason::Requested, blame, AnswerTo::Caller(caller.request));
+                self.roll_back(cx, id, RollbackReason::Requested, blame, RespondTo::Caller(caller.request));
                 Ok(None)
             }
             Some(_) | None => Err(RequestRefused::TransactionNotActive { xid: xid.clone() }.into()),
@@ -139,8 +145,8 @@ impl Manager {
 
     /// XA+ xa_recover: a page of the prepared branches, in the order of their xids. Those of Handfast's coordinators are left
     /// out, because a transaction manager rolls back what it does not know (P100).
-    pub(super) fn recover(turn: &Turn<'_>, after: Option<&Xid>, limit: usize) -> Answer {
-        let foreign = turn.state.branches_after(after).filter(|xid| xid.format_id != Xid::FORMAT_HANDFAST);
+    pub(super) fn recover(cx: &StepContext<'_>, after: Option<&Xid>, limit: usize) -> Answer {
+        let foreign = cx.state.branches_after(after).filter(|xid| xid.format_id != Xid::FORMAT_HANDFAST);
         Answer::Branches(foreign.take(limit.min(RECOVER_MAX)).cloned().collect())
     }
 }

@@ -11,7 +11,7 @@ use super::State;
 use super::keys::{Key, KeyKind};
 use super::records;
 use crate::codec::{self, StoredRefusal};
-use crate::limits::{LEADERSHIPS_MAX, REFUSALS_KEPT};
+use crate::limits::{LEADERSHIPS_MAX, REFUSALS_RETAINED};
 use crate::remote::{Arrived, Bundle, BundleRefused, Delivery, Gap, Refusal};
 use crate::{Body, Done, OutgoingMessage, QueueId, Refused};
 
@@ -143,7 +143,7 @@ impl State {
             });
         }
         let target = self.target_of(&delivery.queue);
-        self.judge_arriving(&delivery, stream, target.is_ok())?;
+        self.validate_arriving(&delivery, stream, target.is_ok())?;
         forget_refusals(overlay, key, stream, delivery.written);
         let (leadership, mut arrived) = (delivery.leadership, Arrived::default());
         for Bundle { first, last, messages, refused } in delivery.bundles {
@@ -155,11 +155,11 @@ impl State {
                 }
                 continue;
             }
-            let judged = match refused {
+            let validated = match refused {
                 Some(refusal) if target.is_ok() || self.hides_target(&refusal) => Err(refusal),
                 _ => target.clone(),
             };
-            match judged {
+            match validated {
                 Ok(queue) => {
                     let place = |message| self.place_send(overlay, now, OutgoingMessage { queue, ..message });
                     arrived.places.extend(messages.into_iter().map(place));
@@ -193,7 +193,7 @@ impl State {
     }
 
     /// Large bodies have to be there whole.
-    fn judge_arriving(&self, delivery: &Delivery, stream: &Stream, has_target: bool) -> Result<(), Refused> {
+    fn validate_arriving(&self, delivery: &Delivery, stream: &Stream, has_target: bool) -> Result<(), Refused> {
         let leadership = delivery.leadership;
         let is_new = |bundle: &&Bundle| {
             has_target && bundle.refused.is_none() && !stream.has(DeliveryPlace { leadership, sequence: bundle.last })
@@ -205,7 +205,7 @@ impl State {
             {
                 return Err(Refused::StageGone);
             }
-            self.staging.judge_bodies(std::slice::from_ref(message))?;
+            self.staging.validate_bodies(std::slice::from_ref(message))?;
         }
         Ok(())
     }
@@ -227,7 +227,7 @@ fn keep_refusal(overlay: &mut Overlay<'_>, key: &StreamKey, stream: &mut Stream,
 
 /// Forgets the oldest of those that the source has written down, if there are many.
 fn forget_refusals(overlay: &mut Overlay<'_>, key: &StreamKey, stream: &mut Stream, written: Option<DeliveryPlace>) {
-    while stream.refusals.len() > REFUSALS_KEPT
+    while stream.refusals.len() > REFUSALS_RETAINED
         && let Some((number, oldest)) = stream.refusals.front()
         && written.is_some_and(|place| oldest.refused.bundle <= place.sequence)
     {

@@ -119,8 +119,8 @@ impl PreparedBranches {
             return Some(xid);
         }
         let (first, (count, xid)) = self.held.range(..=key).next_back()?;
-        let same_band = first.queue == key.queue && first.band == key.band;
-        (same_band && key.sequence - first.sequence < *count).then_some(xid)
+        let same_level = first.queue == key.queue && first.band == key.band;
+        (same_level && key.sequence - first.sequence < *count).then_some(xid)
     }
 
     pub(super) fn promised(&self) -> &Loads {
@@ -132,7 +132,7 @@ impl PreparedBranches {
     }
 
     /// A branch that keeps `queue` from being deleted: it received from it, sends to it, or holds sends in it.
-    pub(super) fn in_the_way_of(&self, queue: QueueId) -> Option<&Xid> {
+    pub(super) fn blocking_delete_of(&self, queue: QueueId) -> Option<&Xid> {
         let first = MessageKey { queue, band: 0, sequence: 0 };
         let locker = self.locks.range(first..).next().filter(|(key, _)| key.queue == queue).map(|(_, xid)| xid);
         let holder = || self.held.range(first..).next().filter(|(key, _)| key.queue == queue).map(|(_, (_, xid))| xid);

@@ -2,27 +2,27 @@
 //!
 //! Below the head of a band, all messages are gone. Above it, messages can leave out of order: because of concurrent
 //! readers, or around a message that waits for its next attempt or is held by a branch in doubt. `gone` remembers the
-//! stretches that they leave, so that the head and scans jump over them. It is bounded: see [`EmptyStretches::is_crowded`].
+//! stretches that they leave, so that the head and scans jump over them. It is bounded: see [`EmptyRanges::is_crowded`].
 
 use std::collections::BTreeMap;
 
-use crate::limits::GONE_STRETCHES_MAX;
+use crate::limits::EMPTY_RANGES_MAX;
 
 /// Bands of a queue: one per priority.
-pub(super) const BANDS: u8 = 8;
+pub(super) const PRIORITY_LEVELS: u8 = 8;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(super) struct EmptyStretches {
+pub(super) struct EmptyRanges {
     /// (band, from) -> end, exclusive. Invariant: disjoint, not adjacent, not empty, wholly above the band's head.
     gone: BTreeMap<(u8, u64), u64>,
 }
 
-impl EmptyStretches {
-    pub(super) fn from_stretches(stretches: Vec<(u8, u64, u64)>) -> EmptyStretches {
-        EmptyStretches { gone: stretches.into_iter().map(|(band, from, end)| ((band, from), end)).collect() }
+impl EmptyRanges {
+    pub(super) fn from_ranges(ranges: Vec<(u8, u64, u64)>) -> EmptyRanges {
+        EmptyRanges { gone: ranges.into_iter().map(|(band, from, end)| ((band, from), end)).collect() }
     }
 
-    pub(super) fn stretches(&self) -> Vec<(u8, u64, u64)> {
+    pub(super) fn ranges(&self) -> Vec<(u8, u64, u64)> {
         self.gone.iter().map(|(&(band, from), &end)| (band, from, end)).collect()
     }
 
@@ -59,7 +59,7 @@ impl EmptyStretches {
     /// Whether there are too many stretches. Then the owner raises each head to the first message that is left, and
     /// thins.
     pub(super) fn is_crowded(&self) -> bool {
-        self.gone.len() > GONE_STRETCHES_MAX
+        self.gone.len() > EMPTY_RANGES_MAX
     }
 
     /// Forgets the shortest stretches until half of the bound is left, so that thinning is rare. A scan passes over a
@@ -68,29 +68,29 @@ impl EmptyStretches {
         let mut by_length: Vec<(u64, (u8, u64))> =
             self.gone.iter().map(|(&(band, from), &end)| (end - from, (band, from))).collect();
         by_length.sort_unstable();
-        let surplus = by_length.len().saturating_sub(GONE_STRETCHES_MAX / 2);
-        for (_, stretch) in &by_length[..surplus] {
-            self.gone.remove(stretch);
+        let surplus = by_length.len().saturating_sub(EMPTY_RANGES_MAX / 2);
+        for (_, range) in &by_length[..surplus] {
+            self.gone.remove(range);
         }
     }
 
     /// The stretches of `from..end` in `band` where messages may rest, ascending and half-open.
-    pub(super) fn resting(&self, band: u8, from: u64, end: u64) -> Vec<(u64, u64)> {
+    pub(super) fn occupied(&self, band: u8, from: u64, end: u64) -> Vec<(u64, u64)> {
         let mut start = from;
         if let Some((_, below)) = self.gone.range((band, 0)..=(band, from)).next_back() {
             start = start.max(*below);
         }
-        let mut stretches = Vec::new();
+        let mut ranges = Vec::new();
         for (&(_, gone_from), &gone_end) in self.gone.range((band, start)..(band, end.max(start))) {
             if start < gone_from {
-                stretches.push((start, gone_from));
+                ranges.push((start, gone_from));
             }
             start = gone_end;
         }
         if start < end {
-            stretches.push((start, end));
+            ranges.push((start, end));
         }
-        stretches
+        ranges
     }
 }
 
@@ -104,38 +104,38 @@ mod tests {
 
     const BAND: u8 = 4;
 
-    fn covered(empty: &EmptyStretches, from: u64, end: u64) -> BTreeSet<u64> {
-        empty.resting(BAND, from, end).into_iter().flat_map(|(from, end)| from..end).collect()
+    fn covered(empty: &EmptyRanges, from: u64, end: u64) -> BTreeSet<u64> {
+        empty.occupied(BAND, from, end).into_iter().flat_map(|(from, end)| from..end).collect()
     }
 
     proptest! {
-        /// Compares with a plain set of the messages that are left. `EmptyStretches` is exact in any order of removals, as long
+        /// Compares with a plain set of the messages that are left. `EmptyRanges` is exact in any order of removals, as long
         /// as nothing was thinned.
         #[test]
-        fn knows_exactly_what_rests(removals in Just((0..60u64).collect::<Vec<_>>()).prop_shuffle(), kept in 0..60usize,
+        fn tracks_exactly_the_remaining_messages(removals in Just((0..60u64).collect::<Vec<_>>()).prop_shuffle(), kept in 0..60usize,
                                     from in 0..60u64, end in 0..70u64) {
-            let (mut empty, mut heads) = (EmptyStretches::default(), [0; 8]);
-            let mut resting: BTreeSet<u64> = (0..60).collect();
+            let (mut empty, mut heads) = (EmptyRanges::default(), [0; 8]);
+            let mut occupied: BTreeSet<u64> = (0..60).collect();
             for &sequence in &removals[kept..] {
                 empty.remove(&mut heads, BAND, sequence);
-                resting.remove(&sequence);
+                occupied.remove(&sequence);
                 let head = heads[usize::from(BAND)];
-                prop_assert_eq!(head, resting.first().copied().unwrap_or(60));
+                prop_assert_eq!(head, occupied.first().copied().unwrap_or(60));
             }
             let from = from.max(heads[usize::from(BAND)]);
-            let expected: BTreeSet<u64> = (from..end).filter(|at| *at >= 60 || resting.contains(at)).collect();
+            let expected: BTreeSet<u64> = (from..end).filter(|at| *at >= 60 || occupied.contains(at)).collect();
             prop_assert_eq!(covered(&empty, from, end), expected);
-            prop_assert_eq!(EmptyStretches::from_stretches(empty.stretches()), empty);
+            prop_assert_eq!(EmptyRanges::from_ranges(empty.ranges()), empty);
         }
     }
 
     #[test]
     fn thinning_forgets_the_shortest_and_overlooks_nothing() {
-        let (mut empty, mut heads) = (EmptyStretches::default(), [0; 8]);
-        let mut resting = BTreeSet::from([0]);
+        let (mut empty, mut heads) = (EmptyRanges::default(), [0; 8]);
+        let mut occupied = BTreeSet::from([0]);
         let mut sequence = 1;
-        for length in 1..=(GONE_STRETCHES_MAX as u64 + 1) {
-            resting.insert(sequence);
+        for length in 1..=(EMPTY_RANGES_MAX as u64 + 1) {
+            occupied.insert(sequence);
             for gone in sequence + 1..=sequence + length {
                 empty.remove(&mut heads, BAND, gone);
             }
@@ -143,8 +143,8 @@ mod tests {
         }
         assert!(empty.is_crowded());
         empty.thin();
-        assert_eq!(empty.stretches().len(), GONE_STRETCHES_MAX / 2);
-        assert!(empty.stretches().iter().all(|(_, from, end)| end - from > GONE_STRETCHES_MAX as u64 / 2));
-        assert!(covered(&empty, 0, sequence).is_superset(&resting));
+        assert_eq!(empty.ranges().len(), EMPTY_RANGES_MAX / 2);
+        assert!(empty.ranges().iter().all(|(_, from, end)| end - from > EMPTY_RANGES_MAX as u64 / 2));
+        assert!(covered(&empty, 0, sequence).is_superset(&occupied));
     }
 }

@@ -39,9 +39,9 @@ pub(super) struct Groups(BTreeMap<GroupId, DeadLetterGroup>);
 
 impl GroupId {
     /// The group of a letter that rests in this queue.
-    pub fn of(letter: &DeadLetter, grouping: Grouping, rests_in: QueueId) -> GroupId {
-        let (error, number) = (pattern(&letter.error, grouping), rests_in.0.to_be_bytes());
-        let parts = [letter.queue.folded().as_bytes(), letter.reason.as_str().as_bytes(), error.as_bytes()];
+    pub fn of(dead_letter: &DeadLetter, grouping: Grouping, rests_in: QueueId) -> GroupId {
+        let (error, number) = (pattern(&dead_letter.error, grouping), rests_in.0.to_be_bytes());
+        let parts = [dead_letter.queue.folded().as_bytes(), dead_letter.reason.as_str().as_bytes(), error.as_bytes()];
         let place = (rests_in != QueueId::DEAD_LETTER).then_some(number.as_slice());
         let mut digest = Digest::default();
         for part in parts.into_iter().chain(place) {
@@ -56,7 +56,7 @@ impl GroupId {
 impl StoredMessage {
     /// Its group, if it is a dead letter that is stored in this queue.
     pub(super) fn group_in(&self, queue: QueueId) -> Option<GroupId> {
-        self.dead_letter.as_ref().map(|letter| GroupId::of(letter, self.grouping(), queue))
+        self.dead_letter.as_ref().map(|dead_letter| GroupId::of(dead_letter, self.grouping(), queue))
     }
 
     pub(super) fn grouping(&self) -> Grouping {
@@ -78,11 +78,11 @@ fn pattern(error: &str, grouping: Grouping) -> String {
         Grouping::Values => &mask_values(error),
     };
     let mut pattern = String::new();
-    for letter in error[..error.floor_char_boundary(GROUP_ERROR_BYTES_MAX)].chars() {
-        match letter {
+    for character in error[..error.floor_char_boundary(GROUP_ERROR_BYTES_MAX)].chars() {
+        match character {
             '0'..='9' if pattern.ends_with('#') => {}
             '0'..='9' => pattern.push('#'),
-            letter => pattern.push(letter),
+            character => pattern.push(character),
         }
     }
     pattern
@@ -108,24 +108,30 @@ impl Groups {
     }
 
     /// A letter has come to a queue of dead letters.
-    pub(super) fn add(&mut self, overlay: &mut Overlay<'_>, key: &MessageKey, letter: &DeadLetter, grouping: Grouping) {
-        let own = GroupId::of(letter, grouping, key.queue);
+    pub(super) fn add(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        key: &MessageKey,
+        dead_letter: &DeadLetter,
+        grouping: Grouping,
+    ) {
+        let own = GroupId::of(dead_letter, grouping, key.queue);
         let id = match self.0.contains_key(&own) || self.0.len() < GROUPS_MAX {
             true => own,
             false if key.queue == QueueId::DEAD_LETTER => GroupId::OTHERS,
             false => return,
         };
         let group = self.0.entry(id).or_insert_with(|| DeadLetterGroup {
-            queue: letter.queue.clone(),
-            reason: letter.reason,
-            error: pattern(&letter.error, grouping),
+            queue: dead_letter.queue.clone(),
+            reason: dead_letter.reason,
+            error: pattern(&dead_letter.error, grouping),
             letters: 0,
-            first_at: letter.dead_at,
-            last_at: letter.dead_at,
+            first_at: dead_letter.dead_at,
+            last_at: dead_letter.dead_at,
             rests_in: key.queue,
             since: key.sequence,
         });
-        (group.letters, group.last_at) = (group.letters + 1, letter.dead_at);
+        (group.letters, group.last_at) = (group.letters + 1, dead_letter.dead_at);
         records::put(overlay, &Key::Group(id), codec::encode_group(group));
     }
 
@@ -191,8 +197,8 @@ mod tests {
 
     fn id(queue: &str, error: &str) -> GroupId {
         let (queue, reason) = (QueueName::new(queue).unwrap(), DeadLetterReason::MaxAttempts);
-        let letter = DeadLetter { queue, reason, error: error.to_owned(), dead_at: Timestamp(0) };
-        let of = |queue| GroupId::of(&letter, Grouping::Numbers, queue);
+        let dead_letter = DeadLetter { queue, reason, error: error.to_owned(), dead_at: Timestamp(0) };
+        let of = |queue| GroupId::of(&dead_letter, Grouping::Numbers, queue);
         assert_ne!(of(QueueId(1)), of(QueueId(2)));
         of(QueueId::DEAD_LETTER)
     }

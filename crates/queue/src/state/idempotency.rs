@@ -13,11 +13,11 @@ use super::staging::parts_of;
 use super::{State, records};
 use crate::codec::{self, FirstSend};
 use crate::digest::Digest;
-use crate::limits::{ONCE_FORGOTTEN_TOGETHER, ONCE_KEPT, ONCE_MAX};
+use crate::limits::{IDEMPOTENCY_EVICTION_BATCH, IDEMPOTENCY_KEY_TTL, IDEMPOTENCY_KEYS_MAX};
 use crate::{Body, Done, Once, OutgoingMessage, Refused};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct OnceIds {
+pub(super) struct IdempotencyKeys {
     /// As many as the store has.
     count: u64,
     /// No id is older, so that no scan goes through those that were removed.
@@ -25,21 +25,21 @@ pub(super) struct OnceIds {
 }
 
 /// The place of a send among those under its id.
-enum OnceSend {
+enum IdempotentSend {
     /// With the digest of its messages.
     First(u64),
     Repeated(Vec<MessageId>),
 }
 
-impl OnceIds {
-    pub(super) fn open(store: &dyn Store) -> Result<OnceIds, StoreError> {
-        let (start, end) = KeyKind::OnceTime.range();
+impl IdempotencyKeys {
+    pub(super) fn open(store: &dyn Store) -> Result<IdempotencyKeys, StoreError> {
+        let (start, end) = KeyKind::IdempotencyTime.range();
         let mut count = 0;
         store.scan(Family::State, &start, &end, &mut |_, _| {
             count += 1;
             ControlFlow::Continue(())
         })?;
-        Ok(OnceIds { count, oldest: Aside::default() })
+        Ok(IdempotencyKeys { count, oldest: Aside::default() })
     }
 
     pub(super) fn count(&self) -> u64 {
@@ -47,13 +47,13 @@ impl OnceIds {
     }
 
     fn remember(&mut self, overlay: &mut Overlay<'_>, id: &ProducerName, first: &FirstSend) -> Result<(), StoreError> {
-        let key = Key::Once(id.clone());
+        let key = Key::Idempotency(id.clone());
         if let Some(before) = records::get(overlay, &key, |bytes| codec::decode_first_send(bytes))? {
-            records::delete(overlay, &Key::OnceTime(before.sent_at, id.clone()));
+            records::delete(overlay, &Key::IdempotencyTime(before.sent_at, id.clone()));
             self.count -= 1;
         }
         records::put(overlay, &key, codec::encode_first_send(first));
-        records::put(overlay, &Key::OnceTime(first.sent_at, id.clone()), codec::presence());
+        records::put(overlay, &Key::IdempotencyTime(first.sent_at, id.clone()), codec::presence());
         self.count += 1;
         self.oldest.0 = self.oldest.0.min(first.sent_at);
         self.forget_old(overlay, first.sent_at)
@@ -61,13 +61,13 @@ impl OnceIds {
 
     fn forget_old(&mut self, overlay: &mut Overlay<'_>, now: Timestamp) -> Result<(), StoreError> {
         let from = self.oldest.0.0.to_be_bytes();
-        for (key, _) in records::from(overlay, KeyKind::OnceTime, &from, ONCE_FORGOTTEN_TOGETHER)? {
-            let Key::OnceTime(sent_at, id) = &key else { unreachable!("the range holds only keys of its kind") };
+        for (key, _) in records::from(overlay, KeyKind::IdempotencyTime, &from, IDEMPOTENCY_EVICTION_BATCH)? {
+            let Key::IdempotencyTime(sent_at, id) = &key else { unreachable!("the range holds only keys of its kind") };
             self.oldest.0 = *sent_at;
-            if self.count <= ONCE_MAX && sent_at.after(ONCE_KEPT) > now {
+            if self.count <= IDEMPOTENCY_KEYS_MAX && sent_at.after(IDEMPOTENCY_KEY_TTL) > now {
                 break;
             }
-            records::delete(overlay, &Key::Once(id.clone()));
+            records::delete(overlay, &Key::Idempotency(id.clone()));
             records::delete(overlay, &key);
             self.count -= 1;
         }
@@ -88,7 +88,8 @@ impl State {
         once: &Once,
         sends: &[OutgoingMessage],
     ) -> Result<bool, StoreError> {
-        let Ok(OnceSend::Repeated(ids)) = self.judge_send_once(&Overlay::new(store), once, sends)? else {
+        let Ok(IdempotentSend::Repeated(ids)) = self.validate_idempotent_send(&Overlay::new(store), once, sends)?
+        else {
             return Ok(false);
         };
         let (Some(id), Some(send)) = (ids.first(), sends.first()) else { return Ok(false) };
@@ -96,47 +97,47 @@ impl State {
         Ok(first.and_then(|first| first.deliver_at()) == send.more.as_ref().and_then(|more| more.deliver_at))
     }
 
-    pub(super) fn check_send_once(
+    pub(super) fn check_idempotent_send(
         &self,
         overlay: &Overlay<'_>,
         once: &Once,
         sends: &[OutgoingMessage],
     ) -> Result<Result<(), Refused>, StoreError> {
-        Ok(self.judge_send_once(overlay, once, sends)?.map(|_| ()))
+        Ok(self.validate_idempotent_send(overlay, once, sends)?.map(|_| ()))
     }
 
-    fn judge_send_once(
+    fn validate_idempotent_send(
         &self,
         overlay: &Overlay<'_>,
         once: &Once,
         sends: &[OutgoingMessage],
-    ) -> Result<Result<OnceSend, Refused>, StoreError> {
-        if let Err(refused) = self.staging.judge_bodies(sends) {
+    ) -> Result<Result<IdempotentSend, Refused>, StoreError> {
+        if let Err(refused) = self.staging.validate_bodies(sends) {
             return Ok(Err(refused));
         }
         let Some(first) = first_send(overlay, &once.id, sent_at(sends))? else {
-            let judged = self.judge_targets(sends);
-            return match judged {
-                Ok(()) => Ok(Ok(OnceSend::First(digest(overlay, once, sends)?))),
+            let validated = self.validate_targets(sends);
+            return match validated {
+                Ok(()) => Ok(Ok(IdempotentSend::First(digest(overlay, once, sends)?))),
                 Err(refused) => Ok(Err(refused)),
             };
         };
         if first.digest != digest(overlay, once, sends)? && !is(Mutant::RemembersRefusals) {
             return Ok(Err(Refused::IdUsed { id: once.id.to_string(), at: first.sent_at }));
         }
-        Ok(Ok(OnceSend::Repeated(ids_of(&first.ids).collect())))
+        Ok(Ok(IdempotentSend::Repeated(ids_of(&first.ids).collect())))
     }
 
-    pub(super) fn apply_send_once(
+    pub(super) fn apply_idempotent_send(
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
         once: &Once,
         sends: Vec<OutgoingMessage>,
     ) -> Result<Result<Done, Refused>, StoreError> {
-        let digest = match self.judge_send_once(overlay, once, &sends)? {
-            Ok(OnceSend::First(digest)) => digest,
-            Ok(OnceSend::Repeated(ids)) => return Ok(Ok(Done::Repeated(ids))),
+        let digest = match self.validate_idempotent_send(overlay, once, &sends)? {
+            Ok(IdempotentSend::First(digest)) => digest,
+            Ok(IdempotentSend::Repeated(ids)) => return Ok(Ok(Done::Repeated(ids))),
             Err(refused) => return Ok(Err(refused)),
         };
         let sent_at = sends.first().map_or(now, |send| send.sent_at);
@@ -148,12 +149,12 @@ impl State {
 
 /// The first send under this id, unless it is too long ago. An id from before there were users belongs to everybody (S11).
 fn first_send(overlay: &Overlay<'_>, id: &ProducerName, now: Timestamp) -> Result<Option<FirstSend>, StoreError> {
-    let find = |id: ProducerName| records::get(overlay, &Key::Once(id), |bytes| codec::decode_first_send(bytes));
+    let find = |id: ProducerName| records::get(overlay, &Key::Idempotency(id), |bytes| codec::decode_first_send(bytes));
     let found = match (find(id.clone())?, id.unowned()) {
         (None, Some(of_everybody)) => find(of_everybody)?,
         (found, _) => found,
     };
-    Ok(found.filter(|first| first.sent_at.after(ONCE_KEPT) > now))
+    Ok(found.filter(|first| first.sent_at.after(IDEMPOTENCY_KEY_TTL) > now))
 }
 
 /// The leader gives all messages of one send the same time.

@@ -14,7 +14,7 @@ use super::messages::{RemovableMessage, is_found_by_id, time_of};
 use super::staging::parts_of;
 use super::{State, producers, records};
 use crate::codec;
-use crate::limits::{BODY_PART_BYTES, GONE_STRETCHES_MAX, PRODUCER_WINDOW, PRODUCERS_MAX, QUEUES_MAX, STAGE_PARTS_MAX};
+use crate::limits::{BODY_PART_BYTES, EMPTY_RANGES_MAX, PRODUCER_WINDOW, PRODUCERS_MAX, QUEUES_MAX, STAGE_PARTS_MAX};
 use crate::{Body, BodyId, MessageKey, QueueId, StageId, Status, StoredMessage, Work};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,7 +22,7 @@ pub enum Invariant {
     /// I1: a queue's `messages`, `bytes` and `statuses` equal a recount.
     Counts,
     /// I2: no message lies below its band's head, in a stretch that is gone, or at the next sequence or above.
-    Ground,
+    Ranges,
     /// I3: the index of times holds exactly the messages that expire, or that are due in `+later`, under their times.
     Times,
     /// I4: a status belongs to a message, and is not the default.
@@ -46,7 +46,7 @@ pub enum Invariant {
     /// I14: each group of dead letters counts its letters.
     Groups,
     /// I15: each id that was sent under once has one time, and they are counted.
-    Once,
+    Idempotency,
     /// I12: the state in memory equals one that is opened from the store, and its recent messages equal those in the
     /// store.
     Mirror,
@@ -77,7 +77,7 @@ struct Contents {
     parts: BTreeMap<BodyId, BTreeMap<u32, usize>>,
     /// Ids that were sent under once, with their times.
     once: BTreeSet<(Timestamp, ProducerName)>,
-    once_times: BTreeSet<(Timestamp, ProducerName)>,
+    idempotency_times: BTreeSet<(Timestamp, ProducerName)>,
 }
 
 impl State {
@@ -86,7 +86,7 @@ impl State {
         let contents = Contents::read(store)?;
         self.check_queues(&contents)?;
         self.check_counts(&contents)?;
-        self.check_ground(&contents)?;
+        self.check_ranges(&contents)?;
         check_times(&contents)?;
         check_statuses(&contents)?;
         check_bodies(&contents)?;
@@ -97,12 +97,14 @@ impl State {
         self.check_holders(&contents)?;
         self.check_stages(&contents)?;
         self.check_producers(store)?;
-        let is_counted = contents.once == contents.once_times && contents.once.len() as u64 == self.once.count();
-        hold(is_counted, Invariant::Once, || format!("{:?} and {:?}", contents.once, contents.once_times))?;
-        for resting in self.recent.all() {
-            let found = contents.messages.get(&resting.key).map(|message| RemovableMessage::of(&resting.key, message));
-            let fact = || format!("known as {resting:?}, and in the store as {found:?}");
-            hold(found.as_ref() == Some(&resting), Invariant::Mirror, fact)?;
+        let is_counted = contents.once == contents.idempotency_times && contents.once.len() as u64 == self.once.count();
+        hold(is_counted, Invariant::Idempotency, || {
+            format!("{:?} and {:?}", contents.once, contents.idempotency_times)
+        })?;
+        for cached in self.recent.all() {
+            let found = contents.messages.get(&cached.key).map(|message| RemovableMessage::of(&cached.key, message));
+            let fact = || format!("known as {cached:?}, and in the store as {found:?}");
+            hold(found.as_ref() == Some(&cached), Invariant::Mirror, fact)?;
         }
         let opened = State { level: self.level, ..State::open(store)? };
         hold(opened == *self, Invariant::Mirror, || format!("the store opens as {opened:?}, and in memory is {self:?}"))
@@ -155,21 +157,19 @@ impl State {
         Ok(())
     }
 
-    fn check_ground(&self, contents: &Contents) -> Result<(), Violation> {
+    fn check_ranges(&self, contents: &Contents) -> Result<(), Violation> {
         for key in contents.messages.keys() {
             let entry = self.queues.get(key.queue);
-            let rests = entry.is_some_and(|entry| !entry.resting(key.band, key.sequence, key.sequence).is_empty());
-            hold(rests, Invariant::Ground, || format!("{key:?} lies in ground that is said to be empty"))?;
+            let rests = entry.is_some_and(|entry| !entry.occupied(key.band, key.sequence, key.sequence).is_empty());
+            hold(rests, Invariant::Ranges, || format!("{key:?} is in a range that is marked empty"))?;
         }
         for entry in self.queues.all() {
-            let stretches = entry.empty.stretches();
-            hold(stretches.len() <= GONE_STRETCHES_MAX, Invariant::Ground, || {
-                format!("{} stretches", stretches.len())
-            })?;
-            for (band, from, end) in stretches {
+            let ranges = entry.empty.ranges();
+            hold(ranges.len() <= EMPTY_RANGES_MAX, Invariant::Ranges, || format!("{} empty ranges", ranges.len()))?;
+            for (band, from, end) in ranges {
                 let at = usize::from(band);
                 let within = entry.record.head[at] < from && from < end && end <= entry.record.next_sequence[at];
-                hold(within, Invariant::Ground, || format!("{from}..{end} of band {band} in {:?}", entry.record))?;
+                hold(within, Invariant::Ranges, || format!("{from}..{end} of band {band} in {:?}", entry.record))?;
             }
         }
         Ok(())
@@ -280,12 +280,12 @@ impl Contents {
             Key::StagedBody(body) => {
                 self.staged_bodies.insert(*body, codec::decode_staged_body(value).map_err(unreadable)?);
             }
-            Key::Once(id) => {
+            Key::Idempotency(id) => {
                 let first = codec::decode_first_send(value).map_err(unreadable)?;
                 self.once.insert((first.sent_at, id.clone()));
             }
-            Key::OnceTime(time, id) => {
-                self.once_times.insert((*time, id.clone()));
+            Key::IdempotencyTime(time, id) => {
+                self.idempotency_times.insert((*time, id.clone()));
             }
             // Compared by Mirror, Producers and Groups.
             Key::Leadership

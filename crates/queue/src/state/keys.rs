@@ -35,7 +35,7 @@ use handfast_store::Family;
 use uuid::Uuid;
 
 use super::arrivals::StreamKey;
-use super::empty_stretches::BANDS;
+use super::empty_ranges::PRIORITY_LEVELS;
 use crate::{BodyId, GroupId, MessageKey, QueueId, StageId};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,8 +60,8 @@ pub(crate) enum Key {
     Stream(StreamKey),
     Refusal(StreamKey, u64),
     Group(GroupId),
-    Once(ProducerName),
-    OnceTime(Timestamp, ProducerName),
+    Idempotency(ProducerName),
+    IdempotencyTime(Timestamp, ProducerName),
 }
 
 /// The prefix byte of each kind of key in [`Family::State`].
@@ -85,8 +85,8 @@ pub(crate) enum KeyKind {
     Stream = 0x2e,
     Refusal = 0x2f,
     Group = 0x39,
-    Once = 0x3c,
-    OnceTime = 0x3d,
+    Idempotency = 0x3c,
+    IdempotencyTime = 0x3d,
 }
 
 impl KeyKind {
@@ -108,8 +108,8 @@ impl KeyKind {
         KeyKind::Stream,
         KeyKind::Refusal,
         KeyKind::Group,
-        KeyKind::Once,
-        KeyKind::OnceTime,
+        KeyKind::Idempotency,
+        KeyKind::IdempotencyTime,
     ];
 
     /// The half-open range of all keys of this kind.
@@ -141,8 +141,8 @@ impl Key {
             | Key::Stream(_)
             | Key::Refusal(..)
             | Key::Group(_)
-            | Key::Once(_)
-            | Key::OnceTime(..) => Family::State,
+            | Key::Idempotency(_)
+            | Key::IdempotencyTime(..) => Family::State,
         }
     }
 
@@ -191,9 +191,9 @@ impl Key {
                 bytes.put_u64(*number);
             }
             Key::Group(group) => put(&mut bytes, KeyKind::Group, &group.0.to_be_bytes()),
-            Key::Once(id) => put(&mut bytes, KeyKind::Once, id.as_str().as_bytes()),
-            Key::OnceTime(time, id) => {
-                put(&mut bytes, KeyKind::OnceTime, &time.0.to_be_bytes());
+            Key::Idempotency(id) => put(&mut bytes, KeyKind::Idempotency, id.as_str().as_bytes()),
+            Key::IdempotencyTime(time, id) => {
+                put(&mut bytes, KeyKind::IdempotencyTime, &time.0.to_be_bytes());
                 bytes.put_slice(id.as_str().as_bytes());
             }
         }
@@ -236,8 +236,10 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
         KeyKind::Stream => Key::Stream(rest.stream()?),
         KeyKind::Refusal => Key::Refusal(rest.stream()?, rest.u64()?),
         KeyKind::Group => Key::Group(GroupId(rest.u64()?)),
-        KeyKind::Once => Key::Once(producer_name(rest.take(rest.0.len())?)?),
-        KeyKind::OnceTime => Key::OnceTime(Timestamp(rest.u64()?), producer_name(rest.take(rest.0.len())?)?),
+        KeyKind::Idempotency => Key::Idempotency(producer_name(rest.take(rest.0.len())?)?),
+        KeyKind::IdempotencyTime => {
+            Key::IdempotencyTime(Timestamp(rest.u64()?), producer_name(rest.take(rest.0.len())?)?)
+        }
     })
 }
 
@@ -305,11 +307,12 @@ impl<'a> Rest<'a> {
 
     fn message_key(&mut self) -> Option<MessageKey> {
         let key = MessageKey { queue: QueueId(self.u32()?), band: self.u8()?, sequence: self.u64()? };
-        (key.band < BANDS).then_some(key)
+        (key.band < PRIORITY_LEVELS).then_some(key)
     }
 
     fn stream(&mut self) -> Option<StreamKey> {
-        let (source, band) = (Uuid::from_slice(self.take(16)?).ok()?, self.u8().filter(|band| *band < BANDS)?);
+        let (source, band) =
+            (Uuid::from_slice(self.take(16)?).ok()?, self.u8().filter(|band| *band < PRIORITY_LEVELS)?);
         let length = u16::from_be_bytes(self.take(2)?.try_into().ok()?);
         let queue = std::str::from_utf8(self.take(usize::from(length))?).ok()?.to_owned();
         Some(StreamKey { source, band, queue })
@@ -330,7 +333,7 @@ mod tests {
     use super::*;
 
     fn message_keys() -> impl Strategy<Value = MessageKey> {
-        (any::<u32>(), 0..BANDS, any::<u64>()).prop_map(|(queue, band, sequence)| MessageKey {
+        (any::<u32>(), 0..PRIORITY_LEVELS, any::<u64>()).prop_map(|(queue, band, sequence)| MessageKey {
             queue: QueueId(queue),
             band,
             sequence,
@@ -351,7 +354,7 @@ mod tests {
     }
 
     fn streams() -> impl Strategy<Value = StreamKey> {
-        let parts = (any::<u128>(), 0..BANDS, "[a-z@ß]{0,40}");
+        let parts = (any::<u128>(), 0..PRIORITY_LEVELS, "[a-z@ß]{0,40}");
         parts.prop_map(|(source, band, queue)| StreamKey { source: Uuid::from_u128(source), band, queue })
     }
 
@@ -380,8 +383,8 @@ mod tests {
             streams().prop_map(Key::Stream),
             (streams(), any::<u64>()).prop_map(|(stream, number)| Key::Refusal(stream, number)),
             any::<u64>().prop_map(|group| Key::Group(GroupId(group))),
-            names().prop_map(Key::Once),
-            (any::<u64>(), names()).prop_map(|(time, id)| Key::OnceTime(Timestamp(time), id)),
+            names().prop_map(Key::Idempotency),
+            (any::<u64>(), names()).prop_map(|(time, id)| Key::IdempotencyTime(Timestamp(time), id)),
         ]
     }
 
@@ -403,7 +406,7 @@ mod tests {
         }
 
         #[test]
-        fn messages_order_by_queue_band_sequence(one in message_keys(), other in message_keys()) {
+        fn messages_order_by_queue_level_sequence(one in message_keys(), other in message_keys()) {
             prop_assert_eq!(Key::Message(one).encode().cmp(&Key::Message(other).encode()), one.cmp(&other));
         }
 

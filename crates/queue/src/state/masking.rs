@@ -56,7 +56,7 @@ pub(super) fn mask_values(error: &str) -> String {
             masked.push('#');
             length
         } else if first.is_ascii_alphanumeric() {
-            let word = prefix(rest, |letter| letter.is_ascii_alphanumeric());
+            let word = prefix(rest, |character| character.is_ascii_alphanumeric());
             masked.push_str(if is_id(word) { "#" } else { word });
             word.len()
         } else {
@@ -69,18 +69,18 @@ pub(super) fn mask_values(error: &str) -> String {
 }
 
 fn prefix(text: &str, fits: impl Fn(char) -> bool) -> &str {
-    text.split(|letter| !fits(letter)).next().unwrap_or_default()
+    text.split(|character| !fits(character)).next().unwrap_or_default()
 }
 
-fn is_in_word(letter: char) -> bool {
-    letter.is_ascii_alphanumeric() || !letter.is_ascii()
+fn is_in_word(character: char) -> bool {
+    character.is_ascii_alphanumeric() || !character.is_ascii()
 }
 
 /// The length up to the parenthesis that closes a row. A text that was cut has none.
 fn row_length(rest: &str) -> usize {
     let mut depth = 1_usize;
-    let closes = |letter| {
-        match letter {
+    let closes = |character| {
+        match character {
             '(' => depth += 1,
             ')' => depth -= 1,
             _ => {}
@@ -101,8 +101,9 @@ fn quoted_value_length(before: &str, rest: &str) -> Option<usize> {
     let closes = |(at, _): &(usize, &str)| !inner[..*at].ends_with('\\') && !inner[at + 1..].starts_with(is_in_word);
     let (end, _) = inner.match_indices(mark).find(closes)?;
     let (value, after) = (&inner[..end], &inner[end + 1..]);
-    let mut words =
-        before.rsplit(|letter: char| !letter.is_ascii_alphabetic() && letter != '_').filter(|word| !word.is_empty());
+    let mut words = before
+        .rsplit(|character: char| !character.is_ascii_alphabetic() && character != '_')
+        .filter(|word| !word.is_empty());
     // An error that begins with a quoted text has no other text to tell its cause.
     let word = words.next()?.to_ascii_lowercase();
     // MySQL writes `for key 'name'`, and JSON `"name": 1`.
@@ -123,12 +124,13 @@ fn uuid_length(rest: &str) -> Option<usize> {
 
 /// The length of an e-mail address. `QUEUE@REMOTE` is none, because the name of a remote has no dot.
 fn address_length(before: &str, rest: &str) -> Option<usize> {
-    let is_in_user = |letter| is_in_word(letter) || "._+-%".contains(letter);
+    let is_in_user = |character| is_in_word(character) || "._+-%".contains(character);
     if before.ends_with(is_in_user) {
         return None;
     }
     let user = prefix(rest, is_in_user);
-    let domain = prefix(rest[user.len()..].strip_prefix('@')?, |letter| is_in_word(letter) || ".-".contains(letter));
+    let domain =
+        prefix(rest[user.len()..].strip_prefix('@')?, |character| is_in_word(character) || ".-".contains(character));
     let domain = domain.trim_end_matches('.');
     (!user.is_empty() && domain.contains('.')).then_some(user.len() + 1 + domain.len())
 }
@@ -136,7 +138,7 @@ fn address_length(before: &str, rest: &str) -> Option<usize> {
 /// Whether a word is hexadecimal, or mixes letters and digits as generated ids do. `address2` and `utf8mb4` are names.
 fn is_id(word: &str) -> bool {
     let is_hex = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let numbers = word.split(|letter: char| !letter.is_ascii_digit()).filter(|number| !number.is_empty()).count();
+    let numbers = word.split(|character: char| !character.is_ascii_digit()).filter(|number| !number.is_empty()).count();
     match (word.len(), numbers) {
         _ if word.strip_prefix("0x").is_some_and(is_hex) => true,
         (8.., _) | (6.., 1..) if is_hex(word) => true,

@@ -5,7 +5,7 @@ use handfast_protocol::{DeadLetter, DeadLetterReason, MessageId, Priority, Queue
 use handfast_store::{Overlay, StoreError};
 
 use super::State;
-use super::empty_stretches::BANDS;
+use super::empty_ranges::PRIORITY_LEVELS;
 use super::keys::Key;
 use super::records;
 use super::staging::delete_body;
@@ -80,13 +80,13 @@ impl State {
         let Moved { from, size: _, rejected } = moved;
         let message = records::must_get(overlay, &Key::Message(from), codec::decode_message)?;
         let Some(error) = rejected else {
-            return self.shift(overlay, &from, message, queue, |message| message.start_anew(now));
+            return self.shift(overlay, &from, message, queue, |message| message.reset_as_new(now));
         };
         let mut status = self.read_status(overlay, &from)?;
         status.attempts = status.attempts.saturating_add(1);
         status.error = error;
         self.queues.tally(from.queue).failed_attempts += 1;
-        self.bury(overlay, now, &from, message, DeadLetterReason::Rejected, status)
+        self.move_to_dead_letters(overlay, now, &from, message, DeadLetterReason::Rejected, status)
     }
 
     /// Takes a message out of its queue, changes it, and places it in another queue, all in one record (Q9). A body that
@@ -109,7 +109,7 @@ impl State {
     }
 
     pub(super) fn place(&mut self, overlay: &mut Overlay<'_>, queue: QueueId, message: &StoredMessage) -> MessageKey {
-        let key = self.queues.arrive(queue, band_in(queue, message), message.size());
+        let key = self.queues.arrive(queue, priority_level_in(queue, message), message.size());
         let leaving = queue.is_outgoing().then(|| {
             let mut leaving = message.clone();
             leaving.more.get_or_insert_default().departure = Some(self.outgoing.depart(&key));
@@ -125,8 +125,8 @@ impl State {
         if is_found_by_id(queue, message.dead_letter.is_some()) {
             records::put(overlay, &Key::Place(message.id), codec::encode_message_key(&key));
         }
-        if let Some(letter) = &message.dead_letter {
-            self.groups.add(overlay, &key, letter, message.grouping());
+        if let Some(dead_letter) = &message.dead_letter {
+            self.groups.add(overlay, &key, dead_letter, message.grouping());
         }
         key
     }
@@ -149,7 +149,7 @@ impl State {
         self.clear_status(overlay, key)?;
         let entry = self.queues.leave(key, *size);
         if entry.empty.is_crowded() {
-            self.clear_ground(overlay, key.queue)?;
+            self.compact_empty_ranges(overlay, key.queue)?;
         }
         Ok(())
     }
@@ -165,7 +165,7 @@ impl State {
 
     /// Moves a message to the queue of its dead letters, together with its status (G5). A body that rests apart is not copied.
     /// A letter that dies again keeps the queue, the reason and the error of its first death.
-    pub(super) fn bury(
+    pub(super) fn move_to_dead_letters(
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
@@ -175,42 +175,42 @@ impl State {
         status: Status,
     ) -> Result<MessageKey, StoreError> {
         assert_ne!(key.queue, QueueId::DEAD_LETTER, "this queue is the end of the way");
-        self.queues.tally(key.queue).bury(reason);
+        self.queues.tally(key.queue).move_to_dead_letters(reason);
         let entry = self.queues.get(key.queue).expect("the message was counted in it just above");
         let queue = entry.record.name.whole().into_owned();
-        let to = self.queue_of_letters(key.queue, &message);
+        let to = self.dead_letter_target(key.queue, &message);
         let grouping = self.grouping();
-        let grave = self.shift(overlay, key, message, to.unwrap_or(QueueId::DEAD_LETTER), |message| {
+        let dead_letter_key = self.shift(overlay, key, message, to.unwrap_or(QueueId::DEAD_LETTER), |message| {
             if message.dead_letter.is_none() {
                 message.group_by(grouping, &status.error);
             }
-            let death = DeadLetter { queue, reason, error: status.error, dead_at: now };
-            message.dead_letter.get_or_insert(death).dead_at = now;
+            let dead_letter = DeadLetter { queue, reason, error: status.error, dead_at: now };
+            message.dead_letter.get_or_insert(dead_letter).dead_at = now;
             message.dead_attempts = message.dead_attempts.saturating_add(status.attempts);
             message.dead_abandoned = message.dead_abandoned.saturating_add(status.abandoned);
         })?;
         if to.is_none() && is(Mutant::DropsWithoutTarget) {
-            let letter = records::must_get(overlay, &Key::Message(grave), codec::decode_message)?;
-            self.discard(overlay, &RemovableMessage::of(&grave, &letter))?;
+            let dead_letter = records::must_get(overlay, &Key::Message(dead_letter_key), codec::decode_message)?;
+            self.discard(overlay, &RemovableMessage::of(&dead_letter_key, &dead_letter))?;
         }
-        Ok(grave)
+        Ok(dead_letter_key)
     }
 
     /// The queue that takes a message that dies in `queue`. `None`: the one that it names is gone. Then, and at the second death,
     /// the dead-letter queue takes the message (Q10).
-    fn queue_of_letters(&mut self, queue: QueueId, message: &StoredMessage) -> Option<QueueId> {
+    fn dead_letter_target(&mut self, queue: QueueId, message: &StoredMessage) -> Option<QueueId> {
         let settings = self.queues.settings_of(queue).expect("a message dies in a queue that is there");
         if settings.dead_letter.is_none() || message.dead_letter.is_some() {
             return Some(QueueId::DEAD_LETTER);
         }
         let named = settings.dead_letter_queue().and_then(|name| self.queues.named(&name));
         let named = named.filter(|named| *named != queue.whole())?;
-        self.letter_queues.0.insert(named);
+        self.dead_letter_queues.0.insert(named);
         Some(named)
     }
 
     /// Removes a message that nobody holds, for a purge, a delete or a move.
-    pub(super) fn sweep_away(
+    pub(super) fn remove_swept(
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
@@ -222,7 +222,7 @@ impl State {
             RemovalFate::Discard => self.discard(overlay, &RemovableMessage::of(key, &message)),
             RemovalFate::DeadLetter(reason) => {
                 let status = self.read_status(overlay, key)?;
-                self.bury(overlay, now, key, message, reason, status).map(drop)
+                self.move_to_dead_letters(overlay, now, key, message, reason, status).map(drop)
             }
             RemovalFate::ReturnGroup { .. } | RemovalFate::DiscardGroup(_) => {
                 unreachable!("the fate of one letter is told by its group before")
@@ -231,7 +231,7 @@ impl State {
                 // It was not received yet, so its time to be received goes on. Dead letters and messages of a journal start anew.
                 let has_left = message.dead_letter.is_some() || key.queue.part() == Some(QueuePart::Journal);
                 let change = |message: &mut StoredMessage| match has_left {
-                    true => message.start_anew(now),
+                    true => message.reset_as_new(now),
                     false => message.arrive(now),
                 };
                 self.shift(overlay, key, message, queue, change).map(drop)
@@ -253,19 +253,19 @@ impl State {
         let message = records::must_get(overlay, &Key::Message(*key), codec::decode_message)?;
         let fate =
             if to_dead_letter { RemovalFate::DeadLetter(DeadLetterReason::Purged) } else { RemovalFate::Discard };
-        self.sweep_away(overlay, now, key, message, fate)?;
+        self.remove_swept(overlay, now, key, message, fate)?;
         Ok(true)
     }
 
     /// The data that the commit of a receive needs. It comes from memory if the message was read lately. If not, as when
     /// a start applies its log again, the messages behind it are read too, because their receives come next.
-    pub(super) fn read_resting(
+    pub(super) fn read_removable(
         &self,
         overlay: &Overlay<'_>,
         key: &MessageKey,
     ) -> Result<Option<RemovableMessage>, StoreError> {
-        if let Some(resting) = self.recent.get(key) {
-            return Ok(Some(resting));
+        if let Some(occupied) = self.recent.get(key) {
+            return Ok(Some(occupied));
         }
         let end = MessageKey { sequence: key.sequence.saturating_add(READ_ALONG as u64), ..*key };
         for (found, value) in records::range(overlay, &Key::Message(*key), &Key::Message(end), READ_ALONG)? {
@@ -279,7 +279,7 @@ impl State {
 
     /// Like [`State::message`], for the id alone. It comes from memory if the message was read lately.
     pub fn message_id(&self, overlay: &Overlay<'_>, key: &MessageKey) -> Result<Option<MessageId>, StoreError> {
-        Ok(self.read_resting(overlay, key)?.map(|message| message.id))
+        Ok(self.read_removable(overlay, key)?.map(|message| message.id))
     }
 
     pub(super) fn read_message(
@@ -326,10 +326,10 @@ impl State {
 
     /// Too many stretches of the queue are gone: moves each head to the first message that is left, and forgets the
     /// shortest stretches if there are still too many.
-    fn clear_ground(&mut self, overlay: &Overlay<'_>, queue: QueueId) -> Result<(), StoreError> {
-        for band in 0..BANDS {
+    fn compact_empty_ranges(&mut self, overlay: &Overlay<'_>, queue: QueueId) -> Result<(), StoreError> {
+        for band in 0..PRIORITY_LEVELS {
             let entry = self.queues.get(queue).expect("the caller has changed it");
-            let first = first_resting(overlay, queue, band, &entry.resting(band, 0, u64::MAX))?;
+            let first = first_stored(overlay, queue, band, &entry.occupied(band, 0, u64::MAX))?;
             let entry = self.queues.change(queue);
             let first = first.unwrap_or(entry.record.next_sequence[usize::from(band)]);
             entry.empty.raise(&mut entry.record.head, band, first);
@@ -342,13 +342,13 @@ impl State {
     }
 }
 
-pub(super) fn first_resting(
+pub(super) fn first_stored(
     overlay: &Overlay<'_>,
     queue: QueueId,
     band: u8,
-    stretches: &[(u64, u64)],
+    ranges: &[(u64, u64)],
 ) -> Result<Option<u64>, StoreError> {
-    for (from, end) in stretches {
+    for (from, end) in ranges {
         let at = |sequence| Key::Message(MessageKey { queue, band, sequence });
         if let Some((Key::Message(key), _)) = records::range(overlay, &at(*from), &at(*end), 1)?.into_iter().next() {
             return Ok(Some(key.sequence));
@@ -359,9 +359,9 @@ pub(super) fn first_resting(
 
 /// Dead letters are in the order of their death, and the parts of a queue in the order of arrival: one band for all. The priority
 /// stays with the message.
-fn band_in(queue: QueueId, message: &StoredMessage) -> u8 {
+fn priority_level_in(queue: QueueId, message: &StoredMessage) -> u8 {
     let is_plain = message.dead_letter.is_none() && queue.part().is_none();
-    MessageKey::band_of(if is_plain { message.properties.priority } else { Priority::default() })
+    MessageKey::priority_level_of(if is_plain { message.properties.priority } else { Priority::default() })
 }
 
 /// Whether the store has an index of such messages by their ids.

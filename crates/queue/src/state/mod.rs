@@ -11,17 +11,15 @@
 //! fatal to the process (D12).
 
 mod arrivals;
-mod backwards;
 mod branches;
-mod empty_stretches;
+mod empty_ranges;
 mod groups;
+mod idempotency;
 mod invariants;
 mod journals;
 mod keys;
-mod later;
 mod masking;
 mod messages;
-mod once;
 mod outgoing;
 mod producers;
 mod queues;
@@ -29,6 +27,8 @@ mod reads;
 mod recent;
 mod records;
 mod returns;
+mod reverse_scan;
+mod scheduled;
 mod staging;
 mod sweep;
 mod times;
@@ -55,7 +55,7 @@ use crate::{Command, Done, MessageKey, QueueId, Refused};
 use arrivals::Arrivals;
 use branches::PreparedBranches;
 use groups::Groups;
-use once::OnceIds;
+use idempotency::IdempotencyKeys;
 use outgoing::OutgoingQueues;
 use producers::Producers;
 use queues::Queues;
@@ -73,12 +73,12 @@ pub struct State {
     groups: Groups,
     /// The feature level in force. The host sets it after [`State::open`].
     level: u16,
-    once: OnceIds,
+    once: IdempotencyKeys,
     outgoing: OutgoingQueues,
     arrivals: Arrivals,
     recent: Recent,
     /// Queues that took dead letters of others since the start, beside the dead-letter queue.
-    letter_queues: Aside<BTreeSet<QueueId>>,
+    dead_letter_queues: Aside<BTreeSet<QueueId>>,
     /// The index of times has no entry before this one, so that no scan goes through removed ones. `None`: nobody has looked yet.
     first_time: Aside<Cell<Option<(Timestamp, MessageKey)>>>,
 }
@@ -91,8 +91,8 @@ impl State {
         let branches = PreparedBranches::open(&overlay, |stage| staging.work(&overlay, stage))?;
         let (queues, producers) = (Queues::open(&overlay)?, Producers::open(&overlay)?);
         let groups = Groups::open(&overlay)?;
-        let (once, recent, first_time) = (OnceIds::open(store)?, Recent::default(), Aside::default());
-        let (outgoing, arrivals, letter_queues) =
+        let (once, recent, first_time) = (IdempotencyKeys::open(store)?, Recent::default(), Aside::default());
+        let (outgoing, arrivals, dead_letter_queues) =
             (OutgoingQueues::open(&overlay)?, Arrivals::open(&overlay)?, Aside::default());
         Ok(State {
             queues,
@@ -105,7 +105,7 @@ impl State {
             outgoing,
             arrivals,
             recent,
-            letter_queues,
+            dead_letter_queues,
             first_time,
         })
     }
@@ -143,8 +143,8 @@ impl State {
     ) -> Result<Result<Done, Refused>, StoreError> {
         match command {
             Command::CreateQueue { name, settings, principal } => {
-                let judged = self.judge_create_queue(&name);
-                Ok(judged.map(|()| Done::Created(self.queues.create(overlay, now, name, settings, principal))))
+                let validated = self.validate_create_queue(&name);
+                Ok(validated.map(|()| Done::Created(self.queues.create(overlay, now, name, settings, principal))))
             }
             Command::SetQueue { queue, changes } => Ok(self.apply_set_queue(overlay, now, queue, &changes)),
             Command::DeleteQueue { queue, fate } => Ok(self.apply_delete_queue(overlay, queue, fate)),
@@ -165,8 +165,8 @@ impl State {
             Command::Return { messages, blame } => self.apply_return(overlay, now, &messages, &blame).map(Ok),
             Command::ReturnDeadLetters { messages, to } => self.apply_return_dead_letters(overlay, now, &messages, to),
             Command::Due { messages } => self.apply_due(overlay, now, &messages).map(Ok),
-            Command::SetAside { messages } => self.apply_set_aside(overlay, now, &messages).map(Ok),
-            Command::SendOnce { once, sends } => self.apply_send_once(overlay, now, &once, sends),
+            Command::SetAside { messages } => self.apply_defer_retries(overlay, now, &messages).map(Ok),
+            Command::SendOnce { once, sends } => self.apply_idempotent_send(overlay, now, &once, sends),
             Command::Remote(command) => self.apply_remote(overlay, now, command),
         }
     }
@@ -195,21 +195,21 @@ impl State {
     /// Whether applying the command now would be refused, and why.
     pub fn check(&self, overlay: &Overlay<'_>, command: &Command) -> Result<Result<(), Refused>, StoreError> {
         Ok(match command {
-            Command::CreateQueue { name, .. } => self.judge_create_queue(name),
-            Command::SetQueue { queue, .. } => self.judge_set_queue(*queue),
-            Command::DeleteQueue { queue, .. } => self.judge_delete_queue(*queue),
-            Command::Sweep { queue, fate, .. } => self.judge_sweep(*queue, *fate),
+            Command::CreateQueue { name, .. } => self.validate_create_queue(name),
+            Command::SetQueue { queue, .. } => self.validate_set_queue(*queue),
+            Command::DeleteQueue { queue, .. } => self.validate_delete_queue(*queue),
+            Command::Sweep { queue, fate, .. } => self.validate_sweep(*queue, *fate),
             Command::Send { producer, sends } => self.check_send(overlay, producer.as_ref(), sends)?,
-            Command::StageBody { body, part, bytes } => self.judge_stage_body(*body, *part, bytes),
-            Command::StageWork { stage, part, work } => self.judge_stage_work(*stage, *part, work),
+            Command::StageBody { body, part, bytes } => self.validate_stage_body(*body, *part, bytes),
+            Command::StageWork { stage, part, work } => self.validate_stage_work(*stage, *part, work),
             Command::Commit { xid, work, .. } | Command::Prepare { xid, work } => {
-                self.judge_branch(overlay, xid, work)?.map(|_| ())
+                self.validate_branch(overlay, xid, work)?.map(|_| ())
             }
-            Command::CommitPrepared { xid, .. } | Command::RollbackPrepared { xid } => self.judge_prepared(xid),
+            Command::CommitPrepared { xid, .. } | Command::RollbackPrepared { xid } => self.validate_prepared(xid),
             Command::ReturnDeadLetters { messages, to } => {
-                self.judge_return_dead_letters(overlay, messages, *to)?.map(|_| ())
+                self.validate_return_dead_letters(overlay, messages, *to)?.map(|_| ())
             }
-            Command::SendOnce { once, sends } => self.check_send_once(overlay, once, sends)?,
+            Command::SendOnce { once, sends } => self.check_idempotent_send(overlay, once, sends)?,
             Command::Expire { .. }
             | Command::Unstage { .. }
             | Command::Release { .. }
@@ -225,7 +225,7 @@ impl State {
         self.queues.finish(overlay);
     }
 
-    fn judge_create_queue(&self, name: &QueueName) -> Result<(), Refused> {
+    fn validate_create_queue(&self, name: &QueueName) -> Result<(), Refused> {
         if *name == QueueName::dead_letter() {
             return Err(Refused::DeadLetterQueue);
         }
@@ -233,11 +233,11 @@ impl State {
             return Err(Refused::QueueExists { name: name.clone() });
         }
         let count = self.queues.len();
-        let is_room = count < QUEUES_MAX && self.queues.next_id() < QueueId::PARTS.0;
-        if is_room { Ok(()) } else { Err(Refused::TooManyQueues { count }) }
+        let has_capacity = count < QUEUES_MAX && self.queues.next_id() < QueueId::PARTS.0;
+        if has_capacity { Ok(()) } else { Err(Refused::TooManyQueues { count }) }
     }
 
-    fn judge_set_queue(&self, queue: QueueId) -> Result<(), Refused> {
+    fn validate_set_queue(&self, queue: QueueId) -> Result<(), Refused> {
         self.queues.open_for_use(queue).map(|_| ()).ok_or(Refused::QueueGone { queue })
     }
 
@@ -248,20 +248,20 @@ impl State {
         queue: QueueId,
         changes: &Settings,
     ) -> Result<Done, Refused> {
-        self.judge_set_queue(queue)?;
+        self.validate_set_queue(queue)?;
         self.queues.set(overlay, now, queue, changes);
         Ok(Done::Set)
     }
 
-    pub(super) fn judge_delete_queue(&self, queue: QueueId) -> Result<(), Refused> {
+    pub(super) fn validate_delete_queue(&self, queue: QueueId) -> Result<(), Refused> {
         if queue == QueueId::DEAD_LETTER {
             return Err(Refused::DeadLetterQueue);
         }
         let Some(entry) = self.queues.get(queue) else {
             return Err(Refused::QueueGone { queue });
         };
-        let of_parts = || self.queues.parts_of(queue).find_map(|part| self.branches.in_the_way_of(part));
-        match self.branches.in_the_way_of(queue).or_else(of_parts) {
+        let of_parts = || self.queues.parts_of(queue).find_map(|part| self.branches.blocking_delete_of(part));
+        match self.branches.blocking_delete_of(queue).or_else(of_parts) {
             Some(xid) => Err(Refused::QueueInDoubt { name: entry.record.name.clone(), xid: xid.clone() }),
             None => Ok(()),
         }
@@ -274,7 +274,7 @@ impl State {
         queue: QueueId,
         fate: RemovalFate,
     ) -> Result<Done, Refused> {
-        self.judge_delete_queue(queue)?;
+        self.validate_delete_queue(queue)?;
         if self.queues.open_for_use(queue).is_some() {
             self.queues.begin_delete(overlay, queue, fate);
         }

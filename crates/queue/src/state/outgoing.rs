@@ -132,7 +132,7 @@ impl State {
     }
 
     /// Whether the message may have left, and nobody here may end it (P32).
-    pub fn is_on_its_way(&self, key: &MessageKey) -> bool {
+    pub fn is_in_flight(&self, key: &MessageKey) -> bool {
         key.queue.is_outgoing() && key.sequence < self.cleared(key.queue, key.band) && !is(Mutant::EndsWhatIsOnItsWay)
     }
 
@@ -238,7 +238,7 @@ impl State {
         if waiting > 0 {
             return Err(Refused::MessagesWait { name, waiting });
         }
-        queues.iter().try_for_each(|id| self.judge_delete_queue(*id))?;
+        queues.iter().try_for_each(|id| self.validate_delete_queue(*id))?;
         for id in queues {
             self.queues.begin_delete(overlay, id, crate::command::RemovalFate::Discard);
             self.queues.remove(overlay, id);
@@ -327,12 +327,12 @@ impl State {
         let mut dead = Vec::new();
         let waiting = |state: &State| state.queue(id).map_or(0, |record| record.messages);
         let before = waiting(self);
-        let stretches = self.queues.get(id).map(|entry| entry.resting(band, 0, through.sequence)).unwrap_or_default();
-        for (from, end) in stretches {
+        let ranges = self.queues.get(id).map(|entry| entry.occupied(band, 0, through.sequence)).unwrap_or_default();
+        for (from, end) in ranges {
             if refused.is_empty() {
                 self.take_reached(overlay, (id, band), from, end)?;
             } else {
-                self.take_answered(overlay, now, (id, band), (from, end), refused, &mut dead)?;
+                self.remove_confirmed(overlay, now, (id, band), (from, end), refused, &mut dead)?;
             }
         }
         let delivered = (before - waiting(self)).saturating_sub(dead.len() as u64);
@@ -351,14 +351,14 @@ impl State {
         end: u64,
     ) -> Result<(), StoreError> {
         for sequence in from..end {
-            if let Some(message) = self.read_resting(overlay, &MessageKey { queue, band, sequence })? {
+            if let Some(message) = self.read_removable(overlay, &MessageKey { queue, band, sequence })? {
                 self.discard(overlay, &message)?;
             }
         }
         Ok(())
     }
 
-    fn take_answered(
+    fn remove_confirmed(
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
@@ -375,12 +375,14 @@ impl State {
             for (key, value) in found {
                 let message = codec::decode_message(&value).map_err(|cause| records::unreadable(&key, &cause))?;
                 let Key::Message(key) = key else { unreachable!("the range holds only keys of its kind") };
-                let of = |found: &&BundleRefused| message.departure().is_some_and(|way| way.bundle == found.bundle);
+                let of = |found: &&BundleRefused| {
+                    message.departure().is_some_and(|departure| departure.bundle == found.bundle)
+                };
                 match refused.iter().find(of) {
                     None => self.discard(overlay, &RemovableMessage::of(&key, &message))?,
                     Some(BundleRefused { refusal, .. }) => {
                         let status = Status { error: refusal.text.clone(), ..Status::default() };
-                        self.bury(overlay, now, &key, message, refusal.reason, status)?;
+                        self.move_to_dead_letters(overlay, now, &key, message, refusal.reason, status)?;
                         dead.push(key);
                     }
                 }

@@ -72,7 +72,7 @@ impl Producers {
         self.by_name.iter()
     }
 
-    fn judge(&self, at: &ProducerSequence, count: u64) -> Result<ProducerSend, Refused> {
+    fn validate(&self, at: &ProducerSequence, count: u64) -> Result<ProducerSend, Refused> {
         let ProducerSequence { producer, epoch, sequence, mark: _ } = at;
         let gap =
             |expected| Err(Refused::ProducerGap { producer: producer.to_string(), sequence: *sequence, expected });
@@ -113,7 +113,7 @@ impl Producers {
                 ProducerRecord { epoch: at.epoch, next: 0, oldest: 0, mark: 0, ..fenced }
             }
             None => {
-                self.make_room(overlay)?;
+                self.evict_oldest(overlay)?;
                 ProducerRecord { epoch: at.epoch, next: 0, oldest: 0, used_at: now.0, mark: 0 }
             }
         };
@@ -155,7 +155,7 @@ impl Producers {
         Ok(())
     }
 
-    fn make_room(&mut self, overlay: &mut Overlay<'_>) -> Result<(), StoreError> {
+    fn evict_oldest(&mut self, overlay: &mut Overlay<'_>) -> Result<(), StoreError> {
         while self.by_name.len() >= PRODUCERS_MAX {
             let (_, name) = self.by_use.pop_first().expect("there are as many in it as in by_name");
             let record = self.by_name.remove(&name).expect("both hold the same producers");
@@ -174,16 +174,16 @@ impl State {
         sends: &[OutgoingMessage],
     ) -> Result<Result<(), Refused>, StoreError> {
         let count = sends.len() as u64;
-        match producer.map(|at| (at, self.producers.judge(at, count))) {
+        match producer.map(|at| (at, self.producers.validate(at, count))) {
             Some((_, Err(refused))) => Ok(Err(refused)),
             Some((at, Ok(ProducerSend::Repeated))) => Ok(self.first_result(overlay, at, count)?.map(|_| ())),
-            Some((_, Ok(ProducerSend::Next))) | None => Ok(self.judge_new_send(sends)),
+            Some((_, Ok(ProducerSend::Next))) | None => Ok(self.validate_new_send(sends)),
         }
     }
 
-    fn judge_new_send(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
-        self.judge_targets(sends)?;
-        self.staging.judge_bodies(sends)
+    fn validate_new_send(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
+        self.validate_targets(sends)?;
+        self.staging.validate_bodies(sends)
     }
 
     pub(super) fn apply_send(
@@ -194,19 +194,19 @@ impl State {
         sends: Vec<OutgoingMessage>,
     ) -> Result<Result<Done, Refused>, StoreError> {
         let count = sends.len() as u64;
-        match producer.map(|at| (at, self.producers.judge(at, count))) {
+        match producer.map(|at| (at, self.producers.validate(at, count))) {
             Some((_, Err(refused))) => return Ok(Err(refused)),
             Some((at, Ok(ProducerSend::Repeated))) => return self.first_result(overlay, at, count),
             Some((_, Ok(ProducerSend::Next))) | None => {}
         }
-        let judged = self.judge_new_send(&sends);
+        let validated = self.validate_new_send(&sends);
         if let Some(at) = producer
-            && let Some(result) = result_of(&judged, &sends)
+            && let Some(result) = result_of(&validated, &sends)
             && count > 0
         {
             self.producers.remember(overlay, now, at, &ProducerResult { count, mark: at.mark, result })?;
         }
-        Ok(judged.map(|()| Done::Sent(sends.into_iter().map(|send| self.place_send(overlay, now, send)).collect())))
+        Ok(validated.map(|()| Done::Sent(sends.into_iter().map(|send| self.place_send(overlay, now, send)).collect())))
     }
 
     /// The first result of the sequences from `at`, even if they came in other batches then. If any of them was refused,
@@ -248,13 +248,13 @@ impl State {
     }
 }
 
-fn are_marks_of_different_streams(said: u64, kept: u64) -> bool {
-    said != 0 && kept != 0 && said != kept && !is(Mutant::TakesAnyStream)
+fn are_marks_of_different_streams(given: u64, stored: u64) -> bool {
+    given != 0 && stored != 0 && given != stored && !is(Mutant::TakesAnyStream)
 }
 
 /// `None`: a retry may end otherwise, so this is no result.
-fn result_of(judged: &Result<(), Refused>, sends: &[OutgoingMessage]) -> Option<FirstResult> {
-    match judged {
+fn result_of(validated: &Result<(), Refused>, sends: &[OutgoingMessage]) -> Option<FirstResult> {
+    match validated {
         Ok(()) => Some(FirstResult::Sent(id_runs(sends))),
         Err(Refused::QueueGone { queue }) => Some(FirstResult::QueueGone(*queue)),
         Err(Refused::DeadLetterQueue) => Some(FirstResult::DeadLetterQueue),

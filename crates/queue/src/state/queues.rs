@@ -6,7 +6,7 @@ use std::sync::Arc;
 use handfast_protocol::{Aside, QueueName, QueuePart, Settings, SettingsInForce, Timestamp};
 use handfast_store::{Overlay, StoreError};
 
-use super::empty_stretches::EmptyStretches;
+use super::empty_ranges::EmptyRanges;
 use super::keys::{Key, KeyKind};
 use super::records;
 use crate::codec::{self, Counters};
@@ -38,7 +38,7 @@ pub(super) struct QueueEntry {
     pub record: QueueRecord,
     /// Messages with a status record: while there is none, none is looked for.
     pub statuses: u64,
-    pub empty: EmptyStretches,
+    pub empty: EmptyRanges,
     pub tally: Aside<Tally>,
 }
 
@@ -49,7 +49,7 @@ fn is_counted(id: QueueId) -> bool {
 
 impl QueueEntry {
     fn new(record: QueueRecord) -> QueueEntry {
-        QueueEntry { record, statuses: 0, empty: EmptyStretches::default(), tally: Aside::default() }
+        QueueEntry { record, statuses: 0, empty: EmptyRanges::default(), tally: Aside::default() }
     }
 }
 
@@ -335,10 +335,10 @@ impl QueueEntry {
     }
 
     /// The stretches of `from..=through` in `band` that may have messages, ascending and half-open.
-    pub(super) fn resting(&self, band: u8, from: u64, through: u64) -> Vec<(u64, u64)> {
+    pub(super) fn occupied(&self, band: u8, from: u64, through: u64) -> Vec<(u64, u64)> {
         let at = usize::from(band);
         let end = through.saturating_add(1).min(self.record.next_sequence[at]);
-        self.empty.resting(band, from.max(self.record.head[at]), end)
+        self.empty.occupied(band, from.max(self.record.head[at]), end)
     }
 
     fn counters(&self) -> Counters {
@@ -348,7 +348,7 @@ impl QueueEntry {
             messages: self.record.messages,
             bytes: self.record.bytes,
             statuses: self.statuses,
-            gone: self.empty.stretches(),
+            gone: self.empty.ranges(),
         }
     }
 
@@ -356,6 +356,6 @@ impl QueueEntry {
         let Counters { next_sequence, head, messages, bytes, statuses, gone } = counters;
         self.record = QueueRecord { next_sequence, head, messages, bytes, ..self.record.clone() };
         self.statuses = statuses;
-        self.empty = EmptyStretches::from_stretches(gone);
+        self.empty = EmptyRanges::from_ranges(gone);
     }
 }

@@ -8,9 +8,9 @@ use handfast_protocol::{MessageId, ProducerName, QueueName, Timestamp, Xid};
 use handfast_store::{Family, Overlay, Store, StoreError};
 
 use super::branches::PreparedBranch;
-use super::empty_stretches::BANDS;
+use super::empty_ranges::PRIORITY_LEVELS;
 use super::keys::{Key, KeyKind};
-use super::messages::first_resting;
+use super::messages::first_stored;
 use super::producers::ProducerPlace;
 use super::{State, records};
 use crate::codec::{self, ProducerRecord};
@@ -58,8 +58,8 @@ impl State {
             return Ok(None);
         };
         let (overlay, mut oldest) = (Overlay::new(store), None);
-        for band in 0..BANDS {
-            if let Some(sequence) = first_resting(&overlay, id, band, &entry.resting(band, 0, u64::MAX))? {
+        for band in 0..PRIORITY_LEVELS {
+            if let Some(sequence) = first_stored(&overlay, id, band, &entry.occupied(band, 0, u64::MAX))? {
                 let first = self.read_message(&overlay, &MessageKey { queue: id, band, sequence })?;
                 oldest = oldest.into_iter().chain(first.map(|message| message.arrived_at)).min();
             }
@@ -150,8 +150,8 @@ impl State {
     }
 
     /// The queues beside the dead-letter queue to which dead letters may have come.
-    pub fn letter_queues(&self) -> impl Iterator<Item = QueueId> {
-        self.letter_queues.0.iter().copied()
+    pub fn dead_letter_queues(&self) -> impl Iterator<Item = QueueId> {
+        self.dead_letter_queues.0.iter().copied()
     }
 
     /// Visits the messages of a queue in order, locked ones included, after `after` or from the start. Ends after
@@ -173,12 +173,12 @@ impl State {
             visit(key, message)
         };
         let mut scan = MessageScan { left: limit, bytes_left: bytes_max.max(1), failed: None, visit };
-        for band in after.map_or(0, |key| key.band)..BANDS {
+        for band in after.map_or(0, |key| key.band)..PRIORITY_LEVELS {
             let from = match after {
                 Some(key) if key.band == band => key.sequence.saturating_add(1),
                 Some(_) | None => 0,
             };
-            for (start, end) in entry.resting(band, from, u64::MAX) {
+            for (start, end) in entry.occupied(band, from, u64::MAX) {
                 let at = |sequence| Key::Message(MessageKey { queue, band, sequence }).encode();
                 if scan.is_full() {
                     return Ok(());
@@ -233,7 +233,7 @@ impl State {
                 first.get_or_insert((time, key));
                 let passes_over = !is(Mutant::ExpiresHeld) && !is(Mutant::DeliversCancelled);
                 let is_held = passes_over && self.branches.holder(&key).is_some();
-                if is_held || self.is_on_its_way(&key) { ControlFlow::Continue(()) } else { visit(time, key) }
+                if is_held || self.is_in_flight(&key) { ControlFlow::Continue(()) } else { visit(time, key) }
             }
             Ok(_) => unreachable!("the range holds only keys of its kind"),
             Err(error) => {
@@ -242,7 +242,8 @@ impl State {
             }
         })?;
         // Without any entry, the next one that comes is the first.
-        let none = (Timestamp::MAX, MessageKey { queue: QueueId(u32::MAX), band: BANDS - 1, sequence: u64::MAX });
+        let none =
+            (Timestamp::MAX, MessageKey { queue: QueueId(u32::MAX), band: PRIORITY_LEVELS - 1, sequence: u64::MAX });
         self.first_time.0.set(Some(first.unwrap_or(none)));
         failed.map_or(Ok(()), Err)
     }

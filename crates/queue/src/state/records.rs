@@ -30,7 +30,7 @@ pub(super) fn gone(key: &Key) -> StoreError {
     StoreError::Unreadable {
         what: "record",
         key: format!("{key:?}"),
-        cause: "it is gone, but another record names it".to_owned(),
+        cause: "it is missing, but another record refers to it".to_owned(),
     }
 }
 
@@ -78,7 +78,7 @@ pub(super) fn decode_key(family: Family, key: &[u8]) -> Result<Key, StoreError> 
     Key::decode(family, key).ok_or_else(|| StoreError::Unreadable {
         what: "key",
         key: key.iter().map(|byte| format!("{byte:02x}")).collect(),
-        cause: "it is in no form that this version of Handfast writes".to_owned(),
+        cause: "this version of Handfast does not recognize its format".to_owned(),
     })
 }
 

@@ -56,7 +56,7 @@ impl State {
         self.queues.tally(key.queue).failed_attempts += u64::from(is_attempt);
         match reason {
             Some(reason) if key.queue != QueueId::DEAD_LETTER && key.queue.part() != Some(QueuePart::Journal) => {
-                self.bury(overlay, now, key, message, reason, status)?;
+                self.move_to_dead_letters(overlay, now, key, message, reason, status)?;
                 Ok(true)
             }
             Some(_) | None => {
@@ -67,7 +67,7 @@ impl State {
     }
 
     /// The dead letters, each with the queue that it goes to.
-    pub(super) fn judge_return_dead_letters(
+    pub(super) fn validate_return_dead_letters(
         &self,
         overlay: &Overlay<'_>,
         keys: &[MessageKey],
@@ -80,7 +80,7 @@ impl State {
         }
         let (mut named, mut letters) = (BTreeSet::new(), Vec::with_capacity(keys.len()));
         for key in keys {
-            let free = self.branches.holder(key).is_none() && !self.is_on_its_way(key) && named.insert(*key);
+            let free = self.branches.holder(key).is_none() && !self.is_in_flight(key) && named.insert(*key);
             let message = if free { self.read_message(overlay, key)? } else { None };
             let message = message.filter(|message| message.dead_letter.is_some());
             let Some(message) = message else {
@@ -105,13 +105,13 @@ impl State {
         keys: &[MessageKey],
         to: Option<QueueId>,
     ) -> Result<Result<Done, Refused>, StoreError> {
-        let letters = match self.judge_return_dead_letters(overlay, keys, to)? {
+        let letters = match self.validate_return_dead_letters(overlay, keys, to)? {
             Ok(letters) => letters,
             Err(refused) => return Ok(Err(refused)),
         };
         let mut places = Vec::with_capacity(letters.len());
         for (key, (message, queue)) in keys.iter().zip(letters) {
-            places.push(self.shift(overlay, key, message, queue, |message| message.start_anew(now))?);
+            places.push(self.shift(overlay, key, message, queue, |message| message.reset_as_new(now))?);
         }
         Ok(Ok(Done::Committed(places)))
     }

@@ -3,7 +3,7 @@
 use handfast_store::{Overlay, Store, StoreError};
 
 use super::keys::Key;
-use super::messages::first_resting;
+use super::messages::first_stored;
 use super::{State, records};
 use crate::{MessageKey, QueueId, StoredMessage, codec};
 
@@ -33,11 +33,11 @@ impl State {
 
     fn last_before(&self, overlay: &Overlay<'_>, before: MessageKey) -> Result<Option<MessageKey>, StoreError> {
         let Some(entry) = self.queues.get(before.queue) else { return Ok(None) };
-        for band in (0..=before.band.min(super::empty_stretches::BANDS - 1)).rev() {
+        for band in (0..=before.band.min(super::empty_ranges::PRIORITY_LEVELS - 1)).rev() {
             let end = if band == before.band { before.sequence } else { u64::MAX };
             let Some(through) = end.checked_sub(1) else { continue };
-            for stretch in entry.resting(band, 0, through).into_iter().rev() {
-                if let Some(sequence) = last_in(overlay, before.queue, band, stretch)? {
+            for range in entry.occupied(band, 0, through).into_iter().rev() {
+                if let Some(sequence) = last_in(overlay, before.queue, band, range)? {
                     return Ok(Some(MessageKey { queue: before.queue, band, sequence }));
                 }
             }
@@ -54,7 +54,7 @@ fn last_in(
     band: u8,
     (start, stop): (u64, u64),
 ) -> Result<Option<u64>, StoreError> {
-    let first = |from, end| first_resting(overlay, queue, band, &[(from, end)]);
+    let first = |from, end| first_stored(overlay, queue, band, &[(from, end)]);
     let (mut end, mut width) = (stop, 1_u64);
     while end > start {
         let from = end.saturating_sub(width).max(start);

@@ -1,4 +1,4 @@
-//! The part `+later` of a queue. It has messages whose time has not come, and failed ones with a long wait (Q11).
+//! The part `+scheduled` of a queue. It has messages whose time has not come, and failed ones with a long wait (Q11).
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{QueuePart, Timestamp};
@@ -35,7 +35,7 @@ impl State {
     }
 
     /// Takes failed messages out of the line until their next attempt. Answers with those that left.
-    pub(super) fn apply_set_aside(
+    pub(super) fn apply_defer_retries(
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
@@ -50,8 +50,8 @@ impl State {
             let Some(message) = self.read_message(overlay, key)? else { continue };
             let until = self.read_status(overlay, key)?.not_before;
             if until > now {
-                let later = self.queues.part(overlay, now, key.queue, QueuePart::Later);
-                self.shift_with_status(overlay, key, message, later, |message| {
+                let scheduled = self.queues.part(overlay, now, key.queue, QueuePart::Later);
+                self.shift_with_status(overlay, key, message, scheduled, |message| {
                     message.more.get_or_insert_default().retry_at = Some(until);
                 })?;
                 left.push(*key);

@@ -61,7 +61,7 @@ impl Staging {
     }
 
     /// Checks that every body that `sends` name is staged whole, and named once.
-    pub(super) fn judge_bodies(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
+    pub(super) fn validate_bodies(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
         let mut named = BTreeSet::new();
         for send in sends {
             if let Body::Apart { body, length } = &send.body
@@ -138,7 +138,7 @@ impl State {
         self.branches.owns(stage)
     }
 
-    pub(super) fn judge_stage_body(&self, body: BodyId, part: u32, bytes: &Bytes) -> Result<(), Refused> {
+    pub(super) fn validate_stage_body(&self, body: BodyId, part: u32, bytes: &Bytes) -> Result<(), Refused> {
         let length = self.staging.bodies.get(&body).copied().unwrap_or(0);
         let in_order = length == u64::from(part) * BODY_PART_BYTES as u64;
         let fits = (1..=BODY_PART_BYTES).contains(&bytes.len()) && length + bytes.len() as u64 <= BODY_BYTES_MAX as u64;
@@ -152,7 +152,7 @@ impl State {
         part: u32,
         bytes: &Bytes,
     ) -> Result<Done, Refused> {
-        self.judge_stage_body(body, part, bytes)?;
+        self.validate_stage_body(body, part, bytes)?;
         let length = self.staging.bodies.entry(body).or_default();
         *length += bytes.len() as u64;
         records::put(overlay, &Key::StagedBody(body), codec::encode_staged_body(*length));
@@ -160,7 +160,7 @@ impl State {
         Ok(Done::Staged)
     }
 
-    pub(super) fn judge_stage_work(&self, stage: StageId, part: u32, work: &Work) -> Result<(), Refused> {
+    pub(super) fn validate_stage_work(&self, stage: StageId, part: u32, work: &Work) -> Result<(), Refused> {
         let parts = self.staging.stages.get(&stage).copied().unwrap_or(0);
         if part != parts || work.stage.is_some() || self.is_owned(stage) {
             return Err(Refused::StageGone);
@@ -168,7 +168,7 @@ impl State {
         if part >= STAGE_PARTS_MAX {
             return Err(Refused::StageFull { parts: STAGE_PARTS_MAX });
         }
-        self.staging.judge_bodies(&work.sends)
+        self.staging.validate_bodies(&work.sends)
     }
 
     pub(super) fn apply_stage_work(
@@ -178,7 +178,7 @@ impl State {
         part: u32,
         mut work: Work,
     ) -> Result<Done, Refused> {
-        self.judge_stage_work(stage, part, &work)?;
+        self.validate_stage_work(stage, part, &work)?;
         for send in &mut work.sends {
             let body = std::mem::replace(&mut send.body, Body::Inline(Bytes::new()));
             send.body = self.staging.settle(overlay, send.id, body, 0);

@@ -7,7 +7,7 @@ use handfast_protocol::{DeadLetterReason, Timestamp};
 use handfast_store::{Overlay, StoreError};
 
 use super::State;
-use super::empty_stretches::BANDS;
+use super::empty_ranges::PRIORITY_LEVELS;
 use super::keys::Key;
 use super::messages::{RemovableMessage, expiry_of};
 use super::records;
@@ -39,7 +39,7 @@ struct Progress {
 }
 
 impl State {
-    pub(super) fn judge_sweep(&self, queue: QueueId, fate: RemovalFate) -> Result<(), Refused> {
+    pub(super) fn validate_sweep(&self, queue: QueueId, fate: RemovalFate) -> Result<(), Refused> {
         if self.queues.get(queue).is_none() {
             return Err(Refused::QueueGone { queue });
         }
@@ -68,7 +68,7 @@ impl State {
         now: Timestamp,
         step: Step,
     ) -> Result<Result<Done, Refused>, StoreError> {
-        if let Err(refused) = self.judge_sweep(step.queue, step.fate) {
+        if let Err(refused) = self.validate_sweep(step.queue, step.fate) {
             return Ok(Err(refused));
         }
         let deleting = self.queues.get(step.queue).and_then(|entry| entry.record.deleting);
@@ -98,9 +98,9 @@ impl State {
             if progress.looked_at >= limit || progress.bytes >= SWEEP_BYTES_MAX {
                 return Ok((progress.removed, Some(next)));
             }
-            let room = SWEEP_CHUNK.min((limit - progress.looked_at) as usize);
-            let chunk = self.resting(overlay, step.queue, next, step.through, room)?;
-            let is_last = chunk.len() < room;
+            let chunk_limit = SWEEP_CHUNK.min((limit - progress.looked_at) as usize);
+            let chunk = self.occupied(overlay, step.queue, next, step.through, chunk_limit)?;
+            let is_last = chunk.len() < chunk_limit;
             for (key, message) in chunk {
                 progress.looked_at += 1;
                 progress.bytes += message.size();
@@ -124,12 +124,12 @@ impl State {
         message: StoredMessage,
     ) -> Result<bool, StoreError> {
         let Some(fate) = self.fate_of(key, &message, step.fate) else { return Ok(false) };
-        if self.is_on_its_way(key) {
+        if self.is_in_flight(key) {
             return Ok(false);
         }
         let is_free = self.branches.holder(key).is_none() && !step.locked.contains(key);
         if is_free || (is(Mutant::MovesHeld) && matches!(fate, RemovalFate::MoveTo(_))) {
-            self.sweep_away(overlay, now, key, message, fate)?;
+            self.remove_swept(overlay, now, key, message, fate)?;
             return Ok(true);
         }
         if !matches!(step.fate, RemovalFate::Discard | RemovalFate::DeadLetter(_)) {
@@ -146,10 +146,10 @@ impl State {
     /// The fate of one message in a sweep. `None`: it stays, because it belongs to another group of dead letters, or because the
     /// queue that it came from is gone.
     fn fate_of(&self, key: &MessageKey, message: &StoredMessage, fate: RemovalFate) -> Option<RemovalFate> {
-        let letter = message.dead_letter.as_ref();
+        let dead_letter = message.dead_letter.as_ref();
         match fate {
             RemovalFate::ReturnGroup { group, to } if self.is_of_group(key, message, group) => {
-                to.or_else(|| self.queues.named(&letter?.queue)).map(RemovalFate::MoveTo)
+                to.or_else(|| self.queues.named(&dead_letter?.queue)).map(RemovalFate::MoveTo)
             }
             RemovalFate::DiscardGroup(group) if self.is_of_group(key, message, group) => Some(RemovalFate::Discard),
             RemovalFate::ReturnGroup { .. } | RemovalFate::DiscardGroup(_) => None,
@@ -158,7 +158,7 @@ impl State {
     }
 
     /// At most `limit` messages of the queue in `from..=through`, in order, locked ones included.
-    fn resting(
+    fn occupied(
         &self,
         overlay: &Overlay<'_>,
         queue: QueueId,
@@ -168,10 +168,10 @@ impl State {
     ) -> Result<Vec<(MessageKey, StoredMessage)>, StoreError> {
         let entry = self.queues.get(queue).expect("the step was judged");
         let mut found = Vec::new();
-        for band in from.band..=through.band.min(BANDS - 1) {
+        for band in from.band..=through.band.min(PRIORITY_LEVELS - 1) {
             let first = if band == from.band { from.sequence } else { 0 };
             let last = if band == through.band { through.sequence } else { u64::MAX };
-            for (start, end) in entry.resting(band, first, last) {
+            for (start, end) in entry.occupied(band, first, last) {
                 let at = |sequence| Key::Message(MessageKey { queue, band, sequence });
                 for (key, value) in records::range(overlay, &at(start), &at(end), limit - found.len())? {
                     let message = codec::decode_message(&value).map_err(|cause| records::unreadable(&key, &cause))?;
@@ -194,7 +194,7 @@ impl State {
     ) -> Result<Done, StoreError> {
         let mut removed = Vec::new();
         let is_free = |key: &&MessageKey| {
-            (self.branches.holder(key).is_none() || is(Mutant::ExpiresHeld)) && !self.is_on_its_way(key)
+            (self.branches.holder(key).is_none() || is(Mutant::ExpiresHeld)) && !self.is_in_flight(key)
         };
         for key in keys.iter().filter(is_free).copied().collect::<Vec<_>>() {
             let Some(message) = self.read_message(overlay, &key)? else {
@@ -207,7 +207,7 @@ impl State {
                 self.discard(overlay, &RemovableMessage::of(&key, &message))?;
             } else {
                 let status = self.read_status(overlay, &key)?;
-                self.bury(overlay, now, &key, message, DeadLetterReason::ReceiveTimeout, status)?;
+                self.move_to_dead_letters(overlay, now, &key, message, DeadLetterReason::ReceiveTimeout, status)?;
             }
             removed.push(key);
         }

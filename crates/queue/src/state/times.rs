@@ -4,7 +4,7 @@ use handfast_protocol::Timestamp;
 use handfast_store::{Overlay, Store, StoreError};
 
 use super::State;
-use super::messages::first_resting;
+use super::messages::first_stored;
 use crate::{MessageKey, StoredMessage};
 
 impl State {
@@ -17,13 +17,13 @@ impl State {
         let (mut low, mut high) = (sequence, entry.record.next_sequence[usize::from(band)].max(sequence));
         while low < high {
             let middle = low + (high - low) / 2;
-            let found = first_resting(&overlay, queue, band, &entry.resting(band, middle, u64::MAX))?;
+            let found = first_stored(&overlay, queue, band, &entry.occupied(band, middle, u64::MAX))?;
             let message = match found {
                 Some(sequence) => self.read_message(&overlay, &MessageKey { queue, band, sequence })?,
                 None => None,
             };
             match (found, message) {
-                (Some(found), Some(message)) if message.came_at() < time => low = found + 1,
+                (Some(found), Some(message)) if message.entered_queue_at() < time => low = found + 1,
                 _ => high = middle,
             }
         }
@@ -35,17 +35,17 @@ impl State {
         let MessageKey { queue, band, sequence } = from;
         let Some(entry) = self.queues.get(queue) else { return Ok(None) };
         let overlay = Overlay::new(store);
-        let Some(sequence) = first_resting(&overlay, queue, band, &entry.resting(band, sequence, u64::MAX))? else {
+        let Some(sequence) = first_stored(&overlay, queue, band, &entry.occupied(band, sequence, u64::MAX))? else {
             return Ok(None);
         };
-        Ok(self.read_message(&overlay, &MessageKey { sequence, ..from })?.map(|message| message.came_at()))
+        Ok(self.read_message(&overlay, &MessageKey { sequence, ..from })?.map(|message| message.entered_queue_at()))
     }
 }
 
 impl StoredMessage {
     /// The time at which it came to the queue where it is now.
-    fn came_at(&self) -> Timestamp {
+    fn entered_queue_at(&self) -> Timestamp {
         let received_at = self.more.as_ref().and_then(|more| more.received_at);
-        received_at.or(self.dead_letter.as_ref().map(|letter| letter.dead_at)).unwrap_or(self.arrived_at)
+        received_at.or(self.dead_letter.as_ref().map(|dead_letter| dead_letter.dead_at)).unwrap_or(self.arrived_at)
     }
 }

@@ -18,7 +18,7 @@ use crate::limits::PREPARED_INLINE_BYTES_MAX;
 use crate::{Body, Done, MessageKey, OutgoingMessage, QueueId, Refused, StageId, Work};
 
 /// The result of judging a branch's work: everything that the work names is there, so it can take effect.
-pub(super) struct Judged {
+pub(super) struct ValidatedWork {
     /// The parts that were written ahead, in order; they come before the rest.
     staged: Vec<Work>,
     /// The messages that it received and consumes.
@@ -31,12 +31,12 @@ fn moved_by<'a>(parts: impl Iterator<Item = &'a Work>) -> BTreeSet<MessageKey> {
 }
 
 impl State {
-    pub(super) fn judge_branch(
+    pub(super) fn validate_branch(
         &self,
         overlay: &Overlay<'_>,
         xid: &Xid,
         work: &Work,
-    ) -> Result<Result<Judged, Refused>, StoreError> {
+    ) -> Result<Result<ValidatedWork, Refused>, StoreError> {
         if self.branches.get(xid).is_some() {
             return Ok(Err(Refused::DuplicateXid { xid: xid.clone() }));
         }
@@ -48,22 +48,22 @@ impl State {
             None => Vec::new(),
         };
         for part in staged.iter().chain([work]) {
-            match self.judge_targets(&part.sends) {
+            match self.validate_targets(&part.sends) {
                 Ok(()) => {}
                 Err(Refused::QueueGone { .. }) => return Ok(Err(Refused::Conflict)),
                 Err(refused) => return Ok(Err(refused)),
             }
         }
-        if let Err(refused) = self.staging.judge_bodies(&work.sends) {
+        if let Err(refused) = self.staging.validate_bodies(&work.sends) {
             return Ok(Err(refused));
         }
         let receives: Vec<MessageKey> = staged.iter().chain([work]).flat_map(|part| &part.receives).copied().collect();
-        let received = self.judge_receives(overlay, &receives, &moved_by(staged.iter().chain([work])))?;
-        Ok(received.map(|received| Judged { staged, received }))
+        let received = self.validate_receives(overlay, &receives, &moved_by(staged.iter().chain([work])))?;
+        Ok(received.map(|received| ValidatedWork { staged, received }))
     }
 
     /// Checks that every queue that is sent to takes messages.
-    pub(super) fn judge_targets(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
+    pub(super) fn validate_targets(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
         for send in sends {
             let is_rejected = send.moved.as_ref().is_some_and(|moved| moved.rejected.is_some());
             if send.queue == QueueId::DEAD_LETTER && !is_rejected {
@@ -78,7 +78,7 @@ impl State {
 
     /// Checks that every message is there, is named once, and is held by nobody else, and that its queue is not being
     /// deleted (P17). Returns those that do not move.
-    fn judge_receives(
+    fn validate_receives(
         &self,
         overlay: &Overlay<'_>,
         keys: &[MessageKey],
@@ -90,9 +90,9 @@ impl State {
             if !free || !named.insert(*key) {
                 return Ok(Err(Refused::Conflict));
             }
-            match self.read_resting(overlay, key)? {
+            match self.read_removable(overlay, key)? {
                 Some(_) if moved.contains(key) => {}
-                Some(resting) => received.push(resting),
+                Some(message) => received.push(message),
                 None => return Ok(Err(Refused::Conflict)),
             }
         }
@@ -108,16 +108,16 @@ impl State {
         work: Work,
         hold: bool,
     ) -> Result<Result<Done, Refused>, StoreError> {
-        let judged = match self.judge_branch(overlay, xid, &work)? {
-            Ok(judged) => judged,
+        let validated = match self.validate_branch(overlay, xid, &work)? {
+            Ok(validated) => validated,
             Err(refused) => return Ok(Err(refused)),
         };
         let mut journaled = Vec::new();
-        for message in &judged.received {
+        for message in &validated.received {
             journaled.extend(self.consume(overlay, now, xid, message)?);
         }
         let stage = work.stage;
-        let mut places = self.place_all(overlay, now, judged.staged, work)?;
+        let mut places = self.place_all(overlay, now, validated.staged, work)?;
         // They are held with the sends, so that nobody reads of a receive before its row is there (Q14).
         places.extend(journaled);
         self.settle_commit(overlay, xid, stage, &places, hold);
@@ -131,8 +131,8 @@ impl State {
         xid: Xid,
         mut work: Work,
     ) -> Result<Result<Done, Refused>, StoreError> {
-        let judged = match self.judge_branch(overlay, &xid, &work)? {
-            Ok(judged) => judged,
+        let validated = match self.validate_branch(overlay, &xid, &work)? {
+            Ok(validated) => validated,
             Err(refused) => return Ok(Err(refused)),
         };
         for send in &mut work.sends {
@@ -140,15 +140,15 @@ impl State {
             send.body = self.staging.settle(overlay, send.id, body, PREPARED_INLINE_BYTES_MAX);
         }
         records::put(overlay, &Key::Branch(xid.clone()), codec::encode_branch(now, &work));
-        self.journal_early(overlay, now, &xid, &judged.received)?;
+        self.journal_early(overlay, now, &xid, &validated.received)?;
         let stage = work.stage;
-        let mut all = judged.staged;
+        let mut all = validated.staged;
         all.push(work);
         self.branches.prepare(xid, PreparedBranch::new(now, stage, &all));
         Ok(Ok(Done::Prepared))
     }
 
-    pub(super) fn judge_prepared(&self, xid: &Xid) -> Result<(), Refused> {
+    pub(super) fn validate_prepared(&self, xid: &Xid) -> Result<(), Refused> {
         match self.branches.get(xid) {
             Some(_) => Ok(()),
             None => Err(Refused::UnknownXid { xid: xid.clone() }),
@@ -175,8 +175,8 @@ impl State {
         let moved = moved_by(staged.iter().chain([&work]));
         let mut journaled = Vec::new();
         for key in branch.receives.iter().filter(|key| !moved.contains(key)) {
-            let resting = self.read_resting(overlay, key)?.ok_or_else(|| records::gone(&Key::Message(*key)))?;
-            journaled.extend(self.consume(overlay, now, xid, &resting)?);
+            let message = self.read_removable(overlay, key)?.ok_or_else(|| records::gone(&Key::Message(*key)))?;
+            journaled.extend(self.consume(overlay, now, xid, &message)?);
         }
         let mut places = self.place_all(overlay, now, staged, work)?;
         places.extend(journaled);
@@ -207,7 +207,7 @@ impl State {
         if let Some(stage) = branch.stage {
             self.staging.drop_stage(overlay, stage)?;
         }
-        Ok(Ok(Done::RolledBack(self.let_go(overlay, now, branch.receives)?)))
+        Ok(Ok(Done::RolledBack(self.finish_pending_purges(overlay, now, branch.receives)?)))
     }
 
     pub(super) fn apply_release(
@@ -217,11 +217,11 @@ impl State {
         xid: &Xid,
     ) -> Result<Done, StoreError> {
         let keys = self.branches.release(overlay, xid);
-        Ok(Done::Released(self.let_go(overlay, now, keys)?))
+        Ok(Done::Released(self.finish_pending_purges(overlay, now, keys)?))
     }
 
     /// Ends the purges that waited for these messages, and returns the messages that stay.
-    fn let_go(
+    fn finish_pending_purges(
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,

@@ -26,7 +26,7 @@ const LEASE: Duration = Duration::from_secs(10);
 
 /// A receive that is not answered.
 #[derive(Debug, Clone)]
-struct Asked {
+struct PendingReceive {
     connection: u64,
     queue: QueueId,
     branch: Option<Xid>,
@@ -38,7 +38,7 @@ struct Oracle {
     queues: Vec<QueueId>,
     requests: u64,
     open: BTreeSet<u64>,
-    receives: BTreeMap<u64, Asked>,
+    receives: BTreeMap<u64, PendingReceive>,
     purges: BTreeMap<u64, QueueId>,
     openers: BTreeMap<u64, (u64, QueueId)>,
     /// Requests in flight that end a branch.
@@ -51,7 +51,7 @@ struct Oracle {
     /// The connections that certainly are exclusive readers, with the time at which they became it.
     readers: BTreeMap<QueueId, (u64, Timestamp)>,
     /// Results that the manager has not heard of yet, in the order of the log.
-    untold: VecDeque<(handfast_queue::manager::Proposal, Result<Done, handfast_queue::Refused>)>,
+    unreported: VecDeque<(handfast_queue::manager::Proposal, Result<Done, handfast_queue::Refused>)>,
 }
 
 impl Oracle {
@@ -76,7 +76,7 @@ impl Oracle {
             consumed: BTreeSet::new(),
             delivered: BTreeSet::new(),
             readers: BTreeMap::new(),
-            untold: VecDeque::new(),
+            unreported: VecDeque::new(),
         }
     }
 
@@ -90,8 +90,8 @@ impl Oracle {
             Op::Receive { connection, queue, branch, wait } => {
                 let (branch, wait) = (branch.map(|branch| xid(XIDS[branch])), Duration::from_millis(wait));
                 let until = self.world.now.after(wait);
-                let asked = Asked { connection, queue: self.queues[queue], branch: branch.clone(), until };
-                self.receives.insert(self.requests + 1, asked);
+                let pending = PendingReceive { connection, queue: self.queues[queue], branch: branch.clone(), until };
+                self.receives.insert(self.requests + 1, pending);
                 self.ask(connection, Request::Receive { xid: branch, queue: name_of(QUEUES[queue]), wait });
             }
             Op::Start { connection, branch, timeout } => {
@@ -149,9 +149,9 @@ impl Oracle {
                 self.step(Event::Disconnected { connection: ConnectionId(connection) });
             }
             Op::Apply { count } => (0..count).for_each(|_| {
-                self.tell();
+                self.report_results();
                 self.apply();
-                self.tell();
+                self.report_results();
             }),
             Op::ApplyAhead { count } => (0..count).for_each(|_| self.apply()),
             Op::Pass { millis } => {
@@ -188,7 +188,7 @@ impl Oracle {
     }
 
     fn crash(&mut self) {
-        self.untold.clear();
+        self.unreported.clear();
         self.open.clear();
         self.receives.clear();
         self.purges.clear();
@@ -216,12 +216,12 @@ impl Oracle {
                 assert!(self.consumed.insert(id), "{id} was received for good twice");
             }
         }
-        self.untold.push_back((proposal, result));
+        self.unreported.push_back((proposal, result));
     }
 
     /// Tells the manager the results one by one: at the first, it does not know the later ones yet.
-    fn tell(&mut self) {
-        while let Some((proposal, result)) = self.untold.pop_front() {
+    fn report_results(&mut self) {
+        while let Some((proposal, result)) = self.unreported.pop_front() {
             self.step(Event::Applied { proposal, result });
         }
     }
@@ -238,10 +238,10 @@ impl Oracle {
         assert!(self.open.remove(&request), "request {request} was answered twice: {answer:?}");
         self.purges.remove(&request);
         self.deciding.remove(&request);
-        let asked = self.receives.remove(&request);
+        let pending = self.receives.remove(&request);
         let opener = self.openers.remove(&request);
         match answer {
-            Ok(Answer::Received(received)) => self.received(&asked.unwrap(), &received),
+            Ok(Answer::Received(received)) => self.received(&pending.unwrap(), &received),
             Ok(Answer::Done) => {
                 if let Some((connection, queue)) = opener {
                     self.readers.insert(queue, (connection, self.world.now));
@@ -251,15 +251,15 @@ impl Oracle {
         }
     }
 
-    fn received(&mut self, asked: &Asked, received: &Received) {
+    fn received(&mut self, pending: &PendingReceive, received: &Received) {
         let (key, id) = (received.key, received.message.id);
-        assert_eq!(key.queue, asked.queue);
-        if let Some(branch) = &asked.branch {
+        assert_eq!(key.queue, pending.queue);
+        if let Some(branch) = &pending.branch {
             assert!(!self.consumed.contains(&id), "{id} was received for good before");
-            let why = self.excuse(&key, Some(branch));
+            let why = self.blocked_reason(&key, Some(branch));
             assert_eq!(why, None, "{key:?} was handed out");
             self.first_of_its_queue(&key, branch);
-            self.alone(asked, branch);
+            self.alone(pending, branch);
             self.held.insert(key, branch.clone());
         } else {
             assert!(self.consumed.contains(&id), "{id} is handed out before its receive is durable");
@@ -268,7 +268,7 @@ impl Oracle {
     }
 
     /// The reason why a message may not be handed out now, if there is one.
-    fn excuse(&self, key: &MessageKey, to: Option<&Xid>) -> Option<&'static str> {
+    fn blocked_reason(&self, key: &MessageKey, to: Option<&Xid>) -> Option<&'static str> {
         if let Some(holder) = self.held.get(key).filter(|holder| to != Some(holder))
             && self.is_live(holder)
         {
@@ -300,25 +300,25 @@ impl Oracle {
 
     /// Checks that no earlier message could have been received. Not if a purge or an untold result may hide one.
     fn first_of_its_queue(&self, key: &MessageKey, to: &Xid) {
-        if self.purges.values().any(|queue| *queue == key.queue) || !self.untold.is_empty() {
+        if self.purges.values().any(|queue| *queue == key.queue) || !self.unreported.is_empty() {
             return;
         }
         for earlier in self.keys(key.queue).into_iter().take_while(|earlier| earlier < key) {
             let held = self.held.get(&earlier) == Some(to);
-            assert!(held || self.excuse(&earlier, None).is_some(), "{earlier:?} comes before {key:?}");
+            assert!(held || self.blocked_reason(&earlier, None).is_some(), "{earlier:?} comes before {key:?}");
         }
     }
 
     /// Checks that an exclusive reader is the only one to receive, and that nobody else holds a message of the queue
     /// (P23).
-    fn alone(&self, asked: &Asked, branch: &Xid) {
-        let Some((reader, since)) = self.readers.get(&asked.queue) else { return };
+    fn alone(&self, pending: &PendingReceive, branch: &Xid) {
+        let Some((reader, since)) = self.readers.get(&pending.queue) else { return };
         if self.world.now >= since.after(LEASE) {
             return;
         }
-        assert_eq!(*reader, asked.connection, "only the exclusive reader receives");
-        assert_eq!(self.world.state.in_doubt_on(asked.queue), 0, "something is in doubt");
-        let others = self.held.iter().filter(|(key, holder)| key.queue == asked.queue && *holder != branch);
+        assert_eq!(*reader, pending.connection, "only the exclusive reader receives");
+        assert_eq!(self.world.state.in_doubt_on(pending.queue), 0, "something is in doubt");
+        let others = self.held.iter().filter(|(key, holder)| key.queue == pending.queue && *holder != branch);
         for (key, holder) in others {
             let there = self.world.state.message(&self.world.store, key).unwrap().is_some();
             assert!(!there || !self.is_live(holder), "{holder} holds {key:?} beside the exclusive reader");
@@ -327,16 +327,16 @@ impl Oracle {
 
     /// Checks that every waiting receive is woken: as long as one waits, there is no message that it could receive.
     fn nobody_waits_in_vain(&self) {
-        if !self.untold.is_empty() || self.world.in_flight() > 0 {
+        if !self.unreported.is_empty() || self.world.in_flight() > 0 {
             return;
         }
-        for asked in self.receives.values() {
-            if self.readers.contains_key(&asked.queue) || self.purges.values().any(|queue| *queue == asked.queue) {
+        for pending in self.receives.values() {
+            if self.readers.contains_key(&pending.queue) || self.purges.values().any(|queue| *queue == pending.queue) {
                 continue;
             }
-            let free = self.keys(asked.queue).into_iter().find(|key| self.excuse(key, None).is_none());
-            assert_eq!(free, None, "{asked:?} waits in vain");
-            assert!(asked.until > self.world.now || self.world.manager.next_tick() <= Some(self.world.now));
+            let free = self.keys(pending.queue).into_iter().find(|key| self.blocked_reason(key, None).is_none());
+            assert_eq!(free, None, "{pending:?} waits in vain");
+            assert!(pending.until > self.world.now || self.world.manager.next_tick() <= Some(self.world.now));
         }
     }
 
@@ -358,10 +358,10 @@ impl Oracle {
         }
         (1..4).for_each(|connection| self.step(Event::Disconnected { connection: ConnectionId(connection) }));
         for _ in 0..40 {
-            self.tell();
+            self.report_results();
             while self.world.in_flight() > 0 {
                 self.apply();
-                self.tell();
+                self.report_results();
             }
             self.world.now.0 += 70_000;
             self.step(Event::Tick);
@@ -371,7 +371,7 @@ impl Oracle {
         }
         while self.world.in_flight() > 0 {
             self.apply();
-            self.tell();
+            self.report_results();
         }
         assert_eq!(self.open, BTreeSet::new(), "every request is answered");
         self.world.manager.check_idle().unwrap();
@@ -407,7 +407,7 @@ fn name_of(name: &str) -> QueueName {
 
 proptest! {
     #[test]
-    fn hands_every_message_to_one_in_order(ops in ops()) {
+    fn delivers_every_message_once_in_order(ops in ops()) {
         let mut oracle = Oracle::new();
         ops.into_iter().for_each(|op| oracle.run(op));
         oracle.finish();

@@ -60,7 +60,7 @@ fn p43_a_held_send_keeps_those_behind_it() {
 
 /// An outgoing queue was refused, and later ones have higher numbers.
 #[test]
-fn a_number_is_never_waited_for() {
+fn outgoing_queue_numbers_may_have_gaps() {
     let mut world = World::new();
     let mut open = |number, name: &str| {
         let (queue, name) = (QueueId::outgoing(number), QueueName::new(name).unwrap());

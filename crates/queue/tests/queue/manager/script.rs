@@ -2,7 +2,7 @@
 //!
 //! `cN VERB ...` is a request of connection N; requests are numbered from 1. Options follow as `word value` pairs.
 //! `apply [N|all]` applies commands and tells the manager; `apply-quietly` applies all and keeps the results back until
-//! `tell`. `tx ...` is the coordinator beside the manager. Times are milliseconds.
+//! `report_results`. `tx ...` is the coordinator beside the manager. Times are milliseconds.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -75,7 +75,7 @@ impl Script {
                 }
                 return;
             }
-            ["tell"] => return self.tell(out),
+            ["tell"] => return self.report_results(out),
             ["tx", ref rest @ ..] => return self.coordinate(rest, out),
             ["repeat", count, ref rest @ ..] => {
                 (0..number(count)).for_each(|_| self.run(&rest.join(" "), out));
@@ -96,11 +96,11 @@ impl Script {
         for _ in 0..count {
             let Some((proposal, result)) = self.world.apply() else { return };
             self.told_later.push_back((proposal, result));
-            self.tell(out);
+            self.report_results(out);
         }
     }
 
-    fn tell(&mut self, out: &mut Vec<String>) {
+    fn report_results(&mut self, out: &mut Vec<String>) {
         while let Some((proposal, result)) = self.told_later.pop_front() {
             out.push(format!("applied {}: {}", proposal.0, self.world.show_result(&result)));
             let actions = self.world.step(Event::Applied { proposal, result });
@@ -320,7 +320,7 @@ fn new_message(words: &[&str]) -> NewMessage {
         drop_expired: words.contains(&"drop"),
         ..Properties::default()
     };
-    let deliver = option("after").map(|span| Deliver::After(millis(span)));
+    let deliver = option("after").map(|duration| Deliver::After(millis(duration)));
     NewMessage { queue: QueueName::new(words[1]).unwrap(), properties, body, deliver }
 }
 

@@ -15,7 +15,7 @@ use handfast_queue::{
 use crate::state::world::World;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Letter {
+pub struct ModelMessage {
     pub key: MessageKey,
     pub id: MessageId,
     pub properties: Properties,
@@ -28,14 +28,14 @@ pub struct Letter {
     pub more: More,
 }
 
-impl Letter {
+impl ModelMessage {
     /// The time under which the index has it: it expires then, or is due in `+later`.
     fn time(&self) -> Option<Timestamp> {
         if self.key.queue.part().is_some() {
             return self.more.retry_at.or(self.more.deliver_at);
         }
         let from = self.sent_at.max(self.more.deliver_at.unwrap_or_default());
-        let expires = self.properties.time_to_be_received.map(|span| from.after(span));
+        let expires = self.properties.time_to_be_received.map(|duration| from.after(duration));
         expires.filter(|_| self.dead.is_none())
     }
 
@@ -52,13 +52,13 @@ pub struct Queue {
     pub name: QueueName,
     pub settings: SettingsInForce,
     pub deleting: Option<RemovalFate>,
-    pub letters: Vec<Letter>,
+    pub letters: Vec<ModelMessage>,
     pub arrived: [u64; 8],
 }
 
 /// Sends with their bodies read in, and receives.
 #[derive(Debug, Clone, Default)]
-pub struct Deeds {
+pub struct ModelWork {
     pub sends: Vec<(OutgoingMessage, Bytes)>,
     pub receives: Vec<MessageKey>,
 }
@@ -83,8 +83,8 @@ pub struct FirstSend {
 pub struct Model {
     pub queues: BTreeMap<QueueId, Queue>,
     pub created: u32,
-    pub branches: BTreeMap<Xid, (Deeds, Option<StageId>)>,
-    pub stages: BTreeMap<StageId, Vec<Deeds>>,
+    pub branches: BTreeMap<Xid, (ModelWork, Option<StageId>)>,
+    pub stages: BTreeMap<StageId, Vec<ModelWork>>,
     pub bodies: BTreeMap<BodyId, Vec<u8>>,
     pub producers: BTreeMap<ProducerName, Producer>,
     pub once: BTreeMap<ProducerName, FirstSend>,
@@ -129,12 +129,12 @@ impl Model {
         }
     }
 
-    pub fn letter(&self, key: &MessageKey) -> Option<&Letter> {
-        self.queues.get(&key.queue)?.letters.iter().find(|letter| letter.key == *key)
+    pub fn stored(&self, key: &MessageKey) -> Option<&ModelMessage> {
+        self.queues.get(&key.queue)?.letters.iter().find(|stored| stored.key == *key)
     }
 
-    pub fn letter_mut(&mut self, key: &MessageKey) -> Option<&mut Letter> {
-        self.queues.get_mut(&key.queue)?.letters.iter_mut().find(|letter| letter.key == *key)
+    pub fn stored_mut(&mut self, key: &MessageKey) -> Option<&mut ModelMessage> {
+        self.queues.get_mut(&key.queue)?.letters.iter_mut().find(|stored| stored.key == *key)
     }
 
     pub fn is_open(&self, queue: QueueId) -> bool {
@@ -147,30 +147,30 @@ impl Model {
     }
 
     /// Highest priority first, and within one priority in the order of arrival (P25).
-    pub fn in_order(&self, queue: QueueId) -> Vec<&Letter> {
-        let mut letters: Vec<&Letter> = self.queues[&queue].letters.iter().collect();
-        letters.sort_by_key(|letter| letter.key.band);
+    pub fn in_order(&self, queue: QueueId) -> Vec<&ModelMessage> {
+        let mut letters: Vec<&ModelMessage> = self.queues[&queue].letters.iter().collect();
+        letters.sort_by_key(|stored| stored.key.band);
         letters
     }
 
     pub fn all_keys(&self) -> Vec<MessageKey> {
-        self.queues.keys().flat_map(|queue| self.in_order(*queue)).map(|letter| letter.key).collect()
+        self.queues.keys().flat_map(|queue| self.in_order(*queue)).map(|stored| stored.key).collect()
     }
 
-    pub fn arrive(&mut self, queue: QueueId, mut letter: Letter) -> MessageKey {
-        let is_plain = letter.dead.is_none() && queue.part().is_none();
-        let band = if is_plain { 7 - letter.properties.priority.get() } else { 4 };
+    pub fn arrive(&mut self, queue: QueueId, mut stored: ModelMessage) -> MessageKey {
+        let is_plain = stored.dead.is_none() && queue.part().is_none();
+        let band = if is_plain { 7 - stored.properties.priority.get() } else { 4 };
         let queue_of = self.queues.get_mut(&queue).unwrap();
         let sequence = queue_of.arrived[usize::from(band)];
         queue_of.arrived[usize::from(band)] += 1;
-        letter.key = MessageKey { queue, band, sequence };
-        queue_of.letters.push(letter);
+        stored.key = MessageKey { queue, band, sequence };
+        queue_of.letters.push(stored);
         MessageKey { queue, band, sequence }
     }
 
-    pub fn remove(&mut self, key: &MessageKey) -> Letter {
+    pub fn remove(&mut self, key: &MessageKey) -> ModelMessage {
         let letters = &mut self.queues.get_mut(&key.queue).unwrap().letters;
-        let at = letters.iter().position(|letter| letter.key == *key).unwrap();
+        let at = letters.iter().position(|stored| stored.key == *key).unwrap();
         letters.remove(at)
     }
 
@@ -215,18 +215,19 @@ impl Model {
         let Some(found) = self.queues.get(&queue) else {
             return Err(Refused::QueueGone { queue });
         };
-        let sends_to = |deeds: &Deeds| deeds.sends.iter().any(|(send, _)| send.queue == queue);
+        let sends_to = |operations: &ModelWork| operations.sends.iter().any(|(send, _)| send.queue == queue);
         let staged = |stage: &Option<StageId>| stage.is_some_and(|stage| self.stages[&stage].iter().any(sends_to));
-        let mut holding: Vec<&Letter> = found.letters.iter().filter(|letter| letter.holder.is_some()).collect();
-        holding.sort_by_key(|letter| letter.key);
-        let first = holding.iter().find(|letter| self.is_lock(letter)).or(holding.first());
-        let sender = || self.branches.iter().find(|(_, (deeds, stage))| sends_to(deeds) || staged(stage));
-        let holder = first.and_then(|letter| letter.holder.clone());
+        let mut holding: Vec<&ModelMessage> = found.letters.iter().filter(|stored| stored.holder.is_some()).collect();
+        holding.sort_by_key(|stored| stored.key);
+        let first = holding.iter().find(|stored| self.is_lock(stored)).or(holding.first());
+        let sender = || self.branches.iter().find(|(_, (operations, stage))| sends_to(operations) || staged(stage));
+        let holder = first.and_then(|stored| stored.holder.clone());
         let later = queue.with(QueuePart::Later);
         let in_later = || {
-            let mut held: Vec<&Letter> = self.queues.get(&later).into_iter().flat_map(|part| &part.letters).collect();
-            held.retain(|letter| letter.holder.is_some());
-            held.sort_by_key(|letter| (!self.is_lock(letter), letter.key));
+            let mut held: Vec<&ModelMessage> =
+                self.queues.get(&later).into_iter().flat_map(|part| &part.letters).collect();
+            held.retain(|stored| stored.holder.is_some());
+            held.sort_by_key(|stored| (!self.is_lock(stored), stored.key));
             held.first()?.holder.clone()
         };
         if let Some(xid) = holder.or_else(|| sender().map(|(xid, _)| xid.clone())).or_else(in_later) {
@@ -240,8 +241,8 @@ impl Model {
         Ok(Done::Deleting)
     }
 
-    fn is_lock(&self, letter: &Letter) -> bool {
-        self.branches.values().any(|(deeds, stage)| self.receives_of(*stage, deeds).contains(&letter.key))
+    fn is_lock(&self, stored: &ModelMessage) -> bool {
+        self.branches.values().any(|(operations, stage)| self.receives_of(*stage, operations).contains(&stored.key))
     }
 
     fn sweep(
@@ -262,18 +263,18 @@ impl Model {
             _ => {}
         }
         let fate = deleting.unwrap_or(fate);
-        let keys: Vec<MessageKey> = self.in_order(queue).iter().map(|letter| letter.key).collect();
+        let keys: Vec<MessageKey> = self.in_order(queue).iter().map(|stored| stored.key).collect();
         let within: Vec<MessageKey> = keys.into_iter().filter(|key| *key >= from && *key <= through).collect();
         let step: Vec<MessageKey> = within.iter().take(limit.max(1) as usize).copied().collect();
         let mut removed = 0;
         for key in &step {
-            let letter = self.letter_mut(key).unwrap();
-            if letter.holder.is_some() || (locked.contains(key) && deleting.is_none()) {
+            let stored = self.stored_mut(key).unwrap();
+            if stored.holder.is_some() || (locked.contains(key) && deleting.is_none()) {
                 if !matches!(fate, RemovalFate::MoveTo(_)) {
-                    letter.status.purge.get_or_insert(matches!(fate, RemovalFate::DeadLetter(_)));
+                    stored.status.purge.get_or_insert(matches!(fate, RemovalFate::DeadLetter(_)));
                 }
             } else {
-                self.sweep_away(key, fate);
+                self.remove_swept(key, fate);
                 removed += 1;
             }
         }
@@ -286,36 +287,36 @@ impl Model {
         Ok(Done::Swept { removed, next })
     }
 
-    pub fn sweep_away(&mut self, key: &MessageKey, fate: RemovalFate) {
+    pub fn remove_swept(&mut self, key: &MessageKey, fate: RemovalFate) {
         match fate {
             RemovalFate::Discard => drop(self.remove(key)),
-            RemovalFate::DeadLetter(reason) => drop(self.bury(key, reason)),
+            RemovalFate::DeadLetter(reason) => drop(self.move_to_dead_letters(key, reason)),
             RemovalFate::ReturnGroup { .. } | RemovalFate::DiscardGroup(_) => unreachable!("they are not drawn"),
             RemovalFate::MoveTo(queue) => {
-                let mut letter = self.remove(key);
-                match letter.dead.take() {
-                    Some(_) => self.start_anew(&mut letter),
-                    None => letter.come(self.now),
+                let mut stored = self.remove(key);
+                match stored.dead.take() {
+                    Some(_) => self.reset_as_new(&mut stored),
+                    None => stored.come(self.now),
                 }
-                letter.status = Status::default();
-                self.arrive(queue, letter);
+                stored.status = Status::default();
+                self.arrive(queue, stored);
             }
         }
     }
 
-    pub fn bury(&mut self, key: &MessageKey, reason: DeadLetterReason) -> MessageKey {
-        let mut letter = self.remove(key);
+    pub fn move_to_dead_letters(&mut self, key: &MessageKey, reason: DeadLetterReason) -> MessageKey {
+        let mut stored = self.remove(key);
         let queue = self.queues[&key.queue].name.whole().into_owned();
-        let status = std::mem::take(&mut letter.status);
+        let status = std::mem::take(&mut stored.status);
         // The second death ends in the dead-letter queue, and so does one whose named queue is gone.
         let of_whole = self.queues.get(&key.queue.whole()).unwrap_or_else(|| &self.queues[&key.queue]);
-        let named = of_whole.settings.dead_letter_queue().filter(|_| letter.dead.is_none());
+        let named = of_whole.settings.dead_letter_queue().filter(|_| stored.dead.is_none());
         let to = named.and_then(|name| self.named(&name)).filter(|to| *to != key.queue.whole());
         let dead = DeadLetter { queue, reason, error: status.error, dead_at: self.now };
-        let (dead, attempts, abandoned) = letter.dead.take().unwrap_or((dead, 0, 0));
+        let (dead, attempts, abandoned) = stored.dead.take().unwrap_or((dead, 0, 0));
         let dead = DeadLetter { dead_at: self.now, ..dead };
-        letter.dead = Some((dead, attempts + status.attempts, abandoned + status.abandoned));
-        self.arrive(to.unwrap_or(QueueId::DEAD_LETTER), letter)
+        stored.dead = Some((dead, attempts + status.attempts, abandoned + status.abandoned));
+        self.arrive(to.unwrap_or(QueueId::DEAD_LETTER), stored)
     }
 
     fn expire(&mut self, keys: &[MessageKey]) -> Done {
@@ -323,27 +324,27 @@ impl Model {
         for key in keys {
             let now = self.now;
             let due = self
-                .letter(key)
-                .filter(|letter| letter.holder.is_none() && letter.time().is_some_and(|time| time <= now));
-            let Some(letter) = due.filter(|_| key.queue.part().is_none()) else {
+                .stored(key)
+                .filter(|stored| stored.holder.is_none() && stored.time().is_some_and(|time| time <= now));
+            let Some(stored) = due.filter(|_| key.queue.part().is_none()) else {
                 continue;
             };
-            let fate = if letter.properties.drop_expired {
+            let fate = if stored.properties.drop_expired {
                 RemovalFate::Discard
             } else {
                 RemovalFate::DeadLetter(DeadLetterReason::ReceiveTimeout)
             };
-            self.sweep_away(key, fate);
+            self.remove_swept(key, fate);
             removed.push(*key);
         }
         Done::Removed(removed)
     }
 
     /// Ends a pending purge. Returns whether the letter left.
-    pub fn let_go(&mut self, key: &MessageKey) -> bool {
-        match self.letter(key).and_then(|letter| letter.status.purge) {
-            Some(true) => self.sweep_away(key, RemovalFate::DeadLetter(DeadLetterReason::Purged)),
-            Some(false) => self.sweep_away(key, RemovalFate::Discard),
+    pub fn finish_pending_purges(&mut self, key: &MessageKey) -> bool {
+        match self.stored(key).and_then(|stored| stored.status.purge) {
+            Some(true) => self.remove_swept(key, RemovalFate::DeadLetter(DeadLetterReason::Purged)),
+            Some(false) => self.remove_swept(key, RemovalFate::Discard),
             None => return false,
         }
         true
@@ -352,8 +353,8 @@ impl Model {
     fn give_back(&mut self, keys: &[MessageKey], blame: &Blame) -> Done {
         let keys: BTreeSet<MessageKey> = keys.iter().copied().collect();
         let left = |key: &MessageKey| {
-            let free = self.letter(key).is_some_and(|letter| letter.holder.is_none());
-            free && (self.let_go(key) || self.count(key, blame))
+            let free = self.stored(key).is_some_and(|stored| stored.holder.is_none());
+            free && (self.finish_pending_purges(key) || self.count(key, blame))
         };
         Done::Removed(keys.into_iter().filter(left).collect())
     }
@@ -364,7 +365,7 @@ impl Model {
         }
         let of_whole = self.queues.get(&key.queue.whole()).unwrap_or_else(|| &self.queues[&key.queue]);
         let (settings, now) = (of_whole.settings.clone(), self.now);
-        let status = &mut self.letter_mut(key).unwrap().status;
+        let status = &mut self.stored_mut(key).unwrap().status;
         let reason = match blame {
             Blame::Vanished => {
                 status.abandoned += 1;
@@ -387,7 +388,7 @@ impl Model {
             }
         };
         match reason.filter(|_| key.queue != QueueId::DEAD_LETTER) {
-            Some(reason) => drop(self.bury(key, reason)),
+            Some(reason) => drop(self.move_to_dead_letters(key, reason)),
             None => return false,
         }
         true
@@ -406,15 +407,15 @@ impl Model {
             let expected = self.in_order(*queue);
             let found = world.messages(*queue);
             assert_eq!(found.len(), expected.len(), "{queue:?}");
-            for ((key, message), letter) in found.iter().zip(expected) {
+            for ((key, message), stored) in found.iter().zip(expected) {
                 let body = if with_bodies || matches!(message.body, Body::Inline(_)) {
                     world.body(&message.body)
                 } else {
-                    assert_eq!(message.body.len(), letter.body.len() as u64);
-                    letter.body.clone()
+                    assert_eq!(message.body.len(), stored.body.len() as u64);
+                    stored.body.clone()
                 };
                 let dead = message.dead_letter.clone();
-                let found = Letter {
+                let found = ModelMessage {
                     key: *key,
                     id: message.id,
                     properties: message.properties.clone(),
@@ -426,13 +427,13 @@ impl Model {
                     holder: world.state.holder(key).cloned(),
                     more: message.more.as_deref().cloned().unwrap_or_default(),
                 };
-                assert_eq!(&found, letter);
-                let by_id = world.state.dead_letter_key(&world.store, letter.id).unwrap();
+                assert_eq!(&found, stored);
+                let by_id = world.state.dead_letter_key(&world.store, stored.id).unwrap();
                 // A letter that waits for its next attempt is found again when it is back.
-                let rests = letter.key.queue.part().is_none();
-                assert_eq!(by_id, letter.dead.as_ref().filter(|_| rests).map(|_| letter.key));
+                let rests = stored.key.queue.part().is_none();
+                assert_eq!(by_id, stored.dead.as_ref().filter(|_| rests).map(|_| stored.key));
             }
-            let in_doubt = self.queues[queue].letters.iter().filter(|letter| letter.holder.is_some()).count();
+            let in_doubt = self.queues[queue].letters.iter().filter(|stored| stored.holder.is_some()).count();
             assert_eq!(world.state.in_doubt_on(*queue), in_doubt as u64);
         }
         let prepared: Vec<&Xid> = world.state.branches().collect();
@@ -445,9 +446,9 @@ impl Model {
     }
 
     fn compare_expiry(&self, world: &World) {
-        let free = self.queues.values().flat_map(|queue| &queue.letters).filter(|letter| letter.holder.is_none());
+        let free = self.queues.values().flat_map(|queue| &queue.letters).filter(|stored| stored.holder.is_none());
         let times: BTreeSet<(Timestamp, MessageKey)> =
-            free.filter_map(|letter| Some((letter.time()?, letter.key))).collect();
+            free.filter_map(|stored| Some((stored.time()?, stored.key))).collect();
         let due: Vec<MessageKey> =
             times.iter().filter(|(time, _)| *time <= self.now).map(|(_, key)| *key).take(3).collect();
         assert_eq!(world.state.due(&world.store, self.now, 3).unwrap(), due);

@@ -8,14 +8,14 @@ use handfast_queue::{
     Body, BodyId, Done, MessageKey, More, Moved, Once, OutgoingMessage, QueueId, Refused, StageId, Status, Work,
 };
 
-use crate::state::model::{Deeds, FirstSend, Letter, Model, Producer};
+use crate::state::model::{FirstSend, Model, ModelMessage, ModelWork, Producer};
 
 const PART: usize = handfast_queue::limits::BODY_PART_BYTES;
 
 impl Model {
     pub fn send(&mut self, at: Option<ProducerSequence>, sends: Vec<OutgoingMessage>) -> Result<Done, Refused> {
         let Some(at) = at else {
-            self.judge_sends(&sends)?;
+            self.validate_sends(&sends)?;
             return Ok(Done::Sent(self.place(sends)));
         };
         let name = at.producer.to_string();
@@ -37,17 +37,17 @@ impl Model {
             }
             None | Some(_) => {}
         }
-        let judged = self.judge_sends(&sends);
-        let kept = !sends.is_empty() && !matches!(judged, Err(Refused::StageGone));
+        let validated = self.validate_sends(&sends);
+        let kept = !sends.is_empty() && !matches!(validated, Err(Refused::StageGone));
         if kept {
             let producer = self.producers.entry(at.producer).or_default();
             if producer.epoch != at.epoch {
                 *producer = Producer { epoch: at.epoch, results: Vec::new() };
             }
-            let result = |send: &OutgoingMessage| judged.clone().map(|()| send.id);
+            let result = |send: &OutgoingMessage| validated.clone().map(|()| send.id);
             producer.results.extend(sends.iter().map(result));
         }
-        judged?;
+        validated?;
         Ok(Done::Sent(self.place(sends)))
     }
 
@@ -58,7 +58,7 @@ impl Model {
             let used = Refused::IdUsed { id: once.id.to_string(), at: first.sent_at };
             return if is_same { Ok(Done::Repeated(first.ids.clone())) } else { Err(used) };
         }
-        self.judge_sends(&sends)?;
+        self.validate_sends(&sends)?;
         let (sent_at, ids) = (sends[0].sent_at, sends.iter().map(|send| send.id).collect());
         self.once.insert(once.id, FirstSend { sent_at, digest: once.digest, bodies, ids });
         Ok(Done::Sent(self.place(sends)))
@@ -68,12 +68,12 @@ impl Model {
     pub fn due(&mut self, keys: &[MessageKey]) -> Done {
         let mut places = Vec::new();
         for key in keys.iter().filter(|key| key.queue.part().is_some()) {
-            let is_due = |letter: &Letter| letter.more.retry_at.or(letter.more.deliver_at) <= Some(self.now);
-            let is_free = self.letter(key).is_some_and(|letter| letter.holder.is_none() && is_due(letter));
+            let is_due = |stored: &ModelMessage| stored.more.retry_at.or(stored.more.deliver_at) <= Some(self.now);
+            let is_free = self.stored(key).is_some_and(|stored| stored.holder.is_none() && is_due(stored));
             if is_free && self.is_open(key.queue.whole()) {
-                let mut letter = self.remove(key);
-                letter.come(self.now);
-                places.push(self.arrive(key.queue.whole(), letter));
+                let mut stored = self.remove(key);
+                stored.come(self.now);
+                places.push(self.arrive(key.queue.whole(), stored));
             }
         }
         Done::Committed(places)
@@ -83,11 +83,11 @@ impl Model {
     pub fn set_aside(&mut self, keys: &[MessageKey]) -> Done {
         let mut left = Vec::new();
         for key in keys.iter().filter(|key| key.queue.part().is_none() && key.queue != QueueId::DEAD_LETTER) {
-            let waits = |letter: &Letter| letter.holder.is_none() && letter.status.not_before > self.now;
-            if self.is_open(key.queue) && self.letter(key).is_some_and(waits) {
-                let (mut letter, later) = (self.remove(key), self.later(key.queue));
-                letter.more.retry_at = Some(letter.status.not_before);
-                self.arrive(later, letter);
+            let waits = |stored: &ModelMessage| stored.holder.is_none() && stored.status.not_before > self.now;
+            if self.is_open(key.queue) && self.stored(key).is_some_and(waits) {
+                let (mut stored, later) = (self.remove(key), self.later(key.queue));
+                stored.more.retry_at = Some(stored.status.not_before);
+                self.arrive(later, stored);
                 left.push(*key);
             }
         }
@@ -108,9 +108,9 @@ impl Model {
         if part as usize != parts || work.stage.is_some() || self.is_owned(stage) {
             return Err(Refused::StageGone);
         }
-        self.judge_bodies(&work.sends)?;
-        let deeds = self.read_in(work);
-        self.stages.entry(stage).or_default().push(deeds);
+        self.validate_bodies(&work.sends)?;
+        let operations = self.read_in(work);
+        self.stages.entry(stage).or_default().push(operations);
         Ok(Done::Staged)
     }
 
@@ -125,46 +125,46 @@ impl Model {
     }
 
     pub fn commit(&mut self, xid: &Xid, work: Work, hold: bool) -> Result<Done, Refused> {
-        self.judge_branch(xid, &work)?;
+        self.validate_branch(xid, &work)?;
         let stage = work.stage;
-        let deeds = self.read_in(work);
-        let places = self.perform(stage, deeds);
+        let operations = self.read_in(work);
+        let places = self.perform(stage, operations);
         self.hold(xid, &places, hold);
         Ok(Done::Committed(places))
     }
 
     pub fn prepare(&mut self, xid: Xid, work: Work) -> Result<Done, Refused> {
-        self.judge_branch(&xid, &work)?;
+        self.validate_branch(&xid, &work)?;
         let stage = work.stage;
-        let deeds = self.read_in(work);
-        for key in self.receives_of(stage, &deeds) {
-            self.letter_mut(&key).unwrap().holder = Some(xid.clone());
+        let operations = self.read_in(work);
+        for key in self.receives_of(stage, &operations) {
+            self.stored_mut(&key).unwrap().holder = Some(xid.clone());
         }
-        self.branches.insert(xid, (deeds, stage));
+        self.branches.insert(xid, (operations, stage));
         Ok(Done::Prepared)
     }
 
     pub fn commit_prepared(&mut self, xid: &Xid, hold: bool) -> Result<Done, Refused> {
-        let (deeds, stage) = self.branches.remove(xid).ok_or_else(|| Refused::UnknownXid { xid: xid.clone() })?;
-        let places = self.perform(stage, deeds);
+        let (operations, stage) = self.branches.remove(xid).ok_or_else(|| Refused::UnknownXid { xid: xid.clone() })?;
+        let places = self.perform(stage, operations);
         self.hold(xid, &places, hold);
         Ok(Done::Committed(places))
     }
 
     pub fn rollback_prepared(&mut self, xid: &Xid) -> Result<Done, Refused> {
-        let (deeds, stage) = self.branches.remove(xid).ok_or_else(|| Refused::UnknownXid { xid: xid.clone() })?;
-        let receives = self.receives_of(stage, &deeds);
+        let (operations, stage) = self.branches.remove(xid).ok_or_else(|| Refused::UnknownXid { xid: xid.clone() })?;
+        let receives = self.receives_of(stage, &operations);
         stage.map(|stage| self.stages.remove(&stage));
         Ok(Done::RolledBack(self.unlock(receives)))
     }
 
     pub fn release(&mut self, xid: &Xid) -> Done {
         let is_lock = |key: &MessageKey| {
-            self.branches.get(xid).is_some_and(|(deeds, stage)| self.receives_of(*stage, deeds).contains(key))
+            self.branches.get(xid).is_some_and(|(operations, stage)| self.receives_of(*stage, operations).contains(key))
         };
-        let held = |letter: &&Letter| letter.holder.as_ref() == Some(xid) && !is_lock(&letter.key);
+        let held = |stored: &&ModelMessage| stored.holder.as_ref() == Some(xid) && !is_lock(&stored.key);
         let letters = self.queues.values().flat_map(|queue| &queue.letters);
-        let keys: BTreeSet<MessageKey> = letters.filter(held).map(|letter| letter.key).collect();
+        let keys: BTreeSet<MessageKey> = letters.filter(held).map(|stored| stored.key).collect();
         Done::Released(self.unlock(keys.into_iter().collect()))
     }
 
@@ -176,35 +176,35 @@ impl Model {
         }
         let (mut seen, mut targets) = (BTreeSet::new(), Vec::new());
         for key in keys {
-            let letter = self.letter(key).filter(|letter| letter.dead.is_some() && letter.holder.is_none());
-            let Some(letter) = letter.filter(|_| seen.insert(*key)) else {
+            let stored = self.stored(key).filter(|stored| stored.dead.is_some() && stored.holder.is_none());
+            let Some(stored) = stored.filter(|_| seen.insert(*key)) else {
                 return Err(Refused::DeadLetterGone { message: *key });
             };
-            let name = &letter.dead.as_ref().unwrap().0.queue;
+            let name = &stored.dead.as_ref().unwrap().0.queue;
             targets.push(to.or_else(|| self.named(name)).ok_or_else(|| Refused::OriginGone { name: name.clone() })?);
         }
         let mut places = Vec::new();
         for (key, queue) in keys.iter().zip(targets) {
-            let mut letter = self.remove(key);
-            self.start_anew(&mut letter);
-            places.push(self.arrive(queue, letter));
+            let mut stored = self.remove(key);
+            self.reset_as_new(&mut stored);
+            places.push(self.arrive(queue, stored));
         }
         Ok(Done::Committed(places))
     }
 
-    pub fn start_anew(&self, letter: &mut Letter) {
-        letter.more = More::default();
-        letter.properties.time_to_be_received = None;
-        letter.arrived_at = self.now;
-        letter.dead = None;
-        letter.status = Status::default();
+    pub fn reset_as_new(&self, stored: &mut ModelMessage) {
+        stored.more = More::default();
+        stored.properties.time_to_be_received = None;
+        stored.arrived_at = self.now;
+        stored.dead = None;
+        stored.status = Status::default();
     }
 
     fn is_owned(&self, stage: StageId) -> bool {
         self.branches.values().any(|(_, owned)| *owned == Some(stage))
     }
 
-    fn judge_targets(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
+    fn validate_targets(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
         for send in sends {
             let is_rejected = send.moved.as_ref().is_some_and(|moved| moved.rejected.is_some());
             if send.queue == QueueId::DEAD_LETTER && !is_rejected {
@@ -217,7 +217,7 @@ impl Model {
         Ok(())
     }
 
-    fn judge_bodies(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
+    fn validate_bodies(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
         let mut named = BTreeSet::new();
         let whole = |send: &OutgoingMessage| match &send.body {
             Body::Inline(_) => true,
@@ -228,12 +228,12 @@ impl Model {
         if sends.iter().all(whole) { Ok(()) } else { Err(Refused::StageGone) }
     }
 
-    fn judge_sends(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
-        self.judge_targets(sends)?;
-        self.judge_bodies(sends)
+    fn validate_sends(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
+        self.validate_targets(sends)?;
+        self.validate_bodies(sends)
     }
 
-    fn judge_branch(&self, xid: &Xid, work: &Work) -> Result<(), Refused> {
+    fn validate_branch(&self, xid: &Xid, work: &Work) -> Result<(), Refused> {
         if self.branches.contains_key(xid) {
             return Err(Refused::DuplicateXid { xid: xid.clone() });
         }
@@ -242,17 +242,17 @@ impl Model {
             return Err(Refused::StageGone);
         }
         let staged = work.stage.map(|stage| &self.stages[&stage]).into_iter().flatten();
-        let earlier = staged.clone().flat_map(|deeds| deeds.sends.iter().map(|(send, _)| send.clone()));
+        let earlier = staged.clone().flat_map(|operations| operations.sends.iter().map(|(send, _)| send.clone()));
         let sends: Vec<OutgoingMessage> = earlier.chain(work.sends.iter().cloned()).collect();
-        self.judge_targets(&sends).map_err(|refused| match refused {
+        self.validate_targets(&sends).map_err(|refused| match refused {
             Refused::QueueGone { .. } => Refused::Conflict,
             other => other,
         })?;
-        self.judge_bodies(&work.sends)?;
+        self.validate_bodies(&work.sends)?;
         let mut named = BTreeSet::new();
-        let mut receives = staged.flat_map(|deeds| &deeds.receives).chain(&work.receives);
+        let mut receives = staged.flat_map(|operations| &operations.receives).chain(&work.receives);
         let free = receives.all(|key| {
-            let free = self.letter(key).is_some_and(|letter| letter.holder.is_none());
+            let free = self.stored(key).is_some_and(|stored| stored.holder.is_none());
             free && self.is_open(key.queue) && named.insert(*key)
         });
         if free && sends.iter().all(|send| send.moved.as_ref().is_none_or(|moved| named.contains(&moved.from))) {
@@ -262,7 +262,7 @@ impl Model {
         }
     }
 
-    fn read_in(&mut self, work: Work) -> Deeds {
+    fn read_in(&mut self, work: Work) -> ModelWork {
         let read = |send: OutgoingMessage| {
             let bytes = match &send.body {
                 Body::Inline(bytes) => bytes.clone(),
@@ -270,48 +270,51 @@ impl Model {
             };
             (send, bytes)
         };
-        Deeds { sends: work.sends.into_iter().map(read).collect(), receives: work.receives }
+        ModelWork { sends: work.sends.into_iter().map(read).collect(), receives: work.receives }
     }
 
-    pub fn receives_of(&self, stage: Option<StageId>, deeds: &Deeds) -> Vec<MessageKey> {
+    pub fn receives_of(&self, stage: Option<StageId>, operations: &ModelWork) -> Vec<MessageKey> {
         let staged = stage.map(|stage| &self.stages[&stage]).into_iter().flatten();
-        staged.chain([deeds]).flat_map(|deeds| deeds.receives.iter().copied()).collect()
+        staged.chain([operations]).flat_map(|operations| operations.receives.iter().copied()).collect()
     }
 
-    fn perform(&mut self, stage: Option<StageId>, deeds: Deeds) -> Vec<MessageKey> {
+    fn perform(&mut self, stage: Option<StageId>, operations: ModelWork) -> Vec<MessageKey> {
         let mut all = stage.map(|stage| self.stages.remove(&stage).unwrap()).unwrap_or_default();
-        all.push(deeds);
-        let moved: BTreeSet<MessageKey> =
-            all.iter().flat_map(|deeds| &deeds.sends).filter_map(|(send, _)| Some(send.moved.as_ref()?.from)).collect();
-        for key in all.iter().flat_map(|deeds| &deeds.receives).filter(|key| !moved.contains(key)) {
+        all.push(operations);
+        let moved: BTreeSet<MessageKey> = all
+            .iter()
+            .flat_map(|operations| &operations.sends)
+            .filter_map(|(send, _)| Some(send.moved.as_ref()?.from))
+            .collect();
+        for key in all.iter().flat_map(|operations| &operations.receives).filter(|key| !moved.contains(key)) {
             self.remove(key);
         }
-        let sends = all.into_iter().flat_map(|deeds| deeds.sends);
+        let sends = all.into_iter().flat_map(|operations| operations.sends);
         sends.map(|(send, bytes)| self.place_one(send, bytes)).collect()
     }
 
     fn shift(&mut self, queue: QueueId, moved: Moved) -> MessageKey {
-        self.letter_mut(&moved.from).unwrap().holder = None;
+        self.stored_mut(&moved.from).unwrap().holder = None;
         if let Some(error) = moved.rejected {
-            let status = &mut self.letter_mut(&moved.from).unwrap().status;
+            let status = &mut self.stored_mut(&moved.from).unwrap().status;
             (status.attempts, status.error) = (status.attempts + 1, error);
-            return self.bury(&moved.from, DeadLetterReason::Rejected);
+            return self.move_to_dead_letters(&moved.from, DeadLetterReason::Rejected);
         }
-        let mut letter = self.remove(&moved.from);
-        self.start_anew(&mut letter);
-        self.arrive(queue, letter)
+        let mut stored = self.remove(&moved.from);
+        self.reset_as_new(&mut stored);
+        self.arrive(queue, stored)
     }
 
     fn place(&mut self, sends: Vec<OutgoingMessage>) -> Vec<MessageKey> {
-        let deeds = self.read_in(Work { sends, ..Work::default() });
-        deeds.sends.into_iter().map(|(send, bytes)| self.place_one(send, bytes)).collect()
+        let operations = self.read_in(Work { sends, ..Work::default() });
+        operations.sends.into_iter().map(|(send, bytes)| self.place_one(send, bytes)).collect()
     }
 
     fn place_one(&mut self, mut send: OutgoingMessage, body: Bytes) -> MessageKey {
         if let Some(moved) = send.moved.take() {
             return self.shift(send.queue, *moved);
         }
-        let letter = Letter {
+        let stored = ModelMessage {
             key: MessageKey { queue: send.queue, band: 0, sequence: 0 },
             id: send.id,
             properties: send.properties,
@@ -323,22 +326,22 @@ impl Model {
             holder: None,
             more: send.more.map(|more| *more).unwrap_or_default(),
         };
-        let is_early = letter.more.deliver_at.is_some_and(|at| at > self.now);
+        let is_early = stored.more.deliver_at.is_some_and(|at| at > self.now);
         let queue = if is_early { self.later(send.queue) } else { send.queue };
-        self.arrive(queue, letter)
+        self.arrive(queue, stored)
     }
 
     fn hold(&mut self, xid: &Xid, places: &[MessageKey], hold: bool) {
         for key in places.iter().filter(|_| hold) {
-            self.letter_mut(key).unwrap().holder = Some(xid.clone());
+            self.stored_mut(key).unwrap().holder = Some(xid.clone());
         }
     }
 
     /// Unlocks the messages, and returns those that stay in their queues.
     fn unlock(&mut self, keys: Vec<MessageKey>) -> Vec<MessageKey> {
         for key in &keys {
-            self.letter_mut(key).unwrap().holder = None;
+            self.stored_mut(key).unwrap().holder = None;
         }
-        keys.into_iter().filter(|key| !self.let_go(key)).collect()
+        keys.into_iter().filter(|key| !self.finish_pending_purges(key)).collect()
     }
 }

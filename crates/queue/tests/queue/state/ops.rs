@@ -21,9 +21,9 @@ use crate::state::world::{Entry, id, xid};
 
 #[derive(Debug, Clone)]
 pub enum Op {
-    Command(Deed),
+    Command(CommandOp),
     /// Several commands in one log entry.
-    Several(Vec<Deed>),
+    Several(Vec<CommandOp>),
     BeginEpoch,
     Pass {
         millis: u16,
@@ -32,7 +32,7 @@ pub enum Op {
 }
 
 #[derive(Debug, Clone)]
-pub enum Deed {
+pub enum CommandOp {
     Create { name: u8, strict: bool },
     Set { queue: u8, setting: u8 },
     Delete { queue: u8, fate: RemovalFate },
@@ -98,43 +98,43 @@ pub struct Drawer {
 
 pub fn ops() -> impl Strategy<Value = Vec<Op>> {
     let op = prop_oneof![
-        30 => deed().prop_map(Op::Command),
-        4 => prop::collection::vec(deed(), 2..5).prop_map(Op::Several),
+        30 => command_op().prop_map(Op::Command),
+        4 => prop::collection::vec(command_op(), 2..5).prop_map(Op::Several),
         1 => Just(Op::BeginEpoch),
         3 => any::<u16>().prop_map(|millis| Op::Pass { millis }),
         1 => Just(Op::Flush),
     ];
-    let create = |name| Op::Command(Deed::Create { name, strict: name == 1 });
+    let create = |name| Op::Command(CommandOp::Create { name, strict: name == 1 });
     prop::collection::vec(op, 1..80).prop_map(move |ops| (1..4).map(create).chain(ops).collect())
 }
 
-fn deed() -> impl Strategy<Value = Deed> {
+fn command_op() -> impl Strategy<Value = CommandOp> {
     let indexes = || prop::collection::vec(any::<Index>(), 0..4);
     let drafts = || prop::collection::vec(draft(), 0..4);
     prop_oneof![
-        2 => (0..4u8, any::<bool>()).prop_map(|(name, strict)| Deed::Create { name, strict }),
-        1 => (0..5u8, fate()).prop_map(|(queue, fate)| Deed::Delete { queue, fate }),
-        2 => (0..5u8, 0..6u8).prop_map(|(queue, setting)| Deed::Set { queue, setting }),
+        2 => (0..4u8, any::<bool>()).prop_map(|(name, strict)| CommandOp::Create { name, strict }),
+        1 => (0..5u8, fate()).prop_map(|(queue, fate)| CommandOp::Delete { queue, fate }),
+        2 => (0..5u8, 0..6u8).prop_map(|(queue, setting)| CommandOp::Set { queue, setting }),
         2 => (0..5u8, prop::option::of(0..8u8), 0..3u8, 0..5u32, indexes(), sweep_fate()).prop_map(
-            |(queue, band, from, limit, locked, fate)| Deed::Sweep { queue, band, from, limit, locked, fate }
+            |(queue, band, from, limit, locked, fate)| CommandOp::Sweep { queue, band, from, limit, locked, fate }
         ),
-        2 => indexes().prop_map(|messages| Deed::Expire { messages }),
-        6 => drafts().prop_map(|sends| Deed::Send { sends }),
+        2 => indexes().prop_map(|messages| CommandOp::Expire { messages }),
+        6 => drafts().prop_map(|sends| CommandOp::Send { sends }),
         3 => (0..3u8, epoch(), 0..4u8, drafts())
-            .prop_map(|(name, epoch, back, sends)| Deed::Produce { name, epoch, back, sends }),
-        2 => (0..3u8, 0..3u8, any::<bool>()).prop_map(|(body, part, full)| Deed::StageBody { body, part, full }),
-        2 => (0..3u8, draw()).prop_map(|(stage, work)| Deed::StageWork { stage, work }),
-        1 => (0..3u8, 0..3u8).prop_map(|(stage, body)| Deed::Unstage { stage, body }),
-        5 => (0..4u8, draw(), any::<bool>()).prop_map(|(xid, work, hold)| Deed::Commit { xid, work, hold }),
-        5 => (0..4u8, draw()).prop_map(|(xid, work)| Deed::Prepare { xid, work }),
-        3 => (0..4u8, any::<bool>()).prop_map(|(xid, hold)| Deed::CommitPrepared { xid, hold }),
-        2 => (0..4u8).prop_map(|xid| Deed::RollbackPrepared { xid }),
-        3 => (0..4u8).prop_map(|xid| Deed::Release { xid }),
-        4 => (indexes(), blame()).prop_map(|(messages, blame)| Deed::Return { messages, blame }),
-        2 => (indexes(), prop::option::of(0..5u8)).prop_map(|(messages, to)| Deed::ReturnDeadLetters { messages, to }),
-        3 => indexes().prop_map(|messages| Deed::Due { messages }),
-        2 => indexes().prop_map(|messages| Deed::SetAside { messages }),
-        2 => (0..2u8, 0..4u8, draft()).prop_map(|(name, digest, send)| Deed::SendOnce { name, digest, send }),
+            .prop_map(|(name, epoch, back, sends)| CommandOp::Produce { name, epoch, back, sends }),
+        2 => (0..3u8, 0..3u8, any::<bool>()).prop_map(|(body, part, full)| CommandOp::StageBody { body, part, full }),
+        2 => (0..3u8, draw()).prop_map(|(stage, work)| CommandOp::StageWork { stage, work }),
+        1 => (0..3u8, 0..3u8).prop_map(|(stage, body)| CommandOp::Unstage { stage, body }),
+        5 => (0..4u8, draw(), any::<bool>()).prop_map(|(xid, work, hold)| CommandOp::Commit { xid, work, hold }),
+        5 => (0..4u8, draw()).prop_map(|(xid, work)| CommandOp::Prepare { xid, work }),
+        3 => (0..4u8, any::<bool>()).prop_map(|(xid, hold)| CommandOp::CommitPrepared { xid, hold }),
+        2 => (0..4u8).prop_map(|xid| CommandOp::RollbackPrepared { xid }),
+        3 => (0..4u8).prop_map(|xid| CommandOp::Release { xid }),
+        4 => (indexes(), blame()).prop_map(|(messages, blame)| CommandOp::Return { messages, blame }),
+        2 => (indexes(), prop::option::of(0..5u8)).prop_map(|(messages, to)| CommandOp::ReturnDeadLetters { messages, to }),
+        3 => indexes().prop_map(|messages| CommandOp::Due { messages }),
+        2 => indexes().prop_map(|messages| CommandOp::SetAside { messages }),
+        2 => (0..2u8, 0..4u8, draft()).prop_map(|(name, digest, send)| CommandOp::SendOnce { name, digest, send }),
     ]
 }
 
@@ -185,18 +185,18 @@ fn draw() -> impl Strategy<Value = Draw> {
 }
 
 impl Drawer {
-    pub fn entry(&mut self, model: &Model, deeds: &[Deed]) -> Entry {
-        Entry::Commands(deeds.iter().map(|deed| self.command(model, deed)).collect())
+    pub fn entry(&mut self, model: &Model, operations: &[CommandOp]) -> Entry {
+        Entry::Commands(operations.iter().map(|command_op| self.command(model, command_op)).collect())
     }
 
-    fn command(&mut self, model: &Model, deed: &Deed) -> Command {
-        match deed.clone() {
-            Deed::Create { name, strict } => {
+    fn command(&mut self, model: &Model, command_op: &CommandOp) -> Command {
+        match command_op.clone() {
+            CommandOp::Create { name, strict } => {
                 let settings = if strict { SettingsInForce::allowing(2, 2) } else { SettingsInForce::default() };
                 let name = QueueName::new(["Orders", "orders", "shipments", "ledger"][usize::from(name)]).unwrap();
                 Command::CreateQueue { name, settings: settings.into(), principal: "somebody".to_owned() }
             }
-            Deed::Set { queue, setting } => {
+            CommandOp::Set { queue, setting } => {
                 let changes = match setting {
                     0 => Settings::new().max_attempts(1),
                     1 => Settings::new().max_abandoned(1),
@@ -208,8 +208,8 @@ impl Drawer {
                 };
                 Command::SetQueue { queue: pick_queue(model, queue), changes }
             }
-            Deed::Delete { queue, fate } => Command::DeleteQueue { queue: pick_queue(model, queue), fate },
-            Deed::Sweep { queue, band, from, limit, locked, fate } => {
+            CommandOp::Delete { queue, fate } => Command::DeleteQueue { queue: pick_queue(model, queue), fate },
+            CommandOp::Sweep { queue, band, from, limit, locked, fate } => {
                 let whole = pick_queue(model, queue);
                 let later = whole.with(QueuePart::Later);
                 let queue = if from == 2 && model.queues.contains_key(&later) { later } else { whole };
@@ -220,9 +220,9 @@ impl Drawer {
                 let locked = pick_keys(model, &locked);
                 Command::Sweep { queue, from: low, through: high, limit, locked, fate }
             }
-            Deed::Expire { messages } => Command::Expire { messages: pick_keys(model, &messages) },
-            Deed::Send { sends } => Command::Send { producer: None, sends: self.messages(model, &sends) },
-            Deed::Produce { name, epoch, back, sends } => {
+            CommandOp::Expire { messages } => Command::Expire { messages: pick_keys(model, &messages) },
+            CommandOp::Send { sends } => Command::Send { producer: None, sends: self.messages(model, &sends) },
+            CommandOp::Produce { name, epoch, back, sends } => {
                 let producer = ProducerName::new(["a", "b", "ab"][usize::from(name)]).unwrap();
                 let known = model.producers.get(&producer);
                 let next = known.map_or(0, |known| known.results.len() as u64);
@@ -235,41 +235,43 @@ impl Drawer {
                 let at = ProducerSequence { producer, epoch, sequence, mark: 0 };
                 Command::Send { producer: Some(at), sends: self.messages(model, &sends) }
             }
-            Deed::StageBody { body, part, full } => {
+            CommandOp::StageBody { body, part, full } => {
                 let length = if full { handfast_queue::limits::BODY_PART_BYTES } else { 3 };
                 if part == 0 {
                     self.bodies[usize::from(body)] = self.ordinal();
                 }
                 Command::StageBody { body: self.body(body), part: u32::from(part), bytes: vec![body; length].into() }
             }
-            Deed::StageWork { stage, work } => {
+            CommandOp::StageWork { stage, work } => {
                 let stage = StageId(u64::from(stage));
                 let part = model.stages.get(&stage).map_or(0, Vec::len) as u32;
                 Command::StageWork { stage, part, work: self.work(model, &work) }
             }
-            Deed::Unstage { stage, body } => {
+            CommandOp::Unstage { stage, body } => {
                 Command::Unstage { stages: vec![StageId(u64::from(stage))], bodies: vec![self.body(body)] }
             }
-            Deed::Commit { xid: number, work, hold } => {
+            CommandOp::Commit { xid: number, work, hold } => {
                 Command::Commit { xid: xid(number), work: self.work(model, &work), hold }
             }
-            Deed::Prepare { xid: number, work } => Command::Prepare { xid: xid(number), work: self.work(model, &work) },
-            Deed::CommitPrepared { xid: number, hold } => {
+            CommandOp::Prepare { xid: number, work } => {
+                Command::Prepare { xid: xid(number), work: self.work(model, &work) }
+            }
+            CommandOp::CommitPrepared { xid: number, hold } => {
                 Command::CommitPrepared { xid: pick_xid(model, number), hold }
             }
-            Deed::RollbackPrepared { xid: number } => Command::RollbackPrepared { xid: pick_xid(model, number) },
-            Deed::Release { xid: number } => Command::Release { xid: xid(number) },
-            Deed::Return { messages, blame } => Command::Return { messages: pick_keys(model, &messages), blame },
-            Deed::ReturnDeadLetters { messages, to } => {
+            CommandOp::RollbackPrepared { xid: number } => Command::RollbackPrepared { xid: pick_xid(model, number) },
+            CommandOp::Release { xid: number } => Command::Release { xid: xid(number) },
+            CommandOp::Return { messages, blame } => Command::Return { messages: pick_keys(model, &messages), blame },
+            CommandOp::ReturnDeadLetters { messages, to } => {
                 let all = model.queues.values().flat_map(|queue| &queue.letters);
                 let dead: Vec<MessageKey> =
-                    all.filter(|letter| letter.dead.is_some()).map(|letter| letter.key).collect();
+                    all.filter(|stored| stored.dead.is_some()).map(|stored| stored.key).collect();
                 let picked = messages.iter().filter(|_| !dead.is_empty()).map(|at| *at.get(&dead)).collect();
                 Command::ReturnDeadLetters { messages: picked, to: to.map(|queue| pick_queue(model, queue)) }
             }
-            Deed::Due { messages } => Command::Due { messages: pick_keys(model, &messages) },
-            Deed::SetAside { messages } => Command::SetAside { messages: pick_keys(model, &messages) },
-            Deed::SendOnce { name, digest, send } => {
+            CommandOp::Due { messages } => Command::Due { messages: pick_keys(model, &messages) },
+            CommandOp::SetAside { messages } => Command::SetAside { messages: pick_keys(model, &messages) },
+            CommandOp::SendOnce { name, digest, send } => {
                 let id = ProducerName::new(["a", "b"][usize::from(name)]).unwrap();
                 let body = Body::Inline(Bytes::from_static(b"once"));
                 let send = OutgoingMessage { body, ..self.message(model, &send) };
@@ -328,11 +330,11 @@ impl Drawer {
 fn moved(model: &Model, from: &MessageKey, queue: QueueId, rejected: bool) -> OutgoingMessage {
     let rejected = (rejected && from.queue != QueueId::DEAD_LETTER).then(|| "rejected".to_owned());
     let queue = if rejected.is_some() { QueueId::DEAD_LETTER } else { queue };
-    let letter = model.letter(from);
-    let size = letter.map_or(0, |letter| letter.properties.size() + letter.body.len() as u64);
+    let stored = model.stored(from);
+    let size = stored.map_or(0, |stored| stored.properties.size() + stored.body.len() as u64);
     let (properties, body) = (Properties::default(), Body::Inline(Bytes::new()));
     let moved = Some(Box::new(Moved { from: *from, size, rejected }));
-    let id = letter.map_or(id(0), |letter| letter.id);
+    let id = stored.map_or(id(0), |stored| stored.id);
     OutgoingMessage { queue, id, properties, body, sent_at: Timestamp(0), moved, more: None }
 }
 

@@ -32,8 +32,8 @@ fn run(ops: &[Op]) -> World {
                 continue;
             }
             Op::BeginEpoch => Entry::BeginEpoch,
-            Op::Command(deed) => drawer.entry(&model, std::slice::from_ref(deed)),
-            Op::Several(deeds) => drawer.entry(&model, deeds),
+            Op::Command(command_op) => drawer.entry(&model, std::slice::from_ref(command_op)),
+            Op::Several(operations) => drawer.entry(&model, operations),
         };
         let expected: Vec<_> = match &entry {
             Entry::BeginEpoch => {
@@ -42,7 +42,7 @@ fn run(ops: &[Op]) -> World {
             }
             Entry::Commands(commands) => commands.iter().map(|command| model.apply(command.clone())).collect(),
         };
-        let answers = world.enter(entry);
+        let answers = world.apply_entry(entry);
         assert_eq!(answers, expected);
         world.answers.extend(answers);
         model.compare(&world, at % 16 == 0);
@@ -53,7 +53,7 @@ fn run(ops: &[Op]) -> World {
 
 /// The random histories do not only lead to refusals: they reach every kind of answer.
 #[test]
-fn the_histories_reach_every_kind_of_answer() {
+fn histories_cover_every_kind_of_result() {
     let mut runner = TestRunner::deterministic();
     let mut reached: BTreeMap<String, u32> = BTreeMap::new();
     for _ in 0..256 {
@@ -123,7 +123,7 @@ fn kind_of_done(done: &Done) -> Option<String> {
 proptest! {
     /// G3, G4, G5, P10, P17, P22, P24-P27 over random histories; A18 and determinism on the same ones.
     #[test]
-    fn the_state_is_what_the_model_says(ops in ops(), kept in any::<prop::sample::Index>()) {
+    fn state_matches_model(ops in ops(), kept in any::<prop::sample::Index>()) {
         let world = run(&ops);
 
         // A crash keeps some prefix of the writes since the last flush; the log above it is applied again.

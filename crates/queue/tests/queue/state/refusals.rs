@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crate::state::world::{World, apart, dump, message, receives, sends, small, xid};
 
-struct Scene {
+struct Fixture {
     world: World,
     orders: QueueId,
     shipments: QueueId,
@@ -26,7 +26,7 @@ struct Scene {
     dead_of_going: MessageKey,
 }
 
-fn scene() -> Scene {
+fn fixture() -> Fixture {
     let mut world = World::new();
     let [orders, shipments, going] = ["orders", "shipments", "going"].map(|name| world.queue(name));
     let keys = world.send(vec![small(orders, 1), small(orders, 2), small(orders, 3), small(going, 4), small(going, 5)]);
@@ -47,7 +47,7 @@ fn scene() -> Scene {
     }
     let held = world.keys(shipments)[0];
     let [dead, dead_of_going] = world.keys(QueueId::DEAD_LETTER).try_into().unwrap();
-    Scene { world, orders, shipments, going, free, locked, left, held, dead, dead_of_going }
+    Fixture { world, orders, shipments, going, free, locked, left, held, dead, dead_of_going }
 }
 
 fn producer(name: &str, epoch: u64, sequence: u64) -> ProducerSequence {
@@ -67,19 +67,19 @@ fn commit(work: Work) -> Command {
     Command::Commit { xid: xid(9), work, hold: false }
 }
 
-fn check(scene: &Scene, rows: Vec<(&str, Command, Refused)>) {
+fn check(fixture: &Fixture, rows: Vec<(&str, Command, Refused)>) {
     for (row, command, expected) in rows {
-        let mut world = scene.world.clone();
+        let mut world = fixture.world.clone();
         assert_eq!(world.apply(command), Err(expected), "{row}");
-        assert_eq!(dump(&world.store), dump(&scene.world.store), "{row}");
-        assert_eq!(world.state, scene.world.state, "{row}");
+        assert_eq!(dump(&world.store), dump(&fixture.world.store), "{row}");
+        assert_eq!(world.state, fixture.world.state, "{row}");
     }
 }
 
 #[test]
 fn of_queues() {
-    let scene = scene();
-    let Scene { orders, shipments, going, .. } = scene;
+    let fixture = fixture();
+    let Fixture { orders, shipments, going, .. } = fixture;
     let name = |name: &str| QueueName::new(name).unwrap();
     let delete = |queue| Command::DeleteQueue { queue, fate: RemovalFate::Discard };
     let nowhere = QueueId(99);
@@ -88,7 +88,7 @@ fn of_queues() {
         Command::Sweep { queue, from, through: from, limit: 1, locked: vec![], fate }
     };
     check(
-        &scene,
+        &fixture,
         vec![
             ("its name in other letters", create("ORDERS"), Refused::QueueExists { name: name("orders") }),
             ("the dead-letter queue is there", create("Dead-Letter"), Refused::DeadLetterQueue),
@@ -104,7 +104,7 @@ fn of_queues() {
             ),
         ],
     );
-    let mut released = Scene { world: scene.world.clone(), ..scene };
+    let mut released = Fixture { world: fixture.world.clone(), ..fixture };
     released.world.apply(Command::Release { xid: xid(2) }).unwrap();
     let refused = Refused::QueueInDoubt { name: name("shipments"), xid: xid(1) };
     check(&released, vec![("P17: a send of a prepared branch", delete(shipments), refused)]);
@@ -114,15 +114,15 @@ fn of_queues() {
 
 #[test]
 fn of_sends_and_branches() {
-    let scene = scene();
-    let Scene { orders, going, free, locked, left, held, .. } = scene;
+    let fixture = fixture();
+    let Fixture { orders, going, free, locked, left, held, .. } = fixture;
     let gone = MessageKey { sequence: 999, ..free };
     let outside = MessageKey { band: 200, ..free };
     let unknown = || Refused::UnknownXid { xid: xid(9) };
     let duplicate = || Refused::DuplicateXid { xid: xid(1) };
     let staged = |stage| Work { stage: Some(StageId(stage)), ..Work::default() };
     check(
-        &scene,
+        &fixture,
         vec![
             ("to a going queue", send(small(going, 200)), Refused::QueueGone { queue: going }),
             ("to dead letters", send(small(QueueId::DEAD_LETTER, 200)), Refused::DeadLetterQueue),
@@ -153,13 +153,13 @@ fn of_sends_and_branches() {
 
 #[test]
 fn of_what_is_staged() {
-    let scene = scene();
-    let orders = scene.orders;
+    let fixture = fixture();
+    let orders = fixture.orders;
     let body = |body, part, length| Command::StageBody { body: BodyId(body), part, bytes: vec![0; length].into() };
     let work = |stage, part| Command::StageWork { stage: StageId(stage), part, work: Work::default() };
     let nested = Work { stage: Some(StageId(52)), ..Work::default() };
     check(
-        &scene,
+        &fixture,
         vec![
             ("a part before the first", body(61, 1, 3), Refused::StageGone),
             ("a part after a short one", body(60, 1, 3), Refused::StageGone),
@@ -180,7 +180,7 @@ fn of_what_is_staged() {
             ),
         ],
     );
-    let mut full = scene;
+    let mut full = fixture;
     for part in 0..STAGE_PARTS_MAX {
         full.world.apply(work(51, part)).unwrap();
     }
@@ -189,15 +189,15 @@ fn of_what_is_staged() {
 
 #[test]
 fn of_producers() {
-    let scene = scene();
-    let orders = scene.orders;
+    let fixture = fixture();
+    let orders = fixture.orders;
     let send = |name: &str, epoch, sequence| Command::Send {
         producer: Some(producer(name, epoch, sequence)),
         sends: vec![message(orders, 200, Bytes::from_static(b"x").into())],
     };
     let name = || "known".to_owned();
     check(
-        &scene,
+        &fixture,
         vec![
             ("P24: an older epoch", send("known", 4, 1), Refused::ProducerFenced { producer: name(), current: 5 }),
             ("P24: a gap", send("known", 5, 3), Refused::ProducerGap { producer: name(), sequence: 3, expected: 2 }),
@@ -217,12 +217,12 @@ fn of_producers() {
 
 #[test]
 fn of_returned_dead_letters() {
-    let scene = scene();
-    let Scene { orders, going, free, dead, dead_of_going, .. } = scene;
+    let fixture = fixture();
+    let Fixture { orders, going, free, dead, dead_of_going, .. } = fixture;
     let back = |messages: Vec<MessageKey>, to| Command::ReturnDeadLetters { messages, to };
     let gone = |message| Refused::DeadLetterGone { message };
     check(
-        &scene,
+        &fixture,
         vec![
             ("not a dead letter", back(vec![free], None), gone(free)),
             ("twice", back(vec![dead, dead], None), gone(dead)),
@@ -235,7 +235,7 @@ fn of_returned_dead_letters() {
             ),
         ],
     );
-    let mut locked = scene;
+    let mut locked = fixture;
     locked.world.apply(Command::Prepare { xid: xid(3), work: receives(vec![dead]) }).unwrap();
     check(&locked, vec![("received by a prepared branch", back(vec![dead], Some(orders)), gone(dead))]);
 }

@@ -13,8 +13,8 @@ use handfast_queue::{StageId, Work};
 use crate::state::world::{World, message, receives, sends, small, xid};
 
 fn expiring(queue: QueueId, ordinal: u64, drop_expired: bool) -> OutgoingMessage {
-    let span = Some(Duration::from_millis(200));
-    let properties = Properties { time_to_be_received: span, drop_expired, ..Properties::default() };
+    let duration = Some(Duration::from_millis(200));
+    let properties = Properties { time_to_be_received: duration, drop_expired, ..Properties::default() };
     OutgoingMessage { properties, ..small(queue, ordinal) }
 }
 
@@ -30,8 +30,8 @@ fn failed(error: &str) -> Blame {
 
 /// The only message of the dead-letter queue.
 fn dead_letter(world: &World) -> StoredMessage {
-    let [(_, letter)] = world.messages(QueueId::DEAD_LETTER).try_into().unwrap();
-    letter
+    let [(_, stored)] = world.messages(QueueId::DEAD_LETTER).try_into().unwrap();
+    stored
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn p17_a_purge_waits_for_locked_messages_and_a_commit_is_before_it() {
     assert_eq!(world.keys(orders), []);
     assert_eq!(world.ordinals(QueueId::DEAD_LETTER), [4, 3, 5]);
     let letters = world.messages(QueueId::DEAD_LETTER);
-    assert!(letters.iter().all(|(_, letter)| letter.dead_letter.as_ref().unwrap().reason == DeadLetterReason::Purged));
+    assert!(letters.iter().all(|(_, stored)| stored.dead_letter.as_ref().unwrap().reason == DeadLetterReason::Purged));
 }
 
 #[test]
@@ -149,8 +149,8 @@ fn p17_nothing_expires_under_a_lock() {
     let queue = QueueName::new("orders").unwrap();
     let reason = DeadLetterReason::ReceiveTimeout;
     let dead = DeadLetter { queue, reason, error: String::new(), dead_at: Timestamp(1_100) };
-    let letter = dead_letter(&world);
-    assert_eq!((letter.id.ordinal, letter.dead_letter), (3, Some(dead)));
+    let stored = dead_letter(&world);
+    assert_eq!((stored.id.ordinal, stored.dead_letter), (3, Some(dead)));
 
     world.apply(Command::RollbackPrepared { xid: xid(1) }).unwrap();
     assert_eq!(world.apply(Command::Expire { messages: keys.clone() }), Ok(Done::Removed(vec![keys[0]])));
@@ -185,9 +185,9 @@ fn p22_attempts_count_what_the_message_caused_and_end_in_one_record() {
     let queue = QueueName::new("orders").unwrap();
     let reason = DeadLetterReason::MaxAttempts;
     let dead = DeadLetter { queue, reason, error: "last".to_owned(), dead_at: Timestamp(5_000) };
-    let letter = dead_letter(&world);
-    assert_eq!((letter.dead_letter, letter.dead_attempts, letter.dead_abandoned), (Some(dead), 3, 1));
-    assert_eq!(letter.arrived_at, Timestamp(1_000));
+    let stored = dead_letter(&world);
+    assert_eq!((stored.dead_letter, stored.dead_attempts, stored.dead_abandoned), (Some(dead), 3, 1));
+    assert_eq!(stored.arrived_at, Timestamp(1_000));
     assert_eq!(world.keys(orders), []);
 
     // The message becomes a dead letter in one record (G5): a crash before it leaves the living message, a crash after
@@ -215,7 +215,7 @@ fn p22_vanished_consumers_have_a_limit_of_their_own() {
     let reasons: Vec<_> = world
         .messages(QueueId::DEAD_LETTER)
         .into_iter()
-        .map(|(_, letter)| letter.dead_letter.unwrap().reason)
+        .map(|(_, stored)| stored.dead_letter.unwrap().reason)
         .collect();
     assert_eq!(reasons, [DeadLetterReason::MaxAbandoned, DeadLetterReason::Rejected]);
 
@@ -274,9 +274,9 @@ fn q10_a_dead_letter_always_has_a_queue() {
 
     // It dies again, and keeps its first death.
     reject(&mut world, letters[0]);
-    let letter = dead_letter(&world);
-    let first = letter.dead_letter.unwrap();
-    assert_eq!((first.queue.as_str(), first.error, letter.dead_attempts), ("orders", format!("{:?}", keys[0]), 2));
+    let stored = dead_letter(&world);
+    let first = stored.dead_letter.unwrap();
+    assert_eq!((first.queue.as_str(), first.error, stored.dead_attempts), ("orders", format!("{:?}", keys[0]), 2));
 
     // The named queue is gone. Its letters die again, too.
     let fate = RemovalFate::DeadLetter(DeadLetterReason::QueueDeleted);
@@ -305,7 +305,7 @@ fn p25_higher_priorities_come_first_and_keep_their_own_order() {
     }
     assert_eq!(world.ordinals(QueueId::DEAD_LETTER), [3, 2, 1]);
     let priorities: Vec<u8> =
-        world.messages(QueueId::DEAD_LETTER).iter().map(|(_, letter)| letter.properties.priority.get()).collect();
+        world.messages(QueueId::DEAD_LETTER).iter().map(|(_, stored)| stored.properties.priority.get()).collect();
     assert_eq!(priorities, [0, 7, 3]);
 }
 

@@ -9,7 +9,7 @@ use handfast_protocol::{
 };
 use handfast_queue::command::RemovalFate;
 use handfast_queue::limits::{
-    BODY_PART_BYTES, GONE_STRETCHES_MAX, INLINE_BODY_BYTES_MAX, PREPARED_INLINE_BYTES_MAX, PRODUCER_WINDOW,
+    BODY_PART_BYTES, EMPTY_RANGES_MAX, INLINE_BODY_BYTES_MAX, PREPARED_INLINE_BYTES_MAX, PRODUCER_WINDOW,
     PRODUCERS_MAX, READ_ALONG, SWEEP_MESSAGES_MAX,
 };
 use handfast_queue::state::ProducerPlace;
@@ -39,7 +39,7 @@ fn ids(ordinals: std::ops::Range<u64>) -> Vec<MessageId> {
 }
 
 #[test]
-fn p24_a_repetition_is_answered_with_the_first_result() {
+fn p24_a_retry_returns_the_first_result() {
     let mut world = World::new();
     let orders = world.queue("orders");
     world.apply(produce(0, batch(orders, 10..13))).unwrap();
@@ -61,7 +61,7 @@ fn p24_a_repetition_is_answered_with_the_first_result() {
 }
 
 #[test]
-fn p24_a_repetition_of_another_stream_is_refused() {
+fn p24_a_retry_from_another_stream_is_refused() {
     let mut world = World::new();
     let orders = world.queue("orders");
     world.apply(produce_marked(7, 0, batch(orders, 10..13))).unwrap();
@@ -122,7 +122,7 @@ fn p24_results_are_kept_for_the_window_and_no_longer() {
     let mut world = World::new();
     let orders = world.queue("orders");
     let entry = (0..PRODUCER_WINDOW + 5).map(|at| produce(at, vec![small(orders, 100 + at)])).collect();
-    world.enter(Entry::Commands(entry));
+    world.apply_entry(Entry::Commands(entry));
     let forgotten = Refused::ProducerForgotten { producer: "import".to_owned(), sequence: 4 };
     assert_eq!(world.apply(produce(4, batch(orders, 1..2))), Err(forgotten));
     assert_eq!(world.apply(produce(5, batch(orders, 1..2))), Ok(Done::Repeated(ids(105..106))));
@@ -149,7 +149,7 @@ fn p24_the_producer_that_was_not_used_for_longest_is_forgotten() {
     world.apply(first("idle", 0)).unwrap();
     world.now.0 += 1;
     world.apply(first("early", 1)).unwrap();
-    world.enter(Entry::Commands((2..PRODUCERS_MAX).map(|number| first(&format!("p{number}"), 0)).collect()));
+    world.apply_entry(Entry::Commands((2..PRODUCERS_MAX).map(|number| first(&format!("p{number}"), 0)).collect()));
     assert!(world.state.producer(&ProducerName::new("idle").unwrap()).is_some());
     world.apply(first("one too many", 0)).unwrap();
     assert_eq!(world.state.producer(&ProducerName::new("idle").unwrap()), None);
@@ -239,7 +239,7 @@ fn p26_the_commit_of_staged_work_writes_envelopes_only() {
 }
 
 #[test]
-fn bodies_rest_inline_or_apart_by_their_size() {
+fn bodies_are_stored_inline_or_out_of_line_by_size() {
     let mut world = World::new();
     let orders = world.queue("orders");
     let of = |ordinal: u64, length: usize| message(orders, ordinal, Body::Inline(vec![ordinal as u8; length].into()));
@@ -350,7 +350,7 @@ impl Store for Watched<'_> {
 }
 
 #[test]
-fn a_scan_never_goes_through_deleted_ground() {
+fn a_scan_skips_deleted_ranges() {
     let mut world = World::new();
     let orders = world.queue("orders");
     let keys = world.send(batch(orders, 0..2_000));
@@ -376,7 +376,7 @@ fn a_scan_never_goes_through_deleted_ground() {
 
 /// After a restart no message is cached. Receives then read many messages from the store at once.
 #[test]
-fn messages_that_nobody_has_read_are_received_many_at_a_read() {
+fn uncached_receives_read_ahead() {
     let mut world = World::new();
     let orders = world.queue("orders");
     let keys = world.send(batch(orders, 0..1_000));
@@ -394,7 +394,7 @@ fn messages_that_nobody_has_read_are_received_many_at_a_read() {
 fn a_queue_with_more_holes_than_are_remembered_loses_none_of_its_messages() {
     let mut world = World::new();
     let orders = world.queue("orders");
-    let holes = GONE_STRETCHES_MAX as u64 * 3;
+    let holes = EMPTY_RANGES_MAX as u64 * 3;
     let keys = world.send(batch(orders, 0..holes * 3));
     let odd: Vec<MessageKey> = keys.iter().copied().filter(|key| key.sequence % 3 == 1).collect();
     let commit =

@@ -36,12 +36,12 @@ impl World {
         let store = MemStore::default();
         let state = State::open(&store).unwrap();
         let mut world = World { store, state, now: Timestamp(1_000), log: Vec::new(), answers: Vec::new() };
-        world.enter(Entry::BeginEpoch);
+        world.apply_entry(Entry::BeginEpoch);
         world
     }
 
     /// Applies one log entry, and checks every invariant after it.
-    pub fn enter(&mut self, entry: Entry) -> Vec<Result<Done, Refused>> {
+    pub fn apply_entry(&mut self, entry: Entry) -> Vec<Result<Done, Refused>> {
         self.log.push((self.now, entry.clone()));
         let results = replay(&mut self.store, &mut self.state, self.now, entry);
         self.state.check_invariants(&self.store).unwrap_or_else(|violation| panic!("{violation}"));
@@ -49,7 +49,7 @@ impl World {
     }
 
     pub fn apply(&mut self, command: Command) -> Result<Done, Refused> {
-        self.enter(Entry::Commands(vec![command])).remove(0)
+        self.apply_entry(Entry::Commands(vec![command])).remove(0)
     }
 
     pub fn create(&mut self, name: &str, settings: SettingsInForce) -> QueueId {
@@ -72,7 +72,7 @@ impl World {
     }
 
     pub fn begin_epoch(&mut self) {
-        self.enter(Entry::BeginEpoch);
+        self.apply_entry(Entry::BeginEpoch);
     }
 
     /// The messages of the queue, in the order in which a reader finds them.
