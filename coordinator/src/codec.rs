@@ -1,7 +1,7 @@
-//! The stored forms of this crate: commands in the log and records in the store. The only place that knows bincode.
+//! Serialization of log commands and store records. This is the only module that depends on bincode.
 //!
-//! Each begins with a version byte; the types are private and plain, so that no change elsewhere changes stored bytes. Decoding
-//! takes any bytes: it never panics, and reads at most [`RECORD_BYTES_MAX`].
+//! Each record starts with a version byte. The serialized types are private and simple, so changes elsewhere cannot
+//! alter the stored bytes. Decoding accepts arbitrary input: it never panics, and reads at most [`RECORD_BYTES_MAX`].
 
 #[cfg(test)]
 mod codec_test;

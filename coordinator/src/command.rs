@@ -1,4 +1,4 @@
-//! The commands of the log that change the coordinator, and what applying each one answers.
+//! The log commands that change the coordinator's state, and the results of applying them.
 
 use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
 

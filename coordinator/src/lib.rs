@@ -1,8 +1,9 @@
-//! The core of the transaction manager: presumed abort with a delegated last resource, recovery and timers, as a pure state
-//! machine. It never names a queue: a branch that lives in its own log is the host's business (design D8).
+//! The transaction coordinator's core: two-phase commit with presumed abort and a delegated last resource, including
+//! recovery and timers, as a deterministic state machine. It knows nothing about queues: the host manages any branch
+//! that shares the coordinator's log (D8).
 //!
-//! Two halves, as in the queue manager. [`state`] is durable and changes only by applying [`Command`]s. [`Coordinator`] is
-//! volatile, on the leader only: active transactions, votes, calls to resources in flight, sweeps.
+//! [`state`] is the durable half and changes only by applying [`Command`]s. [`Coordinator`] is the volatile half and
+//! runs only on the leader: active transactions, votes, in-flight calls to resources and sweeps.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_types, clippy::disallowed_methods, clippy::disallowed_macros))]
 

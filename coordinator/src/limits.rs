@@ -1,4 +1,4 @@
-//! The bounds of the coordinator, each with its reason (G7).
+//! The coordinator's limits, each with its rationale (G7).
 
 use std::time::Duration;
 

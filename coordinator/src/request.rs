@@ -1,4 +1,4 @@
-//! The requests to the coordinator, and its answers.
+//! The coordinator's requests, responses and refusals.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Registered resources as the core compares them, and its calls to them.
+//! Compares and replaces resource registrations, and identifies calls to resources.
 
 #[cfg(test)]
 mod resource_test;

@@ -1,4 +1,4 @@
-//! The stored form of commands. The number of a variant is its place: new ones go to the end.
+//! Serialization of commands. A variant is stored by its index, so new variants go at the end.
 
 use handfast_protocol::Timestamp;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The stored form of the records in the store; their keys are in `state/keys.rs`.
+//! Serialization of the store's records. `state/keys.rs` lists their keys.
 
 use bytes::Bytes;
 use handfast_protocol::{CoordinatorId, GlobalId, Heuristic, Incarnation, Outcome, ResourceName, Timestamp};

@@ -1,4 +1,5 @@
-//! Attaches resources. Before one is used in this epoch, it must know this coordinator, and be the one that was registered (P3).
+//! Attaches resources. Before a resource is used in an epoch, the coordinator verifies that it is the registered
+//! database and that it knows this coordinator (P3).
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{RequestId, ResourceName, Timestamp};

@@ -1,4 +1,5 @@
-//! A registered resource as the leader knows it: whether it may be used in this epoch, who uses it, and the calls to it.
+//! The leader's state for a registered resource: whether it may be used in this epoch, which transactions use it, and
+//! its pending calls.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

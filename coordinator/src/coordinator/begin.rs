@@ -1,4 +1,4 @@
-//! The active part of a transaction: it begins, and resources join it.
+//! The active phase of a transaction: starting it and enlisting resources.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Calls to resources. They are queued until the resource is attached, and a bounded number of them runs at a time. Each answer
-//! goes to the code that waits for it.
+//! Calls to resources. Calls are queued until the resource is attached, and only a bounded number run concurrently.
+//! Each response is routed to its handler.
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{GlobalId, Outcome, RequestId, ResourceKind, ResourceName, Xid};

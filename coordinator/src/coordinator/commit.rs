@@ -1,7 +1,8 @@
-//! The way to a decision: the services vote, then the log decides, or delegates to the last resource.
+//! Phase one of a commit: the services vote, and then the coordinator logs the decision or delegates it to the last
+//! resource.
 //!
-//! One-phase commit is not used. It needs a service that is alone in the transaction, and this code does not know whether the
-//! host has a branch of its own.
+//! One-phase commit is not used. It requires a service that is the only participant, and the coordinator does not know
+//! whether the host has a branch of its own.
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, ConnectionId, GlobalId, PrepareVote, ResourceKind, ResourceName, RollbackReason};

@@ -1,5 +1,5 @@
-//! Transactions that are delegated to a last resource, whose local commit is the decision (P11). The client reports it, or the
-//! database is asked.
+//! Transactions delegated to a last resource, whose local commit is the decision (P11). The coordinator learns the
+//! outcome from the client's report or by querying the database.
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, GlobalId, Heuristic, Outcome, RequestId, ResourceName};

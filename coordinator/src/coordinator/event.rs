@@ -1,4 +1,4 @@
-//! The events that the coordinator takes, and the actions that it wants done.
+//! The coordinator's inputs (events) and outputs (actions).
 
 use handfast_protocol::{Caller, ConnectionId, GlobalId, RequestId, RollbackReason};
 

@@ -1,6 +1,6 @@
-//! Clears the `committed` marker rows of ended transactions, in ranges (P14). All transactions of a range are decided for good
-//! when it is drawn, so a call that is repeated or late does no harm. A range is cleared one period after it was drawn, because a
-//! question for a row may still run in the database after it was given up, and has to find the row (P12).
+//! Deletes the `committed` marker rows of finished transactions in ranges (P14). Every transaction in a range is final
+//! when the range is chosen, so a repeated or late call is harmless. A range is deleted one period after it was chosen,
+//! because an abandoned marker query may still be running in the database and must find the row (P12).
 
 use std::collections::BTreeSet;
 

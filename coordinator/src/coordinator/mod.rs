@@ -1,9 +1,8 @@
-//! The volatile half of the coordinator: active transactions, votes, calls to resources, timers and sweeps, as the leader of one
-//! epoch knows them. A crash loses all of it, and nothing that matters: the next leader begins with the durable state
+//! The volatile half of the coordinator, which runs on the leader for one epoch: active transactions, votes, calls to
+//! resources, timers and sweeps. Losing it in a crash is safe, because the next leader recovers from the durable state
 //! ([`Coordinator::start`]).
 //!
-//! An answer about a durable change leaves only after the event which tells that the change was applied (D3). So none can leave
-//! early.
+//! The response to a durable change is sent only after the event that reports the change as applied (D3).
 
 mod attaching;
 mod attachment;

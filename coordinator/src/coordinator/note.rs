@@ -1,5 +1,5 @@
-//! Notes about doubt and damage, for the server's log (G6). While the same trouble lasts, it is noted again after a while, and
-//! not at each failure.
+//! Log messages about in-doubt transactions and heuristic damage (G6). A persistent error is logged periodically rather
+//! than on every failure.
 
 use std::fmt;
 

@@ -1,4 +1,5 @@
-//! The decisions of an operator (P16). They are never against the database, and without it only if it is gone for good.
+//! Manual resolution by an operator (P16). An operator can never override the database's outcome, and can decide
+//! without the database only if it is permanently lost.
 
 use handfast_protocol::{GlobalId, Heuristic, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason, Xid};
 use handfast_store::StoreError;

@@ -1,4 +1,4 @@
-//! Answers questions for the outcome of a transaction (P20), and forgets old outcomes.
+//! Responds to queries for a transaction's outcome (P20), and expires old outcomes.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! After the decision: every branch is told the outcome, again and again until it has acknowledged it.
+//! Phase two: notifies every branch of the outcome, and retries until the branch acknowledges it.
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{GlobalId, Heuristic, Outcome, RequestId, ResourceKind, ResourceName, Timestamp};

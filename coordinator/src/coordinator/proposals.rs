@@ -1,4 +1,4 @@
-//! Commands in flight: who waits for each, and where its result goes.
+//! Tracks proposed commands, and routes each result to its handler.
 
 use handfast_protocol::{GlobalId, Heuristic, Outcome, RequestId, ResourceName, Xid};
 use handfast_store::StoreError;

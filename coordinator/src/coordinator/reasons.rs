@@ -1,5 +1,5 @@
-//! The reasons why transactions of this epoch were rolled back without a record, for clients that ask late. Their number is
-//! bounded. If a rollback has no reason here, the application asked for it, or it was long ago.
+//! A bounded cache of the reasons for this epoch's unlogged rollbacks, for clients that ask later. A rollback with no
+//! entry was requested by the application, or its entry was evicted.
 
 use std::collections::{BTreeMap, VecDeque};
 

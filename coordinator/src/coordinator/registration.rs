@@ -1,6 +1,6 @@
-//! Adds and removes resources. Both are refused while a transaction that has joined the resource uses it, because its branches
-//! would be looked for in the wrong database. A client may also work at a resource and join it later. If the resource was changed
-//! meanwhile, the client's join is refused.
+//! Adds and removes resources. Both are refused while a transaction uses the resource, because recovery would look for
+//! its branches in the wrong database. A client may also use a resource before joining it; that join is refused if the
+//! registration changed in the meantime.
 
 use handfast_protocol::{RequestId, ResourceName};
 

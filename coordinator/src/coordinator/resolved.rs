@@ -1,4 +1,5 @@
-//! The answer to an operator about a decision that stands: that it is done, or which resources have not been told of it.
+//! Builds the response to an operator's resolution: either it is complete, or some resources have not been notified
+//! yet.
 
 use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName};
 

@@ -1,5 +1,5 @@
-//! Rolling back without a record: presumed abort (D4). Each branch that may be prepared is undone by a call, or by the sweep if
-//! the call fails.
+//! Rollback without a log record (presumed abort, D4). Each branch that may be prepared is rolled back by a call, or by
+//! the sweep if that call fails.
 
 use handfast_protocol::{Caller, ConnectionId, GlobalId, Heuristic, Outcome, ResourceName, RollbackReason, Timestamp};
 use handfast_store::StoreError;

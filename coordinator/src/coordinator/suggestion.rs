@@ -1,4 +1,4 @@
-//! Tells an operator in plain words what to do about a transaction, and what follows from it (G6).
+//! Builds the advice that tells an operator what to do about a transaction, and what the consequences are (G6).
 
 use handfast_protocol::{Heuristic, Outcome, ResourceName};
 

@@ -1,5 +1,6 @@
-//! The sweep (P8): each resource is scanned again and again for prepared branches that nobody ends. A client that was stopped for
-//! an hour may prepare long after its transaction was rolled back; a backend may still run what its lost client asked for.
+//! The sweep (P8) periodically scans each resource for orphaned prepared branches. These arise when a client that was
+//! suspended prepares long after its transaction was rolled back, or when a database backend finishes a statement after
+//! its client disconnected.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The timers of the coordinator.
+//! The coordinator's timers and retry backoff.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

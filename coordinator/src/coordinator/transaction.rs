@@ -1,4 +1,4 @@
-//! A live transaction as its leader knows it: active, on the way to its decision, or decided with branches to be told.
+//! The leader's state for a live transaction: active, being decided, or decided with branches still to notify.
 
 use std::collections::BTreeMap;
 

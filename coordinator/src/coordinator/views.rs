@@ -1,4 +1,4 @@
-//! The views for people and tools: resources, live transactions, and those that wait for the operator (G6).
+//! Views of resources, live transactions and transactions that await an operator (G6).
 
 use handfast_protocol::{Gauge, GlobalId, Outcome, RequestId, ResourceName, Timestamp};
 use handfast_store::StoreError;

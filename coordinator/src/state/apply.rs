@@ -1,4 +1,4 @@
-//! The effect of each command on the state.
+//! Applies each command to the state.
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};

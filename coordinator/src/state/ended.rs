@@ -1,5 +1,5 @@
-//! Knows which transactions of the present epoch have no outcome yet, without a look into the store. Every commit asks that, and
-//! hardly any transaction has one.
+//! An in-memory filter that identifies transactions of the current epoch with no outcome yet, without reading the
+//! store. Every commit performs this check, and it almost never finds an outcome.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The invariants that hold after every command. Tests and the simulator cite them by their numbers.
+//! Invariants that hold after every command. Tests and the simulation refer to them by number.
 
 use std::collections::BTreeMap;
 

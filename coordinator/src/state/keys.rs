@@ -1,4 +1,5 @@
-//! The keys of the coordinator's records, all in [`Family::State`](handfast_store::Family) under first bytes of its own.
+//! The storage keys of the coordinator's records. All are in [`Family::State`](handfast_store::Family), under their own
+//! prefix bytes.
 //!
 //! | byte | rest of the key       | value               | lifetime                                               |
 //! |------|-----------------------|---------------------|--------------------------------------------------------|

@@ -1,8 +1,9 @@
-//! The durable half of the coordinator: registered resources, transactions between their delegation or decision and their
-//! end, and remembered outcomes. Only [`State::apply`] changes it, the same on every member.
+//! The durable half of the coordinator: registered resources, transactions from their delegation or decision to their
+//! end, and retained outcomes. Only [`State::apply`] changes it, identically on every member.
 //!
-//! Transactions that have not ended are few, and are mirrored in memory. Outcomes are only in the store. The state knows nothing
-//! of active transactions: one that rolls back before it was delegated or decided leaves no trace (presumed abort, D4).
+//! Unfinished transactions are few and are mirrored in memory, while outcomes are only in the store. Active
+//! transactions are not recorded: one that rolls back before it is delegated or decided leaves no trace (presumed
+//! abort, D4).
 
 mod apply;
 mod ended;

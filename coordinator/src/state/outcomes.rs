@@ -1,7 +1,7 @@
-//! Remembered outcomes (P20): records in the store, in the order in which they will be forgotten.
+//! Retained outcomes (P20), stored in the order in which they expire.
 //!
-//! Each outcome has an ordinal; ordinals have no gaps, so their count and the next one follow from the lowest and the highest.
-//! Remembering an outcome costs two puts, forgetting one two deletes, and neither looks at any other.
+//! Each outcome has an ordinal. Ordinals have no gaps, so the count and the next ordinal follow from the lowest and the
+//! highest. Recording an outcome costs two puts, expiring one costs two deletes, and neither reads any other outcome.
 
 use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
 use handfast_store::{Family, Overlay, Store, StoreError};

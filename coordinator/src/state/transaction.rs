@@ -1,4 +1,4 @@
-//! A transaction that the log knows of and that has not ended.
+//! The durable record of an unfinished transaction.
 
 use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
 

@@ -1,5 +1,5 @@
-//! Judges whether a command would be refused. The leader asks that before it applies a combined command, and `apply` itself does
-//! (P17).
+//! Checks whether a command would be refused. The check runs before a combined command is applied, and again within
+//! `apply` (P17).
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{GlobalId, Outcome, ResourceName};

@@ -1,7 +1,8 @@
-//! The commands of the log that change queues, and what applying each one answers.
+//! The log commands that change queues, and the results of applying them.
 //!
-//! A command is judged again when it is applied, because the leader's judgement may be stale. The result of apply is the
-//! outcome (P17). Every command is bounded, so a purge, a delete or an expiry takes many.
+//! Each command is validated again when it is applied, because the leader may have validated it against stale state.
+//! The result of applying it is authoritative (P17). Every command does bounded work, so a purge, a delete or an expiry
+//! may take many commands.
 
 use bytes::Bytes;
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
@@ -19,15 +20,16 @@ use crate::{BodyId, GroupId, MessageKey, More, QueueId, SettingsInForce, StageId
 pub enum Command {
     /// -> [`Done::Created`]
     CreateQueue { name: QueueName, settings: Arc<SettingsInForce>, principal: String },
-    /// Changes the settings that `changes` names. Nothing that was accepted before is judged again (Q1). -> [`Done::Set`]
+    /// Changes the settings listed in `changes`. Messages that were already accepted are not validated again (Q1). ->
+    /// [`Done::Set`]
     SetQueue { queue: QueueId, changes: Settings },
     /// Marks the queue as being deleted. [`Command::Sweep`] then removes its messages, and the last sweep removes the
     /// queue. Refused while a prepared branch or a held send is on it (P17). `fate` is kept with the queue, so that a
     /// new leader can finish the delete. -> [`Done::Deleting`]
     DeleteQueue { queue: QueueId, fate: RemovalFate },
-    /// One bounded step of a purge, a delete or a move: removes at most `limit` messages in `from..=through`. Locked messages
-    /// stay and are marked, to be removed once they are free (P17). The leader names those of active branches in
-    /// `locked`; the state knows those of prepared ones. -> [`Done::Swept`]
+    /// One bounded step of a purge, a delete or a move: removes at most `limit` messages in `from..=through`. Locked
+    /// messages are marked instead, and removed once they are unlocked (P17). The leader lists the locks of active
+    /// branches in `locked`; the state already knows the locks of prepared branches. -> [`Done::Swept`]
     Sweep {
         queue: QueueId,
         from: MessageKey,
@@ -36,33 +38,36 @@ pub enum Command {
         locked: Vec<MessageKey>,
         fate: RemovalFate,
     },
-    /// Removes messages whose time-to-be-received ran out. They go to the dead-letter queue, or are discarded if they
-    /// ask for that. Messages that are gone, locked by a prepared branch or not yet due are passed over. The leader
-    /// names none that an active branch holds (P17). -> [`Done::Removed`]
+    /// Removes messages whose time-to-be-received has expired. They are dead-lettered, or discarded if the sender
+    /// requested that. Messages that no longer exist, are locked by a prepared branch or have not expired yet are
+    /// skipped. The leader never lists a message that an active branch has locked (P17). -> [`Done::Removed`]
     Expire { messages: Vec<MessageKey> },
 
-    /// A send outside a transaction: all of `sends` or none. -> [`Done::Sent`]; a repetition by the same producer is answered
-    /// with the first result (P24): [`Done::Repeated`], or the first refusal.
+    /// Sends all of `sends` atomically, outside a transaction. -> [`Done::Sent`]. A retry by the same producer gets the
+    /// first result (P24): [`Done::Repeated`], or the original refusal.
     Send { producer: Option<ProducerSequence>, sends: Vec<OutgoingMessage> },
-    /// A part of a large body, written ahead; it belongs to nothing until a command names the body (P26). -> [`Done::Staged`]
+    /// Stages one part of a large body. The body has no owner until a later command references it (P26). ->
+    /// [`Done::Staged`]
     StageBody { body: BodyId, part: u32, bytes: Bytes },
-    /// A part of a branch's work, written ahead; without effect until a command names the stage (P26). Its inline bodies
-    /// move to `Bodies`, so that the commit writes envelopes only. -> [`Done::Staged`]
+    /// Stages part of a branch's work, which has no effect until a later command references the stage (P26). Inline
+    /// bodies move to `Bodies`, so that the commit only writes envelopes. -> [`Done::Staged`]
     StageWork { stage: StageId, part: u32, work: Work },
-    /// Removes what was written ahead for branches and sends that did not succeed. -> [`Done::Staged`]
+    /// Removes the staged data of branches and sends that did not succeed. -> [`Done::Staged`]
     Unstage { stages: Vec<StageId>, bodies: Vec<BodyId> },
 
-    /// Commits an active branch in one record: a local transaction, a one-phase commit, or the queue's half of a one-log
-    /// decision. `hold`: its sends keep their place but stay locked until [`Command::Release`] (P10).
-    /// -> [`Done::Committed`] or [`Refused::Conflict`], and then nothing changed.
+    /// Commits an active branch in one record: a local transaction, a one-phase commit, or the queue's half of a
+    /// one-log decision. With `hold`, its sends take their positions but stay locked until [`Command::Release`] (P10).
+    /// -> [`Done::Committed`], or [`Refused::Conflict`] with nothing changed.
     Commit { xid: Xid, work: Work, hold: bool },
     /// Makes an active branch durable and in doubt. A foreign xid that is prepared already is refused.
     /// -> [`Done::Prepared`] or [`Refused::Conflict`]
     Prepare { xid: Xid, work: Work },
-    /// Phase two. Never refused for want of space (P18). An xid that is not prepared -> [`Refused::UnknownXid`].
+    /// Commits a prepared branch. Never refused for lack of space (P18). An xid that is not prepared ->
+    /// [`Refused::UnknownXid`].
     CommitPrepared { xid: Xid, hold: bool },
-    /// Phase two: receives go back to their places, sends vanish; counts no attempt (P22). -> [`Done::RolledBack`] with the
-    /// messages that were returned. An xid that is not prepared -> [`Refused::UnknownXid`].
+    /// Rolls back a prepared branch: received messages return to their positions, sends are discarded, and no attempt
+    /// is counted (P22). -> [`Done::RolledBack`] with the returned messages. An xid that is not prepared ->
+    /// [`Refused::UnknownXid`].
     RollbackPrepared { xid: Xid },
     /// The held sends of this branch become receivable (P10). -> [`Done::Released`] with their keys.
     Release { xid: Xid },
@@ -73,23 +78,24 @@ pub enum Command {
     /// Sends dead letters back to the queues they came from, in one transaction: attempts start again from zero.
     /// -> [`Done::Committed`]; [`Refused`] if one is gone or its queue no longer exists, and then nothing changed.
     ReturnDeadLetters { messages: Vec<MessageKey>, to: Option<QueueId> },
-    /// Messages whose time has come leave the part `+later` for the end of their queue. Those that are gone, held (Q13), or not
-    /// due by this entry's time are passed over. -> [`Done::Committed`] with the new places
+    /// Moves scheduled messages that are due from `+later` to the end of their queue. Messages that no longer exist,
+    /// are locked (Q13) or are not due at this entry's timestamp are skipped. -> [`Done::Committed`] with the new keys
     Due { messages: Vec<MessageKey> },
-    /// Failed messages with a long wait leave the line: they go to the part `+later` of their queue (Q11). -> [`Done::Removed`]
+    /// Moves failed messages with a long retry delay to the `+later` part of their queue (Q11). -> [`Done::Removed`]
     SetAside { messages: Vec<MessageKey> },
-    /// A send with an id of the sender's own (Q20). -> [`Done::Sent`]; [`Done::Repeated`] if the same messages were sent under it
+    /// An idempotent send (Q20). -> [`Done::Sent`], or [`Done::Repeated`] if the same messages were already sent with
+    /// this idempotency key
     SendOnce { once: Once, sends: Vec<OutgoingMessage> },
 
     /// Delivery between queue managers. -> [`Done::Remote`], [`Done::Arrived`] or [`Done::Removed`]
     Remote(RemoteCommand),
 }
 
-/// The sender's own id of a send (Q20).
+/// The idempotency key that a sender chose for a send (Q20).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Once {
     pub id: ProducerName,
-    /// Of the queues and properties, as the sender gave them. Apply adds the bodies.
+    /// The digest of the queue names and properties as the sender gave them. Applying the command adds the bodies.
     pub digest: u64,
 }
 
@@ -102,7 +108,7 @@ pub struct Work {
     pub stage: Option<StageId>,
 }
 
-/// A message on its way into a queue. Its id is known; its place is given at apply.
+/// A message to be enqueued. It already has an id, and gets its position when the command is applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OutgoingMessage {
     pub queue: QueueId,
@@ -110,7 +116,8 @@ pub struct OutgoingMessage {
     pub properties: Properties,
     pub body: Body,
     pub sent_at: Timestamp,
-    /// The message is one that the branch has received. Then `properties` and `body` are empty: it keeps its own.
+    /// Set if the branch is moving a message that it received. `properties` and `body` are then empty, because the
+    /// message keeps its own.
     pub moved: Option<Box<Moved>>,
     pub more: Option<Box<More>>,
 }
@@ -118,37 +125,37 @@ pub struct OutgoingMessage {
 /// A message that leaves its queue for another one when its transaction commits (Q9).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Moved {
-    /// Among the receives of the same branch.
+    /// The message's current key, which must be among the receives of the same branch.
     pub from: MessageKey,
-    /// As its queue counts it.
+    /// The size that the message counts for in its queue.
     pub size: u64,
-    /// The consumer rejects it with this error: it becomes a dead letter.
+    /// Set if the consumer rejected the message, which is then dead-lettered with this error.
     pub rejected: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Body {
     Inline(Bytes),
-    /// Rests in `Family::Bodies` in parts.
+    /// Stored out of line, in parts, in `Family::Bodies`.
     Apart {
         body: BodyId,
         length: u64,
     },
 }
 
-/// The fate of messages that a purge, a delete or a move removes (P27).
+/// What happens to the messages that a purge, a delete or a move removes (P27).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RemovalFate {
     Discard,
     DeadLetter(DeadLetterReason),
-    /// They go on in another queue. Those that somebody holds stay where they are.
+    /// Move the messages to another queue. Locked messages are not moved.
     MoveTo(QueueId),
-    /// Dead letters of this group go back to the queues that they came from, or to this one. All others stay.
+    /// Return the dead letters of this group to their source queues, or to `to`. Other messages are unaffected.
     ReturnGroup {
         group: GroupId,
         to: Option<QueueId>,
     },
-    /// Dead letters of this group are discarded. All others stay.
+    /// Discard the dead letters of this group. Other messages are unaffected.
     DiscardGroup(GroupId),
 }
 
@@ -157,12 +164,12 @@ pub enum RemovalFate {
 pub enum Blame {
     /// The message caused it: counts in `attempts`; the text is kept with the message.
     Message { error: String },
-    /// The consumer rejected it for good: a dead letter at once.
+    /// The consumer rejected the message, which is dead-lettered immediately.
     Reject { error: String },
-    /// The consumer vanished: counts in `abandoned`.
+    /// The consumer disconnected: counts in `abandoned`.
     Vanished,
-    /// The consumer failed or timed out, and nobody knows whether the message caused it. It counts in `abandoned`, and from the
-    /// second count on the message waits as after a failed attempt (P103).
+    /// The consumer failed or timed out, and it is unknown whether the message was the cause. Counts in `abandoned`.
+    /// From the second such failure on, the message is delayed as after a failed attempt (P103).
     Unknown { error: String },
 }
 
@@ -172,7 +179,7 @@ impl Blame {
         Blame::Unknown { error: "the transaction timed out before the consumer finished it".to_owned() }
     }
 
-    /// Its error text within the limit, cut between characters.
+    /// Truncates the error text to the limit, at a character boundary.
     pub fn shortened(self) -> Blame {
         let cut = |mut error: String| {
             error.truncate(error.floor_char_boundary(ERROR_TEXT_BYTES_MAX));
@@ -193,7 +200,8 @@ pub enum Done {
     Created(QueueId),
     Set,
     Deleting,
-    /// `next`: where the following step starts; `None`: finished, and a queue that was being deleted is gone.
+    /// `next` is where the following step starts. `None` means that the sweep has finished, and that a queue being
+    /// deleted has been removed.
     Swept {
         removed: u64,
         next: Option<MessageKey>,
@@ -204,7 +212,7 @@ pub enum Done {
     /// The ids that the first send of this sequence was given (P24); nothing changed.
     Repeated(Vec<MessageId>),
     Staged,
-    /// The places that the branch's sends were given, and then those of its receives in journals.
+    /// The keys assigned to the branch's sends, followed by the keys of its received messages in journals.
     Committed(Vec<MessageKey>),
     Prepared,
     RolledBack(Vec<MessageKey>),
@@ -240,11 +248,11 @@ pub enum Refused {
     ProducerGap { producer: String, sequence: u64, expected: u64 },
     #[error("producer {producer} is unknown or has been evicted; restart it with a new epoch at sequence 0")]
     ProducerUnknown { producer: String },
-    /// A repetition so old that its result is no longer kept.
+    /// The retry is so old that its result is no longer retained.
     #[error("the result of sequence {sequence} of producer {producer} is no longer retained")]
     ProducerForgotten { producer: String, sequence: u64 },
-    /// A repetition whose mark is not the one that its sequences were sent with: another stream was sent under this
-    /// name.
+    /// The retry's mark differs from the mark that these sequences were first sent with, so a different stream used
+    /// this producer name.
     #[error(
         "another stream was sent under the name of producer {producer}, up to sequence {through}; choose another name"
     )]
@@ -259,7 +267,7 @@ pub enum Refused {
     /// Without `to`, a dead letter goes back to the queue of the name it came from.
     #[error("the dead letter's source queue {name} no longer exists; specify another queue")]
     OriginGone { name: QueueName },
-    /// Staged work or a staged body that is not there whole, or is not this transaction's to name.
+    /// The staged work or body is missing, incomplete or owned by another transaction.
     #[error("the data staged for the transaction no longer exists")]
     StageGone,
     #[error("the transaction is too large: it needs more than {parts} log entries")]

@@ -1,4 +1,5 @@
-//! A digest that tells texts apart. All members of a group have to compute the same (P31), and stores have it, so it never changes.
+//! A non-cryptographic hash for comparing messages and error texts. The algorithm must never change, because digests
+//! are persisted and every cluster member must compute the same value (P31).
 
 /// FNV-1a with 64 bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -11,13 +12,13 @@ impl Default for Digest {
 }
 
 impl Digest {
-    /// Adds bytes that go on in the next call.
+    /// Adds bytes without a delimiter, so the next call continues the same field.
     pub fn add(&mut self, bytes: &[u8]) {
         let add = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
         self.0 = bytes.iter().fold(self.0, add);
     }
 
-    /// Adds a whole part. Its length keeps it apart from the next one.
+    /// Adds a complete field. Its length is hashed too, to separate it from the next field.
     pub fn add_part(&mut self, bytes: &[u8]) {
         self.add(bytes);
         self.add(&(bytes.len() as u64).to_be_bytes());

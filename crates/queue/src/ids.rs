@@ -1,10 +1,10 @@
-//! The identities that commands and keys use.
+//! Identifiers used in commands and storage keys.
 
 use std::fmt;
 
 use handfast_protocol::{Priority, QueuePart};
 
-/// A queue, for ever: ids are not given again after a delete.
+/// A queue's permanent id. Ids are not reused after a delete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QueueId(pub u32);
 
@@ -12,11 +12,11 @@ impl QueueId {
     /// The dead-letter queue: it always exists (D10).
     pub const DEAD_LETTER: QueueId = QueueId(0);
 
-    /// The ids of queues lie below. Above are those of their parts, which follow from them, so that apply can make a part at any
-    /// moment (Q8).
+    /// Queue ids are below this value. The ids of a queue's parts are above it and are derived from the queue's id, so
+    /// applying a command can create a part at any time (Q8).
     pub const PARTS: QueueId = QueueId(1 << 30);
 
-    /// The ids of outgoing queues begin here. Their leader draws them, so that it can send before the queue is there.
+    /// The first id of outgoing queues. The leader allocates these ids, so it can accept sends before the queue exists.
     const OUTGOING: u32 = 1 << 29;
 
     pub const fn outgoing(number: u32) -> QueueId {
@@ -32,8 +32,8 @@ impl QueueId {
         self.is_outgoing().then(|| self.0 - QueueId::OUTGOING)
     }
 
-    /// The first sequence of each band. That of an outgoing queue lies above those of all outgoing queues before it, so that no
-    /// place is given twice in one leadership (P33).
+    /// The first sequence of each priority level. An outgoing queue starts above all earlier outgoing queues, so no
+    /// position is assigned twice within one leadership (P33).
     pub(crate) fn first_sequence(self) -> u64 {
         if self.is_outgoing() { u64::from(self.0 - QueueId::OUTGOING) << 33 } else { 0 }
     }
@@ -67,11 +67,11 @@ const fn bit(part: QueuePart) -> u32 {
     }
 }
 
-/// The place of a message: orders as messages are received (G4, P25).
+/// The position of a message. Keys sort in the order in which messages are received (G4, P25).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MessageKey {
     pub queue: QueueId,
-    /// 7 - priority: higher priorities come first.
+    /// The priority level: 7 minus the priority, so that higher priorities sort first.
     pub band: u8,
     /// Given at apply, so that order is commit order.
     pub sequence: u64,
@@ -88,7 +88,7 @@ impl MessageKey {
 pub struct GroupId(pub u64);
 
 impl GroupId {
-    /// The letters that came when there were too many groups.
+    /// The overflow group, for dead letters that arrived when the limit on groups was reached.
     pub const OTHERS: GroupId = GroupId(0);
 
     /// Reads what `Display` writes.
@@ -109,10 +109,11 @@ impl fmt::Display for GroupId {
     }
 }
 
-/// A body that rests apart from its message. Drawn from the message ordinals of its leader, so never given twice.
+/// Identifies a body that is stored out of line. Allocated from the leader's message ordinals, so it is never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BodyId(pub u64);
 
-/// A branch's work that was written ahead in parts because it outgrew one log entry (P26). Drawn from the same ordinals.
+/// Identifies the staged work of a branch that outgrew one log entry (P26). Allocated from the leader's message
+/// ordinals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StageId(pub u64);

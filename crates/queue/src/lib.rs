@@ -1,9 +1,9 @@
-//! The core of the queue manager: queues, messages and transaction branches, as a pure state machine.
+//! The queue manager's core: queues, messages and transaction branches as a deterministic state machine.
 //!
-//! Two halves. [`state`] is durable: it changes only by applying [`Command`]s from the log, deterministically, over a
-//! [`handfast_store::Store`]. [`manager`] is volatile and exists on the leader only: active branches, locks, waiting
-//! receives; it judges requests against the state and proposes commands. Nothing here does I/O, reads a clock or knows RocksDB,
-//! Raft, a socket or a coordinator.
+//! [`state`] is the durable half. It changes only by applying [`Command`]s from the log to a [`handfast_store::Store`].
+//! [`manager`] is the volatile half and runs only on the leader: it tracks active branches, locks and waiting receives,
+//! validates requests against the state, and proposes commands. This crate performs no I/O, reads no clock, and does
+//! not depend on RocksDB, Raft, sockets or the coordinator.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_types, clippy::disallowed_methods, clippy::disallowed_macros))]
 

@@ -1,4 +1,4 @@
-//! The bounds of the durable state, each with its reason. The manager's own are in `manager/limits.rs`.
+//! Limits of the durable state, each with its rationale. The leader's limits are in `leader/limits.rs`.
 
 use std::time::Duration;
 
@@ -8,22 +8,23 @@ use handfast_protocol::limits::CHUNK_BYTES_MAX;
 /// costs about 750 bytes of memory: 75 MB at this limit.
 pub const QUEUES_MAX: usize = 100_001;
 
-/// The largest body that rests inline, beside its envelope: a read of a window of messages reads these bodies too.
+/// The largest body that is stored inline with its envelope. Reading a window of messages also reads their inline
+/// bodies.
 pub const INLINE_BODY_BYTES_MAX: usize = 64 << 10;
 
 /// The largest body that a prepared branch keeps inline until its commit. Copying this much once more costs less than a
 /// record of its own, its removal, and the reader's second look-up.
 pub const PREPARED_INLINE_BYTES_MAX: usize = 4 << 10;
 
-/// A body that rests apart is cut into parts of exactly this size; only the last one may be shorter. So its length tells
-/// the keys of its parts, and it is removed without being read.
+/// An out-of-line body is split into parts of exactly this size, except for the last part. The body's length therefore
+/// determines the keys of its parts, and it can be deleted without being read.
 pub const BODY_PART_BYTES: usize = 256 << 10;
 
 /// Parts of one transaction's staged work (P26). Its commit is one write to the store, which is held in memory.
 pub const STAGE_PARTS_MAX: u32 = 64;
 
-/// Stretches of taken messages above the heads of one queue that are remembered. Concurrent readers leave about one each;
-/// the queue's record holds them all, so that this bounds what every log entry writes.
+/// The most empty ranges tracked per queue. Each concurrent reader leaves about one. The queue's record stores all of
+/// them, so this limit bounds what every log entry writes.
 pub const EMPTY_RANGES_MAX: usize = 128;
 
 /// Recently read messages that are kept in memory for the commit of their receive. Normally fewer are locked at a time.
@@ -38,38 +39,42 @@ pub const READ_ALONG: usize = 64;
 pub const SWEEP_MESSAGES_MAX: u32 = 1_000;
 pub const SWEEP_BYTES_MAX: u64 = 4 << 20;
 
-/// Messages that a sweep reads at a time: with the largest inline bodies 4 MiB.
+/// Messages that a sweep reads at a time: 4 MiB with the largest inline bodies.
 pub const SWEEP_CHUNK: usize = 64;
 
-/// Groups of dead letters (P31). They are mirrored in memory: 4 MB at this limit. Letters beyond it share one group.
+/// The most dead-letter groups (P31). Groups are mirrored in memory: 4 MB at this limit. Further dead letters share one
+/// overflow group.
 pub const GROUPS_MAX: usize = 10_000;
 
-/// The begin of an error text that tells groups apart (P31).
+/// The length of the error prefix that distinguishes groups (P31).
 pub const GROUP_ERROR_BYTES_MAX: usize = 200;
 
-/// The ids of senders' own that are remembered, and for how long (Q20). All members have to forget the same (P65).
+/// How many idempotency keys are retained, and for how long (Q20). All cluster members must evict the same keys.
 pub const IDEMPOTENCY_KEYS_MAX: u64 = 1_000_000;
 pub const IDEMPOTENCY_KEY_TTL: Duration = Duration::from_secs(86_400);
 
-/// Old ids that one send under a new id removes: more than one, so that their number falls.
+/// The most old keys that a send with a new idempotency key evicts. It is above one so that the number of keys can
+/// shrink.
 pub const IDEMPOTENCY_EVICTION_BATCH: usize = 4;
 
 /// Producers that are remembered; the least recently used goes first (P24). They are mirrored in memory: 3 MB at this limit.
 pub const PRODUCERS_MAX: usize = 10_000;
 
-/// The sequences whose results are kept for a repetition: the largest window of sends in flight (P24).
+/// How many sequences have their results retained for retries: the largest window of in-flight sends (P24).
 pub const PRODUCER_WINDOW: u64 = 1_000;
 
 /// Remotes of one queue manager: a head office with its branches. They are mirrored in memory.
 pub const REMOTES_MAX: usize = 10_000;
 
-/// Leaderships of one source that a stream remembers. Only a source that was set back ever asks for an old one.
+/// How many leaderships of one source a stream remembers. Only a source that was restored to an older state refers to
+/// an old leadership.
 pub const LEADERSHIPS_MAX: usize = 64;
 
-/// Refusals of a stream that are kept after its source has written them down, for a source that was set back (P37).
+/// How many refusals a stream retains after the source has recorded them, in case the source is restored to an older
+/// state (P37).
 pub const REFUSALS_RETAINED: usize = 1_000;
 
-/// Messages of one band that may leave beyond the last one that was confirmed.
+/// How many messages of one priority level may be forwarded beyond the last confirmed message.
 pub const CLEARED_AHEAD: u64 = 10_000;
 
 /// Streams from other queue managers, mirrored in memory: about 20 MB at this limit.

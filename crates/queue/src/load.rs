@@ -1,4 +1,4 @@
-//! Messages with their bytes, as quotas count them.
+//! A message count and a byte count, the two measures that quotas limit.
 
 use std::collections::BTreeMap;
 use std::ops::Add;
@@ -17,7 +17,7 @@ impl Load {
         Load { messages: 1, bytes }
     }
 
-    /// This limit for something that grows by `more`. A measure that does not grow has none.
+    /// Returns this limit as it applies to an increase by `more`. A measure that does not increase is unlimited.
     #[must_use]
     pub fn for_growth_of(self, more: Load) -> Load {
         let limit = |limit, more| if more == 0 { u64::MAX } else { limit };
@@ -28,7 +28,7 @@ impl Load {
         self == Load::default()
     }
 
-    /// The rest without `other`. Neither number falls below zero.
+    /// Subtracts `other`, saturating at zero.
     #[must_use]
     pub fn without(self, other: Load) -> Load {
         let messages = self.messages.saturating_sub(other.messages);

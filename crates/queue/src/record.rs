@@ -1,4 +1,4 @@
-//! The state's records, as the rest of the crate sees them. The stored forms are private to the codec.
+//! The in-memory form of the state's records. Their serialized forms are private to the codec.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,9 +22,9 @@ pub struct QueueRecord {
     pub modified_at: Timestamp,
     /// The number of the user who created it; empty for an administrator. `handfast-access` has the present owner.
     pub owner: String,
-    /// The next sequence of each priority band.
+    /// The next sequence of each priority level.
     pub next_sequence: [u64; 8],
-    /// The first sequence of each band that may still have a message. Scans start here, so that they skip deleted keys.
+    /// The first sequence of each priority level that may still have a message. Scans start here to skip deleted keys.
     pub head: [u64; 8],
     pub messages: u64,
     /// Bodies and properties of all its messages.
@@ -34,7 +34,8 @@ pub struct QueueRecord {
 }
 
 impl QueueRecord {
-    /// Whether received messages are kept. Those of a part were received before, or never came.
+    /// Whether received messages are copied to a journal. Never true for a part, whose messages were either already
+    /// received or not yet delivered.
     pub(crate) fn has_journal(&self) -> bool {
         self.settings.journal.is_some() && self.id.part().is_none()
     }
@@ -54,10 +55,11 @@ pub struct Status {
     pub purge: Option<bool>,
 }
 
-/// The rare properties of a message. Most messages have none, and then no `More` either. `codec/more.rs` has their tags.
+/// The optional properties of a message. Most messages have none, and then have no `More`. `codec/more.rs` lists their
+/// tags.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct More {
-    /// The message cannot be received before. Its time to be received begins then (Q12).
+    /// The message cannot be received before this time, which also starts its time-to-be-received (Q12).
     pub deliver_at: Option<Timestamp>,
     /// It has failed, and waits in `+later` for its next attempt (Q11).
     pub retry_at: Option<Timestamp>,
@@ -85,13 +87,13 @@ impl Grouping {
 }
 
 impl More {
-    /// Nothing if there is no property, so that the message is written in its first form (Q7).
+    /// Returns `None` if no property is set, so that the message is written in the oldest format.
     pub fn boxed(self) -> Option<Box<More>> {
         (self != More::default()).then(|| Box::new(self))
     }
 }
 
-/// A message as it rests in a queue.
+/// A message as stored in a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredMessage {
     pub id: MessageId,
@@ -146,7 +148,8 @@ impl StoredMessage {
         more.retry_at.or(more.deliver_at)
     }
 
-    /// The message comes to a queue where it can be received now. Its time to be received begins now at the latest (Q12).
+    /// Updates a message that enters a queue where it can be received now. Its time-to-be-received starts now at the
+    /// latest (Q12).
     pub(crate) fn arrive(&mut self, now: Timestamp) {
         self.arrived_at = now;
         self.change_more(|more| {

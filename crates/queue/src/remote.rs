@@ -1,4 +1,4 @@
-//! Delivery between queue managers: what the log and the state know of it.
+//! The commands and records for store-and-forward delivery between queue managers.
 
 use handfast_protocol::{DeadLetterReason, DeliveryPlace, QueueName, RemoteName};
 use uuid::Uuid;
@@ -9,37 +9,37 @@ use crate::{MessageKey, OutgoingMessage, QueueId};
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Remote {
     pub address: String,
-    /// The id that it had when it was met first. `None`: it was never met.
+    /// The remote's id, recorded on first contact. `None` if it has never been reached.
     pub manager: Option<Uuid>,
-    /// The operator goes on after a copy of this server, or after a loss there (P41, P42).
+    /// The operator has chosen to continue after this server was copied or the remote lost data (P41, P42).
     pub adopt: bool,
     pub paused: bool,
 }
 
-/// The delivery of an outgoing queue. Its numbers are those of its eight bands.
+/// The delivery state of an outgoing queue. The arrays have one entry per priority level.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OutgoingQueue {
     pub remote: RemoteName,
-    /// Its name there.
+    /// The queue's name at the remote.
     pub name: QueueName,
-    /// Messages may leave as soon as they are placed.
+    /// Whether messages may be forwarded as soon as they are enqueued.
     pub open: bool,
-    /// Messages below it may have left, whether the queue is open or not (P34).
+    /// Messages below this sequence may have been forwarded, whether or not the queue is open (P34).
     pub(crate) floor: [u64; 8],
-    /// While it is open, messages below it may leave.
+    /// While the queue is open, messages below this sequence may be forwarded.
     pub(crate) limit: [u64; 8],
     /// The last places that the remote has confirmed (P42).
     pub reached: [Option<DeliveryPlace>; 8],
 }
 
-/// How a message leaves: the leadership that has placed it, and the sequence with which its bundle begins (P33, P39).
+/// A message's forwarding metadata: the leadership that enqueued it, and the first sequence of its bundle (P33, P39).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Departure {
     pub leadership: Uuid,
     pub bundle: u64,
 }
 
-/// A change of what this queue manager knows about remotes, or of messages on their way from and to them.
+/// A command that changes remotes, or messages in flight to or from them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemoteCommand {
     /// Adds a remote, or changes its address.
@@ -66,8 +66,8 @@ pub enum RemoteCommand {
         queue: QueueId,
         clear: Clear,
     },
-    /// The remote has answered for all messages of the band up to `through`. Taken ones leave, and refused ones become dead
-    /// letters. Never refused for want of space (P18).
+    /// The remote has responded for all messages of the priority level up to `through`. Accepted messages are removed
+    /// and refused messages are dead-lettered. Never refused for lack of space (P18).
     Confirm {
         queue: QueueId,
         band: u8,
@@ -81,7 +81,7 @@ pub enum RemoteCommand {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RemoteChange {
     Pause(bool),
-    /// It was met, and knows this queue manager now.
+    /// The remote was reached for the first time, and now knows this queue manager.
     Met(Uuid),
     /// The next attach goes on in spite of a copy or a loss, and forgets what was confirmed.
     Adopt,
@@ -93,11 +93,11 @@ pub enum Clear {
     Open([u64; 8]),
     /// Nothing leaves any more. Messages from these sequences on have not left.
     Close([u64; 8]),
-    /// The operator takes back all that is on its way. It may have arrived.
+    /// The operator recalls all in-flight messages, although they may have arrived.
     TakeBack,
 }
 
-/// Messages of one stream on their way to their queue: bundles of one leadership, in order.
+/// A batch of one stream's messages in transit: bundles of a single leadership, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Delivery {
     /// The queue manager at which they were sent.
@@ -107,7 +107,7 @@ pub struct Delivery {
     pub leadership: Uuid,
     /// The place before the first message, if there ever was one (P36).
     pub follows: Option<DeliveryPlace>,
-    /// The source has written down all answers up to here (P37).
+    /// The source has durably recorded all responses up to this position (P37).
     pub written: Option<DeliveryPlace>,
     pub bundles: Vec<Bundle>,
 }
@@ -119,11 +119,11 @@ pub struct Bundle {
     pub first: u64,
     pub last: u64,
     pub messages: Vec<OutgoingMessage>,
-    /// The leader refuses it for good (P38).
+    /// Set if the leader refuses the bundle permanently (P38).
     pub refused: Option<Refusal>,
 }
 
-/// Why a remote takes a message never.
+/// Why a remote permanently refuses a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
     pub reason: DeadLetterReason,

@@ -1,4 +1,4 @@
-//! Counts of messages by their fate.
+//! Counters of messages sent, received, delivered and dead-lettered.
 
 use std::ops::AddAssign;
 

@@ -1,4 +1,4 @@
-//! The stored form of [`Command`].
+//! Serialization of [`Command`] for the log.
 
 use bytes::Bytes;
 use handfast_protocol::{ProducerName, ProducerSequence};
@@ -13,7 +13,7 @@ use super::parts::{
 use super::remote::RemoteRecord;
 use crate::{Blame, BodyId, Command, Once, QueueId, StageId};
 
-/// A variant's place is its stored number: new ones go to the end.
+/// A variant is stored by its index, so new variants go at the end.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum CommandRecord<'a> {
     CreateQueue {

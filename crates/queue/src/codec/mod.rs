@@ -1,8 +1,9 @@
-//! The stored forms of commands and of everything the state keeps. The only module that knows bincode.
+//! Serialization of commands and state records. This is the only module that depends on bincode.
 //!
-//! Every record is a version byte and then a private record type in bincode's standard configuration; bodies are borrowed,
-//! not copied, when a record is read. A record type is never changed once released: a new form gets a new version beside
-//! the old one. The order of enum variants and fields is the format; the fixtures in `codec_test.rs` notice a change.
+//! Every record is a version byte followed by a private record type in bincode's standard configuration. Decoding
+//! borrows message bodies instead of copying them. A released record type never changes: a new format gets a new
+//! version next to the old one. The order of enum variants and fields is part of the format, and the fixtures in
+//! `codec_test.rs` detect any change.
 
 mod command;
 mod more;

@@ -1,5 +1,5 @@
-//! The stored form of a message's rare properties: pairs of tag and value. So a new property is a new tag, and needs no new form of
-//! a message.
+//! Serialization of a message's optional properties as tag-value pairs. A new property needs only a new tag, not a new
+//! message format.
 
 use handfast_protocol::Timestamp;
 use serde::Serialize;
@@ -11,7 +11,7 @@ use crate::{Grouping, More};
 
 pub(super) type MorePairs = Vec<(u32, Vec<u8>)>;
 
-/// Tags are in users' stores, so none is ever used for something else.
+/// These tags are persisted, so a tag must never be reused.
 const DELIVER_AT: u32 = 1;
 const RETRY_AT: u32 = 2;
 const RECEIVED_AT: u32 = 3;

@@ -1,4 +1,4 @@
-//! Record types that several records share.
+//! Serialized types that are shared by several records.
 
 use std::fmt;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use super::more::{MorePairs, more_of, more_pairs};
 use crate::command::RemovalFate;
 use crate::{Body, BodyId, GroupId, MessageKey, More, Moved, OutgoingMessage, QueueId, SettingsInForce, StageId, Work};
 
-/// Bytes that are borrowed on reading, and written in one piece.
+/// A byte string that is borrowed when decoding and written as one block.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Octets<'a>(pub &'a [u8]);
 
@@ -52,7 +52,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for Octets<'a> {
     }
 }
 
-/// Queue, band, sequence.
+/// Queue, priority level and sequence.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct KeyRecord(u32, u8, u64);
 
@@ -150,13 +150,14 @@ pub(super) enum BodyRecord<'a> {
         body: u64,
         length: u64,
     },
-    /// Only in the work of a branch: a message that it received, with its size and the error if it is rejected.
+    /// A received message that the branch moves, with its size and, if rejected, the error. Only valid in a branch's
+    /// work.
     Moved {
         from: KeyRecord,
         size: u64,
         rejected: Option<&'a str>,
     },
-    /// The second form of a message: it has rare properties beside its body.
+    /// The second message format, which stores optional properties next to the body.
     InlineWith(MorePairs, #[serde(borrow)] Octets<'a>),
     ApartWith {
         more: MorePairs,
@@ -183,7 +184,7 @@ impl<'a> BodyRecord<'a> {
         }
     }
 
-    /// For records from the store: refuses a length that cannot have been written.
+    /// Rejects a stored body length that the server could never have written.
     pub(super) fn check(&self) -> Result<(), Unreadable> {
         match self {
             BodyRecord::Inline(_) | BodyRecord::InlineWith(..) | BodyRecord::Moved { .. } => Ok(()),
@@ -315,7 +316,7 @@ impl WorkRecord<'_> {
     }
 }
 
-/// The settings that queues had at first. All others have their defaults.
+/// The original set of queue settings. All newer settings take their defaults.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct SettingsRecord {
     max_attempts: u32,
@@ -337,7 +338,7 @@ impl From<SettingsRecord> for SettingsInForce {
     }
 }
 
-/// Any settings: the tags of their rows, each with the text of the value.
+/// Arbitrary settings, as pairs of a setting's tag and its value in text form.
 pub(super) type SettingPairs = Vec<(u32, String)>;
 
 pub(super) fn setting_pairs(settings: &Settings) -> SettingPairs {
@@ -390,7 +391,7 @@ impl From<FateRecord> for RemovalFate {
     }
 }
 
-/// Stored by its place here, which is never changed.
+/// A variant is stored by its index, so the order must never change.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) enum ReasonRecord {
     ReceiveTimeout,

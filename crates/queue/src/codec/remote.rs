@@ -1,4 +1,4 @@
-//! The stored forms of remotes, outgoing queues, and streams from other queue managers.
+//! Serialization of remotes, outgoing queues and incoming streams from other queue managers.
 
 use bytes::Bytes;
 use handfast_protocol::{DeliveryPlace, RemoteName};
@@ -12,7 +12,7 @@ use crate::remote::{
     Bundle, BundleRefused, Clear, Delivery, OutgoingQueue, Refusal, Remote, RemoteChange, RemoteCommand,
 };
 
-/// A refusal as the far side keeps it.
+/// A refusal as stored by the destination.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct StoredRefusal {
     pub leadership: Uuid,

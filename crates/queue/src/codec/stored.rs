@@ -1,4 +1,4 @@
-//! The stored forms of the state's records. `state/keys.rs` lists their keys.
+//! Serialization of the state's records. `state/keys.rs` lists their keys.
 
 use std::sync::Arc;
 
@@ -23,11 +23,11 @@ pub(crate) struct Counters {
     pub messages: u64,
     pub bytes: u64,
     pub statuses: u64,
-    /// Band, from, end.
+    /// The empty ranges, each as priority level, start and exclusive end.
     pub gone: Vec<(u8, u64, u64)>,
 }
 
-/// Messages of one queue and band with consecutive sequences.
+/// Messages of one queue and priority level with consecutive sequences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Run {
     pub first: MessageKey,
@@ -48,13 +48,13 @@ pub(crate) struct BranchRecord {
     pub work: Work,
 }
 
-/// A producer's place in its stream (P24).
+/// A producer's position in its stream (P24).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ProducerRecord {
     pub epoch: u64,
     /// The sequence that is expected next.
     pub next: u64,
-    /// The first sequence of the oldest result that is kept; equals `next` when there is none.
+    /// The first sequence of the oldest retained result. Equals `next` if no result is retained.
     pub oldest: u64,
     pub used_at: u64,
     /// The mark of the last send, as its producer gave it, or [`handfast_protocol::MARK_OF_REFUSED`].
@@ -70,16 +70,16 @@ pub(crate) struct ProducerResult {
     pub result: FirstResult,
 }
 
-/// The first send under an id of the sender's own (Q20).
+/// The first send that used an idempotency key (Q20).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FirstSend {
     pub sent_at: Timestamp,
-    /// Of its messages.
+    /// The digest of the send's messages.
     pub digest: u64,
     pub ids: Vec<IdRun>,
 }
 
-/// The results that are kept, to answer a repetition with them.
+/// The results that are retained so that a retry gets the same response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum FirstResult {
     Sent(Vec<IdRun>),
@@ -153,7 +153,7 @@ struct GroupForm<'a> {
     since: u64,
 }
 
-/// A group whose letters do not rest in the dead-letter queue.
+/// A group whose dead letters are stored in a queue other than the default dead-letter queue.
 #[derive(Serialize, Deserialize)]
 struct PlacedGroupForm<'a> {
     #[serde(borrow)]
@@ -229,7 +229,7 @@ pub(crate) fn encode_queue(record: &QueueRecord) -> Bytes {
     }
 }
 
-/// The record of queue `id`, its changing part still at zero.
+/// Decodes the record of queue `id`, leaving its counters at zero.
 pub(crate) fn decode_queue(id: QueueId, bytes: &[u8]) -> Result<QueueRecord, Unreadable> {
     let (name, settings, created_at, modified_at, owner, deleting) = match version_of(bytes)? {
         (VERSION, rest) => {

@@ -1,4 +1,5 @@
-//! Handles the results of the proposed commands. A durable change is answered only here, after it was applied (D3).
+//! Handles the results of proposed commands. The response to a durable change is sent only from here, after its command
+//! was applied (D3).
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,7 @@ use super::{Answer, Manager, Proposal, Received, RequestRefused};
 use crate::command::RemovalFate;
 use crate::{Done, MessageKey, Refused};
 
-/// Stands for a command that may have made dead letters. The reason does not matter.
+/// A placeholder for a command that may have dead-lettered messages. The reason is irrelevant.
 pub(super) const ANY_DEAD_LETTER: RemovalFate = RemovalFate::DeadLetter(DeadLetterReason::ReceiveTimeout);
 
 impl Manager {
@@ -127,8 +128,8 @@ impl Manager {
         answer
     }
 
-    /// Ends a receive in a transaction of its own. If the message was taken otherwise, the receive goes back to its
-    /// place in line.
+    /// Completes a receive outside a transaction. If the message was removed in the meantime, the receive returns to
+    /// its position in the wait list.
     fn receive_applied(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -211,7 +212,7 @@ impl Manager {
         cx.answer(request, answer);
     }
 
-    /// The branch's own command was refused: it is rolled back, and no message is to blame (P17, P22).
+    /// Rolls back a branch whose command was refused, without counting a failed attempt (P17, P22).
     fn refused_branch(&mut self, cx: &mut StepContext<'_>, id: BranchId) -> Xid {
         let xid = self.branches.get(id).expect("a branch waits for its command").xid.clone();
         self.roll_back(cx, id, RollbackReason::Conflict, None, RespondTo::Nobody);
@@ -233,7 +234,7 @@ impl Manager {
                 Ok(Answer::Done)
             }
             Ok(other) => unreachable!("phase two answers Committed or RolledBack, not {other:?}"),
-            // Somebody else finished it first.
+            // Another request completed the branch first.
             Err(Refused::UnknownXid { .. }) => Err(RequestRefused::TransactionNotActive { xid }),
             Err(refused) => Err(refused.into()),
         };
@@ -253,7 +254,7 @@ impl Manager {
         }
     }
 
-    /// Some of these messages left, perhaps for the dead-letter queue; the others are back in their places.
+    /// Unlocks the messages that were removed or dead-lettered, and requeues the rest.
     fn removal_applied(&mut self, cx: &mut StepContext<'_>, messages: &[MessageKey], result: Result<Done, Refused>) {
         let gone: BTreeSet<MessageKey> = match result {
             Ok(Done::Removed(gone)) => gone.into_iter().collect(),

@@ -1,4 +1,4 @@
-//! Bodies that arrive in parts, until a send names them (P26).
+//! Tracks bodies that are uploaded in parts, until a send references them (P26).
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,13 @@ use super::limits::STAGED_RECORD_BYTES;
 use crate::BodyId;
 use crate::limits::BODY_PART_BYTES;
 
-/// One body on its way.
+/// A body that is being uploaded.
 #[derive(Debug, Clone)]
 pub(super) struct StagedBody {
     pub connection: ConnectionId,
     pub user: UserId,
     pub length: usize,
-    /// Whole parts, in the log or on their way there.
+    /// The number of complete parts that were proposed to the log.
     pub parts: u32,
     /// The bytes that do not fill a part yet. They are charged to the budget of active branches.
     pub tail: Bytes,
@@ -25,7 +25,7 @@ pub(super) struct StagedBody {
     pub until: Timestamp,
 }
 
-/// The bodies that no send has named yet.
+/// The staged bodies that no send references yet.
 #[derive(Debug, Clone, Default)]
 pub(super) struct StagedBodies {
     staged: BTreeMap<BodyId, StagedBody>,

@@ -1,4 +1,5 @@
-//! An active branch: what one transaction has done here so far, in memory only. Its commit or prepare makes it durable.
+//! An active branch: the uncommitted work of one transaction, held only in memory. A commit or prepare makes it
+//! durable.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +34,7 @@ pub(super) enum Phase {
 #[derive(Debug, Clone)]
 pub(super) struct LiveBranch {
     pub xid: Xid,
-    /// The user who started it: nobody else works under it (S8).
+    /// The user who started the branch. No other user may add work to it (S8).
     pub user: UserId,
     /// The connection that started it: its loss rolls the branch back while it is active.
     pub connection: Option<ConnectionId>,
@@ -43,7 +44,7 @@ pub(super) struct LiveBranch {
     pub receives: BTreeMap<QueueId, BTreeSet<MessageKey>>,
     /// The connection that it last received through, for each of these queues.
     pub readers: BTreeMap<QueueId, ConnectionId>,
-    /// Bodies that rest apart and that its sends name; they vanish with it.
+    /// The out-of-line bodies that its sends reference. They are deleted if the branch rolls back.
     pub bodies: Vec<BodyId>,
     /// Its waiting receives.
     pub waits: BTreeSet<WaitId>,
@@ -58,7 +59,7 @@ pub(super) struct LiveBranch {
     pub taken: Loads,
     /// Its sends to queues of remotes.
     pub outgoing_load: Loads,
-    /// Received messages that it sends on (Q9).
+    /// Received messages that the branch moves to other queues (Q9).
     pub moved: BTreeSet<MessageKey>,
     sends: Vec<OutgoingMessage>,
     sends_bytes: usize,
@@ -142,12 +143,12 @@ impl LiveBranch {
         self.received.push(key);
     }
 
-    /// The room that its messages need in the queue. As much as it took from there needs none.
+    /// The capacity that the branch needs in the queue: its sends minus its receives.
     pub fn net(&self, queue: QueueId) -> Load {
         self.sent.of(queue).without(self.taken.of(queue))
     }
 
-    /// The same if it sends more.
+    /// Like [`LiveBranch::net`], after also sending `more`.
     pub fn net_with(&self, queue: QueueId, more: Load) -> Load {
         (self.sent.of(queue) + more).without(self.taken.of(queue))
     }
@@ -166,19 +167,21 @@ impl LiveBranch {
         (self.parts > 0).then_some(self.stage)
     }
 
-    /// It has received a message of so many bytes from a queue with a journal. The commit writes the whole message there, unless its
-    /// body rests apart.
+    /// Records a receive of `size` bytes from a queue with a journal. The commit copies the whole message to the
+    /// journal, unless its body is stored out of line.
     pub fn will_journal(&mut self, size: u64) {
         self.journaled += usize::try_from(size).unwrap_or(usize::MAX).min(INLINE_BODY_BYTES_MAX);
     }
 
-    /// It moves that message, which then goes to no journal.
+    /// Reverses [`LiveBranch::will_journal`] for a message that the branch moves, since moved messages are not
+    /// journaled.
     pub fn will_not_journal(&mut self, size: u64) {
         let bytes = usize::try_from(size).unwrap_or(usize::MAX).min(INLINE_BODY_BYTES_MAX);
         self.journaled = self.journaled.saturating_sub(bytes);
     }
 
-    /// Whether it can receive one more message. Messages for a journal leave room, so that it can still send or move something.
+    /// Whether the branch can receive another message. Journaled receives leave headroom, so that the branch can still
+    /// send or move a message.
     pub fn can_receive(&self) -> bool {
         let headroom = if self.journaled > 0 { 8 * INLINE_BODY_BYTES_MAX } else { 0 };
         self.size_with((self.waits.len() + 1) * RECEIVE_ENCODED_BYTES + headroom) <= TRANSACTION_BYTES_MAX
@@ -235,7 +238,7 @@ impl LiveBranch {
 /// The bytes that a send takes in memory and, roughly, in a log entry.
 pub(super) fn send_bytes(message: &OutgoingMessage) -> usize {
     let inline = match (&message.moved, &message.body) {
-        // The commit writes the whole message, unless its body rests apart.
+        // The commit writes the whole message, unless its body is stored out of line.
         (Some(moved), _) => {
             let whole = usize::try_from(moved.size).unwrap_or(usize::MAX).min(INLINE_BODY_BYTES_MAX);
             whole + moved.rejected.as_ref().map_or(0, String::len)
@@ -246,7 +249,7 @@ pub(super) fn send_bytes(message: &OutgoingMessage) -> usize {
     envelope_bytes(&message.properties) + inline
 }
 
-/// The same without the body.
+/// The size of a send without its body.
 pub(super) fn envelope_bytes(properties: &handfast_protocol::Properties) -> usize {
     let extension: usize = properties.extension.iter().map(|(name, value)| name.len() + value.len()).sum();
     let response_queue_bytes = properties.response_queue.as_ref().map_or(0, |name| name.as_str().len());

@@ -1,4 +1,4 @@
-//! The active branches by their xids, and the reasons of those that were rolled back lately.
+//! The index of active branches by xid, and the reasons for recent rollbacks.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -63,7 +63,8 @@ impl LiveBranches {
         }
     }
 
-    /// The branch if it may be prepared or committed. XA+ asks that it was ended, and has XAER_PROTO for any other.
+    /// Returns the branch if it may be prepared or committed. XA+ requires an ended branch, and specifies XAER_PROTO
+    /// otherwise.
     pub fn idle(&mut self, xid: &Xid) -> Result<(BranchId, &mut LiveBranch), RequestRefused> {
         let (id, branch) = self.undecided(xid)?;
         match branch.phase {

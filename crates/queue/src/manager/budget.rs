@@ -1,4 +1,4 @@
-//! A bound on bytes that many things hold together.
+//! A shared byte budget that bounds memory use.
 
 /// Bytes in use below a limit.
 #[derive(Debug, Clone)]

@@ -1,4 +1,5 @@
-//! The room that is taken in queues with a quota before the messages are there, and the senders that wait for room.
+//! Bookkeeping for queues with a quota: capacity taken by messages that are not stored yet, reservations, and waiting
+//! senders.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,7 +8,7 @@ use handfast_protocol::{ConnectionId, RequestId, Timestamp};
 use super::waiting::WaitId;
 use crate::{Load, Loads, QueueId};
 
-/// A request for room that is not answered yet.
+/// A pending request for capacity.
 #[derive(Debug, Clone)]
 pub(super) struct WaitingSender {
     pub id: WaitId,
@@ -17,7 +18,7 @@ pub(super) struct WaitingSender {
     pub deadline: Timestamp,
 }
 
-/// Room that a sender has waited for. It has a moment to use it.
+/// Capacity that is briefly reserved for a sender that waited for it.
 #[derive(Debug, Clone, Copy)]
 struct Reservation {
     load: Load,
@@ -26,10 +27,10 @@ struct Reservation {
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Capacity {
-    /// For each queue with a quota: messages that were accepted and are not stored yet, and the room that is kept.
+    /// Per queue with a quota: accepted messages that are not stored yet, plus reservations.
     pub accepted: Loads,
     reserved: BTreeMap<(ConnectionId, QueueId), Reservation>,
-    /// Only queues that somebody waits on, first come first.
+    /// The waiting senders of each queue that has any, in FIFO order.
     wait_lists: BTreeMap<QueueId, VecDeque<WaitingSender>>,
     waiting: usize,
     /// Sends that were refused because their queue was full.
@@ -37,7 +38,7 @@ pub(super) struct Capacity {
 }
 
 impl Capacity {
-    /// Keeps room for a connection. Returns the time until which it had some already.
+    /// Reserves capacity for a connection. Returns the expiry time of its previous reservation, if any.
     pub fn keep(
         &mut self,
         connection: ConnectionId,
@@ -56,13 +57,13 @@ impl Capacity {
         self.reserved.get(&(connection, queue)).map(|reserved| reserved.load).unwrap_or_default()
     }
 
-    /// The queues in which room is kept for the connection.
+    /// The queues in which the connection has a reservation.
     pub fn reserved_by(&self, connection: ConnectionId) -> Vec<QueueId> {
         let all = (connection, QueueId(0))..=(connection, QueueId(u32::MAX));
         self.reserved.range(all).map(|((_, queue), _)| *queue).collect()
     }
 
-    /// Gives up to `load` of the kept room free. If nothing is left of it, returns the time until which it was kept.
+    /// Releases up to `load` of a reservation. If that empties the reservation, returns its expiry time.
     pub fn release_reserved(&mut self, connection: ConnectionId, queue: QueueId, load: Load) -> Option<Timestamp> {
         let reserved = self.reserved.get_mut(&(connection, queue))?;
         let freed = reserved.load.min(load);
@@ -75,7 +76,7 @@ impl Capacity {
         over
     }
 
-    /// All room that is kept.
+    /// All reservations.
     pub fn all_reserved(&self) -> impl Iterator<Item = (QueueId, Load)> {
         self.reserved.iter().map(|((_, queue), reserved)| (*queue, reserved.load))
     }

@@ -1,4 +1,4 @@
-//! Ends branches: their messages are let go, returned, or counted as failed.
+//! Completes branches: unlocks or requeues their messages, and counts failed attempts.
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{ConnectionId, RequestId, RollbackReason, Xid};
@@ -12,7 +12,7 @@ use super::timers::Timer;
 use super::{Answer, Manager, RequestRefused};
 use crate::{Blame, Command, MessageKey, QueueId};
 
-/// The caller that a rollback answers, if any.
+/// The caller that receives the response to a rollback, if any.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum RespondTo {
     Caller(RequestId),
@@ -37,7 +37,7 @@ impl Manager {
         }
     }
 
-    /// Takes the branch out of everything but its locks and what it wrote ahead.
+    /// Removes the branch from all bookkeeping except its locks and staged data.
     fn remove_branch(&mut self, id: BranchId) -> LiveBranch {
         let branch = self.branches.remove(id);
         assert!(branch.waits.is_empty(), "the waits of a branch end before it");
@@ -130,8 +130,8 @@ impl Manager {
         self.roll_back(cx, id, RollbackReason::Disconnected, Some(Blame::Vanished), RespondTo::Nobody);
     }
 
-    /// The loss of a connection ends its waits, its unnamed bodies, its exclusive rights, and the active branches that
-    /// it started. Branches whose work was ended belong to their xid alone and survive.
+    /// Cleans up after a lost connection: its waits, unreferenced bodies, exclusive locks and the active branches that
+    /// it started. Ended branches belong only to their xid and survive.
     pub(super) fn disconnected(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -139,7 +139,7 @@ impl Manager {
     ) -> Result<(), handfast_store::StoreError> {
         let connection = self.connections.remove(id);
         for wait in connection.waits {
-            // The other waits have a command in flight: their messages are received for good.
+            // The other receives have a command in flight, which will consume their messages.
             if self.waiting.get(wait).is_some() {
                 self.end_wait(cx, wait, Ok(Answer::NoMessage));
             }

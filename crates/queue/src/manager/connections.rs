@@ -1,4 +1,4 @@
-//! The branches, waits and bodies of each client connection, which end with it.
+//! Tracks the branches, waits and staged bodies of each client connection, so they can be cleaned up on disconnect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,20 +10,21 @@ use super::limits::REFUSED_PIPELINES_MAX;
 use super::waiting::WaitId;
 use crate::{BodyId, QueueId};
 
-/// The open things of one connection.
+/// Everything that one connection has open.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Connection {
     /// Branches it started.
     pub branches: BTreeSet<BranchId>,
-    /// Its receives that are not answered yet.
+    /// Its pending receives.
     pub waits: BTreeSet<WaitId>,
     /// Its waits to become an exclusive reader.
     pub openers: BTreeSet<(QueueId, WaitId)>,
     /// Bodies it staged and has not named in a send.
     pub bodies: BTreeSet<BodyId>,
-    /// Its waits for room in a queue.
+    /// Its waits for capacity in a full queue.
     pub senders: BTreeSet<(QueueId, WaitId)>,
-    /// Lines of sends of which one was refused, with the refusal (Q5). A client numbers its lines, so the oldest is first.
+    /// Pipelines in which a send was refused, with the refusal (Q5). Clients number their pipelines in ascending order,
+    /// so the oldest is first.
     refused_pipelines: BTreeMap<u64, RequestRefused>,
 }
 
@@ -38,7 +39,7 @@ impl Connections {
         self.open.entry(id).or_default()
     }
 
-    /// Takes something off a connection; one with nothing left is forgotten.
+    /// Lets `take` remove entries from a connection, then drops the connection if nothing is left open.
     pub fn close(&mut self, id: ConnectionId, take: impl FnOnce(&mut Connection)) {
         let Some(connection) = self.open.get_mut(&id) else { return };
         take(connection);
@@ -67,7 +68,7 @@ impl Connection {
         is_quiet && senders.is_empty() && refused_pipelines.is_empty()
     }
 
-    /// The refusal of an earlier send of this line.
+    /// The refusal of an earlier send in this pipeline.
     pub fn refused_in(&self, pipeline: u64) -> Option<&RequestRefused> {
         self.refused_pipelines.get(&pipeline)
     }

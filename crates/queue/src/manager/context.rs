@@ -1,4 +1,4 @@
-//! The data of one step of the manager, and the results of its handlers.
+//! The context passed to the leader's handlers during one step, and their result type.
 
 use handfast_protocol::{RequestId, Timestamp};
 use handfast_store::{Store, StoreError};
@@ -7,7 +7,7 @@ use super::{Action, Answer, RequestRefused};
 use crate::Refused;
 use crate::state::State;
 
-/// One step: the durable state as far as it is applied, the time, and the actions so far.
+/// The context of one step: the applied state, the current time and the actions produced so far.
 pub(super) struct StepContext<'a> {
     pub state: &'a State,
     pub store: &'a dyn Store,
@@ -21,7 +21,7 @@ impl StepContext<'_> {
     }
 }
 
-/// A handler's result: an answer, or `None` if a later event answers.
+/// A handler's result: a response, or `None` if a later event responds.
 pub(super) type Reply = Result<Option<Answer>, Stop>;
 
 /// Why a handler stopped early.

@@ -1,5 +1,5 @@
-//! The calls of a coordinator beside the manager. It puts the work of its branches into its own commands, so that one
-//! log entry has both the decision and the queues' part of it (design D8).
+//! The interface for the coordinator in the same server. The coordinator embeds the work of its branches in its own
+//! commands, so that one log entry holds both the decision and the queue changes (D8).
 
 use std::collections::BTreeSet;
 
@@ -113,9 +113,9 @@ impl Manager {
         self.finish_step(&mut cx)
     }
 
-    /// A command of the caller settled these messages: prepared receives that were returned or committed, and sends that
-    /// were placed or released. Receives and purges that waited for them go on. With `blame` the receives have failed,
-    /// and their messages stay locked until the attempt is counted (P22).
+    /// Reports messages that a command of the caller unlocked: prepared receives that were rolled back or committed,
+    /// and sends that were enqueued or released. Receives and purges that were waiting for them continue. With `blame`,
+    /// the receives failed, and their messages stay locked until the attempt is counted (P22).
     pub fn released(
         &mut self,
         state: &State,
@@ -136,7 +136,7 @@ impl Manager {
         // A purge may have waited for one of the messages, which may be a dead letter now.
         self.arrived_by(cx.state, ANY_DEAD_LETTER);
         self.schedule_expiry_check(now, keys);
-        // Prepared sends that are gone have left room.
+        // Discarded prepared sends free capacity.
         self.dirty_queues.extend(self.capacity.wait_lists());
         self.finish_step(&mut cx)
     }
@@ -155,7 +155,7 @@ impl Manager {
         self.opening.get(name).copied()
     }
 
-    /// Whether somebody waits for room in a queue.
+    /// Whether any sender is waiting for capacity.
     pub fn has_waiting_senders(&self) -> bool {
         self.capacity.waiting() > 0
     }

@@ -1,4 +1,4 @@
-//! Requests that show dead letters and send them back (design D10).
+//! Requests that inspect, return and discard dead letters (D10).
 
 use handfast_protocol::{Caller, MessageId, QueueName};
 
@@ -24,7 +24,7 @@ impl Manager {
         Ok(Some(Answer::Peeked(vec![shown])))
     }
 
-    /// Sends back all of them or none. Until the command is applied, nobody else can receive them.
+    /// Returns the dead letters atomically. They stay locked until the command is applied.
     pub(super) fn return_dead_letters(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -100,7 +100,7 @@ impl Manager {
         self.end_group(cx, caller, group, RemovalFate::ReturnGroup { group, to })
     }
 
-    /// Goes through the queue of the group's letters, in bounded steps, and takes them out.
+    /// Sweeps the queue that stores the group's dead letters and removes them, in bounded steps.
     pub(super) fn end_group(
         &mut self,
         cx: &mut StepContext<'_>,

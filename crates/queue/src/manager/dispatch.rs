@@ -1,4 +1,4 @@
-//! Hands messages to the receives that wait: in order, to the first in line, and each message to one branch only.
+//! Dispatches messages to waiting receives in FIFO order, giving each message to only one branch.
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::Timestamp;
@@ -23,7 +23,7 @@ struct Search {
     skipped: usize,
     /// Messages whose time ran out, locked for the command that removes them.
     expired: Vec<MessageKey>,
-    /// Failed messages with a long wait, locked for the command that takes them out of the line.
+    /// Failed messages with a long retry delay, locked for the command that moves them to `+later`.
     deferred: Vec<MessageKey>,
 }
 
@@ -37,7 +37,7 @@ enum Found {
 }
 
 impl Manager {
-    /// Serves the line of a queue as far as messages and rules allow.
+    /// Dispatches messages to the queue's waiting receives until none can be served.
     pub(super) fn serve(&mut self, cx: &mut StepContext<'_>, queue: QueueId) -> Result<(), StoreError> {
         let mut search = Search::default();
         let mut unfinished = false;
@@ -60,8 +60,8 @@ impl Manager {
         Ok(())
     }
 
-    /// The first in line that may be served. A queue that is closed to receives serves nobody. An exclusive reader gets nothing while another branch holds a message of
-    /// the queue (P23).
+    /// The first waiting receive that may be served. None is served while the queue is closed to receives. An exclusive
+    /// reader gets nothing while another branch holds a message of the queue (P23).
     fn next_served(&self, cx: &StepContext<'_>, queue: QueueId) -> Option<WaitId> {
         let mut wait_list = self.waiting.wait_list(queue).peekable();
         let first = wait_list.peek()?.id;
@@ -113,8 +113,8 @@ impl Manager {
         }
     }
 
-    /// Reads a message whose turn has come. Returns `None` if it cannot be handed out because it is gone, held, to be
-    /// purged, delayed or expired. A purge, a delay or an expiry is arranged here.
+    /// Reads the next candidate message. Returns `None` if it is missing, locked, marked for purging, delayed or
+    /// expired, and starts the purge, delay or expiry as needed.
     fn examine(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -232,7 +232,7 @@ impl Manager {
     }
 
     fn receive_autocommit(&mut self, cx: &mut StepContext<'_>, waiter: Waiter, received: Box<Received>) {
-        // The commit would delete the parts of a body that rests apart before anybody could ask for them.
+        // The commit would delete an out-of-line body before the client could read its parts.
         let whole = match received.apart {
             None => self.ordinals.allocate_xid(),
             Some((_, bytes)) => Err(RequestRefused::BodyApart { id: received.message.id, bytes }),
@@ -265,7 +265,7 @@ impl Manager {
         self.dirty_queues.insert(key.queue);
     }
 
-    /// A message goes back to its place, unless a purge passed over it.
+    /// Unlocks a message and makes it receivable again, unless a purge has marked it.
     pub(super) fn requeue(&mut self, cx: &mut StepContext<'_>, key: MessageKey) {
         let lock = self.locks.release(&key);
         if self.expiry.skipped_locked > 0 {
@@ -277,14 +277,13 @@ impl Manager {
         }
     }
 
-    /// Removes the lock of a message that is gone for good, or that the state holds now.
+    /// Unlocks a message that was removed, or whose lock is now in the durable state.
     pub(super) fn unlock_removed(&mut self, key: &MessageKey) {
         self.locks.release(key);
         self.dirty_queues.insert(key.queue);
     }
 
-    /// Sets the timer for the next delayed message while somebody waits; otherwise marks the window as one that may be
-    /// dropped.
+    /// Sets the timer for the next delayed message if a receive is waiting. Otherwise marks the window as evictable.
     fn set_wake(&mut self, now: Timestamp, queue: QueueId, at_once: bool) {
         if self.waiting.count(queue) == 0 {
             self.ready.rest(queue);

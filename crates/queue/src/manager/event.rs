@@ -1,4 +1,4 @@
-//! The manager's input and output: events, and the actions that it asks for.
+//! The leader's inputs (events) and outputs (actions).
 
 use handfast_protocol::{Caller, ConnectionId, RequestId, Timestamp};
 
@@ -20,7 +20,7 @@ pub enum Event {
     Disconnected {
         connection: ConnectionId,
     },
-    /// A sign of life: renews the connection's leases (P23).
+    /// A heartbeat, which renews the connection's leases (P23).
     KeepAlive {
         connection: ConnectionId,
     },
@@ -49,18 +49,18 @@ pub struct Proposal(pub u64);
 /// The end of a branch that a coordinator beside the manager had frozen with [`super::Manager::end`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Resolved {
-    /// With the places of its sends; none while they are held (P10).
+    /// Carries the keys of the branch's sends, or none while they are held (P10).
     Committed(Vec<MessageKey>),
     Prepared,
     RolledBack,
 }
 
-/// The room that the log and the store have (P18).
+/// How much disk space is left for the log and the store (P18).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Space {
     #[default]
     Ample,
-    /// Sends to queues of remotes are refused, so that a remote that is away leaves room for the others.
+    /// Sends to remotes are refused, so that an unreachable remote cannot use up the space of local queues.
     Scarce,
     /// Sends and prepares are refused; receives, commits and phase two go on.
     Low,

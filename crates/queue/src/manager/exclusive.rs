@@ -1,4 +1,4 @@
-//! The exclusive readers of queues (P23). Each has its right by a lease of its connection.
+//! Tracks the exclusive readers of queues (P23). A reader holds its queue under a lease on its connection.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,8 +12,8 @@ use crate::QueueId;
 pub(super) struct ExclusiveReaders {
     held: BTreeMap<QueueId, ConnectionId>,
     leases: BTreeMap<ConnectionId, Lease>,
-    /// Connections that were silent for too long and lost their right. They may not receive before they open the queue
-    /// again, because they still count on strict order.
+    /// Connections whose lease expired. They must reopen the queue before receiving again, because they still rely on
+    /// strict ordering.
     lost: BTreeSet<(ConnectionId, QueueId)>,
     openers: BTreeMap<QueueId, VecDeque<Opener>>,
 }
@@ -25,7 +25,7 @@ pub(super) struct Lease {
     pub queues: BTreeSet<QueueId>,
 }
 
-/// A request to become the exclusive reader, in line.
+/// A waiting request to become the exclusive reader.
 #[derive(Debug, Clone)]
 pub(super) struct Opener {
     pub id: WaitId,
@@ -69,8 +69,8 @@ impl ExclusiveReaders {
         Some(std::mem::replace(&mut lease.until, until))
     }
 
-    /// Ends the reader's right to one queue. If its lease has no queue left, this returns the lease's end as well, so
-    /// that the caller can cancel its timer.
+    /// Releases the exclusive lock on one queue. If the lease covers no other queue, also returns its expiry time so
+    /// that the caller can cancel the timer.
     pub fn release(&mut self, queue: QueueId) -> Option<(ConnectionId, Option<Timestamp>)> {
         let connection = self.held.remove(&queue)?;
         let lease = self.leases.get_mut(&connection).expect("an exclusive reader has a lease");
@@ -142,7 +142,7 @@ impl ExclusiveReaders {
         self.held.iter().filter(is_barred).map(|(queue, connection)| (*queue, *connection)).collect()
     }
 
-    /// The same for those who wait to become a reader.
+    /// The waiting requests whose user no longer has permission to read the queue.
     pub fn unauthorized_openers(&self, may: &dyn Fn(UserId, QueueId) -> bool) -> Vec<(QueueId, WaitId)> {
         let all = self.openers.iter().flat_map(|(queue, wait_list)| wait_list.iter().map(|opener| (*queue, opener)));
         all.filter(|(queue, opener)| !may(opener.user, *queue)).map(|(queue, opener)| (queue, opener.id)).collect()

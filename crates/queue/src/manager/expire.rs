@@ -1,5 +1,5 @@
-//! Messages whose time-to-be-received ran out leave in bounded commands, and those that are due come to their queues in the same way.
-//! One that an active branch holds is left to it (P17, Q13).
+//! Removes expired messages and promotes scheduled messages that are due, both in bounded commands. Messages locked by
+//! an active branch are skipped (P17, Q13).
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::Timestamp;
@@ -13,7 +13,8 @@ use super::locks::Owner;
 use crate::{Command, MessageKey};
 
 impl Manager {
-    /// Removes expired messages and moves due ones, one batch at a time. The result of a batch starts the next look.
+    /// Removes expired messages and promotes due messages, one batch at a time. The result of each batch starts the
+    /// next scan.
     pub(super) fn process_due(&mut self, cx: &mut StepContext<'_>) -> Result<(), StoreError> {
         if !self.expiry.is_due(cx.now) {
             return Ok(());
@@ -24,7 +25,7 @@ impl Manager {
         due.retain(|key| self.is_free(cx, key) || is(Mutant::ExpiresHeld) || is(Mutant::DeliversCancelled));
         self.expiry.skipped_locked = found - due.len();
         if due.is_empty() && self.expiry.skipped_locked == limit {
-            // All of them are locked; the next look sees further.
+            // All of them are locked, so the next scan reads further.
             self.expiry.end(Some(cx.now));
             return Ok(());
         }
@@ -47,15 +48,15 @@ impl Manager {
         Ok(())
     }
 
-    /// Messages were let go by a branch that had prepared. Time may have passed over some of them. One look then serves all branches
-    /// that end together, but a message that is due comes at once.
+    /// Schedules an expiry scan after a prepared branch unlocked messages that may have expired meanwhile. A short
+    /// delay lets one scan cover many branches, but scheduled messages are checked immediately.
     pub(super) fn schedule_expiry_check(&mut self, now: Timestamp, keys: &[MessageKey]) {
         let is_scheduled = keys.iter().any(|key| key.queue.part().is_some());
         self.expiry.note(Some(if is_scheduled { now } else { now.after(EXPIRY_NOTICE) }));
     }
 
-    /// Removes expired messages that the caller has locked. `from_scan`: they come from [`Manager::process_due`], not
-    /// from the search for a receive.
+    /// Removes expired messages that the caller has locked. `from_scan` is set if [`Manager::process_due`] found them,
+    /// rather than the search for a receive.
     pub(super) fn expire(&mut self, cx: &mut StepContext<'_>, messages: Vec<MessageKey>, from_scan: bool) {
         if messages.is_empty() {
             return;

@@ -1,4 +1,4 @@
-//! Decides when the manager looks for messages whose time-to-be-received ran out.
+//! Schedules the leader's scans for messages whose time-to-be-received has expired.
 
 use handfast_protocol::Timestamp;
 
@@ -8,11 +8,11 @@ use super::event::earlier;
 pub(super) struct Expiry {
     /// The time at which the next message expires, as far as is known.
     next: Option<Timestamp>,
-    /// Messages came or went whose times are not known here. The state is asked before the step ends.
+    /// Messages with unknown expiry times were added or removed. The state is queried before the step ends.
     stale: bool,
-    /// A look found messages, and their removal is in flight. Its result starts the next look.
+    /// A scan found messages and their removal is in flight. Its result starts the next scan.
     busy: bool,
-    /// Due messages that the last look found locked: the next one looks past them.
+    /// The number of due messages that were locked in the last scan. The next scan reads past them.
     pub skipped_locked: usize,
 }
 
@@ -45,7 +45,7 @@ impl Expiry {
         self.next = None;
     }
 
-    /// The look is over; the next one is at `next`.
+    /// Ends the scan, and schedules the next one for `next`.
     pub fn end(&mut self, next: Option<Timestamp>) {
         self.busy = false;
         self.next = next;

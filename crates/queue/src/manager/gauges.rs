@@ -1,4 +1,4 @@
-//! The manager's use of memory, with its limits (G7).
+//! Gauges for the leader's memory use and limits (G7).
 
 use handfast_protocol::Gauge;
 
@@ -21,7 +21,7 @@ impl Manager {
             Gauge::new("waiting_senders", "Senders waiting for capacity in a full queue", capacity.waiting())
                 .of(WAITING_MAX),
             Gauge::new("full_refused_total", "Sends that were refused because their queue was full", capacity.refused),
-            // Windows that somebody waits on are kept in addition.
+            // Windows with waiting receives do not count toward the limit.
             Gauge::new("ready_windows", "Queues with a cached window of their next messages", ready.windows().count())
                 .of(WINDOWS_MAX + waiting.queues()),
             Gauge::new("ready_bytes", "Bytes of messages cached for upcoming receives", ready.cached())

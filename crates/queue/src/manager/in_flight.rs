@@ -1,4 +1,4 @@
-//! The commands in flight, each with the work that follows when it was applied.
+//! Tracks proposed commands, each with the continuation to run when it has been applied.
 
 use std::collections::VecDeque;
 
@@ -27,7 +27,7 @@ pub(super) enum Continuation {
         bodies: Vec<BodyId>,
         staged_charge: usize,
         expires: Option<Timestamp>,
-        /// The room that the messages took.
+        /// The capacity reserved for the messages.
         capacity: Loads,
         name: Option<Box<SendName>>,
     },
@@ -74,18 +74,18 @@ pub(super) enum Continuation {
     DeleteQueue {
         queue: QueueId,
     },
-    /// A step of the purge or delete that is first in line; `locked` ones were passed over.
+    /// A step of the queue's running purge or delete. The `locked` messages were skipped.
     Sweep {
         queue: QueueId,
         through: MessageKey,
         locked: Vec<MessageKey>,
     },
-    /// A message that a purge had passed over is free now and is removed.
+    /// A message that a purge skipped is now unlocked and is being removed.
     SweepFreed {
         key: MessageKey,
         fate: RemovalFate,
     },
-    /// `from_scan`: the look for expired messages found them, and it has to look again.
+    /// `from_scan`: the expiry scan found these messages and must run again.
     Expire {
         messages: Vec<MessageKey>,
         from_scan: bool,
@@ -102,7 +102,7 @@ pub(super) enum Continuation {
     OpenOutgoing {
         name: QueueName,
     },
-    /// Messages of another queue manager. `waits`: why the rest of the delivery is not taken now.
+    /// A delivery from another queue manager. `waits` is the reason why the rest of the delivery was deferred.
     Arrive {
         request: RequestId,
         capacity: Loads,
@@ -111,7 +111,7 @@ pub(super) enum Continuation {
     },
 }
 
-/// The name of a send outside a transaction, by which a repetition is known.
+/// The deduplication identity of a send outside a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum SendName {
     Producer(ProducerSequence),
@@ -134,7 +134,7 @@ impl Continuation {
             Continuation::Receive { waiter, .. } => Some(waiter.request),
             Continuation::Return { reply, .. } => *reply,
             Continuation::StageBody { reply } => reply.map(|(request, _)| request),
-            // The line of purges and deletes keeps their requests.
+            // `Removals` tracks the requests of purges and deletes.
             Continuation::StageWork { .. }
             | Continuation::Unstage { .. }
             | Continuation::DeleteQueue { .. }
@@ -183,7 +183,7 @@ impl InFlight {
         self.queue.iter().map(|(_, continuation)| charge(continuation)).sum()
     }
 
-    /// Whether a send of this name is on its way.
+    /// Whether a send with this identity is in flight.
     pub fn has_send(&self, name: &SendName) -> bool {
         self.queue.iter().any(|(_, continuation)| match (continuation, name) {
             (Continuation::Send { name: Some(sent), .. }, name) => match (sent.as_ref(), name) {
@@ -196,7 +196,7 @@ impl InFlight {
         })
     }
 
-    /// The room that messages in flight have taken.
+    /// The capacity reserved by messages in flight.
     pub fn reservations(&self) -> impl Iterator<Item = &Loads> {
         self.queue.iter().filter_map(|(_, continuation)| match continuation {
             Continuation::Send { capacity, .. } | Continuation::Arrive { capacity, .. } => Some(capacity),

@@ -1,4 +1,4 @@
-//! Invariants that hold between steps. Tests and the simulator check them after each.
+//! Invariants of the leader's memory. Tests and the simulation check them after each step.
 
 use std::collections::BTreeSet;
 
@@ -76,7 +76,7 @@ impl Manager {
         }
     }
 
-    /// M5: nobody has anything open and nothing is in flight, so nothing may be left (no lock leaks).
+    /// M5: checks that no locks or other resources have leaked. Call it only when nothing is open or in flight.
     pub fn check_idle(&self) -> Result<(), Leak> {
         let idle = [
             ("a branch", self.branches.is_empty()),

@@ -1,5 +1,5 @@
-//! Keeps journals within their age and their quota. Only the leader does so, with ordinary sweeps: a commit never has to remove what
-//! others have received (Q15).
+//! Enforces the retention age and quota of journals. The leader does this with ordinary sweeps, so a commit never has
+//! to remove messages that other transactions received (Q15).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -13,13 +13,13 @@ use super::removals::{Kind, Removal};
 use crate::command::RemovalFate;
 use crate::{MessageKey, QueueId, QueueRecord};
 
-/// A journal may be a sixteenth above its quota before its oldest messages go, so that many of them go together.
+/// A journal may exceed its quota by one sixteenth before it is trimmed, so that messages are removed in batches.
 const SLACK: u64 = 16;
 
-/// The shortest time between two looks at the age of a journal's messages.
+/// The minimum interval between retention checks of a journal.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The time of the next look at each journal that has messages and an age.
+/// The time of the next retention check for each non-empty journal with a retention age.
 #[derive(Debug, Clone, Default)]
 pub(super) struct JournalChecks {
     at: BTreeMap<QueueId, Timestamp>,
@@ -51,26 +51,26 @@ impl JournalChecks {
 }
 
 impl Manager {
-    /// A new leader looks at every journal once.
+    /// Schedules a check of every journal. A new leader calls this once.
     pub(super) fn check_all_journals(&mut self, cx: &StepContext<'_>) {
         self.dirty_queues.extend(cx.state.journals());
     }
 
-    /// A setting of the queue has changed.
+    /// Schedules a new check of the queue's journal after a settings change.
     pub(super) fn recheck_journal(&mut self, queue: QueueId) {
         let journal = queue.with(QueuePart::Journal);
         self.journal_checks.cancel(journal);
         self.dirty_queues.insert(journal);
     }
 
-    /// The oldest messages of some journals may be over the age.
+    /// Schedules a check of the journals whose oldest messages may have passed the retention age.
     pub(super) fn check_due_journals(&mut self, now: Timestamp) {
         while let Some(journal) = self.journal_checks.pop_due(now) {
             self.dirty_queues.insert(journal);
         }
     }
 
-    /// Something has changed in the journal: the oldest messages may have to go.
+    /// Removes the journal's oldest messages if it exceeds its quota or retention age.
     pub(super) fn trim_journal(&mut self, cx: &mut StepContext<'_>, journal: QueueId) -> Result<(), StoreError> {
         let record = cx.state.queue(journal).filter(|record| record.messages > 0 && record.deleting.is_none());
         let (Some(record), Some(whole)) = (record, cx.state.queue(journal.whole())) else { return Ok(()) };
@@ -102,7 +102,8 @@ impl Manager {
         Ok(())
     }
 
-    /// Messages that somebody holds stay, so a second look at once would find them again. The next one comes soon.
+    /// Defers the check while the journal has locked messages, because an immediate check would only find them again.
+    /// Returns whether the check was deferred.
     fn defer_journal_check(&mut self, cx: &StepContext<'_>, journal: QueueId) -> bool {
         let soon = cx.now.after(CHECK_INTERVAL);
         let Some(next) = self.journal_checks.at.get(&journal).copied().filter(|_| self.is_held(cx, journal)) else {

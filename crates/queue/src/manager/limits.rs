@@ -1,4 +1,5 @@
-//! The bounds of the manager's memory and of its steps, each with its reason. The durable state's are in `crate::limits`.
+//! Limits on the leader's memory and on the work per step, each with its rationale. The limits of the durable state are
+//! in `crate::limits`.
 
 use std::time::Duration;
 
@@ -43,21 +44,22 @@ pub const TRANSACTION_BYTES_MAX: usize = (STAGE_PARTS_MAX as usize - 2) * (WORK_
 /// A part is closed before the message that would overfill it, so up to this much of it may stay empty.
 pub const PART_SLACK_BYTES: usize = 192 << 10;
 
-/// The most that active branches and unnamed bodies may have written ahead. Bodies count by the number of their parts.
-/// The limit exists because the next leader drops all of it in one log entry (P2, P26).
+/// The most data that active branches and unreferenced bodies may stage. Bodies count by their number of parts. The
+/// limit exists because the next leader drops all staged data in one log entry (P2, P26).
 pub const STAGED_BYTES_MAX: usize = 256 << 20;
 
 /// The least that one staged record is charged, so that the limit above bounds their number too: 262,144.
 pub const STAGED_RECORD_BYTES: usize = 1 << 10;
 
-/// The time for which a staged body waits for its next piece or its send, before it is dropped. One send may name many
-/// large bodies, and it comes only after the last of them.
+/// How long a staged body waits for its next chunk or its send before it is dropped. A send may reference many large
+/// bodies, and arrives only after the last one is uploaded.
 pub const STAGED_BODY_TTL: Duration = Duration::from_secs(600);
 
 /// Messages of one send outside a transaction, and dead letters of one return: the largest window of a producer (P24).
 pub const REQUEST_MESSAGES_MAX: usize = 1_000;
 
-/// Inline bodies of one send outside a transaction. Further bodies rest apart, so that the log entry stays small.
+/// The total size of inline bodies in one send outside a transaction. Further bodies are stored out of line to keep the
+/// log entry small.
 pub const REQUEST_INLINE_BYTES_MAX: usize = 1 << 20;
 
 /// One send outside a transaction without its bodies.
@@ -71,9 +73,10 @@ pub const COMMAND_BYTES_MAX: usize = 3 << 20;
 pub const REMOTE_BUNDLE_MESSAGES_MAX: u64 = 2_000;
 pub const REMOTE_BUNDLE_BYTES_MAX: u64 = 2 << 20;
 
-/// The size of a delivery from another server. It is one log entry, and an honest one has at most half of this.
+/// The largest delivery accepted from another server. A delivery is one log entry, and a well-behaved source sends at
+/// most half this size.
 pub const DELIVERY_BYTES_MAX: usize = 6 << 20;
-/// The log entry has so many bytes more for each message and each bundle.
+/// The log entry's overhead for each message and each bundle.
 pub const DELIVERY_MESSAGE_BYTES: usize = 256;
 
 /// Keys in the ready window of one queue: one scan of the store fills it.
@@ -83,10 +86,11 @@ pub const READY_KEYS_MAX: usize = 256;
 /// many failures in the last minute, the next message would fail too.
 pub const DELAYED_KEYS_MAX: usize = 1_024;
 
-/// The longest wait of a failed message in its place. After a longer one it comes back at the end of its queue (Q11).
+/// The longest retry delay for which a failed message keeps its position. After a longer delay, it returns at the end
+/// of its queue (Q11).
 pub const RETRY_IN_PLACE_MAX: Duration = Duration::from_secs(60);
 
-/// Windows kept of queues that nobody waits on; the least recently used goes (G7).
+/// How many windows are cached for queues without waiting receives. The least recently used window is evicted (G7).
 pub const WINDOWS_MAX: usize = 256;
 
 /// Messages with their bodies that all windows together keep; others are read again when handed out.
@@ -95,36 +99,37 @@ pub const READY_BYTES_MAX: usize = 16 << 20;
 /// The bytes that one refill reads.
 pub const REFILL_BYTES_MAX: usize = 1 << 20;
 
-/// Messages that one search for a receivable message passes over before it lets other work through.
+/// How many messages one search may skip before it yields to other work.
 pub const SEARCH_SKIPS_MAX: usize = 4_096;
 
-/// A look at a user's own dead letters passes over so many of other queues, and is refused if none of its own came by then.
+/// How many dead letters of other queues a peek at a user's own dead letters may skip. The peek is refused if it finds
+/// none of the user's by then.
 pub const OTHERS_MAX: usize = 16_384;
 
 /// Waiting receives (and waiting exclusive readers) on one queue.
 pub const WAITING_PER_QUEUE_MAX: usize = 16_384;
 
-/// The time for which room is kept for a sender that has waited for it: one round trip, and the pieces of a large body.
+/// How long capacity stays reserved for a sender that waited for it: enough for one round trip and the chunks of a
+/// large body.
 pub const RESERVATION_TTL: Duration = Duration::from_secs(1);
 
-/// The most bytes that one request for room can name: the largest bodies, as many as a send may have.
+/// The most bytes that one request can reserve: a send with the maximum number of maximum-size bodies.
 pub const RESERVATION_BYTES_MAX: u64 = REQUEST_MESSAGES_MAX as u64 * (BODY_BYTES_MAX as u64 + 65_536);
 
-/// Lines of one connection that are remembered because a send of them was refused (Q5). A client ends a line when it hears of the
+/// How many refused pipelines are remembered per connection (Q5). A client abandons a pipeline when it receives the
 /// refusal.
 pub const REFUSED_PIPELINES_MAX: usize = 1_024;
 
 /// Waiting receives on all queues: about 75 MB.
 pub const WAITING_MAX: usize = 65_536;
 
-/// Purges of one queue that are under way or wait for their turn, and as many deletes: only a client in a loop asks for
-/// more.
+/// The most running or queued purges per queue, and likewise deletes. Only a client stuck in a loop needs more.
 pub const REMOVALS_PER_QUEUE_MAX: usize = 64;
 
 /// Messages that one `Expire` or one step of a sweep takes away: a log entry of a few milliseconds.
 pub const REMOVE_BATCH: usize = 256;
 
-/// The same for one step of a move: people wait for a million messages.
+/// Messages per step of a move. Larger than [`REMOVE_BATCH`], because users wait for moves of a million messages.
 pub const MOVE_BATCH: usize = 1_000;
 
 /// Locked messages that one step of a sweep names; a step ends before it would need one more.
@@ -139,13 +144,13 @@ pub const UNSTAGE_BATCH: usize = 1_024;
 /// Timers that one tick handles; the rest is due at once again.
 pub const TIMERS_PER_TICK: usize = 1_024;
 
-/// The longest silence after which an exclusive reader keeps its right (P23).
+/// How long an exclusive reader keeps its queue without a heartbeat (P23).
 pub const LEASE: Duration = Duration::from_secs(10);
 
-/// The interval between looks at messages that expired under a lock. Their unlocking causes a look as well.
+/// The interval between scans for messages that expired while locked. Unlocking them also triggers a scan.
 pub const EXPIRY_RETRY: Duration = Duration::from_secs(1);
 
-/// The delay between a phase two and the look for its expired messages. One look then serves all branches that ended
+/// The delay between phase two and the scan for expired messages, so that one scan covers all branches that ended
 /// meanwhile.
 pub const EXPIRY_NOTICE: Duration = Duration::from_millis(100);
 
@@ -159,7 +164,7 @@ pub const ENDED_MAX: usize = 10_000;
 pub const PEEK_MESSAGES_MAX: usize = 1_000;
 pub const PEEK_BYTES_MAX: usize = 4 << 20;
 
-/// Messages that one look backwards reads: with the largest inline bodies 4 MiB.
+/// Messages read per batch of a reverse scan: 4 MiB with the largest inline bodies.
 pub const BACK_BATCH: usize = 64;
 
 /// A page of prepared branches.

@@ -1,5 +1,5 @@
-//! The messages that an active branch or a command in flight has locked. The durable state has the locks of prepared
-//! branches.
+//! Message locks held by active branches and in-flight commands. The locks of prepared branches are in the durable
+//! state.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub(super) enum Owner {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Lock {
     pub owner: Owner,
-    /// A purge passed over the message. This is its fate once it is free (P17).
+    /// Set if a purge skipped the locked message: what to do with it once it is unlocked (P17).
     pub purge: Option<RemovalFate>,
 }
 
@@ -37,7 +37,7 @@ impl Locks {
         *self.by_queue.entry(key.queue).or_default() += 1;
     }
 
-    /// Gives a lock to another owner. The note of a purge stays on it.
+    /// Transfers a lock to another owner, preserving any pending purge.
     pub fn pass_on(&mut self, key: &MessageKey, owner: Owner) {
         let lock = self.held.get_mut(key).expect("only what is locked is passed on");
         lock.owner = owner;

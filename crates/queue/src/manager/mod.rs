@@ -1,15 +1,15 @@
-//! The volatile half of the queue manager, on the leader only: active branches, locks, ready windows, waiting receives.
+//! The volatile half of the queue manager, which runs only on the leader: active branches, locks, ready windows and
+//! waiting receives.
 //!
-//! The manager judges requests against the durable state and proposes commands. It answers a durable change only after
-//! its command was applied, with the result (D3). A new leadership starts a new manager with nothing active. This rolls
-//! back all active branches; the prepared ones are in the state. The manager has no clock, no sockets and no
-//! coordinator: its caller has them.
+//! The leader validates requests against the durable state and proposes commands. It responds to a durable change only
+//! after the command was applied (D3). Each leadership starts with empty memory, which rolls back all active branches;
+//! prepared branches survive in the state. The caller supplies the time, the network and the coordinator.
 //!
 //! ```text
-//! Event -> step -> requests: queues, sends, staging, receives, readers, verbs, purge, moves, dead_letters  (what is asked)
-//!               -> applied                                                                        (what came of it)
+//! Event -> step -> request: queues, sends, staging, receives, readers, xa, purge, moves, dead_letters
+//!               -> applied: results of proposed commands
 //!               -> tick: timeouts, leases, expiry
-//!          then -> handout: every queue where something changed serves its line
+//!          then -> dispatch: serve the waiting receives of every queue that changed
 //! ```
 
 #![allow(
@@ -112,18 +112,18 @@ pub struct Manager {
     timers: Timers,
     /// The memory of all active branches together (P26).
     active: Budget,
-    /// The data that all active branches and unnamed bodies together have written ahead (P26).
+    /// The data staged by all active branches and unreferenced bodies (P26).
     staged: Budget,
     space: Space,
     sizes: Sizes,
-    /// Queues where something changed in this step: their lines are served at its end.
+    /// Queues that changed in this step. Their waiting receives and senders are served when the step ends.
     dirty_queues: BTreeSet<QueueId>,
     /// Outgoing queues where something changed.
     departures: BTreeSet<QueueId>,
     /// Outgoing queues that are being made, and the number of the last one.
     opening: BTreeMap<QueueName, QueueId>,
     last_opened: u32,
-    /// The state has changes that the manager has not heard of yet.
+    /// Set while the state contains changes whose results the leader has not processed yet.
     is_behind: bool,
     /// This manager has resumed the deletes that an earlier leader began.
     resumed: bool,

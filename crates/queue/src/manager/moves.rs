@@ -1,4 +1,4 @@
-//! Moves of messages to other queues: of one that a transaction has received, and of all that a queue has.
+//! Moves messages between queues: a single message that a transaction received, or the contents of a whole queue.
 
 use std::collections::VecDeque;
 
@@ -16,7 +16,7 @@ use super::{Manager, RequestRefused, Space};
 use crate::command::RemovalFate;
 use crate::{Body, Load, Loads, MessageKey, Moved, OutgoingMessage, QueueId, QueueRecord, Refused};
 
-/// The way of a received message out of its transaction, in place of being consumed.
+/// Where a received message goes when its transaction commits, instead of being consumed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Way {
     To(QueueName),
@@ -25,8 +25,8 @@ pub enum Way {
 }
 
 impl Manager {
-    /// The branch sends a message on that it has received. The message moves when the branch commits, like its sends, and
-    /// is judged like them. A rejected one always has room (Q3).
+    /// Moves a message that the branch received. Like a send, the move is validated now and takes effect on commit. A
+    /// rejection is never refused for lack of capacity (Q3).
     pub(super) fn move_received(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -100,8 +100,8 @@ impl Manager {
         Ok(Some(super::Answer::Done))
     }
 
-    /// Moves the messages that are in the queue now, or the first `count` of them, in bounded steps. Each step is one
-    /// record, so a message is always in one of both queues (Q9). Messages that somebody holds stay.
+    /// Moves the queue's current messages, or the first `count`, in bounded steps. Each step is one record, so a
+    /// message is always in exactly one of the two queues (Q9). Locked messages are not moved.
     pub(super) fn move_queue(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -136,7 +136,7 @@ impl Manager {
     }
 }
 
-/// The messages that are in the queue now and came at `since` or later, and before `before`, band by band.
+/// The key ranges, one per priority level, of the messages that arrived at or after `since` and before `before`.
 fn arrived_between(
     cx: &StepContext<'_>,
     record: &QueueRecord,

@@ -1,4 +1,4 @@
-//! The numbers that name messages, bodies, stages and the manager's own transactions: never given twice.
+//! Allocates the unique numbers that identify messages, bodies, stages and the leader's internal transactions.
 
 use bytes::Bytes;
 use handfast_protocol::{Bqual, Gtrid, MessageId, Xid};

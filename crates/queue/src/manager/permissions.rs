@@ -1,4 +1,5 @@
-//! Users and the memory of all: the end of what a user may not do any more (S6), and shares (S16).
+//! Enforces per-user rules on the leader: revokes waits and locks when permissions change (S6), and limits each user's
+//! share of memory (S16).
 
 use handfast_protocol::{Caller, Timestamp, UserId};
 use handfast_store::{Store, StoreError};
@@ -12,8 +13,8 @@ use crate::QueueId;
 use crate::state::State;
 
 impl Manager {
-    /// The bound of which this user has taken half. The other half is for other users (S16). Nothing is counted while half of the
-    /// bound is free.
+    /// Returns a refusal if the user holds more than half of any shared limit. The other half is reserved for other
+    /// users (S16). Usage is only counted once a limit is more than half used.
     pub fn beyond_share(&self, user: UserId) -> Option<RequestRefused> {
         let branches = || self.branches.iter().map(|(_, branch)| branch).filter(|branch| branch.user == user);
         let bodies = || self.bodies.iter().map(|(_, body)| body).filter(|body| body.user == user);
@@ -35,7 +36,8 @@ impl Manager {
             .then_some(RequestRefused::TooManyWaits { limit: WAITING_MAX / 2 })
     }
 
-    /// The messages of a line were refused before they came here. Later ones may not overtake them (Q5).
+    /// Records that a pipelined send was refused before it reached the queue manager, so that later sends of the
+    /// pipeline are refused too (Q5).
     pub fn refuse_line(
         &mut self,
         state: &State,
@@ -51,8 +53,8 @@ impl Manager {
         self.finish_step(&mut cx)
     }
 
-    /// Rights have changed. `may_receive` judges each user who waits for messages of a queue, or reads it alone. A receive that
-    /// ends here is answered as if no message had come.
+    /// Applies changed permissions. `may_receive` is checked for every waiting receive and exclusive reader. A revoked
+    /// receive completes as if no message had arrived.
     pub fn withdraw(
         &mut self,
         state: &State,
@@ -62,7 +64,7 @@ impl Manager {
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let mut cx = StepContext { state, store, now, out };
-        // Those in line come first, because a reader that ends makes room for the next one.
+        // Remove waiting openers first, because revoking a reader grants the queue to the next opener.
         for (queue, opener) in self.exclusive.unauthorized_openers(may_receive) {
             self.time_out_opener(&mut cx, queue, opener);
         }

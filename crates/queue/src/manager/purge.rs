@@ -1,5 +1,4 @@
-//! Purges, deletes and moves, in bounded steps one after the other (P27). A purge passes over messages that somebody holds
-//! (P17).
+//! Runs purges, deletes and moves as a series of bounded steps (P27). A purge skips locked messages (P17).
 
 use std::collections::VecDeque;
 
@@ -33,7 +32,7 @@ impl Manager {
         if to_dead_letter && (record.id == QueueId::DEAD_LETTER || is_journal) {
             return Err(RequestRefused::Reason { reason: DeadLetterReason::Purged }.into());
         }
-        // Messages that wait for their time go too.
+        // A purge also removes scheduled messages.
         let scheduled = cx.state.queue(record.id.with(QueuePart::Later)).filter(|_| record.id.part().is_none());
         let ranges = scheduled.into_iter().chain([record]).flat_map(occupied_ranges).collect();
         let purge = Removal::new(Kind::Purge, caller.request, fate, ranges);
@@ -92,7 +91,7 @@ impl Manager {
         Ok(None)
     }
 
-    /// Starts the first in line, unless it is under way.
+    /// Starts the queue's first pending removal, unless it is already running.
     pub(super) fn start_first_removal(&mut self, cx: &mut StepContext<'_>, queue: QueueId) {
         let Some(first) = self.removals.first_mut(queue) else { return };
         if std::mem::replace(&mut first.running, true) {
@@ -128,7 +127,7 @@ impl Manager {
             self.roll_back(cx, branch, RollbackReason::Conflict, None, RespondTo::Nobody);
         }
         self.ready.drop_window(queue);
-        // The same record has marked its parts, and each of them goes by itself.
+        // The same record marked the queue's parts for deletion. Each part is deleted separately.
         let deleting = |part: QueueId| Some((part, cx.state.queue(part)?.deleting?));
         for (part, fate) in queue.parts().filter_map(deleting).collect::<Vec<_>>() {
             let delete = Removal { request: None, ..Removal::delete(part, RequestId(0), fate) };
@@ -138,7 +137,7 @@ impl Manager {
         self.next_sweep(cx, queue);
     }
 
-    /// Proposes the next step of the first in line, or ends it.
+    /// Proposes the next step of the running removal, or finishes it.
     fn next_sweep(&mut self, cx: &mut StepContext<'_>, queue: QueueId) {
         let first = self.removals.first_mut(queue).expect("the removal that steps is first in line");
         let (kind, fate, left) = (first.kind, first.fate, first.left);
@@ -215,7 +214,7 @@ impl Manager {
             }
         }
         self.arrived_by(cx.state, fate);
-        // A move leaves alone what somebody holds: it would jump into the other queue at any later time.
+        // A move does not mark locked messages, because they would then move at an unpredictable later time.
         let marked = if first_is_move { &[] } else { locked };
         for key in marked.iter().filter(|key| end.is_none_or(|end| **key < end)) {
             if let Some(lock) = self.locks.get_mut(key) {
@@ -229,7 +228,7 @@ impl Manager {
         Ok(())
     }
 
-    /// A message that a purge passed over is free now and is removed like the others (P17).
+    /// Removes a message that a purge skipped and that is now unlocked (P17).
     pub(super) fn sweep_freed(&mut self, cx: &mut StepContext<'_>, key: MessageKey, fate: RemovalFate) {
         self.locks.lock(key, Owner::Command);
         let (queue, locked) = (key.queue, Vec::new());
@@ -255,7 +254,7 @@ impl Manager {
         }
     }
 
-    /// The queue is gone: refuses the other purges and deletes that waited in its line.
+    /// Refuses the purges and deletes that were still queued when the queue was deleted.
     fn fail_removals(&mut self, cx: &mut StepContext<'_>, queue: QueueId) {
         while self.removals.first_mut(queue).is_some() {
             if let Some(request) = self.removals.pop(queue).request {
@@ -264,7 +263,7 @@ impl Manager {
         }
     }
 
-    /// Messages may have come to another queue, and their keys are not known here.
+    /// Invalidates the windows of queues that may have gained messages whose keys the leader does not know.
     pub(super) fn arrived_by(&mut self, state: &State, fate: RemovalFate) {
         match fate {
             RemovalFate::Discard | RemovalFate::DiscardGroup(_) => {}
@@ -272,7 +271,7 @@ impl Manager {
                 self.ready.drop_window(queue);
                 self.dirty_queues.insert(queue);
             }
-            // They may have come to any queue. One that somebody waits on has a window.
+            // The messages may be in any queue. Every queue with a waiting receive has a window.
             RemovalFate::ReturnGroup { to: None, .. } => {
                 for queue in self.ready.windows().map(|(queue, _)| queue).collect::<Vec<_>>() {
                     self.ready.drop_window(queue);
@@ -280,7 +279,7 @@ impl Manager {
                 }
                 self.dirty_queues.extend(state.outgoing_queues().map(|(queue, _)| queue));
             }
-            // Dead letters lie above all older ones, in one band.
+            // New dead letters sort after all older ones, in a single priority level.
             RemovalFate::DeadLetter(_) => {
                 self.ready.touch(QueueId::DEAD_LETTER, Window::reopen);
                 self.dirty_queues.insert(QueueId::DEAD_LETTER);
@@ -309,13 +308,14 @@ pub(super) fn purge_fate(to_dead_letter: bool) -> RemovalFate {
     if to_dead_letter { RemovalFate::DeadLetter(DeadLetterReason::Purged) } else { RemovalFate::Discard }
 }
 
-/// Every place a message of the queue can have.
+/// The range of all possible keys in the queue.
 pub(super) fn full_range(queue: QueueId) -> (MessageKey, MessageKey) {
     let place = |band, sequence| MessageKey { queue, band, sequence };
     (place(0, 0), place(u8::MAX, u64::MAX))
 }
 
-/// The messages that are in the queue now, band by band. Messages that arrive later lie above them in their band.
+/// The key ranges of the queue's current messages, one per priority level. Messages that arrive later fall outside
+/// these ranges.
 pub(super) fn occupied_ranges(record: &QueueRecord) -> VecDeque<(MessageKey, MessageKey)> {
     let place = |band, sequence| MessageKey { queue: record.id, band, sequence };
     let levels = (0..).zip(record.head.into_iter().zip(record.next_sequence));
@@ -323,7 +323,7 @@ pub(super) fn occupied_ranges(record: &QueueRecord) -> VecDeque<(MessageKey, Mes
     occupied.map(|(band, (head, next))| (place(band, head), place(band, next - 1))).collect()
 }
 
-/// The place after `key` in its band; ranges end within a band.
+/// The next key in the same priority level. Ranges never cross levels.
 fn successor(key: MessageKey) -> MessageKey {
     MessageKey { sequence: key.sequence + 1, ..key }
 }

@@ -1,4 +1,4 @@
-//! Requests that create queues, show them, and peek into them.
+//! Requests that create, configure, list and peek at queues.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -18,7 +18,7 @@ use super::{Answer, Manager, QueueView, Received, RequestRefused};
 use crate::state::expiry_of;
 use crate::{Body, BodyId, Command, MessageKey, QueueId, QueueRecord, SettingsInForce, StoredMessage, Tally};
 
-/// The extent of one look into a queue.
+/// The limits of one peek.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PageSize {
     pub limit: usize,
@@ -129,8 +129,8 @@ impl Manager {
         }
     }
 
-    /// Each page begins after the last key of the page before. An empty page is the end. With `origins`, only dead letters from
-    /// those queues are shown, and a look passes over a bounded number of others.
+    /// Returns the page that starts after the key `after`. An empty page marks the end. With `origins`, returns only
+    /// dead letters from those queues, skipping a bounded number of others.
     pub(super) fn peek(
         &self,
         cx: &StepContext<'_>,
@@ -222,7 +222,7 @@ impl Manager {
         Ok(Some(Answer::BodyPart(bytes)))
     }
 
-    /// Whether nobody holds the message and no sweep is about to take it.
+    /// Whether the message is unlocked and no sweep is about to remove it.
     pub(super) fn is_free(&self, cx: &StepContext<'_>, key: &MessageKey) -> bool {
         !self.locks.contains(key) && cx.state.holder(key).is_none() && !self.removals.sweeps_over(key)
     }
@@ -246,7 +246,7 @@ fn validate_dead_letter_queue(
     named(cx, &to).map(|_| ())
 }
 
-/// A queue that comes into being with its first message.
+/// The view of a queue that will be created by its first message.
 fn unused(cx: &StepContext<'_>, name: &QueueName) -> Answer {
     Answer::Queue(Box::new(QueueView {
         name: name.clone(),
@@ -286,7 +286,7 @@ fn not_found(cx: &StepContext<'_>, name: &QueueName) -> RequestRefused {
     }
 }
 
-/// The same for a receive. Messages for a remote cannot be received here.
+/// Looks up the queue for a receive. Outgoing queues cannot be received from.
 pub(super) fn receivable(cx: &StepContext<'_>, name: &QueueName) -> Result<QueueId, RequestRefused> {
     let sent_on = |queue, remote| {
         let address = cx.state.remote(&remote).map(|remote| remote.address.clone())?;

@@ -1,8 +1,9 @@
-//! Judges messages by the settings of their queues, and keeps room for those that were accepted. Only the leader does so, and
-//! once for each message (Q1).
+//! Enforces queue quotas and reserves capacity for accepted messages. Only the leader checks quotas, once per message
+//! (Q1).
 //!
-//! Stored + promised by prepared branches + accepted and not stored yet + the new message must fit. A branch that took messages
-//! from the queue may put as much back. Its sends from before the queue had a quota count only when they are stored.
+//! A new message must fit together with the stored messages, the sends of prepared branches, and the messages that were
+//! accepted but not yet stored. A branch may send as much to a queue as it received from it. Sends that a branch made
+//! before the queue had a quota count only once they are stored.
 
 use std::time::Duration;
 
@@ -18,11 +19,11 @@ use super::waiting::WaitId;
 use super::{Answer, Manager, QueueLimit, RequestRefused};
 use crate::{Load, Loads, QueueId, QueueRecord, Refused};
 
-/// Stands for all queues together, which share the server's own limit. No queue has this id.
+/// A pseudo-queue for the server-wide limit that all queues share. No real queue has this id.
 const ALL_QUEUES: QueueId = QueueId(u32::MAX);
 
 impl Manager {
-    /// Whether a send to the queue has to be judged by more than its name.
+    /// Whether a send to the queue must be checked against any limit or setting.
     pub(super) fn has_limits(&self, record: &QueueRecord) -> bool {
         record.settings.may_refuse_sends() || self.has_limit_of_all()
     }
@@ -42,7 +43,7 @@ impl Manager {
         }
     }
 
-    /// Checks that the loads fit, beside everything that counts already. Room that is kept for `connection` may be used.
+    /// Checks that the loads fit on top of current usage. Capacity reserved for `connection` counts as available.
     pub(super) fn validate_capacity(
         &self,
         cx: &StepContext<'_>,
@@ -72,7 +73,7 @@ impl Manager {
         Ok(())
     }
 
-    /// Whether the queue has no room for the smallest message.
+    /// Whether the queue cannot fit even the smallest message.
     pub(super) fn is_full(&self, cx: &StepContext<'_>, queue: QueueId) -> bool {
         beyond(self.used(cx, queue) + Load::of(1), self.limit(cx, queue)).is_some()
     }
@@ -98,7 +99,7 @@ impl Manager {
         stored + promised + self.capacity.accepted.of(queue)
     }
 
-    /// Takes room for messages that were judged. It is taken until they are stored (Q2).
+    /// Takes capacity for validated messages until they are stored (Q2).
     pub(super) fn take_capacity(&mut self, connection: ConnectionId, loads: &Loads) {
         for (queue, load) in loads.iter() {
             self.release_reserved(connection, queue, load);
@@ -106,7 +107,7 @@ impl Manager {
         }
     }
 
-    /// The messages are stored now, or refused.
+    /// Releases the capacity of messages that were stored or refused.
     pub(super) fn release_capacity(&mut self, loads: &Loads) {
         for (queue, load) in loads.iter() {
             self.capacity.accepted.take(queue, load);
@@ -114,7 +115,7 @@ impl Manager {
         }
     }
 
-    /// The same for messages that a branch sends.
+    /// Like [`Manager::take_capacity`], for the sends of a branch.
     pub(super) fn take_capacity_in(&mut self, connection: ConnectionId, id: BranchId, loads: &Loads) {
         for (queue, load) in loads.iter() {
             self.release_reserved(connection, queue, load);
@@ -125,7 +126,7 @@ impl Manager {
         }
     }
 
-    /// The branch has received a message, so it may put as much back.
+    /// Credits a receive to the branch, which may then send the same amount to the queue.
     pub(super) fn credit_receive(&mut self, cx: &StepContext<'_>, id: BranchId, queue: QueueId, load: Load) {
         let mut loads = Loads::default();
         if let Some(record) = cx.state.queue(queue) {
@@ -143,7 +144,7 @@ impl Manager {
         }
     }
 
-    /// The branch has ended: its messages are stored, promised or gone.
+    /// Releases the capacity of a branch whose sends are now stored, prepared or discarded.
     pub(super) fn release_capacity_of(&mut self, branch: &LiveBranch) {
         for (queue, _) in branch.sent.iter() {
             self.capacity.accepted.take(queue, branch.net(queue));
@@ -151,8 +152,8 @@ impl Manager {
         }
     }
 
-    /// Answers when there is room for a message, and keeps the room for a moment. The sender holds no message here meanwhile
-    /// (Q4).
+    /// Waits until the queue has capacity for `load`, then reserves it briefly. The server does not buffer the sender's
+    /// messages while it waits (Q4).
     pub(super) fn wait_for_capacity(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -232,20 +233,20 @@ impl Manager {
         }
     }
 
-    /// The sender did not use its room in time, or is gone.
+    /// Cancels a reservation that expired or whose connection was lost.
     pub(super) fn cancel_reservation(&mut self, connection: ConnectionId, queue: QueueId) {
         self.release_reserved(connection, queue, Load { messages: u64::MAX, bytes: u64::MAX });
         self.dirty_queues.insert(queue);
     }
 
-    /// Something has changed in the queue: gives room to the senders that wait, in the order of their requests.
+    /// Grants free capacity to the queue's waiting senders in FIFO order.
     pub(super) fn serve_senders(&mut self, cx: &mut StepContext<'_>, queue: QueueId) {
         if self.capacity.waiting() == 0 {
             return;
         }
         // Messages that wait in a part count in its queue.
         let queue = queue.whole();
-        // A message that leaves any queue makes room in the server.
+        // A message that leaves any queue frees capacity under the server-wide limit.
         let wait_lists = if self.has_limit_of_all() { self.capacity.wait_lists().collect() } else { vec![queue] };
         for queue in wait_lists {
             while let Some(first) = self.capacity.first(queue).cloned() {
@@ -271,7 +272,7 @@ impl Manager {
     ) {
         let sender = self.capacity.dequeue_waiter(queue, id).expect("only who stands in line leaves it");
         self.timers.cancel(sender.deadline, Timer::Sender(queue, id));
-        // There may be room for the next in line.
+        // The next waiting sender may fit.
         self.dirty_queues.insert(queue);
         self.connections.close(sender.connection, |connection| {
             connection.senders.remove(&(queue, id));
@@ -279,7 +280,7 @@ impl Manager {
         cx.answer(sender.request, answer);
     }
 
-    /// The queue is still full, or somebody else is before this sender.
+    /// Ends a wait that timed out because the queue is still full or another sender is ahead.
     pub(super) fn time_out_sender(&mut self, cx: &mut StepContext<'_>, queue: QueueId, id: WaitId) {
         let load = self.capacity.load_of(queue, id);
         let before_others = |queue| match self.limit(cx, queue) {
@@ -292,7 +293,7 @@ impl Manager {
         self.end_sender(cx, queue, id, refused.map_or(Ok(Answer::Done), Err));
     }
 
-    /// The queue is being deleted.
+    /// Refuses all waiting senders of a queue that is being deleted.
     pub(super) fn end_senders(&mut self, cx: &mut StepContext<'_>, queue: QueueId, refused: &RequestRefused) {
         while let Some(id) = self.capacity.first(queue).map(|first| first.id) {
             self.end_sender(cx, queue, id, Err(refused.clone()));

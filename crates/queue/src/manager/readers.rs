@@ -1,4 +1,4 @@
-//! Opening and closing a queue as its exclusive reader, and losing it (P23).
+//! Acquires, releases and revokes exclusive read access to a queue (P23).
 
 use std::time::Duration;
 
@@ -76,7 +76,7 @@ impl Manager {
         Ok(Some(Answer::Done))
     }
 
-    /// Ends the reader's right. The next in line becomes the reader; if there is none, everybody can receive.
+    /// Releases the exclusive lock. The next waiting request acquires it; if there is none, any connection can receive.
     pub(super) fn release_exclusive(&mut self, cx: &mut StepContext<'_>, queue: QueueId) {
         let Some((connection, over)) = self.exclusive.release(queue) else { return };
         if let Some(until) = over {
@@ -104,7 +104,7 @@ impl Manager {
         cx.answer(opener.request, Err(refused));
     }
 
-    /// The queue is being deleted: ends its reader's right, and refuses the requests that wait to become its reader.
+    /// Releases the exclusive lock of a queue that is being deleted, and refuses the requests waiting for it.
     pub(super) fn end_exclusive(&mut self, cx: &mut StepContext<'_>, queue: QueueId, refused: &RequestRefused) {
         while let Some(opener) = self.exclusive.next_opener(queue) {
             self.close_opener(queue, &opener);
@@ -126,8 +126,8 @@ impl Manager {
         }
     }
 
-    /// The reader was silent for too long. Its messages of the queue count as abandoned. It has to open the queue again
-    /// before it can receive, because somebody else may have received in between.
+    /// Handles an expired lease. The reader's messages count as abandoned. It must reopen the queue before receiving
+    /// again, because another reader may have received in between.
     pub(super) fn lose_lease(&mut self, cx: &mut StepContext<'_>, connection: ConnectionId) {
         for queue in self.exclusive.queues_of(connection) {
             self.revoke_exclusive(cx, queue, connection);

@@ -1,5 +1,5 @@
-//! The ready windows of the queues in use, and the limits for all of them together (G7). A queue that nobody reads has
-//! none.
+//! The cache of ready windows for queues in use, with limits across all queues (G7). A queue without readers has no
+//! window.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use crate::{MessageKey, QueueId};
 pub(super) struct Ready {
     sizes: Sizes,
     windows: BTreeMap<QueueId, Held>,
-    /// Windows that nobody waits on, the least recently used first.
+    /// Windows without waiting receives, least recently used first.
     occupied: BTreeSet<(u64, QueueId)>,
     uses: u64,
     /// Bytes of messages that all windows keep.
@@ -22,7 +22,7 @@ pub(super) struct Ready {
 #[derive(Debug, Clone)]
 struct Held {
     window: Window,
-    /// Its place in `occupied`; `None` while somebody waits.
+    /// The window's key in `resting`, or `None` while a receive is waiting.
     rests: Option<u64>,
 }
 
@@ -62,7 +62,7 @@ impl Ready {
         self.sizes.ready_bytes_max.saturating_sub(self.cached)
     }
 
-    /// Nobody waits on the queue any more: its window may be dropped when others need the room.
+    /// Marks the window as evictable, because no receive is waiting on the queue.
     pub fn rest(&mut self, queue: QueueId) {
         let Some(held) = self.windows.get_mut(&queue) else { return };
         self.uses += 1;
@@ -76,7 +76,7 @@ impl Ready {
         }
     }
 
-    /// Somebody waits on the queue: its window stays.
+    /// Protects the window from eviction while a receive is waiting on the queue.
     pub fn pin(&mut self, queue: QueueId) {
         let Some(held) = self.windows.get_mut(&queue) else { return };
         if let Some(before) = held.rests.take() {

@@ -1,4 +1,4 @@
-//! Receives the message at one place.
+//! Receives the message at a given position.
 
 use handfast_protocol::{Caller, QueueName, Xid};
 
@@ -11,7 +11,7 @@ use super::{Answer, Manager, RequestRefused};
 use crate::{Load, MessageKey};
 
 impl Manager {
-    /// Hands out exactly this message, or says at once why not. It waits for nothing, and passes over the order of the queue.
+    /// Receives exactly this message, or fails immediately. It never waits, and ignores the queue's order.
     pub(super) fn receive_at(
         &mut self,
         cx: &mut StepContext<'_>,

@@ -1,4 +1,4 @@
-//! Takes receive requests, and ends those that get no message.
+//! Accepts receive requests, and completes those that get no message.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::{Answer, Manager, RequestRefused};
 use crate::QueueId;
 
 impl Manager {
-    /// Every receive joins the line of its queue, and then the line is served. So no receive overtakes another.
+    /// Adds the receive to its queue's wait list and then serves the list, so receives are served in FIFO order.
     pub(super) fn receive(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -67,8 +67,7 @@ impl Manager {
         self.waiting.insert(waiter);
     }
 
-    /// Takes a waiter out of its line, because its turn has come or its wait is over. Its connection still lists the
-    /// wait.
+    /// Removes a waiter from its wait list because it was served or timed out. Its connection still lists the wait.
     pub(super) fn dequeue_waiter(&mut self, id: WaitId) -> Waiter {
         let waiter = self.waiting.remove(id).expect("only who stands in line leaves it");
         self.timers.cancel(waiter.deadline, Timer::Receive(id));
@@ -110,7 +109,7 @@ impl Manager {
 
     pub(super) fn time_out_receive(&mut self, cx: &mut StepContext<'_>, id: WaitId) {
         let Some(waiter) = self.waiting.get(id) else { return };
-        // As long as the search is unfinished, nobody knows that there is no message.
+        // Until the search finishes, it is unknown whether the queue has a message.
         if self.ready.get(waiter.queue).is_some_and(|window| window.unfinished) {
             let (queue, again) = (waiter.queue, cx.now.after(OVERDUE_RETRY));
             let mut waiter = self.waiting.remove(id).expect("it was found above");

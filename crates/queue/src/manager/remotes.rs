@@ -1,4 +1,4 @@
-//! Sends to queues of remotes, and messages that come from other queue managers.
+//! Sends to the queues of remotes, and accepts deliveries from other queue managers.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -46,9 +46,9 @@ pub struct IncomingMessage {
     pub body: NewBody,
     /// The time since it was sent. The clock of its source does not count (P44).
     pub age: Duration,
-    /// It cannot be received before.
+    /// The remaining delay of a scheduled message.
     pub deliver_in: Option<Duration>,
-    /// Not 0: a body of this length was refused when it travelled ahead, and is missing here.
+    /// If nonzero, the length of a body that was refused during its upload and is therefore missing.
     pub too_large: usize,
 }
 
@@ -66,15 +66,15 @@ impl Incoming {
     }
 }
 
-/// The answer to a delivery.
+/// The response to a delivery.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Taken {
     pub arrived: Arrived,
-    /// Why the rest is not taken for now (P38).
+    /// Why the rest of the delivery was deferred (P38).
     pub waits: Option<String>,
 }
 
-/// How far a delivery is taken now.
+/// The part of a delivery that is accepted now.
 struct ValidatedBundles {
     bundles: Vec<Bundle>,
     capacity: Loads,
@@ -103,7 +103,7 @@ impl Manager {
         std::mem::take(&mut self.departures).into_iter().collect()
     }
 
-    /// Messages of an outgoing queue have left, or may be ended here again.
+    /// Reports that messages of an outgoing queue were delivered, or may expire or be purged locally again.
     pub fn marks_moved(&mut self, state: &State, queue: QueueId, has_dead: bool) {
         self.expiry.mark_stale();
         self.dirty_queues.insert(queue);
@@ -159,7 +159,7 @@ impl Manager {
         Ok(())
     }
 
-    /// Judges the bundles one by one. If one has to wait, so have all behind it.
+    /// Validates the bundles in order. If one is deferred, so are all later bundles.
     fn validate_incoming(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -322,7 +322,7 @@ fn check_size(bundles: &[IncomingBundle]) -> Result<(), RequestRefused> {
     Ok(())
 }
 
-/// Whether the refusal is for good (P38).
+/// Whether the refusal is permanent (P38).
 fn is_final(refused: &RequestRefused) -> bool {
     matches!(
         refused,

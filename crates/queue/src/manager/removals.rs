@@ -1,4 +1,4 @@
-//! The purges, deletes and moves under way: one line per queue, the first of which runs in bounded steps (P27).
+//! Tracks pending purges, deletes and moves. Each queue has a FIFO list, whose first entry runs in bounded steps (P27).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -22,8 +22,8 @@ pub(super) struct Removal {
     /// `None`: a delete that an earlier leader began.
     pub request: Option<RequestId>,
     pub fate: RemovalFate,
-    /// The ranges that are still to be swept, with both ends. A purge takes the messages that were there when it was
-    /// asked for, band by band, and so does a move; a delete takes everything.
+    /// The inclusive ranges that remain to be swept. A purge or move covers the messages that existed when it was
+    /// requested, one range per priority level. A delete covers the whole queue.
     pub ranges: VecDeque<(MessageKey, MessageKey)>,
     pub removed: u64,
     /// The number of messages that it may still take.
@@ -43,7 +43,7 @@ impl Removal {
         Removal { request: Some(request), ..Removal::internal(kind, fate, ranges) }
     }
 
-    /// The leader's own.
+    /// A removal that the leader starts itself, with no request to respond to.
     pub fn internal(kind: Kind, fate: RemovalFate, ranges: VecDeque<(MessageKey, MessageKey)>) -> Removal {
         Removal { kind, request: None, fate, ranges, removed: 0, left: u64::MAX, running: false, refused: None }
     }

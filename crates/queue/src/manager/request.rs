@@ -1,4 +1,4 @@
-//! The requests to the queue manager, and its answers.
+//! The queue manager's requests, responses and refusals.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -50,12 +50,12 @@ pub enum Request {
     ShowQueue {
         name: QueueName,
     },
-    /// Moves the messages that are in the queue now to `to`, or the first `count` of them. Those that somebody holds stay.
+    /// Moves the queue's current messages, or the first `count`, to `to`. Locked messages are not moved.
     MoveQueue {
         name: QueueName,
         to: QueueName,
         count: Option<u64>,
-        /// Only those that came at this time or later, and before that one.
+        /// Moves only messages that arrived at or after `since` and before `before`.
         since: Option<Timestamp>,
         before: Option<Timestamp>,
     },
@@ -66,20 +66,20 @@ pub enum Request {
         producer: Option<ProducerSequence>,
         messages: Vec<NewMessage>,
     },
-    /// A send without a branch, of a client that does not wait for each answer. If the server refuses one send of a line, it
-    /// refuses all later ones (Q5).
+    /// A pipelined send outside a transaction: the client does not wait for each response. After refusing one send of a
+    /// pipeline, the server refuses all later ones (Q5).
     SendInLine {
         line: u64,
         messages: Vec<NewMessage>,
     },
-    /// A send without a branch, under an id of the sender's own. The same send under the same id is answered with the first ids
-    /// (Q20).
+    /// An idempotent send outside a transaction. Repeating the same send with the same `id` returns the original
+    /// message ids (Q20).
     SendOnce {
         id: ProducerName,
         messages: Vec<NewMessage>,
     },
-    /// Answered when the queue has room for so much. The room is kept for a moment, for a send of the same connection. If there
-    /// is none within `wait`, the queue is full.
+    /// Waits until the queue has capacity for `load`, and reserves it briefly for a send on the same connection.
+    /// Refused as full if `wait` elapses first.
     AskRoom {
         queue: QueueName,
         load: Load,
@@ -96,19 +96,19 @@ pub enum Request {
         producer: ProducerName,
     },
 
-    /// Takes one message. With `xid` it is locked for the branch; without, it is received at once for good.
+    /// Receives one message. With `xid`, the message is locked for the branch; without, it is consumed immediately.
     Receive {
         xid: Option<Xid>,
         queue: QueueName,
         wait: Duration,
     },
-    /// Takes the message at this place, its band and sequence, and no other.
+    /// Receives the message at this position (priority level and sequence).
     ReceiveAt {
         xid: Xid,
         queue: QueueName,
         place: (u8, u64),
     },
-    /// Takes a message that waits in the part `+later` of this queue. It is gone when the branch commits.
+    /// Cancels a scheduled message in the queue's `+later` part. The message is removed when the branch commits.
     Cancel {
         xid: Xid,
         queue: QueueName,
@@ -130,16 +130,16 @@ pub enum Request {
         body_bytes: usize,
         held: bool,
     },
-    /// The same for the messages right before a place, in their order.
+    /// Like `Peek`, for the messages just before a position, in queue order.
     PeekBack {
         queue: QueueName,
-        /// Band and sequence.
+        /// Priority level and sequence.
         before: (u8, u64),
         limit: usize,
         body_bytes: usize,
         held: bool,
     },
-    /// The same for the dead letters that came from these queues (S12). -> [`Answer::Peeked`]
+    /// Like `Peek`, for the dead letters that came from these queues (S12). -> [`Answer::Peeked`]
     PeekDeadLettersOf {
         /// Each with the time at which it was created.
         origins: BTreeMap<QueueName, Timestamp>,
@@ -147,7 +147,7 @@ pub enum Request {
         limit: usize,
         body_bytes: usize,
     },
-    /// A part of the body of a message that this branch has received, or that a peek showed: for bodies that rest apart.
+    /// Reads one part of an out-of-line body of a received or peeked message.
     ReadBody {
         body: BodyId,
         part: u32,
@@ -203,7 +203,7 @@ pub enum Request {
         to: Option<QueueName>,
     },
     ListGroups,
-    /// All letters of the group go back to the queues that they came from, or to `to`.
+    /// Returns all dead letters of the group to their source queues, or to `to`.
     ReturnGroup {
         group: GroupId,
         to: Option<QueueName>,
@@ -238,7 +238,7 @@ pub enum Deliver {
 }
 
 impl Deliver {
-    /// `None`: its time has come.
+    /// The delivery time, or `None` if it is not in the future.
     pub(super) fn future_time(self, now: Timestamp) -> Option<Timestamp> {
         let at = match self {
             Deliver::After(duration) => now.after(duration),
@@ -277,12 +277,12 @@ pub enum Answer {
         page: Vec<QueueView>,
     },
     Queue(Box<QueueView>),
-    /// `on_their_way`: messages that have left for a remote and may arrive.
+    /// `on_their_way` counts messages that were in flight to a remote and may still arrive.
     Purged {
         removed: u64,
         on_their_way: u64,
     },
-    /// `held`: messages that stay, mostly because somebody holds them.
+    /// `held` counts messages that were not moved, usually because they are locked.
     Moved {
         moved: u64,
         held: u64,
@@ -300,9 +300,9 @@ pub enum Answer {
     /// The wait ended without a message.
     NoMessage,
     Peeked(Vec<Received>),
-    /// `older`: letters that are in no group because they died before this version.
+    /// `older` counts dead letters that predate grouping and belong to no group.
     Groups {
-        /// Each with the queue in which its letters rest.
+        /// Each group with the queue that stores its dead letters.
         groups: Vec<(GroupId, DeadLetterGroup, QueueName)>,
         older: u64,
     },
@@ -317,7 +317,7 @@ pub enum Answer {
 pub struct Received {
     pub key: MessageKey,
     pub queue: QueueName,
-    /// `body` is empty when it rests apart: read it with [`Request::ReadBody`].
+    /// The body is empty if it is stored out of line. Read it with [`Request::ReadBody`].
     pub message: Message,
     pub apart: Option<(BodyId, u64)>,
     /// In a look at a queue: the transaction that holds the message.
@@ -345,7 +345,7 @@ pub struct QueueView {
     pub arrived: u64,
     /// The arrival of the oldest message; not in the list of all queues.
     pub oldest: Option<Timestamp>,
-    /// The queue has no room for another message.
+    /// The queue has no capacity for another message.
     pub full: bool,
     /// Locked by active branches.
     pub locked: u64,
@@ -390,13 +390,13 @@ impl fmt::Display for QueueLimit {
 }
 
 impl RequestRefused {
-    /// Whether the same send may succeed when somebody has made room.
+    /// Whether the same send may succeed once capacity is freed.
     pub fn is_full(&self) -> bool {
         matches!(self, RequestRefused::QueueFull { .. } | RequestRefused::ServerFull { .. })
     }
 }
 
-/// A place as people see it: priority and sequence.
+/// Formats a position for users, as priority and sequence.
 fn place(key: &MessageKey) -> String {
     format!("{}.{}", Priority::HIGHEST.get().saturating_sub(key.band), key.sequence)
 }

@@ -1,4 +1,5 @@
-//! Messages in the part `+later` of a queue: they come back when their time has come, and can be cancelled until then.
+//! Scheduled messages, which wait in a queue's `+later` part. They move to the queue when they are due, and can be
+//! cancelled until then.
 
 use handfast_protocol::{Caller, MessageId, QueueName, QueuePart, Timestamp, Xid};
 
@@ -11,7 +12,8 @@ use super::{Answer, Manager, RequestRefused};
 use crate::{Command, Done, MessageKey, QueueId, Refused};
 
 impl Manager {
-    /// A cancel is a receive by id. So it takes effect with its transaction, and time passes over the message until then (Q13).
+    /// Cancels a scheduled message by receiving it by id. The cancellation takes effect when its transaction commits,
+    /// and the message is not promoted in the meantime (Q13).
     pub(super) fn cancel(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -35,7 +37,7 @@ impl Manager {
         }
     }
 
-    /// Moves messages whose time has come to their queues. The caller has locked them. The result starts the next look.
+    /// Moves due messages, which the caller has locked, to their queues. The result starts the next scan.
     pub(super) fn promote_due(&mut self, cx: &mut StepContext<'_>, messages: Vec<MessageKey>) {
         let command = Command::Due { messages: messages.clone() };
         self.in_flight.propose(cx.out, command, Continuation::Due { messages });
@@ -47,7 +49,7 @@ impl Manager {
         messages: &[MessageKey],
         result: Result<Done, Refused>,
     ) {
-        // By the entry's time some may not be due yet, and stay.
+        // Some messages may not have been due at the entry's timestamp, and are still scheduled.
         messages.iter().for_each(|key| self.requeue(cx, *key));
         if let Ok(Done::Committed(places)) = result {
             places.into_iter().for_each(|key| self.arrive(cx, key, WindowEntry::Unread));
@@ -56,13 +58,14 @@ impl Manager {
         self.expiry.mark_stale();
     }
 
-    /// Whether a failed message is to wait for its next attempt in `+later` (Q11). Under an exclusive reader it keeps its place.
+    /// Whether a failed message should wait for its retry in `+later` (Q11). With an exclusive reader, it keeps its
+    /// position instead.
     pub(super) fn is_long_retry(&self, now: Timestamp, key: &MessageKey, until: Timestamp) -> bool {
         let is_plain = key.queue.part().is_none() && key.queue != QueueId::DEAD_LETTER;
         until.since(now) > RETRY_IN_PLACE_MAX && is_plain && self.exclusive.reader(key.queue).is_none()
     }
 
-    /// Takes failed messages out of the line. The caller has locked them.
+    /// Moves failed messages, which the caller has locked, to `+later` until their retry.
     pub(super) fn defer_retries(&mut self, cx: &mut StepContext<'_>, messages: Vec<MessageKey>) {
         if !messages.is_empty() {
             let command = Command::SetAside { messages: messages.clone() };

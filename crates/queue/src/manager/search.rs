@@ -1,5 +1,5 @@
-//! Finds queues by a part of their names, for a person who reads one page of the list. With 100,000 queues, visiting each of them takes
-//! longer than people wait. So only names are looked through, and the queues of the page are visited.
+//! Paginated search of queues by a substring of their names. Reading the details of 100,000 queues would be too slow
+//! for interactive use, so the search scans only names and reads details only for the requested page.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

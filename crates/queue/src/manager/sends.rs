@@ -1,4 +1,5 @@
-//! Sends. Within a branch, the messages wait in its memory. A send without a branch is a command of its own.
+//! Handles sends. A send within a branch is buffered in the branch's memory. A send outside a branch becomes its own
+//! command.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,13 +24,13 @@ use crate::digest::Digest;
 use crate::limits::INLINE_BODY_BYTES_MAX;
 use crate::{Body, BodyId, Command, Load, Loads, More, Once, OutgoingMessage, QueueId, QueueRecord, Refused};
 
-/// The sender of messages, and the way by which they come.
+/// The user, connection and branch that a send comes from.
 #[derive(Clone, Copy)]
 struct Origin {
     connection: ConnectionId,
     user: UserId,
     branch: Option<BranchId>,
-    /// A producer repeats a send that was accepted before. No limit applies to it.
+    /// The send is a retry of one that was already accepted, so no limit applies.
     is_repeated: bool,
 }
 
@@ -42,7 +43,7 @@ struct Target {
 /// No queue ever has this id.
 const NO_QUEUE: QueueId = QueueId(QueueId::PARTS.0 - 1);
 
-/// The messages of one request on their way, with the bodies that were written ahead for them.
+/// The messages of one request, ready to be proposed, with their staged bodies.
 struct Outgoing {
     messages: Vec<OutgoingMessage>,
     bodies: Vec<BodyId>,
@@ -102,8 +103,8 @@ impl Manager {
         sent
     }
 
-    /// A message must not stand before an earlier one that was refused. So once a send of a line is refused, all later ones
-    /// are refused too (Q5).
+    /// Handles a pipelined send. To preserve order, once a send is refused, all later sends of the same pipeline are
+    /// refused too (Q5).
     pub(super) fn send_pipelined(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -193,7 +194,7 @@ impl Manager {
             Some(name) => is_known(cx, name)?,
         };
         let origin = Origin { connection: caller.connection, user: caller.user, branch: None, is_repeated };
-        // The first copy may still be on its way, and have taken the last room.
+        // The original send may still be in flight and may have taken the last capacity.
         let is_in_flight = name.as_ref().is_some_and(|name| self.in_flight.has_send(name));
         let (targets, capacity) = match self.validate_opening_outgoing(cx, origin, &messages) {
             Err(_) if is_in_flight => self.validate(cx, Origin { is_repeated: true, ..origin }, &messages)?,
@@ -234,7 +235,7 @@ impl Manager {
         Ok(None)
     }
 
-    /// The same as [`Manager::validate`]. The first message to a queue of a remote makes the queue in which it waits here.
+    /// Like [`Manager::validate`], but creates the outgoing queue for the first message to a remote queue.
     fn validate_opening_outgoing(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -264,8 +265,8 @@ impl Manager {
         Manager::add_outgoing_load(before, &queues).map(Some)
     }
 
-    /// Checks everything that can refuse the messages, before anything is changed. Returns their queues, and the room that they
-    /// need.
+    /// Runs every check that can refuse the messages, before anything changes. Returns their queues and the capacity
+    /// that they need.
     fn validate(
         &self,
         cx: &StepContext<'_>,
@@ -325,7 +326,7 @@ impl Manager {
         Ok((targets, capacity))
     }
 
-    /// Judges a message by the settings of its queue, except for the quota, which all messages of the request share.
+    /// Validates a message against its queue's settings, except the quota, which is checked for the whole request.
     fn validate_against_settings(
         &self,
         record: &QueueRecord,
@@ -340,7 +341,7 @@ impl Manager {
         self.validate_size(record, bytes, message.properties.size() + bytes, capacity)
     }
 
-    /// The same for a message whose body has `bytes`, and which has `size` in all.
+    /// Like [`Manager::validate_against_settings`], for a message with a body of `bytes` and a total of `size`.
     pub(super) fn validate_size(
         &self,
         record: &QueueRecord,
@@ -359,8 +360,8 @@ impl Manager {
         Ok(())
     }
 
-    /// Gives the messages their ids and their bodies their places. The messages were judged before, so only a lack of
-    /// room or of ids refuses them here.
+    /// Assigns message ids and decides where each body is stored. The messages are already validated, so this fails
+    /// only if the staging budget or the ids are exhausted.
     fn outgoing(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -369,7 +370,7 @@ impl Manager {
         inline_max: usize,
     ) -> Result<Outgoing, RequestRefused> {
         let (mut inline, mut charge) = (0, 0);
-        // The id of a message, and whether its body has to rest apart.
+        // The id of a message, and whether its body must be stored out of line.
         let place = |message: &NewMessage| {
             let id = self.ordinals.allocate_message_id()?;
             let NewBody::Inline(bytes) = &message.body else { return Ok((id, false)) };
@@ -428,7 +429,8 @@ impl Manager {
     }
 }
 
-/// Whether the send was accepted before. Its first result is the answer, whatever holds for the queue now (P24, Q20).
+/// Whether the send was already accepted. If so, it gets its first result regardless of the queue's current state (P24,
+/// Q20).
 fn is_known(cx: &StepContext<'_>, name: &SendName) -> Result<bool, StoreError> {
     match name {
         SendName::Producer(at) => {
@@ -464,7 +466,7 @@ fn digests(messages: &[NewMessage]) -> Digests {
         }
     }
     let untimed = digest.0;
-    // A repeated delay ends at another time, and is the same request.
+    // Relative delays are not hashed: a retry with the same delay is the same request, although it is due later.
     let time = |message: &NewMessage| if let Some(Deliver::At(at)) = message.deliver { Some(at.0) } else { None };
     let timed = messages.iter().any(|message| time(message).is_some()).then(|| {
         messages.iter().for_each(|message| digest.add(&time(message).unwrap_or(u64::MAX).to_be_bytes()));
@@ -486,7 +488,7 @@ fn is_stored_inline(length: usize) -> bool {
     length <= INLINE_BODY_BYTES_MAX
 }
 
-/// The size of a branch's message in a log entry: its envelope, and its body if that rests inline.
+/// The size of a branch's message in a log entry: its envelope, plus its body if that is stored inline.
 fn entry_bytes(message: &NewMessage) -> usize {
     let inline = match &message.body {
         NewBody::Inline(bytes) if is_stored_inline(bytes.len()) => bytes.len(),

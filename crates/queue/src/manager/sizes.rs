@@ -1,4 +1,5 @@
-//! Sizes of a manager that its process chooses. They do not affect stored data: a process with other sizes can read it.
+//! Size limits that the process chooses for its leader. They do not affect stored data, so a process with different
+//! sizes can read the same data.
 
 use handfast_protocol::limits::BODY_BYTES_MAX;
 

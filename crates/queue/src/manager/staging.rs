@@ -1,4 +1,4 @@
-//! Writes data ahead of the command that names it: parts of large bodies, and parts of a large branch's work (P26).
+//! Stages data before the command that references it: parts of large bodies, and parts of a large branch's work (P26).
 
 use bytes::Bytes;
 use handfast_protocol::{Caller, ConnectionId};
@@ -14,8 +14,8 @@ use crate::limits::BODY_PART_BYTES;
 use crate::{Body, BodyId, Command, StageId};
 
 impl Manager {
-    /// Adds a piece of any size to a body. If the piece is refused, the whole body is dropped, as later pieces may be on
-    /// their way.
+    /// Appends a chunk of any size to a body. If the chunk is refused, the whole body is dropped, because later chunks
+    /// may already be in flight.
     pub(super) fn stage_body(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -30,8 +30,8 @@ impl Manager {
         staged
     }
 
-    /// Whole parts go to the log, the rest waits for the next piece. The answer leaves when its parts are applied, which
-    /// slows a fast sender down.
+    /// Proposes the complete parts and buffers the remainder. The response waits until the parts are applied, which
+    /// applies backpressure to a fast sender.
     fn stage_piece(&mut self, cx: &mut StepContext<'_>, caller: &Caller, body: Option<BodyId>, bytes: Bytes) -> Reply {
         if self.space == Space::Low {
             return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }.into());
@@ -74,8 +74,8 @@ impl Manager {
         Ok(None)
     }
 
-    /// A send names a staged body, so its last part goes to the log too. Returns the body and its share of the budget of
-    /// staged bytes.
+    /// Claims a staged body for a send and proposes its last part. Returns the body and its share of the staging
+    /// budget.
     pub(super) fn claim_body(&mut self, cx: &mut StepContext<'_>, id: BodyId) -> (Body, usize) {
         let staged = self.bodies.remove(id).expect("the send was judged: the body is staged");
         self.timers.cancel(staged.until, Timer::Body(id));
@@ -94,7 +94,7 @@ impl Manager {
         (body, staged.staged_charge)
     }
 
-    /// Writes a body apart that came inline and is too large to stay there. The caller has charged it.
+    /// Stages a body that arrived inline but is too large to be stored inline. The caller has charged it to the budget.
     pub(super) fn store_out_of_line(&mut self, cx: &mut StepContext<'_>, id: BodyId, bytes: &Bytes) -> Body {
         for (bytes, part) in bodies::parts(bytes).zip(0..) {
             let command = Command::StageBody { body: id, part, bytes };

@@ -1,4 +1,4 @@
-//! One step: an event in, actions out.
+//! The leader's entry points. Each step takes one event and produces actions.
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, QueueName, QueuePart, Timestamp};
@@ -43,7 +43,7 @@ impl Manager {
         earlier(earlier(self.timers.next(), self.expiry.next()), self.journal_checks.next())
     }
 
-    /// Tells the manager whether sends and prepares have room (P18).
+    /// Tells the leader whether there is disk space for sends and prepares (P18).
     pub fn set_space(&mut self, space: Space) {
         self.space = space;
     }
@@ -146,14 +146,13 @@ impl Manager {
         self.process_due(cx)
     }
 
-    /// From here to [`Manager::caught_up`] the manager hears, one by one, of commands that are all applied already.
-    /// Meanwhile no receive is served: an earlier message may be free too, and the manager may hear of it only later
-    /// (G4).
+    /// Suspends dispatch until [`Manager::caught_up`], while the leader processes the results of commands that are
+    /// already applied. Otherwise it could dispatch a message before learning that an earlier one is available (G4).
     pub fn falls_behind(&mut self) {
         self.is_behind = !is(Mutant::ServesBehind);
     }
 
-    /// The manager has heard of everything that is in the state: serves receives again.
+    /// Resumes dispatch after the leader has processed the results of all applied commands.
     pub fn caught_up(
         &mut self,
         state: &State,
@@ -165,7 +164,7 @@ impl Manager {
         self.finish_step(&mut StepContext { state, store, now, out })
     }
 
-    /// The end of every step: the lines of the queues where something changed are served.
+    /// Ends every step by serving the waiting receives and senders of the queues that changed.
     pub(super) fn finish_step(&mut self, cx: &mut StepContext<'_>) -> Result<(), StoreError> {
         if self.is_behind {
             return Ok(());

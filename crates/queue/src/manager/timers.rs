@@ -1,4 +1,4 @@
-//! The times at which the manager wants to be woken.
+//! The leader's timers.
 
 use std::collections::BTreeSet;
 
@@ -17,13 +17,13 @@ pub(super) enum Timer {
     Receive(WaitId),
     /// A waiting exclusive reader has waited long enough.
     Opener(QueueId, WaitId),
-    /// A connection was silent for too long (P23).
+    /// A connection's lease expires (P23).
     Lease(ConnectionId),
     /// A staged body has waited too long for its next piece or its send.
     Body(BodyId),
-    /// A sender has waited long enough for room.
+    /// A sender's wait for capacity times out.
     Sender(QueueId, WaitId),
-    /// Room was kept long enough for a connection.
+    /// A connection's capacity reservation expires.
     Reservation(ConnectionId, QueueId),
     /// A delayed message becomes receivable, or a search goes on.
     Queue(QueueId),

@@ -1,4 +1,4 @@
-//! Receives that wait for a message: one line per queue, first come, first served.
+//! Receives that are waiting for a message, in one FIFO list per queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use super::branch::BranchId;
 use super::limits::{WAITING_MAX, WAITING_PER_QUEUE_MAX};
 use crate::QueueId;
 
-/// A place in a line: later ones are higher.
+/// Identifies a wait. Ids increase, so they also give the order of the wait list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct WaitId(pub u64);
 
@@ -19,7 +19,7 @@ pub(super) struct Waiter {
     pub request: RequestId,
     pub connection: ConnectionId,
     pub user: UserId,
-    /// `None`: it receives for good, in a transaction of its own.
+    /// `None` for a receive outside a transaction, which consumes its message immediately.
     pub branch: Option<BranchId>,
     pub queue: QueueId,
     pub deadline: Timestamp,
@@ -28,7 +28,7 @@ pub(super) struct Waiter {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Waiting {
     waiters: BTreeMap<WaitId, Waiter>,
-    /// Only queues that somebody waits on.
+    /// Contains only queues with waiting receives.
     wait_lists: BTreeMap<QueueId, BTreeSet<WaitId>>,
     next: u64,
 }
@@ -47,7 +47,7 @@ impl Waiting {
         (self.waiters.len() >= WAITING_MAX).then_some(WAITING_MAX)
     }
 
-    /// Puts a waiter in its place in line: a new one at the end, one that returns without a message at its old place.
+    /// Inserts a waiter by its id: a new waiter goes last, and one that returns without a message regains its position.
     pub fn insert(&mut self, waiter: Waiter) {
         self.wait_lists.entry(waiter.queue).or_default().insert(waiter.id);
         self.waiters.insert(waiter.id, waiter);
@@ -71,7 +71,7 @@ impl Waiting {
         self.waiters.values()
     }
 
-    /// The line of a queue, first come first.
+    /// The queue's waiting receives in FIFO order.
     pub fn wait_list(&self, queue: QueueId) -> impl Iterator<Item = &Waiter> {
         self.wait_lists.get(&queue).into_iter().flatten().map(|id| &self.waiters[id])
     }
@@ -84,7 +84,7 @@ impl Waiting {
         self.waiters.len()
     }
 
-    /// Queues that somebody waits on.
+    /// The number of queues with waiting receives.
     pub fn queues(&self) -> usize {
         self.wait_lists.len()
     }

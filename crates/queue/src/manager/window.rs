@@ -1,8 +1,8 @@
-//! The ready window of one queue: the next messages that may be handed out, in order.
+//! The ready window of one queue: a cache of the next messages to dispatch, in order.
 //!
-//! The window covers the queue up to its frontier. Every message up to there that nobody holds is in `entries` or in
-//! `delayed`. The next refill finds the messages beyond. The frontier can always move back: the messages beyond it are
-//! read again, and a key that is read twice gives one entry.
+//! The window covers the queue up to its frontier. Every unlocked message up to the frontier is in `entries` or
+//! `delayed`, and the next refill reads the messages beyond it. Moving the frontier back is always safe: the messages
+//! beyond it are read again, and a key that is read twice yields one entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -177,7 +177,7 @@ impl Window {
         Some(entry)
     }
 
-    /// Drops a message that somebody holds now.
+    /// Removes a message that has been locked.
     pub fn forget(&mut self, key: &MessageKey) {
         if let Some(until) = self.delayed.remove(key) {
             self.due.remove(&(until, *key));
@@ -212,7 +212,7 @@ impl WindowEntry {
 }
 
 impl Reading {
-    /// The memory for everything but the key. Bodies that rest apart are not in memory.
+    /// The memory used, excluding the key. Out-of-line bodies are not in memory.
     pub fn bytes(&self) -> usize {
         let inline = match &self.message.body {
             crate::Body::Inline(bytes) => bytes.len(),

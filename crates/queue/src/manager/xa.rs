@@ -1,4 +1,4 @@
-//! The XA verbs (XA+ 2.3) for branches of other coordinators.
+//! The XA operations (XA+ 2.3) on branches of external coordinators.
 
 use std::time::Duration;
 

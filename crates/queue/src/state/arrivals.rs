@@ -1,4 +1,5 @@
-//! Messages that come from other queue managers: what has reached this one, and what was refused (P35 to P37).
+//! Applies deliveries from other queue managers. Each stream records which sequences have arrived and which were
+//! refused, for deduplication (P35 to P37).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -15,7 +16,7 @@ use crate::limits::{LEADERSHIPS_MAX, REFUSALS_RETAINED};
 use crate::remote::{Arrived, Bundle, BundleRefused, Delivery, Gap, Refusal};
 use crate::{Body, Done, OutgoingMessage, QueueId, Refused};
 
-/// A source, a queue by its folded name, and a band.
+/// Identifies a stream by source, case-folded queue name and priority level.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct StreamKey {
     pub source: Uuid,
@@ -25,7 +26,7 @@ pub(crate) struct StreamKey {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Stream {
-    /// The last sequence of each leadership that has reached this queue manager. The one that was heard of last is last.
+    /// The last sequence received from each leadership, most recently active last.
     reached: Vec<(Uuid, u64)>,
     /// By their numbers, which count up.
     refusals: VecDeque<(u64, StoredRefusal)>,
@@ -99,8 +100,8 @@ impl State {
         self.arrivals.0.contains_key(&StreamKey::of(delivery))
     }
 
-    /// The refusals of the stream that its source has not written down yet. A source that begins anew has forgotten those of earlier
-    /// leaderships.
+    /// The number of the stream's refusals that its source has not recorded yet. A source that starts over has
+    /// forgotten the refusals of earlier leaderships.
     pub fn refusals_unwritten(&self, delivery: &Delivery) -> usize {
         let written = delivery.written.map_or(0, |place| place.sequence + 1);
         let begins_anew = delivery.written.is_none() && delivery.follows.is_none();
@@ -109,8 +110,8 @@ impl State {
         refusals.filter(|(_, refusal)| refusal.refused.bundle >= written && is_known(refusal)).count()
     }
 
-    /// Takes or refuses each bundle, and writes down what the stream has reached, all in one record. Bundles that have
-    /// reached it before are passed over, and get their first answer again.
+    /// Accepts or refuses each bundle and records the stream's position, all in one record. Duplicate bundles are
+    /// skipped and get their original response.
     pub(super) fn apply_arrive(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -225,7 +226,7 @@ fn keep_refusal(overlay: &mut Overlay<'_>, key: &StreamKey, stream: &mut Stream,
     }
 }
 
-/// Forgets the oldest of those that the source has written down, if there are many.
+/// Evicts the oldest refusals that the source has recorded, once there are too many.
 fn forget_refusals(overlay: &mut Overlay<'_>, key: &StreamKey, stream: &mut Stream, written: Option<DeliveryPlace>) {
     while stream.refusals.len() > REFUSALS_RETAINED
         && let Some((number, oldest)) = stream.refusals.front()

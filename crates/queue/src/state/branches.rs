@@ -1,5 +1,5 @@
-//! The mirror of prepared branches and held sends. It knows the holder of each message, and the queues that are in
-//! doubt.
+//! The in-memory mirror of prepared branches and held sends. It records which branch locks each message, and which
+//! queues have messages in doubt.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -139,7 +139,7 @@ impl PreparedBranches {
         locker.or_else(holder).or_else(|| self.senders.get(&queue)?.first())
     }
 
-    /// The caller has judged that the xid is free and that nobody holds its receives.
+    /// The caller has checked that the xid is unused and that the received messages are unlocked.
     pub(super) fn prepare(&mut self, xid: Xid, branch: PreparedBranch) {
         for key in &branch.receives {
             let before = self.locks.insert(*key, xid.clone());

@@ -1,19 +1,20 @@
-//! The stretches of a queue that are known to be empty, so that no scan goes through deleted messages.
+//! Tracks the ranges of a queue that are known to be empty, so that scans skip deleted messages.
 //!
-//! Below the head of a band, all messages are gone. Above it, messages can leave out of order: because of concurrent
-//! readers, or around a message that waits for its next attempt or is held by a branch in doubt. `gone` remembers the
-//! stretches that they leave, so that the head and scans jump over them. It is bounded: see [`EmptyRanges::is_crowded`].
+//! Every message below the head of a priority level is deleted. Above the head, messages can be removed out of order:
+//! by concurrent readers, or around a message that awaits a retry or is locked by an in-doubt branch. `gone` records
+//! the resulting gaps so that the head and scans can skip them. Its size is bounded: see [`EmptyRanges::is_crowded`].
 
 use std::collections::BTreeMap;
 
 use crate::limits::EMPTY_RANGES_MAX;
 
-/// Bands of a queue: one per priority.
+/// The number of priority levels in a queue.
 pub(super) const PRIORITY_LEVELS: u8 = 8;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct EmptyRanges {
-    /// (band, from) -> end, exclusive. Invariant: disjoint, not adjacent, not empty, wholly above the band's head.
+    /// Maps (priority level, start) to the exclusive end. Invariant: the ranges are disjoint, non-adjacent, non-empty
+    /// and entirely above the level's head.
     gone: BTreeMap<(u8, u64), u64>,
 }
 
@@ -56,14 +57,14 @@ impl EmptyRanges {
         heads[usize::from(band)] = first;
     }
 
-    /// Whether there are too many stretches. Then the owner raises each head to the first message that is left, and
-    /// thins.
+    /// Whether there are too many ranges. The owner must then advance each head to the first remaining message and call
+    /// [`EmptyRanges::thin`].
     pub(super) fn is_crowded(&self) -> bool {
         self.gone.len() > EMPTY_RANGES_MAX
     }
 
-    /// Forgets the shortest stretches until half of the bound is left, so that thinning is rare. A scan passes over a
-    /// forgotten stretch one deleted key at a time, so no message is overlooked.
+    /// Drops the shortest ranges until half the limit is left, so that thinning is rare. A scan steps through a dropped
+    /// range one deleted key at a time, so it never misses a message.
     pub(super) fn thin(&mut self) {
         let mut by_length: Vec<(u64, (u8, u64))> =
             self.gone.iter().map(|(&(band, from), &end)| (end - from, (band, from))).collect();
@@ -74,7 +75,7 @@ impl EmptyRanges {
         }
     }
 
-    /// The stretches of `from..end` in `band` where messages may rest, ascending and half-open.
+    /// The half-open subranges of `from..end` that may contain messages, in ascending order.
     pub(super) fn occupied(&self, band: u8, from: u64, end: u64) -> Vec<(u64, u64)> {
         let mut start = from;
         if let Some((_, below)) = self.gone.range((band, 0)..=(band, from)).next_back() {

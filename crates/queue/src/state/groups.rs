@@ -1,8 +1,8 @@
-//! Dead letters in groups: those of one queue with the same dead-letter reason, and the same error but for its values.
+//! Groups dead letters by source queue, dead-letter reason and error text with its values masked.
 //!
-//! Each group has one small record, which changes with each letter that comes or leaves. So nobody has to read a million
-//! letters to see that they have one cause. A letter that died before this version is in no group. It is known by its place,
-//! which lies before the first one that its group counts.
+//! Each group has one small record that is updated whenever a dead letter is added or removed, so an operator can see a
+//! common cause without reading a million messages. Dead letters that predate grouping belong to no group. They are
+//! recognized by their position, which precedes the first one that their group counts.
 
 use std::collections::BTreeMap;
 
@@ -21,13 +21,13 @@ use crate::{GroupId, Grouping, MessageKey, QueueId, StoredMessage};
 pub struct DeadLetterGroup {
     pub queue: QueueName,
     pub reason: DeadLetterReason,
-    /// The begin of the error, with `#` in place of each value.
+    /// The start of the error text, with `#` in place of each value.
     pub error: String,
     pub letters: u64,
-    /// When the first and the last of them died.
+    /// When the first and the last message of the group were dead-lettered.
     pub first_at: Timestamp,
     pub last_at: Timestamp,
-    /// The queue in which they rest.
+    /// The queue that stores the group's dead letters.
     pub rests_in: QueueId,
     /// The sequence of the first letter that is counted here.
     pub(crate) since: u64,
@@ -38,7 +38,7 @@ pub struct DeadLetterGroup {
 pub(super) struct Groups(BTreeMap<GroupId, DeadLetterGroup>);
 
 impl GroupId {
-    /// The group of a letter that rests in this queue.
+    /// The group of a dead letter that is stored in the given queue.
     pub fn of(dead_letter: &DeadLetter, grouping: Grouping, rests_in: QueueId) -> GroupId {
         let (error, number) = (pattern(&dead_letter.error, grouping), rests_in.0.to_be_bytes());
         let parts = [dead_letter.queue.folded().as_bytes(), dead_letter.reason.as_str().as_bytes(), error.as_bytes()];
@@ -48,7 +48,7 @@ impl GroupId {
             digest.add(part);
             digest.add(&[0]);
         }
-        // People type it, so it is short. Two groups of 10,000 hardly ever share one.
+        // Users type the id, so it is short. Collisions among 10,000 groups are very unlikely.
         GroupId((digest.0 >> 24).max(GroupId::OTHERS.0 + 1))
     }
 }
@@ -99,15 +99,15 @@ impl Groups {
         Ok(groups)
     }
 
-    /// The group that counts the letter at this place. `None`: it died before this version, or it rests in a queue of its own
-    /// and came when there were too many groups.
+    /// The group that counts the dead letter at this position. `None` if the dead letter predates grouping, or arrived
+    /// in a custom dead-letter queue when the limit on groups was reached.
     fn counting(&self, key: &MessageKey, id: GroupId) -> Option<GroupId> {
         let counts = |id: &GroupId| self.0.get(id).is_some_and(|group| group.since <= key.sequence);
         let others = (key.queue == QueueId::DEAD_LETTER).then_some(GroupId::OTHERS);
         [id].into_iter().chain(others).find(counts)
     }
 
-    /// A letter has come to a queue of dead letters.
+    /// Counts a new dead letter in its group.
     pub(super) fn add(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -135,7 +135,7 @@ impl Groups {
         records::put(overlay, &Key::Group(id), codec::encode_group(group));
     }
 
-    /// A letter of this group leaves its queue.
+    /// Removes a dead letter from its group's count.
     pub(super) fn take(&mut self, overlay: &mut Overlay<'_>, key: &MessageKey, id: GroupId) {
         let Some(id) = self.counting(key, id) else { return };
         let group = self.0.get_mut(&id).expect("it was found just above");
@@ -155,7 +155,7 @@ impl State {
         if self.level >= Grouping::VALUES_LEVEL { Grouping::Values } else { Grouping::Numbers }
     }
 
-    /// The groups of the dead letters, and the number of letters that are in none because they died before this version.
+    /// All groups, and the number of dead letters that predate grouping.
     pub fn groups(&self) -> (impl Iterator<Item = (GroupId, &DeadLetterGroup)>, u64) {
         let grouped = self.groups.0.values().filter(|group| group.rests_in == QueueId::DEAD_LETTER);
         let grouped: u64 = grouped.map(|group| group.letters).sum();

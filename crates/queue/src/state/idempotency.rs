@@ -1,5 +1,5 @@
-//! The ids under which senders send once (Q20). A repetition is answered with the ids of the first send. Only successes are
-//! remembered: a send that was refused may succeed when it is repeated.
+//! Deduplicates idempotent sends by their keys (Q20). A retry gets the message ids of the first send. Only successful
+//! sends are recorded, so a refused send may succeed when it is retried.
 
 use std::ops::ControlFlow;
 
@@ -18,13 +18,13 @@ use crate::{Body, Done, Once, OutgoingMessage, Refused};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct IdempotencyKeys {
-    /// As many as the store has.
+    /// The number of keys in the store.
     count: u64,
-    /// No id is older, so that no scan goes through those that were removed.
+    /// A lower bound on the time of the oldest key, so that scans skip deleted keys.
     oldest: Aside<Timestamp>,
 }
 
-/// The place of a send among those under its id.
+/// Whether a send is the first with its idempotency key, or a retry.
 enum IdempotentSend {
     /// With the digest of its messages.
     First(u64),
@@ -76,7 +76,7 @@ impl IdempotencyKeys {
 }
 
 impl State {
-    /// Whether the id is in use. A repetition under it is no new send, so no limit of its queue applies to it.
+    /// Whether the idempotency key is in use. A retry is not a new send, so no queue limit applies to it.
     pub fn was_sent(&self, store: &dyn Store, id: &ProducerName, now: Timestamp) -> Result<bool, StoreError> {
         Ok(first_send(&Overlay::new(store), id, now)?.is_some())
     }
@@ -147,7 +147,7 @@ impl State {
     }
 }
 
-/// The first send under this id, unless it is too long ago. An id from before there were users belongs to everybody (S11).
+/// The first send with this key, unless it has expired. A key that predates user accounts is shared by all users (S11).
 fn first_send(overlay: &Overlay<'_>, id: &ProducerName, now: Timestamp) -> Result<Option<FirstSend>, StoreError> {
     let find = |id: ProducerName| records::get(overlay, &Key::Idempotency(id), |bytes| codec::decode_first_send(bytes));
     let found = match (find(id.clone())?, id.unowned()) {

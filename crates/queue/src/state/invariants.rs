@@ -1,6 +1,7 @@
-//! Invariants that hold between any two log entries. Tests and the simulator check them by reading the whole store.
+//! Invariants of the state that hold between any two log entries. Tests and the simulation check them by reading the
+//! whole store.
 //!
-//! The effect of a command is not checked here, but against the model in the tests.
+//! The effects of individual commands are checked separately, against the model in the tests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -21,7 +22,7 @@ use crate::{Body, BodyId, MessageKey, QueueId, StageId, Status, StoredMessage, W
 pub enum Invariant {
     /// I1: a queue's `messages`, `bytes` and `statuses` equal a recount.
     Counts,
-    /// I2: no message lies below its band's head, in a stretch that is gone, or at the next sequence or above.
+    /// I2: no message is below the head of its priority level, in an empty range, or at or above the next sequence.
     Ranges,
     /// I3: the index of times holds exactly the messages that expire, or that are due in `+later`, under their times.
     Times,
@@ -45,7 +46,7 @@ pub enum Invariant {
     Queues,
     /// I14: each group of dead letters counts its letters.
     Groups,
-    /// I15: each id that was sent under once has one time, and they are counted.
+    /// I15: each idempotency key has exactly one entry in the time index, and the count matches.
     Idempotency,
     /// I12: the state in memory equals one that is opened from the store, and its recent messages equal those in the
     /// store.
@@ -75,7 +76,7 @@ struct Contents {
     staged_bodies: BTreeMap<BodyId, u64>,
     /// Lengths of the parts, by their numbers.
     parts: BTreeMap<BodyId, BTreeMap<u32, usize>>,
-    /// Ids that were sent under once, with their times.
+    /// Idempotency keys with their times.
     once: BTreeSet<(Timestamp, ProducerName)>,
     idempotency_times: BTreeSet<(Timestamp, ProducerName)>,
 }

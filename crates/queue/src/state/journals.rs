@@ -1,4 +1,4 @@
-//! The journals of queues: `orders+journal` has the messages that were received from `orders`.
+//! Queue journals: `orders+journal` retains the messages that were received from `orders`.
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{QueuePart, Timestamp, Xid};
@@ -10,7 +10,8 @@ use super::{State, records};
 use crate::{Grouping, MessageKey, More, QueueId, codec};
 
 impl State {
-    /// The message leaves with the commit of its receive, for good or for the journal of its queue. Returns its place there.
+    /// Removes a message whose receive has committed, or moves it to the queue's journal. Returns its key in the
+    /// journal.
     pub(super) fn consume(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -24,7 +25,8 @@ impl State {
         self.discard(overlay, message).map(|()| None)
     }
 
-    /// Moves the message to the journal, so that it is in one place (Q9). It neither expires there nor dies.
+    /// Moves the message to the journal, so it exists in exactly one queue (Q9). It cannot expire or be dead-lettered
+    /// there.
     fn journal(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -47,7 +49,8 @@ impl State {
         })
     }
 
-    /// The mistake: the messages are in the journal as soon as their transaction is prepared, and in their queue as well.
+    /// A mutant that copies messages to the journal when their transaction is prepared, while they are still in their
+    /// queue.
     pub(super) fn journal_early(
         &mut self,
         overlay: &mut Overlay<'_>,

@@ -1,4 +1,4 @@
-//! The keys of everything the queue manager keeps: the table of the stored form.
+//! The storage keys of all queue manager records.
 //!
 //! | family | prefix | key | value | lives |
 //! |---|---|---|---|---|
@@ -25,9 +25,9 @@
 //! | State | 3d OnceTime | time u64, name | - | as Once |
 //! | State | 2b ProducerResult | name with length byte, first sequence u64 | count, result | the window of its producer (P24) |
 //!
-//! Integers are big-endian, so that the bytes have the order of the keys. Values begin with a version byte. The prefix
-//! numbers are in users' stores, so none is ever used for something else. Prefixes 20 to 3f are the queue manager's;
-//! others in `State` belong to the coordinator and the machine.
+//! Integers are big-endian, so byte order matches key order. Values start with a version byte. Prefixes are persisted
+//! and must never be reused. Prefixes 20 to 3f belong to the queue manager; the other prefixes in `State` belong to the
+//! coordinator and the enclosing state machine.
 
 use bytes::{BufMut, Bytes};
 use handfast_protocol::{Bqual, Gtrid, MessageId, ProducerName, RemoteName, Timestamp, Xid};

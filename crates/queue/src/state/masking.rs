@@ -1,8 +1,8 @@
-//! Replaces the values in an error text with `#`, so that errors of one cause read the same. Names of tables, columns and
-//! constraints stay, because they tell causes apart.
+//! Replaces the values in an error text with `#`, so that errors with the same cause have the same text. Names of
+//! tables, columns and constraints are kept, because they distinguish causes.
 //!
-//! Stored group ids derive from the result. So these rules never change: other rules need a new [`crate::Grouping`] (P31). They use
-//! no Unicode tables, which differ between compilers.
+//! Stored group ids are derived from the result, so these rules must never change: different rules need a new
+//! [`crate::Grouping`] (P31). The rules avoid Unicode tables, which differ between compiler versions.
 
 /// A quoted text behind one of these words is a name or a message.
 const BEFORE_NAMES: [&str; 27] = [

@@ -1,4 +1,4 @@
-//! Puts messages into queues and takes them out. Only this module writes `Messages` and its indexes.
+//! Adds messages to queues and removes them. This is the only module that writes `Messages` and its indexes.
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{DeadLetter, DeadLetterReason, MessageId, Priority, QueuePart, Timestamp};
@@ -22,7 +22,7 @@ pub(super) struct RemovableMessage {
     id: MessageId,
     size: u64,
     timed_at: Option<Timestamp>,
-    /// Its body, if that rests apart.
+    /// The body, if it is stored out of line.
     apart: Option<Body>,
     /// Its group, if it is a dead letter.
     group: Option<GroupId>,
@@ -41,8 +41,8 @@ impl RemovableMessage {
 }
 
 impl State {
-    /// Gives a send its place: the next one of its queue and band, so that order is commit order (G4). A message whose time has
-    /// not come waits in the part `+later`.
+    /// Enqueues a send at the next sequence of its queue and priority level, so that queue order is commit order (G4).
+    /// A scheduled message goes to the `+later` part.
     pub(super) fn place_send(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -63,7 +63,7 @@ impl State {
             more,
         };
         self.queues.tally(queue).sent += 1;
-        // A message for a remote waits there.
+        // A scheduled message for a remote waits at the remote.
         let waits = message.deliver_at().is_some_and(|at| at > now) && !queue.is_outgoing();
         let queue = if waits { self.queues.part(overlay, now, queue, QueuePart::Later) } else { queue };
         self.place(overlay, queue, &message)
@@ -89,8 +89,8 @@ impl State {
         self.move_to_dead_letters(overlay, now, &from, message, DeadLetterReason::Rejected, status)
     }
 
-    /// Takes a message out of its queue, changes it, and places it in another queue, all in one record (Q9). A body that
-    /// rests apart is not copied.
+    /// Removes a message from its queue, applies `change`, and enqueues it in another queue, all in one record (Q9). An
+    /// out-of-line body is not copied.
     pub(super) fn shift(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -131,8 +131,7 @@ impl State {
         key
     }
 
-    /// Takes a message out of its queue. A body that rests apart stays, and the caller deletes it or gives it to the
-    /// next owner.
+    /// Removes a message from its queue. The caller must delete or transfer its out-of-line body, if any.
     pub(super) fn take(&mut self, overlay: &mut Overlay<'_>, message: &RemovableMessage) -> Result<(), StoreError> {
         let RemovableMessage { key, id, size, timed_at, apart: _, group } = message;
         self.recent.forget(key);
@@ -154,7 +153,7 @@ impl State {
         Ok(())
     }
 
-    /// The message leaves for good: received, expired, or purged.
+    /// Permanently deletes a message that was received, expired or purged.
     pub(super) fn discard(&mut self, overlay: &mut Overlay<'_>, message: &RemovableMessage) -> Result<(), StoreError> {
         self.take(overlay, message)?;
         if let Some(body) = &message.apart {
@@ -163,8 +162,8 @@ impl State {
         Ok(())
     }
 
-    /// Moves a message to the queue of its dead letters, together with its status (G5). A body that rests apart is not copied.
-    /// A letter that dies again keeps the queue, the reason and the error of its first death.
+    /// Moves a message and its status to its dead-letter queue (G5). An out-of-line body is not copied. A message that
+    /// is dead-lettered a second time keeps its original source queue, reason and error.
     pub(super) fn move_to_dead_letters(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -196,8 +195,8 @@ impl State {
         Ok(dead_letter_key)
     }
 
-    /// The queue that takes a message that dies in `queue`. `None`: the one that it names is gone. Then, and at the second death,
-    /// the dead-letter queue takes the message (Q10).
+    /// The dead-letter queue for a message in `queue`, or `None` if the configured one no longer exists. In that case,
+    /// and when a message is dead-lettered a second time, the default dead-letter queue is used (Q10).
     fn dead_letter_target(&mut self, queue: QueueId, message: &StoredMessage) -> Option<QueueId> {
         let settings = self.queues.settings_of(queue).expect("a message dies in a queue that is there");
         if settings.dead_letter.is_none() || message.dead_letter.is_some() {
@@ -209,7 +208,7 @@ impl State {
         Some(named)
     }
 
-    /// Removes a message that nobody holds, for a purge, a delete or a move.
+    /// Removes an unlocked message for a purge, a delete or a move.
     pub(super) fn remove_swept(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -324,8 +323,8 @@ impl State {
         Ok(())
     }
 
-    /// Too many stretches of the queue are gone: moves each head to the first message that is left, and forgets the
-    /// shortest stretches if there are still too many.
+    /// Reduces the number of empty ranges: advances each head to the first remaining message, then drops the shortest
+    /// ranges if there are still too many.
     fn compact_empty_ranges(&mut self, overlay: &Overlay<'_>, queue: QueueId) -> Result<(), StoreError> {
         for band in 0..PRIORITY_LEVELS {
             let entry = self.queues.get(queue).expect("the caller has changed it");
@@ -357,8 +356,8 @@ pub(super) fn first_stored(
     Ok(None)
 }
 
-/// Dead letters are in the order of their death, and the parts of a queue in the order of arrival: one band for all. The priority
-/// stays with the message.
+/// Dead letters and the messages of a queue's parts use a single priority level, so they stay in arrival order. Each
+/// message keeps its priority property.
 fn priority_level_in(queue: QueueId, message: &StoredMessage) -> u8 {
     let is_plain = message.dead_letter.is_none() && queue.part().is_none();
     MessageKey::priority_level_of(if is_plain { message.properties.priority } else { Priority::default() })

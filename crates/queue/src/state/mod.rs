@@ -1,14 +1,13 @@
-//! The durable half of the queue manager, which only commands from the log change.
+//! The durable half of the queue manager, which changes only by applying commands from the log.
 //!
-//! A [`State`] mirrors the small records (queues, prepared branches, held sends, producers, groups, staged data) of a store that
-//! holds everything. It changes only by applying commands, deterministically: the same commands over the same store give
-//! the same bytes, on every machine and after every crash. It knows nothing of active branches, waiting receives,
-//! connections or answers: the manager has those. It does not keep time from going back (P4): the caller does that for
-//! `now`.
+//! The store holds all data, and a [`State`] mirrors the small records in memory: queues, prepared branches, held
+//! sends, producers, groups and staged data. Applying is deterministic: the same commands on the same store produce the
+//! same bytes on every node and after every crash. Active branches, waiting receives and connections belong to the
+//! leader. The caller must ensure that `now` never decreases (P4).
 //!
-//! To apply a log entry, lay an [`Overlay`] over the store, [`State::apply`] each of the entry's commands,
-//! [`State::finish`], write the overlay as one batch. A [`StoreError`] on the way leaves the mirror undefined: it is
-//! fatal to the process (D12).
+//! To apply a log entry, create an [`Overlay`] on the store, call [`State::apply`] for each command, call
+//! [`State::finish`], and write the overlay as one batch. A [`StoreError`] leaves the mirror undefined and is fatal to
+//! the process (D12).
 
 mod arrivals;
 mod branches;

@@ -1,4 +1,5 @@
-//! Remotes, and the queues whose messages go to them. Apply judges by the marks here who may end a message (P32).
+//! Remotes and their outgoing queues. The watermarks stored here determine which messages may be in flight, and
+//! therefore must not be removed locally (P32).
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -30,7 +31,7 @@ pub(super) struct OutgoingQueues {
     bundles: Option<BTreeMap<(QueueId, u8), u64>>,
 }
 
-/// The next messages of one band that may leave: whole bundles of one leadership.
+/// The next messages of one priority level that may be forwarded: whole bundles of one leadership.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Departing {
     pub messages: Vec<(u64, StoredMessage)>,
@@ -87,8 +88,8 @@ impl OutgoingQueues {
 }
 
 impl State {
-    /// A leadership begins, with its random id. Nobody knows which messages have left, so all that may have left stay on their
-    /// way (P34).
+    /// Starts a leadership with its random id. It is unknown which messages were forwarded, so all that may have been
+    /// are treated as in flight (P34).
     pub fn begin_leadership(&mut self, overlay: &mut Overlay<'_>, leadership: Uuid) {
         self.outgoing.leadership = if is(Mutant::NumbersWithoutLeadership) { Uuid::nil() } else { leadership };
         self.outgoing.write_leadership(overlay);
@@ -123,7 +124,7 @@ impl State {
         self.outgoing.last
     }
 
-    /// The sequence from which on the messages of the band may not leave yet (P34).
+    /// The first sequence of the priority level that may not be forwarded yet (P34).
     pub fn cleared(&self, id: QueueId, band: u8) -> u64 {
         let at = usize::from(band);
         let (Some(queue), Some(entry)) = (self.outgoing.queues.get(&id), self.queues.get(id)) else { return 0 };
@@ -131,19 +132,20 @@ impl State {
         queue.floor[at].max(open)
     }
 
-    /// Whether the message may have left, and nobody here may end it (P32).
+    /// Whether the message may have been forwarded, in which case it must not be removed locally (P32).
     pub fn is_in_flight(&self, key: &MessageKey) -> bool {
         key.queue.is_outgoing() && key.sequence < self.cleared(key.queue, key.band) && !is(Mutant::EndsWhatIsOnItsWay)
     }
 
-    /// About how many messages of the queue are on their way.
+    /// The approximate number of the queue's messages that are in flight.
     pub fn on_the_way(&self, id: QueueId) -> u64 {
         let Some(entry) = self.queues.get(id) else { return 0 };
         let below = (0..8).map(|band| self.cleared(id, band).saturating_sub(entry.record.head[usize::from(band)]));
         below.sum::<u64>().min(entry.record.messages)
     }
 
-    /// The messages of a band from `from` on that can leave now. A held one keeps all behind it (P43).
+    /// The messages of a priority level, starting at `from`, that can be forwarded now. A held message blocks all later
+    /// ones (P43).
     pub fn departing(
         &self,
         store: &dyn Store,
@@ -306,7 +308,7 @@ impl State {
         Ok(Done::Remote)
     }
 
-    /// Takes away all that the remote has answered for. Returns the messages that became dead letters.
+    /// Removes the messages that the remote has confirmed or refused. Returns those that were dead-lettered.
     pub(super) fn apply_confirm(
         &mut self,
         overlay: &mut Overlay<'_>,

@@ -1,8 +1,8 @@
-//! Producers and the results of their sends, so that a retry after a lost answer is answered with the first result (P24).
+//! Deduplicates producer sends: a retry after a lost response gets the result of the first attempt (P24).
 //!
-//! A stream's sequences follow each other without a gap. A refusal because of the message (its queue is gone) is a
-//! result like any other: it uses up its sequences and is kept, and the stream goes on behind it. A refusal that a retry
-//! may avoid (a staged body is gone after a restart) is no result: the producer sends the same sequence again.
+//! A producer's sequences have no gaps. A refusal caused by the message, such as a deleted queue, is a final result: it
+//! consumes its sequences and is recorded, and the stream continues after it. A refusal that a retry may avoid, such as
+//! a staged body lost in a restart, is not recorded, and the producer resends the same sequence.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,8 +58,8 @@ impl Producers {
         self.find(name).map(|(_, record)| record)
     }
 
-    /// The record, with the name under which it is kept. A name that was used before there were users belongs to everybody, until
-    /// a user's send takes it over with its place (S11).
+    /// The producer's record and the name that it is stored under. A name that predates user accounts is shared by all
+    /// users until one user's send claims it (S11).
     fn find(&self, name: &ProducerName) -> Option<(&ProducerName, &ProducerRecord)> {
         let of_everybody = || {
             let before = name.unowned()?;

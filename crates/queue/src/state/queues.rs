@@ -1,4 +1,4 @@
-//! The mirror of all queues, so that commands need not read them from the store.
+//! The in-memory mirror of all queue records, so that commands need not read them from the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,7 +42,8 @@ pub(super) struct QueueEntry {
     pub tally: Aside<Tally>,
 }
 
-/// A journal has a quota of its own. A server that is full of received messages could not be emptied by receives.
+/// Journals do not count toward the server-wide limit, because receives could then never free space. They have their
+/// own quota.
 fn is_counted(id: QueueId) -> bool {
     id.part() != Some(QueuePart::Journal)
 }
@@ -131,7 +132,7 @@ impl Queues {
         id.parts().filter(|part| self.by_id.contains_key(part))
     }
 
-    /// The settings by which the messages of a queue are judged. Those of a part are its queue's, as long as that is there.
+    /// The settings that apply to a queue's messages. A part uses its queue's settings while that queue exists.
     pub(super) fn settings_of(&self, id: QueueId) -> Option<&SettingsInForce> {
         let entry = self.by_id.get(&id.whole()).or_else(|| self.by_id.get(&id))?;
         Some(&entry.record.settings)
@@ -145,7 +146,7 @@ impl Queues {
         self.next_id
     }
 
-    /// The caller has checked that the name is free and that there is room.
+    /// The caller has checked that the name is unused and that the limit on queues is not reached.
     pub(super) fn create(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -179,7 +180,7 @@ impl Queues {
         id
     }
 
-    /// The same under an id that the caller has drawn.
+    /// Like [`Queues::create`], with an id that the caller allocated.
     pub(super) fn add(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -255,9 +256,10 @@ impl Queues {
         records::delete(overlay, &Key::Counters(id));
     }
 
-    /// The queue, for a change of its counters.
+    /// Returns the queue for updating its counters.
     ///
-    /// # Panics If there is no such queue. The caller must have judged the command.
+    /// # Panics
+    /// Panics if the queue does not exist. The caller must have validated the command.
     pub(super) fn change(&mut self, id: QueueId) -> &mut QueueEntry {
         self.changed.insert(id);
         self.by_id.get_mut(&id).expect("a judged command names a queue that exists")
@@ -334,7 +336,7 @@ impl QueueEntry {
         }
     }
 
-    /// The stretches of `from..=through` in `band` that may have messages, ascending and half-open.
+    /// The half-open subranges of `from..=through` that may contain messages, in ascending order.
     pub(super) fn occupied(&self, band: u8, from: u64, through: u64) -> Vec<(u64, u64)> {
         let at = usize::from(band);
         let end = through.saturating_add(1).min(self.record.next_sequence[at]);

@@ -1,4 +1,4 @@
-//! The manager's reads of the state. The store that it passes has everything that was applied so far.
+//! Read access to the state for the leader. The store passed in must contain everything applied so far.
 
 use std::ops::ControlFlow;
 
@@ -149,7 +149,7 @@ impl State {
         records::get(&Overlay::new(store), &Key::Place(id), |bytes| codec::decode_message_key(bytes))
     }
 
-    /// The queues beside the dead-letter queue to which dead letters may have come.
+    /// The custom dead-letter queues that may have received dead letters.
     pub fn dead_letter_queues(&self) -> impl Iterator<Item = QueueId> {
         self.dead_letter_queues.0.iter().copied()
     }

@@ -1,5 +1,5 @@
-//! The messages that were read lately. A message that is read is likely to be received, and the commit needs its data
-//! again.
+//! A cache of recently read messages. A message that is read is likely to be received, and the commit needs its
+//! metadata again.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Reading and writing records by their [`Key`], with errors that name it.
+//! Reads and writes records by [`Key`]. Errors include the key.
 
 use bytes::Bytes;
 use handfast_store::{Family, Overlay, StoreError};

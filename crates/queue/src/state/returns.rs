@@ -1,4 +1,4 @@
-//! Counts the failed receives of messages, and moves messages to the dead-letter queue and back (P22, G5).
+//! Counts failed receives, dead-letters messages that reach their limit, and returns dead letters to queues (P22, G5).
 
 use std::collections::BTreeSet;
 

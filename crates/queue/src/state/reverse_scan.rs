@@ -1,4 +1,4 @@
-//! Reads a queue from a place back to its begin.
+//! Scans a queue backwards from a given position.
 
 use handfast_store::{Overlay, Store, StoreError};
 
@@ -46,8 +46,8 @@ impl State {
     }
 }
 
-/// The last message of a stretch. Messages may be far apart, and a store finds only the first one from a place on. So each look
-/// is twice as wide as the one before, until there is one, and then each is half as wide.
+/// Finds the last message in a range. The store can only seek forwards and messages may be sparse, so this doubles the
+/// search window until it contains a message, then bisects.
 fn last_in(
     overlay: &Overlay<'_>,
     queue: QueueId,

@@ -1,4 +1,4 @@
-//! The part `+scheduled` of a queue. It has messages whose time has not come, and failed ones with a long wait (Q11).
+//! A queue's `+later` part, which holds scheduled messages and failed messages with a long retry delay (Q11).
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{QueuePart, Timestamp};
@@ -34,7 +34,7 @@ impl State {
         Ok(Done::Committed(places))
     }
 
-    /// Takes failed messages out of the line until their next attempt. Answers with those that left.
+    /// Moves failed messages to `+later` until their next attempt. Returns the messages that were moved.
     pub(super) fn apply_defer_retries(
         &mut self,
         overlay: &mut Overlay<'_>,

@@ -1,8 +1,7 @@
-//! Data that is written ahead for branches and sends that have not ended yet. It is invisible and has no effect (P26).
+//! Staged data of branches and sends that have not completed. It is invisible and has no effect until committed (P26).
 //!
-//! A body that rests apart has exactly one owner. At first this is its `StagedBody` record, then the part of staged
-//! work, the prepared branch, or the message that names it. Staged data that no prepared branch owns ends with the
-//! epoch.
+//! An out-of-line body always has exactly one owner: first its `StagedBody` record, then the staged work, prepared
+//! branch or message that references it. Staged data that no prepared branch owns is dropped when the epoch ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -216,7 +215,7 @@ fn put_parts(overlay: &mut Overlay<'_>, body: BodyId, bytes: &Bytes) {
     }
 }
 
-/// Removes a body that rests apart. An inline body is part of its message's record and goes with it.
+/// Deletes an out-of-line body. An inline body is deleted with its message's record.
 pub(super) fn delete_body(overlay: &mut Overlay<'_>, body: &Body) {
     if let Body::Apart { body, length } = body {
         (0..parts_of(*length)).for_each(|part| records::delete(overlay, &Key::BodyPart(*body, part)));

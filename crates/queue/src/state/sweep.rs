@@ -1,4 +1,4 @@
-//! Purge, delete, move and expiry: messages that leave their queue without having been received, in bounded steps (P27).
+//! Applies purges, deletes, moves and expiry, which remove messages without a receive, in bounded steps (P27).
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Finds messages by the time at which they came to their queue.
+//! Finds messages by the time at which they entered their queue.
 
 use handfast_protocol::Timestamp;
 use handfast_store::{Overlay, Store, StoreError};
@@ -8,8 +8,8 @@ use super::messages::first_stored;
 use crate::{MessageKey, StoredMessage};
 
 impl State {
-    /// The first place in the band of `from`, from there on, at which all messages came at `time` or later. Within a band the
-    /// messages lie in the order in which they came, so a few of them are read.
+    /// The first key at or after `from`, in the same priority level, from which all messages arrived at `time` or
+    /// later. A level is in arrival order, so this is a binary search.
     pub fn first_since(&self, store: &dyn Store, from: MessageKey, time: Timestamp) -> Result<MessageKey, StoreError> {
         let MessageKey { queue, band, sequence } = from;
         let Some(entry) = self.queues.get(queue) else { return Ok(from) };
@@ -30,7 +30,7 @@ impl State {
         Ok(MessageKey { queue, band, sequence: low })
     }
 
-    /// The time at which the first message in the band of `from` came to the queue, from there on.
+    /// The arrival time of the first message at or after `from` in the same priority level.
     pub fn first_came_at(&self, store: &dyn Store, from: MessageKey) -> Result<Option<Timestamp>, StoreError> {
         let MessageKey { queue, band, sequence } = from;
         let Some(entry) = self.queues.get(queue) else { return Ok(None) };

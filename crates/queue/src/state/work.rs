@@ -1,4 +1,4 @@
-//! Applies the work of branches to queues: commit in one record, prepare, and phase two.
+//! Applies the work of transaction branches: single-record commit, prepare and phase two.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ use crate::codec;
 use crate::limits::PREPARED_INLINE_BYTES_MAX;
 use crate::{Body, Done, MessageKey, OutgoingMessage, QueueId, Refused, StageId, Work};
 
-/// The result of judging a branch's work: everything that the work names is there, so it can take effect.
+/// A branch's work after validation: everything that it references exists, so it can be applied.
 pub(super) struct ValidatedWork {
     /// The parts that were written ahead, in order; they come before the rest.
     staged: Vec<Work>,
