@@ -36,8 +36,8 @@ pub enum DecodeError {
     #[error("a {record} record is followed by {bytes} bytes that do not belong to it")]
     TrailingBytes { record: &'static str, bytes: usize },
 
-    #[error("the entry at log index {at} says that it belongs at {says}")]
-    Misplaced { at: u64, says: u64 },
+    #[error("the entry at log index {at} says that it belongs at {claimed}")]
+    Misplaced { at: u64, claimed: u64 },
 }
 
 /// Why a replica does nothing any more. The first cause wins; later ones only follow from it.

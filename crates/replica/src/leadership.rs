@@ -19,7 +19,7 @@ pub enum Leadership {
 
 impl Leadership {
     /// Whether nothing has changed between the two. `Stopped` counts as a change each time.
-    pub(crate) fn is_still(&self, now: &Leadership) -> bool {
+    pub(crate) fn is_same_as(&self, now: &Leadership) -> bool {
         match (self, now) {
             (Leadership::Leader { term }, Leadership::Leader { term: now }) => term == now,
             (Leadership::Follower { leader }, Leadership::Follower { leader: now }) => leader == now,
@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_change_is_news() {
+    fn only_equal_leaderships_are_the_same() {
         let kinds = || {
             [
                 Leadership::Leader { term: 1 },
@@ -43,7 +43,7 @@ mod tests {
             ]
         };
         for (at, before) in kinds().iter().enumerate() {
-            let still: Vec<bool> = kinds().iter().map(|now| before.is_still(now)).collect();
+            let still: Vec<bool> = kinds().iter().map(|now| before.is_same_as(now)).collect();
             assert_eq!(still, (0..4).map(|other| other == at).collect::<Vec<bool>>());
         }
     }

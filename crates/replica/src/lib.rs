@@ -16,17 +16,17 @@
 //! 4. The state machine's store flushes some time later and says so with [`Replica::flushed`]:
 //!    the log below is purged. After a restart everything above that position is applied again.
 
+mod backup_log;
 mod codec;
-mod copied_log;
 mod error;
 mod leadership;
 mod limits;
-mod opening;
 mod raft;
 mod replica;
+mod startup_check;
 mod state_machine;
 
-pub use copied_log::CopyError;
+pub use backup_log::CopyError;
 pub use error::{BarrierError, DecodeError, FlushError, ProposeError, StartError, StateMachineError, StopReason};
 pub use leadership::Leadership;
 pub use limits::{LOG_MEMORY_BYTES_MAX, PAYLOAD_BYTES_MAX, UNFLUSHED_BYTES_FLUSH, UNFLUSHED_BYTES_MAX};

@@ -66,15 +66,15 @@ const _: () = assert!(ELECTION_TIMEOUT_MIN_MS < ELECTION_TIMEOUT_MAX_MS);
 
 /// A larger append is left to the log's thread: it was gathered from several proposals, and more are coming. Three messages
 /// of a kilobyte fit.
-pub(crate) const IN_PLACE_BYTES_MAX: usize = 4 << 10;
+pub(crate) const INLINE_BYTES_MAX: usize = 4 << 10;
 
 /// If syncs usually take longer than this, the thread that serves does not wait for them. It is several times the duration
 /// of a sync on a solid-state disk.
-pub(crate) const IN_PLACE_SLOW: Duration = Duration::from_millis(2);
+pub(crate) const INLINE_LATENCY_MAX: Duration = Duration::from_millis(2);
 
 /// The usual duration of a sync is the mean of about this many syncs. One sync in a hundred takes tens of times as long as
 /// the others.
-pub(crate) const IN_PLACE_RECENT: u32 = 16;
+pub(crate) const INLINE_LATENCY_SAMPLES: u32 = 16;
 
 /// After the disk was slow, this many appends are left to the log's thread.
-pub(crate) const IN_PLACE_SLOW_APPENDS: u32 = 1_000;
+pub(crate) const INLINE_BACKOFF_APPENDS: u32 = 1_000;

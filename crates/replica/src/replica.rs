@@ -10,10 +10,11 @@ use tokio::sync::{Mutex, watch};
 use crate::error::{BarrierError, FlushError, ProposeError, StartError, StopReason};
 use crate::leadership::Leadership;
 use crate::limits::{PAYLOAD_BYTES_MAX, UNFLUSHED_BYTES_MAX};
-use crate::opening::check_store_belongs_to_log;
 use crate::raft::{
-    FirstFailure, LogId, LogStore, Machine, Mark, Network, NoNetwork, Node, Unflushed, log_index, mark_at,
+    FirstFailure, FlushMark, LogId, LogStore, Network, NoNetwork, Node, StateMachineAdapter, Unflushed, log_index,
+    mark_at,
 };
+use crate::startup_check::check_store_belongs_to_log;
 use crate::state_machine::StateMachine;
 
 #[derive(Debug, Clone)]
@@ -40,7 +41,7 @@ struct Shared {
     node: Node,
     log: LogWriter,
     leadership: watch::Receiver<Leadership>,
-    mark: watch::Sender<Option<Mark>>,
+    mark: watch::Sender<Option<FlushMark>>,
     /// One flush report at a time, held until the node took the mark. No other call needs it.
     flushing: Mutex<()>,
     unflushed: Arc<Unflushed>,
@@ -56,7 +57,7 @@ impl Replica {
     ) -> Result<Replica, StartError> {
         let replica = Replica::member(config.node_id, NoNetwork, log, state_machine).await?;
         let Shared { node, leadership, .. } = &*replica.shared;
-        if let Err(error) = node.lead_alone(config.node_id).await {
+        if let Err(error) = node.become_sole_leader(config.node_id).await {
             node.stop().await;
             return Err(error);
         }
@@ -83,8 +84,8 @@ impl Replica {
         let unflushed = Arc::new(Unflushed::new(log.clone(), mark.subscribe()));
         let store = LogStore::open(log.clone(), failure.clone(), unflushed.clone());
         let store = store.map_err(StartError::LogRecord)?;
-        let machine = Machine::new(state_machine, mark.subscribe(), failure.clone());
-        let node = Node::start(node_id, network, store, machine, failure).await;
+        let adapter = StateMachineAdapter::new(state_machine, mark.subscribe(), failure.clone());
+        let node = Node::start(node_id, network, store, adapter, failure).await;
         let node = node.map_err(StartError::Stopped)?;
 
         let leadership = node.watch_leadership();
@@ -140,7 +141,7 @@ impl Replica {
             return Err(FlushError::AheadOfLog { position: log_index(flushed.index), last });
         }
         shared.mark.send_replace(Some(mark));
-        shared.node.take_mark(flushed).await.map_err(FlushError::Stopped)?;
+        shared.node.snapshot_at(flushed).await.map_err(FlushError::Stopped)?;
         shared.unflushed.refresh();
         Ok(())
     }

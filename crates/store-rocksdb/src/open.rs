@@ -12,48 +12,48 @@ use std::path::{Path, PathBuf};
 use handfast_store::Family;
 use rocksdb::{DB, DEFAULT_COLUMN_FAMILY_NAME, Error, ErrorKind, Options};
 
-use super::manifest::{self, Cut};
+use super::manifest::{self, TornManifest};
 use super::{OpenError, options};
 
 /// Only the owner may read the messages.
 const MODE: u32 = 0o700;
 
-pub fn open(dir: &Path, all: &Options) -> Result<DB, OpenError> {
+pub fn open(dir: &Path, db_options: &Options) -> Result<DB, OpenError> {
     if is_empty(dir).map_err(directory(dir, "read"))? {
-        create(dir, all.clone())?;
+        create(dir, db_options.clone())?;
     }
-    if let Some(cause) = manifest::endless(dir) {
+    if let Some(cause) = manifest::find_recyclable_record(dir) {
         return Err(OpenError::Damaged { dir: dir.to_path_buf(), cause });
     }
-    match DB::open_cf_descriptors(all, dir, options::families()) {
+    match DB::open_cf_descriptors(db_options, dir, options::families()) {
         Ok(database) => Ok(database),
-        Err(error) => match open_after_power_cut(dir, all, &error).map_err(directory(dir, "mend"))? {
+        Err(error) => match open_after_power_cut(dir, db_options, &error).map_err(directory(dir, "mend"))? {
             Some(database) => Ok(database),
-            None => Err(reason(dir, &error)),
+            None => Err(classify(dir, &error)),
         },
     }
 }
 
 /// Writes nothing, and needs no lock.
-pub fn open_to_read(dir: &Path, all: &Options) -> Result<DB, OpenError> {
-    let opened = DB::open_cf_descriptors_read_only(all, dir, options::families(), false);
-    opened.map_err(|error| reason(dir, &error))
+pub fn open_to_read(dir: &Path, db_options: &Options) -> Result<DB, OpenError> {
+    let opened = DB::open_cf_descriptors_read_only(db_options, dir, options::families(), false);
+    opened.map_err(|error| classify(dir, &error))
 }
 
 /// Cuts off a torn end of the store's list of files, which RocksDB takes for damage, and opens the store. `None` if
 /// that is not the reason for `error`.
-fn open_after_power_cut(dir: &Path, all: &Options, error: &Error) -> io::Result<Option<DB>> {
+fn open_after_power_cut(dir: &Path, db_options: &Options, error: &Error) -> io::Result<Option<DB>> {
     if error.kind() != ErrorKind::Corruption {
         return Ok(None);
     }
-    let Some(cut) = Cut::torn_end(dir)? else { return Ok(None) };
-    match DB::open_cf_descriptors(all, dir, options::families()) {
+    let Some(repair) = TornManifest::truncate(dir)? else { return Ok(None) };
+    match DB::open_cf_descriptors(db_options, dir, options::families()) {
         Ok(database) => {
-            tracing::warn!(store = %dir.display(), torn = ?cut.torn, "a power cut tore the end of the store's list of files, which is cut off");
-            cut.keep()?;
+            tracing::warn!(store = %dir.display(), torn = ?repair.torn, "a power cut tore the end of the store's list of files, which is cut off");
+            repair.keep()?;
             Ok(Some(database))
         }
-        Err(_) => cut.undo().map(|()| None),
+        Err(_) => repair.undo().map(|()| None),
     }
 }
 
@@ -66,7 +66,7 @@ fn is_empty(dir: &Path) -> io::Result<bool> {
     }
 }
 
-fn create(dir: &Path, mut all: Options) -> Result<(), OpenError> {
+fn create(dir: &Path, mut db_options: Options) -> Result<(), OpenError> {
     let mut name = dir.as_os_str().to_owned();
     name.push(".new");
     let new = PathBuf::from(name);
@@ -75,11 +75,11 @@ fn create(dir: &Path, mut all: Options) -> Result<(), OpenError> {
         fs::remove_dir_all(&new).map_err(directory(&new, "remove"))?;
     }
     DirBuilder::new().mode(MODE).create(&new).map_err(directory(&new, "create"))?;
-    all.create_if_missing(true);
-    all.create_missing_column_families(true);
-    let begun = DB::open_cf_descriptors(&all, &new, options::families());
+    db_options.create_if_missing(true);
+    db_options.create_missing_column_families(true);
+    let database = DB::open_cf_descriptors(&db_options, &new, options::families());
     // Close it before the rename, because RocksDB remembers the name of its directory.
-    drop(begun.map_err(|error| reason(&new, &error))?);
+    drop(database.map_err(|error| classify(&new, &error))?);
     sync(&new).map_err(directory(&new, "sync"))?;
     fs::rename(&new, dir).map_err(directory(dir, "create"))?;
     let parent = match dir.parent() {
@@ -99,7 +99,7 @@ fn directory(dir: &Path, action: &'static str) -> impl FnOnce(io::Error) -> Open
 }
 
 /// Turns RocksDB's error into one that tells the user what to do.
-fn reason(dir: &Path, error: &Error) -> OpenError {
+fn classify(dir: &Path, error: &Error) -> OpenError {
     let cause = error.to_string();
     let dir = dir.to_path_buf();
     match error.kind() {

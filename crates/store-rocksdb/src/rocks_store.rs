@@ -11,7 +11,7 @@ use rocksdb::{ColumnFamily, DB, Env, Error, Options, ReadOptions, WriteOptions};
 use super::{Flusher, OpenError, open, options};
 
 /// The most bytes that RocksDB writes for a change besides its key and value: kind, family and two lengths.
-const WRITE_HEAD_BYTES: usize = 16;
+const WRITE_HEADER_BYTES: usize = 16;
 
 /// [`Store`] over RocksDB. Only one process has it open.
 #[allow(missing_debug_implementations, reason = "a database handle has no useful debug form")]
@@ -30,9 +30,9 @@ impl RocksStore {
     /// The same in another environment than the operating system's own. Tests use one that loses writes and refuses
     /// calls.
     pub fn open_in(environment: &Env, dir: &Path) -> Result<RocksStore, OpenError> {
-        let mut all = options::database();
-        all.set_env(environment);
-        RocksStore::open_with(dir, &all)
+        let mut db_options = options::database();
+        db_options.set_env(environment);
+        RocksStore::open_with(dir, &db_options)
     }
 
     /// Opens a store that nobody writes to, and leaves it as it is.
@@ -40,8 +40,8 @@ impl RocksStore {
         Ok(RocksStore::over(open::open_to_read(dir, &options::database())?))
     }
 
-    fn open_with(dir: &Path, all: &Options) -> Result<RocksStore, OpenError> {
-        Ok(RocksStore::over(open::open(dir, all)?))
+    fn open_with(dir: &Path, db_options: &Options) -> Result<RocksStore, OpenError> {
+        Ok(RocksStore::over(open::open(dir, db_options)?))
     }
 
     fn over(database: DB) -> RocksStore {
@@ -84,7 +84,7 @@ impl Store for RocksStore {
     }
 
     fn write(&mut self, batch: WriteBatch) -> Result<(), StoreError> {
-        let bytes = batch.writes.iter().map(|write| write.bytes() + WRITE_HEAD_BYTES).sum();
+        let bytes = batch.writes.iter().map(|write| write.bytes() + WRITE_HEADER_BYTES).sum();
         let mut writes = rocksdb::WriteBatch::with_capacity_bytes(bytes);
         for write in batch.writes {
             let family = handle(&self.database, write.family());

@@ -35,11 +35,11 @@ impl<S: Reopen> Reopen for Deferred<S> {
 pub fn check<S: Reopen>(mut fresh: impl FnMut() -> S) {
     properties::a_value_is_read_back_whole(fresh());
     properties::a_big_value_is_read_back_whole(fresh());
-    properties::a_later_write_of_a_batch_wins(fresh());
-    properties::families_are_apart(fresh());
+    properties::the_last_write_in_a_batch_wins(fresh());
+    properties::families_are_independent(fresh());
     properties::a_scan_is_ordered_by_bytes(fresh());
     properties::a_scan_keeps_its_bounds(fresh());
-    properties::a_scan_ends_when_the_visitor_breaks(fresh());
+    properties::a_scan_stops_when_the_callback_breaks(fresh());
     properties::a_deleted_range_keeps_its_bounds(fresh());
     properties::what_was_flushed_survives_a_crash(fresh());
 }

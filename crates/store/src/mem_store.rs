@@ -21,11 +21,11 @@ pub struct MemStore {
 }
 
 impl MemStore {
-    /// The store as it may be found after a crash that kept the first `kept` of the unflushed batches.
+    /// The store as it may be found after a crash that kept the first `surviving` of the unflushed batches.
     #[must_use]
-    pub fn crashed(&self, kept: usize) -> MemStore {
+    pub fn crashed(&self, surviving: usize) -> MemStore {
         let mut entries = self.flushed.clone();
-        self.unflushed.iter().take(kept).for_each(|batch| apply(&mut entries, batch));
+        self.unflushed.iter().take(surviving).for_each(|batch| apply(&mut entries, batch));
         MemStore { live: entries.clone(), flushed: entries, unflushed: VecDeque::new() }
     }
 
@@ -76,8 +76,8 @@ fn apply(entries: &mut Entries, batch: &WriteBatch) {
             // An end before the start is an empty range here. A BTreeMap would panic.
             Write::DeleteRange { family, start, end } if start < end => {
                 let family = Arc::make_mut(&mut entries[*family as usize]);
-                let mut later = family.split_off(start);
-                family.append(&mut later.split_off(end));
+                let mut tail = family.split_off(start);
+                family.append(&mut tail.split_off(end));
             }
             Write::DeleteRange { .. } => {}
         }

@@ -47,8 +47,8 @@ impl<'a> Overlay<'a> {
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         let (from, within) = (Bound::Included(start), |key: &Bytes| end.is_empty() || key.as_ref() < end);
-        let laid = self.changed[family as usize].range::<[u8], _>((from, Bound::Unbounded));
-        let mut laid = laid.take_while(|(key, _)| within(key)).peekable();
+        let pending = self.changed[family as usize].range::<[u8], _>((from, Bound::Unbounded));
+        let mut pending = pending.take_while(|(key, _)| within(key)).peekable();
         let mut found: Vec<(Bytes, Bytes)> = Vec::new();
         let take = |found: &mut Vec<(Bytes, Bytes)>, key: &Bytes, value: &Option<Bytes>| {
             if let Some(value) = value {
@@ -56,10 +56,10 @@ impl<'a> Overlay<'a> {
             }
         };
         self.store.scan(family, start, end, &mut |key, value| {
-            while let Some((earlier, changed)) = laid.next_if(|(laid, _)| laid.as_ref() < key) {
+            while let Some((earlier, changed)) = pending.next_if(|(pending, _)| pending.as_ref() < key) {
                 take(&mut found, earlier, changed);
             }
-            match laid.next_if(|(laid, _)| laid.as_ref() == key) {
+            match pending.next_if(|(pending, _)| pending.as_ref() == key) {
                 Some((same, changed)) => take(&mut found, same, changed),
                 None if found.len() < limit => {
                     found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
@@ -69,7 +69,7 @@ impl<'a> Overlay<'a> {
             if found.len() >= limit { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
         if found.len() < limit {
-            laid.for_each(|(key, value)| take(&mut found, key, value));
+            pending.for_each(|(key, value)| take(&mut found, key, value));
         }
         found.truncate(limit);
         Ok(found)

@@ -30,8 +30,8 @@ impl Account {
     }
 
     /// A command that runs as this user, in `dir`. This user may have no access to the test's own directory.
-    pub fn command(self, program: &Path, dir: &Path) -> Command {
-        let mut command = Command::new(program);
+    pub fn command(self, binary: &Path, dir: &Path) -> Command {
+        let mut command = Command::new(binary);
         command.current_dir(dir).env("LC_ALL", "C").env_remove("PGDATA").env_remove("PGPORT");
         if let Account::Other { uid, gid } = self {
             command.uid(uid).gid(gid);

@@ -26,7 +26,7 @@ impl Binaries {
     fn find_in(folders: &[PathBuf]) -> Result<Binaries, PostgresError> {
         let complete =
             |folder: &&PathBuf| ["initdb", "postgres", "psql"].iter().all(|name| folder.join(name).is_file());
-        let folder: &Path = folders.iter().find(complete).ok_or(PostgresError::NotInstalled { program: "postgres" })?;
+        let folder: &Path = folders.iter().find(complete).ok_or(PostgresError::NotInstalled { binary: "postgres" })?;
         Ok(Binaries { initdb: folder.join("initdb"), postgres: folder.join("postgres"), psql: folder.join("psql") })
     }
 }
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_folder_that_holds_all_programs_is_taken() {
+    fn the_first_directory_with_all_binaries_is_used() {
         let root = tempfile::tempdir().unwrap();
         let (half, whole) = (root.path().join("half"), root.path().join("whole"));
         for (folder, names) in [(&half, &["psql"][..]), (&whole, &["initdb", "postgres", "psql"][..])] {
@@ -61,6 +61,6 @@ mod tests {
         }
         let found = Binaries::find_in(&[half.clone(), whole.clone()]).unwrap();
         assert_eq!(found.postgres, whole.join("postgres"));
-        assert!(matches!(Binaries::find_in(&[half]), Err(PostgresError::NotInstalled { program: "postgres" })));
+        assert!(matches!(Binaries::find_in(&[half]), Err(PostgresError::NotInstalled { binary: "postgres" })));
     }
 }

@@ -40,10 +40,10 @@ pub fn create(account: Account, binaries: &Binaries) -> Result<TempDir, Postgres
 
 /// Copies a cluster that no server uses. `to` must not exist yet.
 pub fn copy(account: Account, from: &Path, to: &Path) -> Result<(), PostgresError> {
-    let program = Path::new("/bin/cp");
-    let mut copy = account.command(program, Path::new("/"));
+    let binary = Path::new("/bin/cp");
+    let mut copy = account.command(binary, Path::new("/"));
     copy.args(["-a", "--reflink=auto", "--"]).arg(from).arg(to);
-    run(program, copy).map(|_| ())
+    run(binary, copy).map(|_| ())
 }
 
 /// The cluster inside the directory that [`create`] made.
@@ -77,16 +77,16 @@ fn temporary_directory(account: Account) -> Result<TempDir, PostgresError> {
 }
 
 /// Runs `command` to its end and returns its output. If it fails, the error quotes the output.
-pub fn run(program: &Path, mut command: Command) -> Result<String, PostgresError> {
+pub fn run(binary: &Path, mut command: Command) -> Result<String, PostgresError> {
     let output = command
         .stdin(Stdio::null())
         .output()
-        .map_err(|cause| PostgresError::Program { program: program.to_path_buf(), cause })?;
+        .map_err(|cause| PostgresError::Spawn { binary: binary.to_path_buf(), cause })?;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
-    Err(PostgresError::ProgramFailed {
-        program: program.to_path_buf(),
+    Err(PostgresError::CommandFailed {
+        binary: binary.to_path_buf(),
         status: output.status.to_string(),
         output: [output.stdout, output.stderr].iter().map(|bytes| String::from_utf8_lossy(bytes)).collect(),
     })

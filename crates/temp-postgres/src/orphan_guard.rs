@@ -28,8 +28,8 @@ impl OrphanGuard {
     }
 
     fn spawn(dir: &Path, process_id: &str) -> Result<OrphanGuard, PostgresError> {
-        let program = PathBuf::from("/bin/sh");
-        Command::new(&program)
+        let binary = PathBuf::from("/bin/sh");
+        Command::new(&binary)
             .args(["-c", SCRIPT, "sh"])
             .arg(dir)
             .arg(process_id)
@@ -41,7 +41,7 @@ impl OrphanGuard {
             .process_group(0)
             .spawn()
             .map(|shell| OrphanGuard { shell })
-            .map_err(|cause| PostgresError::Program { program, cause })
+            .map_err(|cause| PostgresError::Spawn { binary, cause })
     }
 }
 

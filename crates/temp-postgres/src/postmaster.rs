@@ -26,13 +26,13 @@ pub struct Postmaster {
 impl Postmaster {
     /// Starts `command` and waits until it accepts connections.
     pub fn launch(mut command: Command) -> Result<Postmaster, PostgresError> {
-        let program = command.get_program().into();
+        let binary = command.get_program().into();
         let mut child = command
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
             .spawn()
-            .map_err(|cause| PostgresError::Program { program, cause })?;
+            .map_err(|cause| PostgresError::Spawn { binary, cause })?;
         let stderr = child.stderr.take().expect("the command above pipes it");
         let (lines, log) = channel();
         let reader = thread::spawn(move || forward(stderr, &lines));

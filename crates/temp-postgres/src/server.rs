@@ -121,10 +121,10 @@ impl PostgresServer {
     /// Runs `sql` through `psql`, for tests without a driver of their own. Returns the rows as lines, with `|` between the
     /// fields.
     pub fn psql(&self, sql: &str) -> Result<String, PostgresError> {
-        let program = &self.binaries.psql;
-        let mut command = Command::new(program);
+        let binary = &self.binaries.psql;
+        let mut command = Command::new(binary);
         command.args(["-X", "-q", "-A", "-t", "-v", "ON_ERROR_STOP=1", "-d", &self.url(), "-c", sql]);
-        cluster::run(program, command).map(|rows| rows.trim_end().to_owned())
+        cluster::run(binary, command).map(|rows| rows.trim_end().to_owned())
     }
 
     /// The server's own directory, for tests that look at its files.
@@ -177,12 +177,12 @@ impl Drop for PostgresServer {
 /// A port of [`PORTS`] that nobody listens on now. Each process starts its search at a different port, so that two rarely choose
 /// the same one.
 pub fn free_port() -> Result<u16, PostgresError> {
-    static ASKED: AtomicU32 = AtomicU32::new(0);
+    static ATTEMPTS: AtomicU32 = AtomicU32::new(0);
     const STRIDE: u32 = 97;
     let count = PORTS.len() as u32;
     for _ in 0..count {
-        let asked = ASKED.fetch_add(1, Ordering::Relaxed);
-        let offset = std::process::id().wrapping_mul(STRIDE).wrapping_add(asked) % count;
+        let attempt = ATTEMPTS.fetch_add(1, Ordering::Relaxed);
+        let offset = std::process::id().wrapping_mul(STRIDE).wrapping_add(attempt) % count;
         let port = PORTS.start + u16::try_from(offset).expect("it is below the length of a range of u16");
         if TcpListener::bind(("127.0.0.1", port)).is_ok() {
             return Ok(port);

@@ -31,7 +31,7 @@ fn what_was_committed_or_prepared_survives_a_kill_and_nothing_else_does() {
 /// If the server forks while it is killed, no child may be left. Such a child might wait for a dead child's lock, and the server
 /// could not start again.
 #[test]
-fn a_server_that_forks_all_the_time_dies_whole() {
+fn killing_a_forking_server_leaves_no_child() {
     let mut server = PostgresServer::start(Options::default()).unwrap();
     let (address, ended) = (address(&server), Arc::new(AtomicBool::new(false)));
     let knocking: Vec<_> = (0..4)
@@ -56,7 +56,7 @@ fn a_server_that_forks_all_the_time_dies_whole() {
 }
 
 #[test]
-fn servers_are_strangers_to_each_other_and_take_their_own_settings() {
+fn servers_are_isolated_and_have_their_own_settings() {
     let ours = Options { max_prepared_transactions: 0, extra: vec![("fsync".to_owned(), "off".to_owned())] };
     let mut without_prepare = PostgresServer::start(ours).unwrap();
     let other = PostgresServer::start(Options::default()).unwrap();
@@ -93,7 +93,7 @@ fn a_dropped_server_leaves_neither_process_nor_directory() {
     assert!(!dir.exists());
 }
 
-/// The variable with the file for the report of [`starts_a_server_and_dies`].
+/// The variable with the file for the report of [`starts_a_server_and_is_killed`].
 const REPORT: &str = "HANDFAST_TEST_POSTGRES_REPORT";
 
 #[test]
@@ -101,7 +101,7 @@ fn a_killed_test_leaves_neither_process_nor_directory() {
     let dir = tempfile::tempdir().unwrap();
     let report = dir.path().join("report");
     let status = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "starts_a_server_and_dies", "--ignored"])
+        .args(["--exact", "starts_a_server_and_is_killed", "--ignored"])
         .env(REPORT, &report)
         .status()
         .unwrap();
@@ -117,7 +117,7 @@ fn a_killed_test_leaves_neither_process_nor_directory() {
 
 #[test]
 #[ignore = "run by a_killed_test_leaves_neither_process_nor_directory, in a process of its own"]
-fn starts_a_server_and_dies() {
+fn starts_a_server_and_is_killed() {
     let report = PathBuf::from(std::env::var_os(REPORT).unwrap());
     let server = PostgresServer::start(Options::default()).unwrap();
     std::fs::write(report, format!("{}\n{}", address(&server), server.data_directory().display())).unwrap();

@@ -21,7 +21,7 @@ const PAYLOAD_BYTES: usize = 1024;
 const WRITERS: [u64; 3] = [1, 64, 256];
 const RUN: Duration = Duration::from_secs(3);
 /// Entries kept before a purge, so that segments are recycled as in production.
-const KEPT_ENTRIES: u64 = 100_000;
+const RETAINED_ENTRIES: u64 = 100_000;
 
 fn main() -> Result<(), Box<dyn Error>> {
     // Cargo passes `--bench` along.
@@ -102,8 +102,8 @@ fn append_rate(directory: &Path, writers: u64) -> Result<f64, Box<dyn Error>> {
 fn append_next(load: &Arc<Load>) {
     let index = load.next_index.fetch_add(1, Ordering::Relaxed);
     let mut records = vec![Record::Entry { index, payload: load.payload.clone() }];
-    if index.is_multiple_of(KEPT_ENTRIES) {
-        records.push(Record::Purge { index: index - KEPT_ENTRIES / 2, payload: Bytes::new() });
+    if index.is_multiple_of(RETAINED_ENTRIES) {
+        records.push(Record::Purge { index: index - RETAINED_ENTRIES / 2, payload: Bytes::new() });
     }
     let next = Arc::clone(load);
     load.log.append(

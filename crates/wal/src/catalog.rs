@@ -13,7 +13,7 @@ use crate::frame::{Salt, framed_bytes};
 use crate::read::{ReadPlan, StoredEntry};
 use crate::record::Record;
 use crate::segment::Sequence;
-use crate::standing::LogSummary;
+use crate::summary::LogSummary;
 
 /// The start of an entry's record in its segment, and the length of the payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,14 +37,14 @@ struct Slot {
     serial: u64,
     /// Framed bytes of the entries before this one.
     bytes_before: u64,
-    place: Option<EntryLocation>,
+    location: Option<EntryLocation>,
 }
 
-/// Invariants: `slots` holds the entries from `first` up to, but not including, `standing.next_index`, with growing serials.
+/// Invariants: `slots` holds the entries from `first` up to, but not including, `summary.next_index`, with growing serials.
 /// `cache` holds the payloads of the last of them, among them every entry without a place.
 #[derive(Debug, Clone)]
 pub(crate) struct Catalog {
-    standing: LogSummary,
+    summary: LogSummary,
     first: u64,
     slots: VecDeque<Slot>,
     cache: VecDeque<Bytes>,
@@ -60,7 +60,7 @@ impl Catalog {
     /// A log whose oldest segment begins at `next_index`.
     pub(crate) fn new(next_index: u64, cache_bytes_max: usize) -> Self {
         Catalog {
-            standing: LogSummary::new(next_index),
+            summary: LogSummary::new(next_index),
             first: next_index,
             slots: VecDeque::new(),
             cache: VecDeque::new(),
@@ -72,8 +72,8 @@ impl Catalog {
         }
     }
 
-    pub(crate) fn standing(&self) -> &LogSummary {
-        &self.standing
+    pub(crate) fn summary(&self) -> &LogSummary {
+        &self.summary
     }
 
     pub(crate) fn first_index(&self) -> u64 {
@@ -81,7 +81,7 @@ impl Catalog {
     }
 
     pub(crate) fn last_index(&self) -> u64 {
-        self.standing.next_index - 1
+        self.summary.next_index - 1
     }
 
     /// Payloads in memory.
@@ -117,11 +117,11 @@ impl Catalog {
 
     /// Notes the places at which the entries from `first_serial` on were written. Entries that were truncated or purged
     /// meanwhile are skipped.
-    pub(crate) fn place(&mut self, first_serial: u64, places: &[EntryLocation]) {
+    pub(crate) fn set_locations(&mut self, first_serial: u64, locations: &[EntryLocation]) {
         let start = self.slots.partition_point(|slot| slot.serial < first_serial);
         for slot in self.slots.range_mut(start..) {
-            match places.get((slot.serial - first_serial) as usize) {
-                Some(place) => slot.place = Some(*place),
+            match locations.get((slot.serial - first_serial) as usize) {
+                Some(location) => slot.location = Some(*location),
                 None => break,
             }
         }
@@ -141,7 +141,7 @@ impl Catalog {
 
     /// The oldest segment that holds a live entry; `active` if no live entry is written yet.
     pub(crate) fn lowest_live(&self, active: Sequence) -> Sequence {
-        self.slots.front().and_then(|slot| slot.place).map_or(active, |place| place.segment)
+        self.slots.front().and_then(|slot| slot.location).map_or(active, |location| location.segment)
     }
 
     /// Drops the segments below `lowest`. A read that was planned earlier keeps its file.
@@ -153,7 +153,7 @@ impl Catalog {
     /// payloads stay within `max_bytes`.
     pub(crate) fn plan_read(&self, range: Range<u64>, max_bytes: usize) -> ReadPlan {
         let start = range.start.max(self.first);
-        let end = range.end.min(self.standing.next_index);
+        let end = range.end.min(self.summary.next_index);
         let mut plan = ReadPlan::default();
         let mut bytes = 0;
         for index in start..end {
@@ -168,21 +168,21 @@ impl Catalog {
         plan
     }
 
-    pub(crate) fn replay_entry(&mut self, index: u64, place: EntryLocation) {
+    pub(crate) fn replay_entry(&mut self, index: u64, location: EntryLocation) {
         assert!(self.cache.is_empty(), "a log is replayed before anything is appended");
-        self.push(index, place.payload_bytes as usize, Some(place));
+        self.push(index, location.payload_bytes as usize, Some(location));
     }
 
     pub(crate) fn replay_state(&mut self, payload: Bytes) {
-        self.standing.state = Some(payload);
+        self.summary.state = Some(payload);
     }
 
     pub(crate) fn replay_truncate_after(&mut self, index: u64) {
-        self.standing.truncate_after(index);
+        self.summary.truncate_after(index);
         // A truncation may reach below the oldest segment. Then no entry is left, and the next one follows the truncation.
-        self.first = self.first.min(self.standing.next_index);
-        let kept = (self.standing.next_index - self.first) as usize;
-        while self.slots.len() > kept {
+        self.first = self.first.min(self.summary.next_index);
+        let retained = (self.summary.next_index - self.first) as usize;
+        while self.slots.len() > retained {
             let slot = self.slots.pop_back().expect("there are more than are kept");
             self.bytes_end = slot.bytes_before;
             if let Some(payload) = self.cache.pop_back() {
@@ -192,7 +192,7 @@ impl Catalog {
     }
 
     pub(crate) fn replay_purge(&mut self, index: u64, payload: Bytes) {
-        self.standing.purge(index, payload);
+        self.summary.purge(index, payload);
         let gone = ((index + 1).saturating_sub(self.first) as usize).min(self.slots.len());
         self.slots.drain(..gone);
         while self.cache.len() > self.slots.len() {
@@ -204,21 +204,21 @@ impl Catalog {
 
     /// Panics if an invariant of the catalog is broken.
     pub(crate) fn check_invariants(&self) {
-        assert_eq!(self.slots.len() as u64, self.standing.next_index - self.first);
-        assert!(self.standing.purged_index() < self.standing.next_index);
+        assert_eq!(self.slots.len() as u64, self.summary.next_index - self.first);
+        assert!(self.summary.purged_index() < self.summary.next_index);
         assert!(self.cache.len() <= self.slots.len());
         assert_eq!(self.cached_bytes, self.cache.iter().map(Bytes::len).sum::<usize>());
         let uncached = self.slots.len() - self.cache.len();
         assert!(
-            self.slots.iter().take(uncached).all(|slot| slot.place.is_some()),
+            self.slots.iter().take(uncached).all(|slot| slot.location.is_some()),
             "an entry without a place is in the cache"
         );
         assert!(self.slots.iter().zip(self.slots.iter().skip(1)).all(|(one, next)| one.serial < next.serial));
     }
 
-    fn push(&mut self, index: u64, payload_bytes: usize, place: Option<EntryLocation>) {
-        self.standing.entry(index);
-        self.slots.push_back(Slot { serial: self.next_serial, bytes_before: self.bytes_end, place });
+    fn push(&mut self, index: u64, payload_bytes: usize, location: Option<EntryLocation>) {
+        self.summary.entry(index);
+        self.slots.push_back(Slot { serial: self.next_serial, bytes_before: self.bytes_end, location });
         self.next_serial += 1;
         self.bytes_end += framed_bytes(payload_bytes as u64);
     }
@@ -226,7 +226,7 @@ impl Catalog {
     fn evict(&mut self) {
         while self.cached_bytes > self.cache_bytes_max {
             let oldest = self.slots.len() - self.cache.len();
-            if self.slots.get(oldest).is_none_or(|slot| slot.place.is_none()) {
+            if self.slots.get(oldest).is_none_or(|slot| slot.location.is_none()) {
                 return;
             }
             let payload = self.cache.pop_front().expect("bytes are cached");
@@ -242,26 +242,26 @@ impl Catalog {
     fn payload_bytes(&self, position: usize) -> usize {
         match self.cached(position) {
             Some(payload) => payload.len(),
-            None => self.placed(position).payload_bytes as usize,
+            None => self.location_at(position).payload_bytes as usize,
         }
     }
 
-    fn placed(&self, position: usize) -> EntryLocation {
-        self.slots[position].place.expect("an entry that is not cached has a place")
+    fn location_at(&self, position: usize) -> EntryLocation {
+        self.slots[position].location.expect("an entry that is not cached has a place")
     }
 
     fn plan_entry(&self, plan: &mut ReadPlan, index: u64, position: usize) {
         match self.cached(position) {
             Some(payload) => plan.push_cached(index, payload.clone()),
             None => {
-                let place = self.placed(position);
-                let segment = self.segments.get(&place.segment).expect("a live entry's segment is attached");
+                let location = self.location_at(position);
+                let segment = self.segments.get(&location.segment).expect("a live entry's segment is attached");
                 plan.push_stored(
                     segment,
                     StoredEntry {
                         index,
-                        offset: u64::from(place.offset),
-                        payload_bytes: u64::from(place.payload_bytes),
+                        offset: u64::from(location.offset),
+                        payload_bytes: u64::from(location.payload_bytes),
                     },
                 );
             }
@@ -270,12 +270,12 @@ impl Catalog {
 }
 
 /// Refuses records that are too large for segments of this size.
-pub(crate) fn check_sizes(records: &[Record], entry_bytes_max: u64, opaque_bytes_max: u64) -> Result<(), LogError> {
+pub(crate) fn check_sizes(records: &[Record], entry_bytes_max: u64, metadata_bytes_max: u64) -> Result<(), LogError> {
     for record in records {
         let bytes = record.payload().len() as u64;
         let limit = match record {
             Record::Entry { .. } => entry_bytes_max,
-            Record::State { .. } | Record::Purge { .. } | Record::TruncateAfter { .. } => opaque_bytes_max,
+            Record::State { .. } | Record::Purge { .. } | Record::TruncateAfter { .. } => metadata_bytes_max,
         };
         if bytes > limit {
             return Err(LogError::TooLarge { bytes, limit });

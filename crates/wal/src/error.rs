@@ -14,9 +14,9 @@ pub enum OpenError {
     /// Bytes that were durable have changed (P28, D12). A torn tail is never reported as this, because it lies above the
     /// synced position.
     #[error(
-        "{file} is damaged at offset {offset} ({damage}), below what was durable up to offset {synced}: restore the directory from a copy"
+        "{file} is damaged at offset {offset} ({corruption}), below what was durable up to offset {synced}: restore the directory from a copy"
     )]
-    Corrupt { file: String, offset: u64, synced: u64, damage: Damage },
+    Corrupt { file: String, offset: u64, synced: u64, corruption: Corruption },
     #[error(
         "{file} is missing and holds entries from {first_needed} on, which are not purged: restore the directory from a copy"
     )]
@@ -67,7 +67,7 @@ pub enum LogError {
 /// The part of a segment that is damaged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Damage {
+pub enum Corruption {
     SegmentHeader,
     BatchHeader,
     Record,
@@ -75,13 +75,13 @@ pub enum Damage {
     Sequence,
 }
 
-impl fmt::Display for Damage {
+impl fmt::Display for Corruption {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
-            Damage::SegmentHeader => "segment header",
-            Damage::BatchHeader => "batch header",
-            Damage::Record => "record",
-            Damage::Sequence => "sequence",
+            Corruption::SegmentHeader => "segment header",
+            Corruption::BatchHeader => "batch header",
+            Corruption::Record => "record",
+            Corruption::Sequence => "sequence",
         })
     }
 }

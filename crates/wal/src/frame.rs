@@ -62,7 +62,7 @@ pub(crate) struct RecordView<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RecordError {
     /// The bytes are not those that were written.
-    Damaged,
+    Corrupt,
     /// A newer program wrote it.
     Newer { version: u8 },
 }
@@ -124,13 +124,13 @@ pub(crate) fn encode_parts(buffer: &mut Vec<u8>, salt: Salt, record: RecordView<
 
 /// The record at the start of the bytes, and how many of them it takes.
 pub(crate) fn decode_record(bytes: &[u8], salt: Salt) -> Result<(RecordView<'_>, usize), RecordError> {
-    let header = bytes.first_chunk::<{ RECORD_HEADER_BYTES as usize }>().ok_or(RecordError::Damaged)?;
+    let header = bytes.first_chunk::<{ RECORD_HEADER_BYTES as usize }>().ok_or(RecordError::Corrupt)?;
     let payload_bytes = u32_at(header, 4);
     let framed = framed_bytes(u64::from(payload_bytes));
-    let framed = usize::try_from(framed).map_err(|_| RecordError::Damaged)?;
-    let record = bytes.get(..framed).ok_or(RecordError::Damaged)?;
+    let framed = usize::try_from(framed).map_err(|_| RecordError::Corrupt)?;
+    let record = bytes.get(..framed).ok_or(RecordError::Corrupt)?;
     if crc32c::crc32c_append(salt.seed, &record[4..]) != u32_at(header, 0) && !is(Mutant::TakesTornForWhole) {
-        return Err(RecordError::Damaged);
+        return Err(RecordError::Corrupt);
     }
     let (stored_kind, version) = (header[16], header[17]);
     let kind = match Kind::from_stored(stored_kind) {
@@ -156,7 +156,7 @@ impl BatchHeader {
     }
 
     /// The offsets at which a header may begin: multiples of 8 with the magic at its place behind them.
-    pub(crate) fn beginnings(bytes: &[u8]) -> impl Iterator<Item = usize> {
+    pub(crate) fn candidate_offsets(bytes: &[u8]) -> impl Iterator<Item = usize> {
         memmem::find_iter(bytes, &BATCH_MAGIC)
             .filter_map(|magic| magic.checked_sub(4))
             .filter(|at| at.is_multiple_of(8))

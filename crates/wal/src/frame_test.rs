@@ -24,7 +24,7 @@ fn view(record: &Record) -> RecordView<'_> {
 
 proptest! {
     #[test]
-    fn records_come_back_as_they_went(records in vec(record(), 1..5)) {
+    fn records_round_trip(records in vec(record(), 1..5)) {
         let mut buffer = Vec::new();
         for record in &records {
             let before = buffer.len() as u64;
@@ -41,16 +41,16 @@ proptest! {
     }
 
     #[test]
-    fn a_flip_anywhere_in_a_record_is_seen(record in record(), at in any::<prop::sample::Index>(), bit in 0_u8..8) {
+    fn a_bit_flip_in_a_record_is_detected(record in record(), at in any::<prop::sample::Index>(), bit in 0_u8..8) {
         let mut buffer = Vec::new();
         encode_record(&mut buffer, SALT, &record);
         let at = at.index(buffer.len());
         buffer[at] ^= 1 << bit;
-        prop_assert_eq!(decode_record(&buffer, SALT), Err(RecordError::Damaged));
+        prop_assert_eq!(decode_record(&buffer, SALT), Err(RecordError::Corrupt));
     }
 
     #[test]
-    fn a_record_of_another_use_of_the_segment_is_none(record in record(), other in any::<u64>()) {
+    fn a_record_with_another_salt_is_rejected(record in record(), other in any::<u64>()) {
         let mut buffer = Vec::new();
         encode_record(&mut buffer, Salt::new(other), &record);
         prop_assert!(decode_record(&buffer, Salt::new(other ^ 1)).is_err());
@@ -58,21 +58,21 @@ proptest! {
     }
 
     #[test]
-    fn a_cut_record_is_none(record in record(), at in any::<prop::sample::Index>()) {
+    fn a_truncated_record_is_rejected(record in record(), at in any::<prop::sample::Index>()) {
         let mut buffer = Vec::new();
         encode_record(&mut buffer, SALT, &record);
         buffer.truncate(at.index(buffer.len()));
-        prop_assert_eq!(decode_record(&buffer, SALT), Err(RecordError::Damaged));
+        prop_assert_eq!(decode_record(&buffer, SALT), Err(RecordError::Corrupt));
     }
 
     #[test]
-    fn any_bytes_decode_to_an_answer(bytes in vec(any::<u8>(), 0..200)) {
+    fn decoding_arbitrary_bytes_never_panics(bytes in vec(any::<u8>(), 0..200)) {
         prop_assert!(decode_record(&bytes, SALT).is_err());
         prop_assert_eq!(BatchHeader::decode(&bytes, SALT), None);
     }
 
     #[test]
-    fn any_contents_with_a_right_checksum_decode_to_an_answer(mut bytes in vec(any::<u8>(), 24..200), length in 0_u32..200) {
+    fn decoding_arbitrary_bytes_with_a_valid_checksum_never_panics(mut bytes in vec(any::<u8>(), 24..200), length in 0_u32..200) {
         bytes[4..8].copy_from_slice(&length.to_le_bytes());
         let end = (framed_bytes(u64::from(length)) as usize).min(bytes.len());
         let crc = crc32c::crc32c_append(SALT.seed, &bytes[4..end]);
@@ -84,7 +84,7 @@ proptest! {
     }
 
     #[test]
-    fn batch_headers_come_back_and_flips_are_seen(
+    fn batch_headers_round_trip_and_detect_bit_flips(
         fields in any::<(u64, u64, u32, u32)>(),
         at in 0_usize..BATCH_HEADER_BYTES as usize,
         bit in 0_u8..8,
@@ -100,7 +100,7 @@ proptest! {
 }
 
 #[test]
-fn a_record_of_a_newer_program_is_told_from_damage() {
+fn a_newer_record_version_is_not_reported_as_corruption() {
     for (at, value) in [(16, 9), (17, 2)] {
         let mut buffer = Vec::new();
         encode_record(&mut buffer, SALT, &Record::TruncateAfter { index: 1 });

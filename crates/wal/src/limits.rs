@@ -22,11 +22,11 @@ pub const CACHE_BYTES_DEFAULT: usize = 16 * 1024 * 1024;
 
 /// The largest `State` or `Purge` payload. Both are repeated at the start of every segment, so they
 /// must stay small beside it.
-pub const OPAQUE_BYTES_MAX: u64 = 64 * 1024;
+pub const METADATA_BYTES_MAX: u64 = 64 * 1024;
 
 /// A `State` or `Purge` payload may also take no more than this part of a segment, so that the
 /// smallest segments still have room for entries.
-pub const OPAQUE_SEGMENT_SHARE: u64 = 8;
+pub const METADATA_SEGMENT_SHARE: u64 = 8;
 
 /// A batch is closed and written once it is this large, which bounds the write buffer (one larger
 /// record makes a batch of its own).
@@ -46,7 +46,7 @@ pub const SPARES_MAX: usize = 3;
 pub const COPY_WHOLE_SHARE: u64 = 4;
 
 /// After this idle time the writer thread names the synced position with a marker (P28).
-pub const IDLE_MARK: Duration = Duration::from_millis(50);
+pub const IDLE_MARKER_DELAY: Duration = Duration::from_millis(50);
 
 /// An idle writer thread without a spare segment asks the file system for one at this interval.
 pub const SPARE_RETRY: Duration = Duration::from_secs(1);
@@ -60,11 +60,11 @@ pub const READ_GAP_BYTES: u64 = 4 * 1024;
 
 /// Zeros that are written behind a batch, into blocks that were never written. Large enough that most syncs find their
 /// blocks written before, small enough that the next sync is hardly longer.
-pub const WRITTEN_AHEAD_BYTES: usize = 256 * 1024;
+pub const ZERO_AHEAD_BYTES: usize = 256 * 1024;
 
 /// Behind a batch larger than this no zeros are written: they would take longer than they save. On the disk that was
 /// measured, a sync of 32 KiB takes the same time with and without them. One of 512 KiB takes half as long again with them.
-pub const WRITTEN_AHEAD_FOR_MAX: usize = 48 * 1024;
+pub const ZERO_AHEAD_BATCH_BYTES_MAX: usize = 48 * 1024;
 
 /// The size of one write of zeros, on file systems that cannot preallocate.
 pub const ZERO_FILL_BYTES: usize = 1024 * 1024;
@@ -72,6 +72,6 @@ pub const ZERO_FILL_BYTES: usize = 1024 * 1024;
 const _: () = assert!(SEGMENT_BYTES_MIN <= SEGMENT_BYTES_DEFAULT);
 const _: () = assert!(SEGMENT_BYTES_DEFAULT <= SEGMENT_BYTES_MAX);
 const _: () = assert!(SEGMENT_BYTES_MAX <= u32::MAX as u64, "offsets in a segment are kept in 32 bits");
-const _: () = assert!(OPAQUE_SEGMENT_SHARE >= 4, "two opaque payloads must leave half a segment to entries");
+const _: () = assert!(METADATA_SEGMENT_SHARE >= 4, "two opaque payloads must leave half a segment to entries");
 const _: () = assert!(COPY_WHOLE_SHARE >= 2, "a copied segment must leave room to append");
 const _: () = assert!(PENDING_BYTES_MAX < SEGMENT_BYTES_DEFAULT, "one spare segment must hold what may wait");

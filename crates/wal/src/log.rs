@@ -11,19 +11,19 @@ use bytes::Bytes;
 use handfast_mutants::{Mutant, is};
 
 use crate::catalog::{Catalog, check_sizes};
-use crate::chain::Chain;
 use crate::disk::{Disk, DiskError};
 use crate::error::{LogError, OpenError};
+use crate::free_space::FreeSpace;
 use crate::options::LogOptions;
 use crate::position::Position;
 use crate::record::Record;
 use crate::recovery;
-use crate::room::Room;
-use crate::segment::{entry_bytes_max, opaque_bytes_max};
+use crate::segment::{entry_bytes_max, metadata_bytes_max};
+use crate::segment_chain::SegmentChain;
 
 /// Invariant: once `failure` is set the chain is not touched again (D12).
 pub struct Log<D: Disk> {
-    chain: Chain<D>,
+    chain: SegmentChain<D>,
     catalog: Catalog,
     was_torn: bool,
     failure: Option<DiskError>,
@@ -34,7 +34,7 @@ impl<D: Disk> Log<D> {
     pub fn open(disk: D, options: LogOptions) -> Result<Self, OpenError> {
         let (mut chain, mut catalog, was_torn) = recovery::open(disk, options)?;
         release(&mut chain, &mut catalog)?;
-        keep_spare(&mut chain)?;
+        ensure_spare(&mut chain)?;
         Ok(Log { chain, catalog, was_torn, failure: None })
     }
 
@@ -51,15 +51,15 @@ impl<D: Disk> Log<D> {
     pub fn append(&mut self, records: &[Record]) -> Result<Position, LogError> {
         self.check_alive()?;
         check(&self.catalog, records, self.chain.segment_bytes())?;
-        self.make_room(records)?;
+        self.ensure_space(records)?;
         let first_serial = self.catalog.admit(records);
-        let mut places = Vec::new();
-        let written = self.chain.append(records, &mut places);
+        let mut locations = Vec::new();
+        let written = self.chain.append(records, &mut locations);
         self.poison_on(written)?;
-        for segment in self.chain.take_begun() {
+        for segment in self.chain.take_new_segments() {
             self.catalog.attach(segment);
         }
-        self.catalog.place(first_serial, &places);
+        self.catalog.set_locations(first_serial, &locations);
         debug_assert_invariants(&self.catalog);
         Ok(self.chain.position())
     }
@@ -70,8 +70,8 @@ impl<D: Disk> Log<D> {
         let synced = self.chain.sync();
         self.poison_on(synced)?;
         let position = self.chain.position();
-        let kept = release(&mut self.chain, &mut self.catalog).and_then(|()| keep_spare(&mut self.chain));
-        self.poison_on(kept)?;
+        let maintained = release(&mut self.chain, &mut self.catalog).and_then(|()| ensure_spare(&mut self.chain));
+        self.poison_on(maintained)?;
         Ok(position)
     }
 
@@ -107,12 +107,12 @@ impl<D: Disk> Log<D> {
     }
 
     pub fn state(&self) -> Option<Bytes> {
-        self.catalog.standing().state.clone()
+        self.catalog.summary().state.clone()
     }
 
     /// The purge point and its payload.
     pub fn purged(&self) -> Option<(u64, Bytes)> {
-        self.catalog.standing().purged.clone()
+        self.catalog.summary().purged.clone()
     }
 
     /// Bytes in the log that the entries above `index` take.
@@ -124,15 +124,15 @@ impl<D: Disk> Log<D> {
     /// `Log::record_cost` at most, and at the end of each segment up to one record's cost is
     /// wasted.
     pub fn headroom(&self) -> u64 {
-        self.chain.room().headroom()
+        self.chain.free_space().headroom()
     }
 
     /// The most that the record can take of the headroom.
     pub fn record_cost(record: &Record) -> u64 {
-        Room::cost(record)
+        FreeSpace::cost(record)
     }
 
-    pub(crate) fn into_parts(self) -> (Chain<D>, Catalog, Option<DiskError>) {
+    pub(crate) fn into_parts(self) -> (SegmentChain<D>, Catalog, Option<DiskError>) {
         (self.chain, self.catalog, self.failure)
     }
 
@@ -154,13 +154,13 @@ impl<D: Disk> Log<D> {
     }
 
     /// Makes as many spares as the records may need, before anything is written (P18).
-    fn make_room(&mut self, records: &[Record]) -> Result<(), LogError> {
-        while !self.chain.room().admit(records) {
+    fn ensure_space(&mut self, records: &[Record]) -> Result<(), LogError> {
+        while !self.chain.free_space().admit(records) {
             let added = self.chain.add_spare();
             let mut made = false;
             self.poison_on(added.map(|added| made = added))?;
             if !made {
-                let needed = records.iter().map(Room::cost).sum();
+                let needed = records.iter().map(FreeSpace::cost).sum();
                 return Err(LogError::NoSpace { needed, headroom: self.headroom() });
             }
         }
@@ -182,19 +182,19 @@ impl<D: Disk> fmt::Debug for Log<D> {
 
 /// Refuses records that are too large, or that do not follow the last one.
 pub(crate) fn check(catalog: &Catalog, records: &[Record], segment_bytes: u64) -> Result<(), LogError> {
-    check_sizes(records, entry_bytes_max(segment_bytes), opaque_bytes_max(segment_bytes))?;
-    catalog.standing().check(records)
+    check_sizes(records, entry_bytes_max(segment_bytes), metadata_bytes_max(segment_bytes))?;
+    catalog.summary().check(records)
 }
 
 /// Releases the segments without live entries. The purge or truncation that emptied them must be durable.
-fn release<D: Disk>(chain: &mut Chain<D>, catalog: &mut Catalog) -> Result<(), DiskError> {
+fn release<D: Disk>(chain: &mut SegmentChain<D>, catalog: &mut Catalog) -> Result<(), DiskError> {
     let lowest = catalog.lowest_live(chain.active_sequence());
     catalog.detach_below(lowest);
     chain.release_below(lowest)
 }
 
 /// Makes a spare if there is none. A full disk is no error here; `headroom` shows it (P18).
-pub(crate) fn keep_spare<D: Disk>(chain: &mut Chain<D>) -> Result<(), DiskError> {
+pub(crate) fn ensure_spare<D: Disk>(chain: &mut SegmentChain<D>) -> Result<(), DiskError> {
     if chain.lacks_spare() {
         chain.add_spare()?;
     }

@@ -11,7 +11,7 @@
 //!    segment. So nothing that was cut can come back behind a new batch.
 
 mod inventory;
-mod stored;
+mod stored_segment;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,25 +19,25 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::catalog::{Catalog, EntryLocation, ReadableSegment};
-use crate::chain::{Chain, ReadOnlySegment, SegmentMaker, salt_of};
 use crate::disk::{Disk, DiskFile};
-use crate::draft::{Active, Draft, Spare};
 use crate::error::OpenError;
 use crate::frame::{BATCH_HEADER_BYTES, Kind, RecordView, framed_record_bytes};
-use crate::limits::{COPY_WHOLE_SHARE, OPAQUE_SEGMENT_SHARE, SEGMENT_BYTES_MAX};
+use crate::limits::{COPY_WHOLE_SHARE, METADATA_SEGMENT_SHARE, SEGMENT_BYTES_MAX};
 use crate::options::LogOptions;
-use crate::segment::{FileName, Link, SEGMENT_HEADER_BYTES, Sequence, opaque_bytes_max};
-use crate::standing::LogSummary;
+use crate::segment::{FileName, Link, SEGMENT_HEADER_BYTES, Sequence, metadata_bytes_max};
+use crate::segment_chain::{ReadOnlySegment, SegmentChain, SpareAllocator, salt_of};
+use crate::segment_writer::{ActiveSegment, SegmentBuilder, Spare};
+use crate::summary::LogSummary;
 use inventory::Inventory;
-use stored::Stored;
+use stored_segment::StoredSegment;
 
 /// The verified segments of a log. The catalog holds all that is in them, except for the tail.
 #[derive(Debug)]
 struct Replayed<F> {
     /// Oldest first.
-    older: Vec<Stored<F>>,
+    older: Vec<StoredSegment<F>>,
     /// None if the log is new.
-    newest: Option<(Stored<F>, Tail)>,
+    newest: Option<(StoredSegment<F>, Tail)>,
     catalog: Catalog,
 }
 
@@ -55,7 +55,7 @@ struct Tail {
 }
 
 /// A log that is open, and whether a torn batch was cut from its end.
-pub(crate) type Opened<D> = (Chain<D>, Catalog, bool);
+pub(crate) type Opened<D> = (SegmentChain<D>, Catalog, bool);
 
 pub(crate) fn open<D: Disk>(disk: D, options: LogOptions) -> Result<Opened<D>, OpenError> {
     let options = options.validate()?;
@@ -64,23 +64,23 @@ pub(crate) fn open<D: Disk>(disk: D, options: LogOptions) -> Result<Opened<D>, O
 
     // The disk is changed from here on. No segment is removed before the whole log is verified.
     inventory.remove_spares(&disk)?;
-    let mut maker = SegmentMaker { disk: &disk, next_spare: inventory.next_spare() };
-    let active = replayed.begin_fresh(&mut maker, options)?;
+    let mut allocator = SpareAllocator { disk: &disk, next_spare: inventory.next_spare() };
+    let active = replayed.start_new_segment(&mut allocator, options)?;
     let was_torn = replayed.newest.as_ref().is_some_and(|(_, tail)| tail.is_torn);
-    let next_spare = maker.next_spare;
+    let next_spare = allocator.next_spare;
 
-    let (stored, mut catalog) = replayed.into_staying();
-    inventory.remove_segments_but(&disk, &stored)?;
+    let (stored, mut catalog) = replayed.into_retained();
+    inventory.remove_segments_except(&disk, &stored)?;
     catalog.attach(active.readable());
     let mut older = BTreeMap::new();
-    for Stored { header, file } in stored {
+    for StoredSegment { header, file } in stored {
         let capacity = file.length()?;
         let file = Arc::new(file);
         catalog.attach(ReadableSegment { sequence: header.sequence, salt: header.salt, file: file.clone() });
         older.insert(header.sequence, ReadOnlySegment { file, capacity, written: 0 });
     }
-    let standing = catalog.standing().clone();
-    let chain = Chain::new(disk, options, active, older, next_spare, standing);
+    let summary = catalog.summary().clone();
+    let chain = SegmentChain::new(disk, options, active, older, next_spare, summary);
     Ok((chain, catalog, was_torn))
 }
 
@@ -99,45 +99,46 @@ impl<F: DiskFile> Replayed<F> {
     }
 
     /// Begins a fresh segment and copies the tail into it. Everything that the catalog holds is durable then.
-    fn begin_fresh<D: Disk<File = F>>(
+    fn start_new_segment<D: Disk<File = F>>(
         &mut self,
-        maker: &mut SegmentMaker<'_, D>,
+        allocator: &mut SpareAllocator<'_, D>,
         options: LogOptions,
-    ) -> Result<Active<F>, OpenError> {
+    ) -> Result<ActiveSegment<F>, OpenError> {
         let catalog = &mut self.catalog;
         let tail = self.newest.as_ref().map(|(_, tail)| *tail);
         let sequence = self.newest.as_ref().map_or(Sequence::FIRST, |(newest, _)| newest.header.sequence.next());
         let previous = tail.and_then(|tail| tail.previous);
         let salt = salt_of(options.salt, sequence);
-        let (name, file) = fresh_file(maker, catalog.standing(), tail, options.segment_bytes)?;
-        let mut draft = Draft::begin(file, Spare { name, written: 0 }, sequence, salt, previous, catalog.standing())?;
+        let (name, file) = allocate_segment_file(allocator, catalog.summary(), tail, options.segment_bytes)?;
+        let mut builder =
+            SegmentBuilder::begin(file, Spare { name, written: 0 }, sequence, salt, previous, catalog.summary())?;
         if let Some((newest, tail)) = &self.newest {
-            copy_tail(newest, *tail, &mut draft, catalog)?;
+            copy_tail(newest, *tail, &mut builder, catalog)?;
         }
         let oldest = self.older.first().or(self.newest.as_ref().map(|(newest, _)| newest));
         check_complete(oldest, catalog)?;
-        check_opaque(catalog.standing(), options.segment_bytes)?;
-        Ok(draft.finish(maker.disk)?)
+        check_metadata_size(catalog.summary(), options.segment_bytes)?;
+        Ok(builder.finish(allocator.disk)?)
     }
 
     /// The older segments that are still needed beside the fresh one.
-    fn into_staying(self) -> (Vec<Stored<F>>, Catalog) {
-        let mut staying = self.older;
+    fn into_retained(self) -> (Vec<StoredSegment<F>>, Catalog) {
+        let mut retained = self.older;
         if let Some((newest, tail)) = self.newest
             && tail.previous.is_some_and(|link| link.sequence == newest.header.sequence)
         {
-            staying.push(newest);
+            retained.push(newest);
         }
-        (staying, self.catalog)
+        (retained, self.catalog)
     }
 }
 
 /// The newest segment and those that it links to, oldest first.
-fn follow_links<D: Disk>(disk: &D, inventory: &Inventory) -> Result<Vec<Stored<D::File>>, OpenError> {
+fn follow_links<D: Disk>(disk: &D, inventory: &Inventory) -> Result<Vec<StoredSegment<D::File>>, OpenError> {
     let mut stored = Vec::new();
     let mut next = inventory.segments.last().copied();
     while let Some(sequence) = next.filter(|sequence| inventory.segments.contains(sequence)) {
-        let segment = Stored::open(disk, sequence)?;
+        let segment = StoredSegment::open(disk, sequence)?;
         next = segment.header.previous.map(|link| link.sequence);
         stored.push(segment);
     }
@@ -146,7 +147,7 @@ fn follow_links<D: Disk>(disk: &D, inventory: &Inventory) -> Result<Vec<Stored<D
 }
 
 /// Replays all segments but the newest, each up to where the next one takes over.
-fn replay_older<F: DiskFile>(stored: &[Stored<F>], cache_bytes: usize) -> Result<Catalog, OpenError> {
+fn replay_older<F: DiskFile>(stored: &[StoredSegment<F>], cache_bytes: usize) -> Result<Catalog, OpenError> {
     let mut catalog = Catalog::new(stored.first().map_or(1, |oldest| oldest.header.next_index), cache_bytes);
     for (segment, next) in stored.iter().zip(stored.iter().skip(1)) {
         let end = next.header.previous.map_or(0, |link| link.end);
@@ -157,73 +158,73 @@ fn replay_older<F: DiskFile>(stored: &[Stored<F>], cache_bytes: usize) -> Result
 
 /// Replays the part of the newest segment that stays in place, and returns the part that must be copied.
 fn replay_newest<F: DiskFile>(
-    newest: &Stored<F>,
+    newest: &StoredSegment<F>,
     catalog: &mut Catalog,
     segment_bytes: u64,
 ) -> Result<Tail, OpenError> {
-    let survey = newest.survey()?;
-    let link = Link { sequence: newest.header.sequence, end: survey.synced };
-    let small = survey.end <= segment_bytes / COPY_WHOLE_SHARE;
+    let scan = newest.scan()?;
+    let link = Link { sequence: newest.header.sequence, end: scan.synced };
+    let small = scan.end <= segment_bytes / COPY_WHOLE_SHARE;
     // If a sync of the directory failed, the file's name may be in memory only. A batch that was appended to the finished
     // segment proves that the name is durable.
-    let name_is_durable = survey.end > newest.header.synced;
-    let is_torn = survey.is_torn;
+    let name_is_durable = scan.end > newest.header.synced;
+    let is_torn = scan.is_torn;
     let tail = if small || !name_is_durable {
-        Tail { from: survey.opening_end, end: survey.end, number: 1, previous: newest.header.previous, is_torn }
+        Tail { from: scan.preamble_end, end: scan.end, number: 1, previous: newest.header.previous, is_torn }
     } else {
-        Tail { from: survey.synced, end: survey.end, number: survey.synced_number, previous: Some(link), is_torn }
+        Tail { from: scan.synced, end: scan.end, number: scan.synced_number, previous: Some(link), is_torn }
     };
     newest.replay_to(tail.from, catalog)?;
     Ok(tail)
 }
 
 /// A new file of a segment's length, or longer if the opening batch and the tail need it.
-fn fresh_file<D: Disk>(
-    maker: &mut SegmentMaker<'_, D>,
-    standing: &LogSummary,
+fn allocate_segment_file<D: Disk>(
+    allocator: &mut SpareAllocator<'_, D>,
+    summary: &LogSummary,
     tail: Option<Tail>,
     segment_bytes: u64,
 ) -> Result<(FileName, D::File), OpenError> {
-    let opening = standing.opening();
-    let opening_bytes = BATCH_HEADER_BYTES + opening.iter().map(framed_record_bytes).sum::<u64>();
+    let preamble = summary.preamble();
+    let preamble_bytes = BATCH_HEADER_BYTES + preamble.iter().map(framed_record_bytes).sum::<u64>();
     let copied = tail.map_or(0, |tail| tail.end - tail.from);
-    let needed = segment_bytes.max(SEGMENT_HEADER_BYTES + opening_bytes + copied);
-    maker.make(needed)?.ok_or(OpenError::NoSpace { needed })
+    let needed = segment_bytes.max(SEGMENT_HEADER_BYTES + preamble_bytes + copied);
+    allocator.allocate(needed)?.ok_or(OpenError::NoSpace { needed })
 }
 
 fn copy_tail<F: DiskFile>(
-    newest: &Stored<F>,
+    newest: &StoredSegment<F>,
     tail: Tail,
-    draft: &mut Draft<F>,
+    builder: &mut SegmentBuilder<F>,
     catalog: &mut Catalog,
 ) -> Result<(), OpenError> {
     newest.each_batch(tail.number, tail.from, tail.end, |batch| {
         if batch.records.is_empty() {
             return Ok(());
         }
-        let mut places = draft.copy(batch.records.iter().map(|record| record.view))?.into_iter();
+        let mut locations = builder.copy(batch.records.iter().map(|record| record.view))?.into_iter();
         for record in &batch.records {
             newest.check(&record.view, record.offset, catalog)?;
-            let place = if record.view.kind == Kind::Entry { places.next() } else { None };
-            replay_record(&record.view, place, catalog);
+            let location = if record.view.kind == Kind::Entry { locations.next() } else { None };
+            replay_record(&record.view, location, catalog);
         }
         Ok(())
     })
 }
 
 /// Every segment opens with the state and the purge point, so they must be small beside it.
-fn check_opaque(standing: &LogSummary, segment_bytes: u64) -> Result<(), OpenError> {
-    let largest = standing.opening().iter().map(|record| record.payload().len() as u64).max().unwrap_or(0);
-    if largest > opaque_bytes_max(segment_bytes) {
-        let min = largest.next_multiple_of(8) * OPAQUE_SEGMENT_SHARE;
+fn check_metadata_size(summary: &LogSummary, segment_bytes: u64) -> Result<(), OpenError> {
+    let largest = summary.preamble().iter().map(|record| record.payload().len() as u64).max().unwrap_or(0);
+    if largest > metadata_bytes_max(segment_bytes) {
+        let min = largest.next_multiple_of(8) * METADATA_SEGMENT_SHARE;
         return Err(OpenError::SegmentBytes { segment_bytes, min, max: SEGMENT_BYTES_MAX });
     }
     Ok(())
 }
 
 /// No entry may be missing between the purge point and the oldest entry.
-fn check_complete<F>(oldest: Option<&Stored<F>>, catalog: &Catalog) -> Result<(), OpenError> {
-    let first_needed = catalog.standing().purged_index() + 1;
+fn check_complete<F>(oldest: Option<&StoredSegment<F>>, catalog: &Catalog) -> Result<(), OpenError> {
+    let first_needed = catalog.summary().purged_index() + 1;
     match oldest.and_then(|oldest| oldest.header.previous) {
         Some(link) if catalog.first_index() > first_needed => {
             Err(OpenError::MissingSegment { file: link.sequence.file_name(), first_needed })
@@ -232,10 +233,10 @@ fn check_complete<F>(oldest: Option<&Stored<F>>, catalog: &Catalog) -> Result<()
     }
 }
 
-fn replay_record(view: &RecordView<'_>, place: Option<EntryLocation>, catalog: &mut Catalog) {
+fn replay_record(view: &RecordView<'_>, location: Option<EntryLocation>, catalog: &mut Catalog) {
     let payload = || Bytes::copy_from_slice(view.payload);
     match view.kind {
-        Kind::Entry => catalog.replay_entry(view.index, place.expect("an entry is somewhere")),
+        Kind::Entry => catalog.replay_entry(view.index, location.expect("an entry is somewhere")),
         Kind::State => catalog.replay_state(payload()),
         Kind::TruncateAfter => catalog.replay_truncate_after(view.index),
         Kind::Purge => catalog.replay_purge(view.index, payload()),

@@ -1,7 +1,7 @@
 //! Reads a segment from front to back, and searches the bytes behind the first bad ones.
 
 use crate::disk::{DiskError, DiskFile};
-use crate::error::Damage;
+use crate::error::Corruption;
 use crate::frame::{
     BATCH_HEADER_BYTES, BatchHeader, Kind, RECORD_HEADER_BYTES, RecordError, RecordView, Salt, decode_record,
 };
@@ -20,9 +20,9 @@ pub(crate) struct Scanner<'f, F> {
 
 /// The result of reading a segment at an offset.
 #[derive(Debug)]
-pub(crate) enum Found<'w> {
+pub(crate) enum ScanResult<'w> {
     Batch(Batch<'w>),
-    Bad { offset: u64, damage: Damage },
+    Bad { offset: u64, corruption: Corruption },
     Newer { version: u8 },
 }
 
@@ -49,8 +49,8 @@ impl<'f, F: DiskFile> Scanner<'f, F> {
     }
 
     /// The batch at `offset`, which must be the one with this number of the segment with this salt.
-    pub(crate) fn batch(&mut self, offset: u64, salt: Salt, number: u64) -> Result<Found<'_>, DiskError> {
-        let bad_header = Found::Bad { offset, damage: Damage::BatchHeader };
+    pub(crate) fn batch(&mut self, offset: u64, salt: Salt, number: u64) -> Result<ScanResult<'_>, DiskError> {
+        let bad_header = ScanResult::Bad { offset, corruption: Corruption::BatchHeader };
         let header = match self.bytes(offset, BATCH_HEADER_BYTES)? {
             Some(bytes) => BatchHeader::decode(bytes, salt),
             None => None,
@@ -75,7 +75,7 @@ impl<'f, F: DiskFile> Scanner<'f, F> {
         while position + BATCH_HEADER_BYTES <= end {
             let count = (end - position).min(READ_WINDOW_BYTES as u64);
             let bytes = self.bytes(position, count)?.expect("the bytes are within the file");
-            for at in BatchHeader::beginnings(bytes) {
+            for at in BatchHeader::candidate_offsets(bytes) {
                 if let Some(header) = BatchHeader::decode(&bytes[at..], salt)
                     && header.synced <= position + at as u64
                 {
@@ -106,10 +106,10 @@ impl<'f, F: DiskFile> Scanner<'f, F> {
 }
 
 /// The records of a batch, if they are exactly its body.
-fn records<'w>(body: &'w [u8], body_offset: u64, salt: Salt, header: &BatchHeader) -> Found<'w> {
+fn records<'w>(body: &'w [u8], body_offset: u64, salt: Salt, header: &BatchHeader) -> ScanResult<'w> {
     // Reserves no more than the body has room for, whatever the header says.
-    let room = body.len() / RECORD_HEADER_BYTES as usize;
-    let mut records = Vec::with_capacity(room.min(header.records as usize));
+    let space = body.len() / RECORD_HEADER_BYTES as usize;
+    let mut records = Vec::with_capacity(space.min(header.records as usize));
     let mut taken = 0;
     for _ in 0..header.records {
         let offset = body_offset + taken as u64;
@@ -117,20 +117,20 @@ fn records<'w>(body: &'w [u8], body_offset: u64, salt: Salt, header: &BatchHeade
             // The opening batch holds the state and the purge point only. An entry in it would be lost, because the next
             // start does not copy this batch.
             Ok((view, _)) if header.number == 0 && matches!(view.kind, Kind::Entry | Kind::TruncateAfter) => {
-                return Found::Bad { offset, damage: Damage::Sequence };
+                return ScanResult::Bad { offset, corruption: Corruption::Sequence };
             }
             Ok((view, framed)) => {
                 records.push(StoredRecord { offset, view });
                 taken += framed;
             }
-            Err(RecordError::Damaged) => {
-                return Found::Bad { offset, damage: Damage::Record };
+            Err(RecordError::Corrupt) => {
+                return ScanResult::Bad { offset, corruption: Corruption::Record };
             }
-            Err(RecordError::Newer { version }) => return Found::Newer { version },
+            Err(RecordError::Newer { version }) => return ScanResult::Newer { version },
         }
     }
     if taken != body.len() {
-        return Found::Bad { offset: body_offset + taken as u64, damage: Damage::Record };
+        return ScanResult::Bad { offset: body_offset + taken as u64, corruption: Corruption::Record };
     }
-    Found::Batch(Batch { number: header.number, synced: header.synced, end: body_offset + taken as u64, records })
+    ScanResult::Batch(Batch { number: header.number, synced: header.synced, end: body_offset + taken as u64, records })
 }

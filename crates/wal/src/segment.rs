@@ -8,7 +8,7 @@ use std::fmt;
 use std::num::NonZeroU64;
 
 use crate::frame::{BATCH_HEADER_BYTES, Salt, framed_bytes, u32_at, u64_at};
-use crate::limits::{OPAQUE_BYTES_MAX, OPAQUE_SEGMENT_SHARE};
+use crate::limits::{METADATA_BYTES_MAX, METADATA_SEGMENT_SHARE};
 
 pub(crate) const SEGMENT_HEADER_BYTES: u64 = 64;
 pub(crate) const FORMAT_VERSION: u32 = 1;
@@ -45,7 +45,7 @@ pub(crate) struct SegmentHeader {
 /// Why bytes are not a segment's header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum HeaderError {
-    Damaged,
+    Corrupt,
     Newer { version: u32 },
 }
 
@@ -125,7 +125,7 @@ impl SegmentHeader {
     /// The checksum has the same place in every version, so that a newer file can be told from a damaged one.
     pub(crate) fn decode(bytes: &[u8; SEGMENT_HEADER_BYTES as usize]) -> Result<Self, HeaderError> {
         if &bytes[..8] != SEGMENT_MAGIC || crc32c::crc32c(&bytes[12..]) != u32_at(bytes, 8) {
-            return Err(HeaderError::Damaged);
+            return Err(HeaderError::Corrupt);
         }
         let version = u32_at(bytes, 12);
         if version != FORMAT_VERSION {
@@ -135,10 +135,10 @@ impl SegmentHeader {
         let previous = Sequence::new(u64_at(bytes, 32)).map(|sequence| Link { sequence, end });
         // The first entry of a log has index 1.
         if next_index == 0 || (previous.is_none() && next_index > 1) {
-            return Err(HeaderError::Damaged);
+            return Err(HeaderError::Corrupt);
         }
         Ok(SegmentHeader {
-            sequence: Sequence::new(u64_at(bytes, 16)).ok_or(HeaderError::Damaged)?,
+            sequence: Sequence::new(u64_at(bytes, 16)).ok_or(HeaderError::Corrupt)?,
             salt: Salt::new(u64_at(bytes, 24)),
             previous,
             next_index,
@@ -148,19 +148,19 @@ impl SegmentHeader {
 }
 
 /// The largest `State` or `Purge` payload in a log of such segments.
-pub(crate) fn opaque_bytes_max(segment_bytes: u64) -> u64 {
-    OPAQUE_BYTES_MAX.min(segment_bytes / OPAQUE_SEGMENT_SHARE)
+pub(crate) fn metadata_bytes_max(segment_bytes: u64) -> u64 {
+    METADATA_BYTES_MAX.min(segment_bytes / METADATA_SEGMENT_SHARE)
 }
 
 /// Bytes for batches in a fresh segment, even if it opens with the largest state and purge point.
 pub(crate) fn usable_bytes(segment_bytes: u64) -> u64 {
-    let opening = BATCH_HEADER_BYTES + 2 * framed_bytes(opaque_bytes_max(segment_bytes));
-    segment_bytes - SEGMENT_HEADER_BYTES - opening
+    let preamble = BATCH_HEADER_BYTES + 2 * framed_bytes(metadata_bytes_max(segment_bytes));
+    segment_bytes - SEGMENT_HEADER_BYTES - preamble
 }
 
 /// Bytes that entries leave free for one state and one purge, each in a batch of its own.
 pub(crate) fn reserve_bytes(segment_bytes: u64) -> u64 {
-    2 * (BATCH_HEADER_BYTES + framed_bytes(opaque_bytes_max(segment_bytes)))
+    2 * (BATCH_HEADER_BYTES + framed_bytes(metadata_bytes_max(segment_bytes)))
 }
 
 /// The largest entry in a log of such segments: one that fills a fresh segment.

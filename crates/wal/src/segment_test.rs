@@ -14,7 +14,7 @@ fn header() -> SegmentHeader {
 }
 
 #[test]
-fn headers_come_back_and_every_flip_is_seen() {
+fn headers_round_trip_and_detect_bit_flips() {
     let first = SegmentHeader { previous: None, next_index: 1, ..header() };
     for header in [header(), first] {
         let bytes = header.encode();
@@ -22,7 +22,7 @@ fn headers_come_back_and_every_flip_is_seen() {
         for flipped in 0..bytes.len() * 8 {
             let mut bytes = bytes;
             bytes[flipped / 8] ^= 1 << (flipped % 8);
-            assert_eq!(SegmentHeader::decode(&bytes), Err(HeaderError::Damaged), "bit {flipped}");
+            assert_eq!(SegmentHeader::decode(&bytes), Err(HeaderError::Corrupt), "bit {flipped}");
         }
     }
 }
@@ -31,18 +31,18 @@ fn headers_come_back_and_every_flip_is_seen() {
 #[test]
 fn a_header_before_the_first_index_is_damaged() {
     let bytes = SegmentHeader { next_index: 0, ..header() }.encode();
-    assert_eq!(SegmentHeader::decode(&bytes), Err(HeaderError::Damaged));
+    assert_eq!(SegmentHeader::decode(&bytes), Err(HeaderError::Corrupt));
 }
 
 /// Otherwise the start after the next one would report a missing segment that never existed.
 #[test]
-fn a_header_that_begins_behind_nothing_is_damaged() {
+fn a_first_segment_that_starts_after_index_1_is_corrupt() {
     let bytes = SegmentHeader { previous: None, next_index: 2, ..header() }.encode();
-    assert_eq!(SegmentHeader::decode(&bytes), Err(HeaderError::Damaged));
+    assert_eq!(SegmentHeader::decode(&bytes), Err(HeaderError::Corrupt));
 }
 
 #[test]
-fn names_come_back_and_others_are_none_of_ours() {
+fn file_names_round_trip_and_foreign_names_are_ignored() {
     for name in [
         FileName::Segment(Sequence::FIRST),
         FileName::Segment(Sequence::new(u64::MAX).unwrap()),
@@ -69,7 +69,7 @@ fn names_come_back_and_others_are_none_of_ours() {
 }
 
 #[test]
-fn every_segment_size_leaves_room_for_entries() {
+fn every_segment_size_leaves_space_for_entries() {
     for segment_bytes in [SEGMENT_BYTES_MIN, 8_192, 1 << 20, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX] {
         let entry = entry_bytes_max(segment_bytes);
         assert!(entry > segment_bytes / 2, "{segment_bytes}");

@@ -7,12 +7,12 @@
 //! The lock guards memory only. The thread releases it before it writes or syncs, and a reader before it reads a file.
 //! Records are readable when `append` returns. They are durable when their callback says so.
 //!
-//! A simulation has no use for a thread: it takes [`ByHand`] instead and does the rounds when its own clock says so.
+//! A simulation has no use for a thread: it takes [`CommitDriver`] instead and does the rounds when its own clock says so.
 
-mod by_hand;
-mod round;
+mod driver;
+mod group_commit;
+mod log_thread;
 mod state;
-mod turns;
 
 use std::fmt;
 use std::ops::Range;
@@ -26,13 +26,13 @@ use crate::disk::Disk;
 use crate::error::LogError;
 use crate::log::Log;
 use crate::record::Record;
-pub use by_hand::ByHand;
-use round::Rounds;
+pub use driver::CommitDriver;
+use group_commit::GroupCommitter;
+use log_thread::{InlineCommit, SharedDriver, is_committing};
 use state::Shared;
-use turns::{TakenRounds, Turns, is_in_round};
 
 /// Is called once, with the answer whether the records are durable.
-pub(crate) type Done = Box<dyn FnOnce(Result<(), LogError>) + Send>;
+pub(crate) type Callback = Box<dyn FnOnce(Result<(), LogError>) + Send>;
 
 /// A handle to the log; clones share it. The thread ends with `shutdown`, or when the last handle
 /// goes.
@@ -49,27 +49,27 @@ struct Owner {
 }
 
 struct LogThread {
-    turns: Arc<dyn Turns>,
+    driver: Arc<dyn InlineCommit>,
     handle: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl LogWriter {
     pub fn start<D: Disk>(log: Log<D>) -> Self {
-        let rounds = Rounds::new(log);
-        let shared = rounds.shared();
-        let turns = Arc::new(TakenRounds::new(ByHand::new(rounds), Arc::clone(&shared)));
-        let of_thread = Arc::clone(&turns);
-        let handle = thread::spawn(move || of_thread.run());
-        let thread = LogThread { turns, handle: Mutex::new(Some(handle)) };
+        let committer = GroupCommitter::new(log);
+        let shared = committer.shared();
+        let driver = Arc::new(SharedDriver::new(CommitDriver::new(committer), Arc::clone(&shared)));
+        let thread_driver = Arc::clone(&driver);
+        let handle = thread::spawn(move || thread_driver.run());
+        let thread = LogThread { driver, handle: Mutex::new(Some(handle)) };
         LogWriter { owner: Arc::new(Owner { shared, thread: Some(thread) }) }
     }
 
-    /// A log without a thread. The owner of the [`ByHand`] does the thread's work, whenever it likes. Nobody can wait for
+    /// A log without a thread. The owner of the [`CommitDriver`] does the thread's work, whenever it likes. Nobody can wait for
     /// that, so `append` refuses records where it would otherwise wait for room, and `append_blocking` must not be called.
-    pub fn by_hand<D: Disk>(log: Log<D>) -> (Self, ByHand<D>) {
-        let rounds = Rounds::new(log);
-        let owner = Owner { shared: rounds.shared(), thread: None };
-        (LogWriter { owner: Arc::new(owner) }, ByHand::new(rounds))
+    pub fn without_thread<D: Disk>(log: Log<D>) -> (Self, CommitDriver<D>) {
+        let committer = GroupCommitter::new(log);
+        let owner = Owner { shared: committer.shared(), thread: None };
+        (LogWriter { owner: Arc::new(owner) }, CommitDriver::new(committer))
     }
 
     /// Takes the records in and returns; `done` runs on the log's thread once they are durable, after those of earlier
@@ -78,7 +78,7 @@ impl LogWriter {
     ///
     /// The call waits in two cases, but never in a callback. If more than `PENDING_BYTES_MAX` would wait, it waits until the
     /// thread takes some. If the records need one more segment, it waits until the thread has tried to make it (P18).
-    pub fn append(&self, records: Vec<Record>, done: Done) {
+    pub fn append(&self, records: Vec<Record>, done: Callback) {
         match self.shared().append(records, done, self.may_wait()) {
             Ok(true) => self.shared().wake(),
             Ok(false) => {}
@@ -88,10 +88,10 @@ impl LogWriter {
 
     /// Like `append`, for a caller that has nothing to do before its records are durable. Unless a round is under way, this
     /// call does the next one itself, callbacks included, before it returns. So two threads fewer have to be woken.
-    pub fn append_in_place(&self, records: Vec<Record>, done: Done) {
+    pub fn append_inline(&self, records: Vec<Record>, done: Callback) {
         match self.shared().append(records, done, self.may_wait()) {
             Ok(true) => match &self.owner.thread {
-                Some(thread) if thread.turns.try_turn() => self.shared().overtaken(),
+                Some(thread) if thread.driver.try_commit() => self.shared().note_inline_commit(),
                 Some(_) => self.shared().wake(),
                 None => {}
             },
@@ -102,22 +102,22 @@ impl LogWriter {
 
     /// Inside a round, or if rounds are done by hand, nobody would end the wait.
     fn may_wait(&self) -> bool {
-        self.owner.thread.is_some() && !is_in_round()
+        self.owner.thread.is_some() && !is_committing()
     }
 
     /// Appends and waits until the records are durable. Must not be called in a callback, which runs on the thread that
     /// would have to answer.
     pub fn append_blocking(&self, records: Vec<Record>) -> Result<(), LogError> {
         assert!(self.may_wait(), "a callback cannot wait for a later one, nor anybody for rounds done by hand");
-        let (answer, answered) = mpsc::sync_channel(1);
+        let (sender, receiver) = mpsc::sync_channel(1);
         self.append(
             records,
             Box::new(move |result| {
-                answer.send(result).expect("the caller waits for its answer");
+                sender.send(result).expect("the caller waits for its answer");
             }),
         );
         // The thread ends without answering only if it panicked.
-        answered.recv().unwrap_or(Err(LogError::Closed))
+        receiver.recv().unwrap_or(Err(LogError::Closed))
     }
 
     /// Those entries of the range that exist, in order, also if they are not durable yet. The first one is always included;
@@ -137,12 +137,12 @@ impl LogWriter {
     }
 
     pub fn state(&self) -> Option<Bytes> {
-        self.shared().lock().catalog.standing().state.clone()
+        self.shared().lock().catalog.summary().state.clone()
     }
 
     /// The purge point and its payload.
     pub fn purged(&self) -> Option<(u64, Bytes)> {
-        self.shared().lock().catalog.standing().purged.clone()
+        self.shared().lock().catalog.summary().purged.clone()
     }
 
     /// Bytes in the log that the entries above `index` take.
@@ -158,7 +158,7 @@ impl LogWriter {
     /// Bytes that can be appended without asking the disk for more, like `Log::headroom`, minus the room of the waiting
     /// records.
     pub fn headroom(&self) -> u64 {
-        self.shared().lock().room.headroom()
+        self.shared().lock().space.headroom()
     }
 
     /// Refuses new records, makes those that were taken in durable, and waits for the thread to end. In a callback it does
@@ -175,7 +175,7 @@ impl LogWriter {
 impl Owner {
     fn stop(&self) {
         self.shared.stop();
-        if let Some(thread) = self.thread.as_ref().filter(|_| !is_in_round()) {
+        if let Some(thread) = self.thread.as_ref().filter(|_| !is_committing()) {
             thread.join();
         }
     }

@@ -37,7 +37,7 @@ class Changes {
   // To be asked before each change.
   IOStatus Next() {
     const uint64_t number = count_.fetch_add(1) + 1;
-    return number == struck_.load() ? Fail("change", number) : IOStatus::OK();
+    return number == failing_change_.load() ? Fail("change", number) : IOStatus::OK();
   }
 
   // To be asked before each write. Of one that is cut short the first part is on the disk to stay, whatever is lost later.
@@ -54,9 +54,9 @@ class Changes {
     return done.ok() ? Fail("write", number) : done;
   }
 
-  void Strike(uint64_t after, bool once) {
+  void FailAfter(uint64_t after, bool once) {
     Expect(once);
-    struck_.store(count_.load() + after + 1);
+    failing_change_.store(count_.load() + after + 1);
   }
 
   void CutShort(uint64_t after, uint32_t eighths, bool once) {
@@ -65,8 +65,8 @@ class Changes {
     cut_short_.store(writes_.load() + after + 1);
   }
 
-  void Spare() {
-    struck_.store(kNever);
+  void Disarm() {
+    failing_change_.store(kNever);
     cut_short_.store(kNever);
   }
 
@@ -75,14 +75,14 @@ class Changes {
 
  private:
   void Expect(bool once) {
-    Spare();
+    Disarm();
     hit_.store(false);
     once_.store(once);
   }
 
   IOStatus Fail(const std::string& what, uint64_t number) {
     hit_.store(true);
-    const IOStatus error = IOStatus::IOError("struck at " + what + " " + std::to_string(number));
+    const IOStatus error = IOStatus::IOError("injected fault at " + what + " " + std::to_string(number));
     if (!once_.load()) {
       files_->SetFilesystemActive(false, error);
     }
@@ -92,7 +92,7 @@ class Changes {
   std::shared_ptr<FaultInjectionTestFS> files_;
   std::atomic<uint64_t> count_{0};
   std::atomic<uint64_t> writes_{0};
-  std::atomic<uint64_t> struck_{kNever};
+  std::atomic<uint64_t> failing_change_{kNever};
   std::atomic<uint64_t> cut_short_{kNever};
   std::atomic<uint32_t> eighths_{0};
   std::atomic<bool> once_{false};
@@ -108,7 +108,7 @@ class Syncs {
     skipped_ = count_ + after + 1;
   }
 
-  void Spare() {
+  void Disarm() {
     std::lock_guard<std::mutex> lock(mutex_);
     skipped_ = kNever;
   }
@@ -182,22 +182,22 @@ class CountedFile : public FSWritableFileOwnerWrapper {
       : FSWritableFileOwnerWrapper(std::move(file)), name_(std::move(name)), faults_(faults) {}
 
   IOStatus Append(const Slice& data, const IOOptions& options, IODebugContext* dbg) override {
-    IOStatus struck = faults_->changes.NextWrite(data, target());
-    return struck.ok() ? target()->Append(data, options, dbg) : struck;
+    IOStatus status = faults_->changes.NextWrite(data, target());
+    return status.ok() ? target()->Append(data, options, dbg) : status;
   }
   IOStatus Append(const Slice& data, const IOOptions& options, const DataVerificationInfo& info,
                   IODebugContext* dbg) override {
-    IOStatus struck = faults_->changes.NextWrite(data, target());
-    return struck.ok() ? target()->Append(data, options, info, dbg) : struck;
+    IOStatus status = faults_->changes.NextWrite(data, target());
+    return status.ok() ? target()->Append(data, options, info, dbg) : status;
   }
   IOStatus Truncate(uint64_t size, const IOOptions& options, IODebugContext* dbg) override {
-    IOStatus struck = faults_->changes.Next();
-    return struck.ok() ? target()->Truncate(size, options, dbg) : struck;
+    IOStatus status = faults_->changes.Next();
+    return status.ok() ? target()->Truncate(size, options, dbg) : status;
   }
   IOStatus Sync(const IOOptions& options, IODebugContext* dbg) override {
-    IOStatus struck = faults_->changes.Next();
-    if (!struck.ok()) {
-      return struck;
+    IOStatus status = faults_->changes.Next();
+    if (!status.ok()) {
+      return status;
     }
     faults_->syncs.File(name_, target()->GetFileSize(options, dbg));
     return target()->Sync(options, dbg);
@@ -215,17 +215,17 @@ class CountedDirectory : public FSDirectoryWrapper {
       : FSDirectoryWrapper(std::move(directory)), faults_(faults) {}
 
   IOStatus Fsync(const IOOptions& options, IODebugContext* dbg) override {
-    IOStatus struck = faults_->changes.Next();
-    if (!struck.ok() || faults_->syncs.SkipsNext()) {
-      return struck;
+    IOStatus status = faults_->changes.Next();
+    if (!status.ok() || faults_->syncs.SkipsNext()) {
+      return status;
     }
     return FSDirectoryWrapper::Fsync(options, dbg);
   }
   IOStatus FsyncWithDirOptions(const IOOptions& options, IODebugContext* dbg,
                                const DirFsyncOptions& how) override {
-    IOStatus struck = faults_->changes.Next();
-    if (!struck.ok() || faults_->syncs.SkipsNext()) {
-      return struck;
+    IOStatus status = faults_->changes.Next();
+    if (!status.ok() || faults_->syncs.SkipsNext()) {
+      return status;
     }
     return FSDirectoryWrapper::FsyncWithDirOptions(options, dbg, how);
   }
@@ -234,7 +234,7 @@ class CountedDirectory : public FSDirectoryWrapper {
   Faults* faults_;
 };
 
-// RocksDB's own log of warnings is no part of the store: it is neither counted nor struck.
+// RocksDB's own log of warnings is no part of the store: it is neither counted nor status.
 bool IsInfoLog(const std::string& name) {
   const size_t start = name.find_last_of('/') + 1;
   return name.compare(start, 3, "LOG") == 0;
@@ -272,12 +272,12 @@ class CountedFileSystem : public FileSystemWrapper {
   }
   IOStatus RenameFile(const std::string& from, const std::string& to, const IOOptions& options,
                       IODebugContext* dbg) override {
-    IOStatus struck = IsInfoLog(from) ? IOStatus::OK() : faults_->changes.Next();
-    return struck.ok() ? target()->RenameFile(from, to, options, dbg) : struck;
+    IOStatus status = IsInfoLog(from) ? IOStatus::OK() : faults_->changes.Next();
+    return status.ok() ? target()->RenameFile(from, to, options, dbg) : status;
   }
   IOStatus DeleteFile(const std::string& name, const IOOptions& options, IODebugContext* dbg) override {
-    IOStatus struck = IsInfoLog(name) ? IOStatus::OK() : faults_->changes.Next();
-    return struck.ok() ? target()->DeleteFile(name, options, dbg) : struck;
+    IOStatus status = IsInfoLog(name) ? IOStatus::OK() : faults_->changes.Next();
+    return status.ok() ? target()->DeleteFile(name, options, dbg) : status;
   }
 
  private:
@@ -285,11 +285,11 @@ class CountedFileSystem : public FileSystemWrapper {
 };
 
 // RocksDB sleeps for a second after a flush that failed, in case the disk gets well: a thousandth of it is enough here.
-class HastyClock : public SystemClockWrapper {
+class FastClock : public SystemClockWrapper {
  public:
-  HastyClock() : SystemClockWrapper(SystemClock::Default()) {}
+  FastClock() : SystemClockWrapper(SystemClock::Default()) {}
 
-  static const char* kClassName() { return "HastyClock"; }
+  static const char* kClassName() { return "FastClock"; }
   const char* Name() const override { return kClassName(); }
 
   void SleepForMicroseconds(int micros) override { target_->SleepForMicroseconds(micros / 1000); }
@@ -316,14 +316,14 @@ void handfast_fault_env_destroy(handfast_fault_env_t* faults) { delete faults; }
 // To be freed by rocksdb_env_destroy; it may outlive what it was made of.
 rocksdb_env_t* handfast_fault_env_env(const handfast_fault_env_t* faults) {
   auto counted = std::make_shared<CountedFileSystem>(faults->files, faults->faults);
-  return new rocksdb_env_t{new CompositeEnvWrapper(Env::Default(), counted, std::make_shared<HastyClock>()), false};
+  return new rocksdb_env_t{new CompositeEnvWrapper(Env::Default(), counted, std::make_shared<FastClock>()), false};
 }
 
 uint64_t handfast_fault_env_changes(const handfast_fault_env_t* faults) { return faults->faults->changes.count(); }
 
 // The change after so many others fails; the later ones too, unless it is to happen once.
-void handfast_fault_env_strike(handfast_fault_env_t* faults, uint64_t after, bool once) {
-  faults->faults->changes.Strike(after, once);
+void handfast_fault_env_fail_after(handfast_fault_env_t* faults, uint64_t after, bool once) {
+  faults->faults->changes.FailAfter(after, once);
 }
 
 // The same for a write after so many others, of which so many eighths arrive.
@@ -331,7 +331,7 @@ void handfast_fault_env_cut_short(handfast_fault_env_t* faults, uint64_t after, 
   faults->faults->changes.CutShort(after, eighths, once);
 }
 
-bool handfast_fault_env_struck(const handfast_fault_env_t* faults) { return faults->faults->changes.hit(); }
+bool handfast_fault_env_has_failed(const handfast_fault_env_t* faults) { return faults->faults->changes.hit(); }
 
 // The sync after so many others is answered and not done.
 void handfast_fault_env_skip_sync(handfast_fault_env_t* faults, uint64_t after) { faults->faults->syncs.Skip(after); }
@@ -343,8 +343,8 @@ void handfast_fault_env_cut(handfast_fault_env_t* faults) {
 }
 
 void handfast_fault_env_restore(handfast_fault_env_t* faults) {
-  faults->faults->changes.Spare();
-  faults->faults->syncs.Spare();
+  faults->faults->changes.Disarm();
+  faults->faults->syncs.Disarm();
   faults->files->SetFilesystemActive(true);
 }
 

@@ -4,7 +4,7 @@
 //! RocksDB brings such a file system along for its own tests; this crate makes an environment of it that
 //! `Options::set_env` takes. It models a power cut, with the store's process still alive:
 //!
-//! 1. [`FaultEnv::cut`], or a change that [`FaultEnv::strike`] or [`FaultEnv::cut_short`] names: from here on nothing reaches a
+//! 1. [`FaultEnv::cut`], or a change that [`FaultEnv::fail_after`] or [`FaultEnv::cut_short`] names: from here on nothing reaches a
 //!    file.
 //! 2. The store is closed.
 //! 3. [`FaultEnv::restore`] says what the power cut leaves of what was not synced, and the store can be opened again.
@@ -33,7 +33,7 @@ pub enum Unsynced {
 
 /// The part of the unsynced data that a power cut leaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Left {
+pub enum Surviving {
     /// As after the end of the process alone.
     Everything,
     Nothing,
@@ -47,7 +47,7 @@ pub enum Failing {
     /// One fails, and the next succeeds.
     Once,
     /// From that one on all fail, reads included, until [`FaultEnv::restore`].
-    On,
+    Permanently,
 }
 
 impl FaultEnv {
@@ -71,9 +71,9 @@ impl FaultEnv {
     }
 
     /// From now on `after` changes succeed, and the next one fails.
-    pub fn strike(&self, after: u64, failing: Failing) {
+    pub fn fail_after(&self, after: u64, failing: Failing) {
         // SAFETY: `faults` lives as long as self, and is safe to call from any thread.
-        unsafe { c::handfast_fault_env_strike(self.faults.as_ptr(), after, failing == Failing::Once) }
+        unsafe { c::handfast_fault_env_fail_after(self.faults.as_ptr(), after, failing == Failing::Once) }
     }
 
     /// From now on `after` writes succeed. The next one fails when this many eighths of it are on the disk, where they stay.
@@ -84,13 +84,13 @@ impl FaultEnv {
     }
 
     /// Whether the change or the write that was last told to fail has come.
-    pub fn has_struck(&self) -> bool {
+    pub fn has_failed(&self) -> bool {
         // SAFETY: `faults` lives as long as self.
-        unsafe { c::handfast_fault_env_struck(self.faults.as_ptr()) }
+        unsafe { c::handfast_fault_env_has_failed(self.faults.as_ptr()) }
     }
 
     /// From now on `after` syncs of files or directories are done. The next one is answered and not done, as if the store had
-    /// left it out. [`Left::Nothing`] and [`FaultEnv::lose_unsynced_names`] take away the data that it should have kept.
+    /// left it out. [`Surviving::Nothing`] and [`FaultEnv::lose_unsynced_names`] take away the data that it should have kept.
     pub fn skip_sync(&self, after: u64) {
         // SAFETY: `faults` lives as long as self, and is safe to call from any thread.
         unsafe { c::handfast_fault_env_skip_sync(self.faults.as_ptr(), after) }
@@ -109,15 +109,15 @@ impl FaultEnv {
     }
 
     /// Lets everything succeed again, after the stores in this environment were closed, with what the power cut has left.
-    pub fn restore(&self, left: Left) {
+    pub fn restore(&self, left: Surviving) {
         let faults = self.faults.as_ptr();
         // SAFETY: `faults` lives as long as self.
         let done = unsafe {
             c::handfast_fault_env_restore(faults);
             match left {
-                Left::Everything => true,
-                Left::Nothing => c::handfast_fault_env_drop_unsynced(faults),
-                Left::Some(seed) => c::handfast_fault_env_drop_some_unsynced(faults, seed),
+                Surviving::Everything => true,
+                Surviving::Nothing => c::handfast_fault_env_drop_unsynced(faults),
+                Surviving::Some(seed) => c::handfast_fault_env_drop_some_unsynced(faults, seed),
             }
         };
         assert!(done, "the file system could not drop what was not synced");
@@ -170,9 +170,9 @@ mod c {
         pub fn handfast_fault_env_destroy(faults: *mut Faults);
         pub fn handfast_fault_env_env(faults: *const Faults) -> *mut rocksdb_env_t;
         pub fn handfast_fault_env_changes(faults: *const Faults) -> u64;
-        pub fn handfast_fault_env_strike(faults: *mut Faults, after: u64, once: bool);
+        pub fn handfast_fault_env_fail_after(faults: *mut Faults, after: u64, once: bool);
         pub fn handfast_fault_env_cut_short(faults: *mut Faults, after: u64, eighths: u32, once: bool);
-        pub fn handfast_fault_env_struck(faults: *const Faults) -> bool;
+        pub fn handfast_fault_env_has_failed(faults: *const Faults) -> bool;
         pub fn handfast_fault_env_skip_sync(faults: *mut Faults, after: u64);
         pub fn handfast_fault_env_skipped(faults: *const Faults) -> bool;
         pub fn handfast_fault_env_cut(faults: *mut Faults);

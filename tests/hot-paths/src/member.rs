@@ -20,7 +20,7 @@ pub struct Member {
     next_request: u64,
     actions: Vec<Action>,
     proposed: Vec<Bytes>,
-    answers: Vec<Result<Answer, Refusal>>,
+    responses: Vec<Result<Answer, Refusal>>,
     calls: Vec<(CallId, Ask)>,
     /// All committed entries, if they are kept.
     log: Option<Vec<Bytes>>,
@@ -43,7 +43,7 @@ impl Member {
             next_request: 0,
             actions: Vec::new(),
             proposed: Vec::new(),
-            answers: Vec::new(),
+            responses: Vec::new(),
             calls: Vec::new(),
             log: None,
         }
@@ -59,28 +59,28 @@ impl Member {
     }
 
     pub fn create(&mut self, queue: &QueueName) {
-        self.ask(manager::Request::CreateQueue { name: queue.clone(), settings: Arc::default() });
+        self.request(manager::Request::CreateQueue { name: queue.clone(), settings: Arc::default() });
         self.settle();
-        self.answers();
+        self.responses();
     }
 
     /// Registers a database, which attaches.
     pub fn add(&mut self, resource: Resource) {
-        self.ask(coordinator::Request::AddResource { resource });
+        self.request(coordinator::Request::AddResource { resource });
         self.settle();
-        self.tell();
+        self.complete_resource_calls();
         self.settle();
-        self.answers();
+        self.responses();
     }
 
-    pub fn ask(&mut self, ask: impl Into<Ours>) {
+    pub fn request(&mut self, ask: impl Into<CoreRequest>) {
         self.next_request += 1;
-        let (request, Ours(ask)) = (RequestId(self.next_request), ask.into());
+        let (request, CoreRequest(ask)) = (RequestId(self.next_request), ask.into());
         self.step(Event::Request { caller: Caller::administrator(request, CONNECTION), ask });
     }
 
     /// Answers all questions to databases, as healthy ones would.
-    pub fn tell(&mut self) {
+    pub fn complete_resource_calls(&mut self) {
         for (call, ask) in std::mem::take(&mut self.calls) {
             let told = match ask {
                 Ask::Attach { .. } => Told::Attached { slots: None },
@@ -97,7 +97,7 @@ impl Member {
     pub fn settle(&mut self) {
         loop {
             self.node.flush(self.now, &mut self.actions);
-            self.carry_out();
+            self.execute_actions();
             if self.proposed.is_empty() {
                 return;
             }
@@ -123,21 +123,21 @@ impl Member {
     /// # Panics
     ///
     /// On a refusal, because the measured requests must succeed.
-    pub fn answers(&mut self) -> Vec<Answer> {
-        let answers = std::mem::take(&mut self.answers).into_iter();
-        answers.map(|answer| answer.expect("what is measured is not refused")).collect()
+    pub fn responses(&mut self) -> Vec<Answer> {
+        let responses = std::mem::take(&mut self.responses).into_iter();
+        responses.map(|answer| answer.expect("what is measured is not refused")).collect()
     }
 
     fn step(&mut self, event: Event) {
         self.node.step(self.now, event, &mut self.actions).expect("a store in memory does not fail");
-        self.carry_out();
+        self.execute_actions();
     }
 
-    fn carry_out(&mut self) {
+    fn execute_actions(&mut self) {
         for action in self.actions.drain(..) {
             match action {
                 Action::Propose(entry) => self.proposed.push(entry),
-                Action::Answer { answer, .. } => self.answers.push(answer),
+                Action::Answer { answer, .. } => self.responses.push(answer),
                 Action::Call { call, ask, .. } => self.calls.push((call, ask)),
                 Action::Barrier { .. } | Action::Note { .. } | Action::Remote { .. } => {}
             }
@@ -147,22 +147,22 @@ impl Member {
 
 /// A request of one of the cores.
 #[derive(Debug)]
-pub struct Ours(Request);
+pub struct CoreRequest(Request);
 
-impl From<Request> for Ours {
-    fn from(ask: Request) -> Ours {
-        Ours(ask)
+impl From<Request> for CoreRequest {
+    fn from(ask: Request) -> CoreRequest {
+        CoreRequest(ask)
     }
 }
 
-impl From<manager::Request> for Ours {
-    fn from(ask: manager::Request) -> Ours {
-        Ours(Request::Queue(ask))
+impl From<manager::Request> for CoreRequest {
+    fn from(ask: manager::Request) -> CoreRequest {
+        CoreRequest(Request::Queue(ask))
     }
 }
 
-impl From<coordinator::Request> for Ours {
-    fn from(ask: coordinator::Request) -> Ours {
-        Ours(Request::Coordinator(ask))
+impl From<coordinator::Request> for CoreRequest {
+    fn from(ask: coordinator::Request) -> CoreRequest {
+        CoreRequest(Request::Coordinator(ask))
     }
 }

@@ -14,7 +14,7 @@ use uuid::Uuid;
 use crate::member::Member;
 
 /// Requests that are under way at a time.
-const AT_A_TIME: u64 = 64;
+const IN_FLIGHT: u64 = 64;
 const BODY_BYTES: usize = 1024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,20 +92,20 @@ impl Path {
                 Box::new(move |count| in_steps(count, |some| self.transactions(&mut member, some)))
             }
             Path::Apply => {
-                let mut leader = with_queues_kept();
+                let mut leader = with_queues_and_log();
                 send(&mut leader, &source(), messages);
                 let mut entries = leader.take_log().into_iter();
                 let mut member = Member::following();
                 // The epoch and the queues.
                 entries.by_ref().take(3).for_each(|entry| member.apply(entry));
                 Box::new(move |count| {
-                    let entries = entries.by_ref().take((count / AT_A_TIME) as usize);
+                    let entries = entries.by_ref().take((count / IN_FLIGHT) as usize);
                     entries.for_each(|entry| member.apply(entry));
                 })
             }
             Path::Codec => {
-                let mut leader = with_queues_kept();
-                send(&mut leader, &source(), AT_A_TIME);
+                let mut leader = with_queues_and_log();
+                send(&mut leader, &source(), IN_FLIGHT);
                 let entry = leader.take_log().pop().expect("the sends are committed");
                 Box::new(move |count| {
                     in_steps(count, |_| {
@@ -116,7 +116,7 @@ impl Path {
             }
             Path::Log => {
                 let mut log = Log::open(SimulatedDisk::new(), LogOptions::default()).expect("a new log opens");
-                let payload = Bytes::from(vec![0x5a; BODY_BYTES * AT_A_TIME as usize]);
+                let payload = Bytes::from(vec![0x5a; BODY_BYTES * IN_FLIGHT as usize]);
                 let mut index = 0;
                 Box::new(move |count| {
                     in_steps(count, |_| {
@@ -132,11 +132,11 @@ impl Path {
     /// Some transactions side by side, from their begin to their end.
     fn transactions(self, member: &mut Member, count: u64) {
         for _ in 0..count {
-            member.ask(Request::BeginReceive { timeout: Duration::ZERO, queue: source(), wait: Duration::ZERO });
+            member.request(Request::BeginReceive { timeout: Duration::ZERO, queue: source(), wait: Duration::ZERO });
         }
-        let ids: Vec<GlobalId> = member.answers().into_iter().map(begun).collect();
+        let ids: Vec<GlobalId> = member.responses().into_iter().map(begun).collect();
         if self == Path::TwoPhase {
-            ids.iter().for_each(|id| member.ask(coordinator::Request::Enlist { id: *id, resource: ledger() }));
+            ids.iter().for_each(|id| member.request(coordinator::Request::Enlist { id: *id, resource: ledger() }));
         }
         for id in ids.iter().copied() {
             let mut votes = Votes::default();
@@ -146,25 +146,25 @@ impl Path {
                 _ => {}
             }
             match self {
-                Path::Receive => member.ask(coordinator::Request::Commit { id, votes }),
-                _ => member.ask(Request::SendCommit { id, votes, messages: vec![message(&target())] }),
+                Path::Receive => member.request(coordinator::Request::Commit { id, votes }),
+                _ => member.request(Request::SendCommit { id, votes, messages: vec![message(&target())] }),
             }
         }
         member.settle();
         match self {
             Path::TwoPhase => {
-                member.tell();
+                member.complete_resource_calls();
                 member.settle();
             }
             Path::Marker => {
                 for id in &ids {
-                    member.ask(coordinator::Request::Report { id: *id, report: Report::Committed });
+                    member.request(coordinator::Request::Report { id: *id, report: Report::Committed });
                 }
                 member.settle();
             }
             _ => {}
         }
-        member.answers();
+        member.responses();
     }
 }
 
@@ -191,7 +191,7 @@ fn with_queues() -> Member {
 }
 
 /// The same, with its log kept.
-fn with_queues_kept() -> Member {
+fn with_queues_and_log() -> Member {
     let mut member = Member::following();
     member.keep_log();
     with_queues_of(member)
@@ -219,24 +219,24 @@ fn message(queue: &QueueName) -> NewMessage {
 fn send(member: &mut Member, queue: &QueueName, count: u64) {
     in_steps(count, |some| {
         for _ in 0..some {
-            member.ask(manager::Request::Send { xid: None, producer: None, messages: vec![message(queue)] });
+            member.request(manager::Request::Send { xid: None, producer: None, messages: vec![message(queue)] });
         }
         member.settle();
-        member.answers();
+        member.responses();
     });
 }
 
 fn send_together(member: &mut Member, queue: &QueueName, count: u64) {
     let messages = (0..count).map(|_| message(queue)).collect();
-    member.ask(manager::Request::Send { xid: None, producer: None, messages });
+    member.request(manager::Request::Send { xid: None, producer: None, messages });
     member.settle();
-    member.answers();
+    member.responses();
 }
 
 fn in_steps(count: u64, mut step: impl FnMut(u64)) {
     let mut left = count;
     while left > 0 {
-        let some = left.min(AT_A_TIME);
+        let some = left.min(IN_FLIGHT);
         step(some);
         left -= some;
     }

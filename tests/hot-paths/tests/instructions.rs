@@ -19,7 +19,7 @@ const TOLERANCE: f64 = 0.10;
 const FEW: u64 = 128;
 const MANY: u64 = 640;
 
-fn kept() -> PathBuf {
+fn baseline_file() -> PathBuf {
     PathBuf::from("instructions.toml")
 }
 
@@ -43,10 +43,10 @@ fn no_path_costs_more_than_it_did() {
     if std::env::var_os("UPDATE").is_some() {
         let head =
             "# Instructions a message, path by path; UPDATE=1 cargo test -p handfast-benches writes them anew.\n";
-        std::fs::write(kept(), format!("{head}{}", toml::to_string(&counted).unwrap())).unwrap();
+        std::fs::write(baseline_file(), format!("{head}{}", toml::to_string(&counted).unwrap())).unwrap();
         return;
     }
-    let before: BTreeMap<String, u64> = toml::from_str(&std::fs::read_to_string(kept()).unwrap()).unwrap();
+    let before: BTreeMap<String, u64> = toml::from_str(&std::fs::read_to_string(baseline_file()).unwrap()).unwrap();
     assert_eq!(counted.keys().collect::<Vec<_>>(), before.keys().collect::<Vec<_>>());
     let differ = |name: &&String| (counted[*name] as f64 / before[*name] as f64 - 1.0).abs() > TOLERANCE;
     let different: Vec<String> = counted

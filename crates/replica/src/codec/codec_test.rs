@@ -36,7 +36,7 @@ fn position() -> PositionRecord {
 /// These bytes are on users' disks. A change that moves one of them needs a new version byte, and
 /// the old bytes stay readable.
 #[test]
-fn stored_bytes_are_these() {
+fn stored_bytes_match_the_fixtures() {
     let membership = EntryHeader { kind: EntryKind::Membership(one_voter()), log_id: log_id(0, 0) };
     let state = StateRecord {
         vote: Some(VoteRecord { term: 3, voted_for: 1, granted: true }),
@@ -118,7 +118,7 @@ fn any_vote() -> impl Strategy<Value = VoteRecord> {
 
 proptest! {
     #[test]
-    fn entries_come_back(
+    fn entries_round_trip(
         kind in any_kind(),
         log_id in any_log_id(),
         payload in prop::collection::vec(any::<u8>(), 0..64),
@@ -131,7 +131,7 @@ proptest! {
     }
 
     #[test]
-    fn states_come_back(
+    fn states_round_trip(
         vote in prop::option::of(any_vote()),
         committed in prop::option::of(any_log_id()),
     ) {
@@ -140,12 +140,12 @@ proptest! {
     }
 
     #[test]
-    fn log_ids_come_back(log_id in any_log_id()) {
+    fn log_ids_round_trip(log_id in any_log_id()) {
         prop_assert_eq!(decode_log_id(&encode_log_id(&log_id)), Ok(log_id));
     }
 
     #[test]
-    fn positions_come_back(
+    fn positions_round_trip(
         log_id in any_log_id(),
         membership_log_id in prop::option::of(any_log_id()),
         membership in any_membership(),

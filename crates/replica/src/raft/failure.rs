@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_cause_is_the_same_whoever_hears_of_it_first() {
+    fn a_poisoned_log_is_reported_with_the_original_error() {
         let cause = DiskError { operation: Operation::Write, file: "1.log".to_owned(), cause: Cause::System(5) };
         let [disk, poisoned] = [LogError::Disk(cause.clone()), LogError::Poisoned { cause }];
         let first = FirstFailure::default();

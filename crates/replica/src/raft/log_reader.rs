@@ -48,7 +48,7 @@ impl LogReader {
 
     fn entries(&self, range: impl RangeBounds<u64>) -> Entries {
         let Range { start: next, end } = self.present(range);
-        Entries { reader: self.clone(), next, end, bite: Vec::new().into_iter() }
+        Entries { reader: self.clone(), next, end, chunk: Vec::new().into_iter() }
     }
 }
 
@@ -56,19 +56,19 @@ impl LogReader {
 /// an error it ends.
 struct Entries {
     reader: LogReader,
-    /// The next log index. The entries in `bite` begin there.
+    /// The next log index. The entries in `chunk` begin there.
     next: u64,
     end: u64,
-    bite: vec::IntoIter<(u64, Bytes)>,
+    chunk: vec::IntoIter<(u64, Bytes)>,
 }
 
 impl Entries {
     fn read_next(&mut self) -> Result<Entry, StopReason> {
-        if self.bite.len() == 0 {
-            let bite = self.reader.log.read(self.next..self.end, READ_BYTES_MAX);
-            self.bite = bite.map_err(StopReason::Log)?.into_iter();
+        if self.chunk.len() == 0 {
+            let chunk = self.reader.log.read(self.next..self.end, READ_BYTES_MAX);
+            self.chunk = chunk.map_err(StopReason::Log)?.into_iter();
         }
-        match self.bite.next() {
+        match self.chunk.next() {
             Some((index, stored)) if index == self.next => {
                 self.next += 1;
                 Ok(entry_from_log(index, &stored)?)
@@ -111,8 +111,8 @@ impl RaftLogReader<TypeConfig> for LogReader {
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         let mut entries = self.entries(start..end);
         let first = entries.next();
-        let bite = entries.bite.len();
-        first.into_iter().chain(entries.take(bite)).collect()
+        let chunk = entries.chunk.len();
+        first.into_iter().chain(entries.take(chunk)).collect()
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {

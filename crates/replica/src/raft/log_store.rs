@@ -15,7 +15,7 @@ use openraft::{LogState, OptionalSend};
 use tokio::sync::{oneshot, watch};
 
 use super::failure::FirstFailure;
-use super::in_place::InPlace;
+use super::inline_sync::InlineSyncPolicy;
 use super::log_reader::LogReader;
 use super::record::{encode_entry, entry_from_log, log_index};
 use super::type_config::{Entry, EntryPayload, LogId, TypeConfig, Vote};
@@ -32,7 +32,7 @@ pub(crate) struct LogStore {
     /// of its own.
     committed_unsaved: bool,
     purged: Option<LogId>,
-    in_place: InPlace,
+    inline_sync: InlineSyncPolicy,
     failure: FirstFailure,
     unflushed: Arc<Unflushed>,
 }
@@ -53,7 +53,7 @@ impl LogStore {
             committed: state.committed.map(LogId::from),
             committed_unsaved: false,
             purged,
-            in_place: InPlace::default(),
+            inline_sync: InlineSyncPolicy::default(),
             failure,
             unflushed,
         })
@@ -153,10 +153,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let result = result.map_err(|error| failure.record(StopReason::Log(error)));
             callback.io_completed(result);
         };
-        if self.in_place.suits(&records) {
+        if self.inline_sync.should_sync_inline(&records) {
             let began = Instant::now();
-            self.log.append_in_place(records, Box::new(done));
-            self.in_place.took(began.elapsed());
+            self.log.append_inline(records, Box::new(done));
+            self.inline_sync.record_latency(began.elapsed());
         } else {
             self.log.append(records, Box::new(done));
         }

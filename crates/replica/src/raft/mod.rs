@@ -6,14 +6,13 @@
 //!                 +----------> Machine   -> StateMachine of the shell
 //! ```
 //!
-//! A failure in `LogStore` or `Machine` is kept in [`FirstFailure`] with its type before openraft
+//! A failure in `LogStore` or `StateMachineAdapter` is kept in [`FirstFailure`] with its type before openraft
 //! sees it as an I/O error and stops its core; `replica.rs` then reports that cause.
 
 mod failure;
-mod in_place;
+mod inline_sync;
 mod log_reader;
 mod log_store;
-mod machine;
 #[cfg(test)]
 mod members_test;
 mod network;
@@ -21,15 +20,16 @@ mod node;
 mod record;
 mod settings;
 mod snapshot;
+mod state_machine_adapter;
 mod type_config;
 mod unflushed;
 
 pub(crate) use failure::FirstFailure;
 pub(crate) use log_store::LogStore;
-pub(crate) use machine::Machine;
 pub(crate) use network::{Network, NoNetwork};
 pub(crate) use node::Node;
 pub(crate) use record::{entry_from_log, log_index};
 pub(crate) use snapshot::mark_at;
-pub(crate) use type_config::{LogId, Mark};
+pub(crate) use state_machine_adapter::StateMachineAdapter;
+pub(crate) use type_config::{FlushMark, LogId};
 pub(crate) use unflushed::Unflushed;

@@ -11,16 +11,19 @@ use openraft::network::{NetSnapshot, RPCOption};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
 use openraft::{EmptyNode, RaftNetworkFactory, RaftNetworkV2};
 
-use super::snapshot::{MarkOnly, MarkSnapshot};
+use super::snapshot::{MarkSnapshot, NoSnapshotData};
 use super::type_config::{TypeConfig, Vote};
 
 /// openraft's trait, with our snapshots.
 pub(crate) trait Network:
-    RaftNetworkFactory<TypeConfig, Network: NetSnapshot<TypeConfig, SnapshotData = MarkOnly>>
+    RaftNetworkFactory<TypeConfig, Network: NetSnapshot<TypeConfig, SnapshotData = NoSnapshotData>>
 {
 }
 
-impl<N> Network for N where N: RaftNetworkFactory<TypeConfig, Network: NetSnapshot<TypeConfig, SnapshotData = MarkOnly>> {}
+impl<N> Network for N where
+    N: RaftNetworkFactory<TypeConfig, Network: NetSnapshot<TypeConfig, SnapshotData = NoSnapshotData>>
+{
+}
 
 #[derive(Debug, thiserror::Error)]
 #[error("node {target} cannot be reached: members cannot be added in this version")]
@@ -51,7 +54,7 @@ impl NoClient {
 }
 
 impl RaftNetworkV2<TypeConfig> for NoClient {
-    type SnapshotData = MarkOnly;
+    type SnapshotData = NoSnapshotData;
 
     async fn append_entries(
         &mut self,

@@ -11,9 +11,9 @@ use tokio::sync::watch;
 
 use super::failure::FirstFailure;
 use super::log_store::LogStore;
-use super::machine::{Machine, MachineEnd};
 use super::network::Network;
 use super::settings::settings;
+use super::state_machine_adapter::{AdapterDropped, StateMachineAdapter};
 use super::type_config::{CommittedLeaderId, LogId, Payload, Raft, TypeConfig};
 use crate::error::{BarrierError, StartError, StopReason};
 use crate::leadership::Leadership;
@@ -21,7 +21,7 @@ use crate::leadership::Leadership;
 #[derive(Clone)]
 pub(crate) struct Node {
     pub(super) raft: Raft,
-    machine_end: MachineEnd,
+    adapter_dropped: AdapterDropped,
     failure: FirstFailure,
 }
 
@@ -31,21 +31,21 @@ impl Node {
         id: u64,
         network: impl Network,
         store: LogStore,
-        machine: Machine,
+        adapter: StateMachineAdapter,
         failure: FirstFailure,
     ) -> Result<Self, StopReason> {
-        let machine_end = machine.end();
-        let raft = Raft::new(id, settings(), network, store, machine).await;
+        let adapter_dropped = adapter.end();
+        let raft = Raft::new(id, settings(), network, store, adapter).await;
         let raft = raft.map_err(|fatal| reason(&failure, &fatal))?;
-        let node = Node { raft, machine_end, failure };
-        tokio::spawn(node.clone().end_with_machine());
+        let node = Node { raft, adapter_dropped, failure };
+        tokio::spawn(node.clone().stop_when_adapter_drops());
         Ok(node)
     }
 
     /// openraft's core notices a lost state machine only at the next entry for it. But a panic in the shell must stop
     /// everything at once (D12). In every other case the core has ended first.
-    async fn end_with_machine(self) {
-        self.machine_end.clone().reached().await;
+    async fn stop_when_adapter_drops(self) {
+        self.adapter_dropped.clone().reached().await;
         if self.raft.metrics().borrow_watched().running_state.is_ok() {
             self.failure.keep(StopReason::StateMachinePanicked);
             self.stop().await;
@@ -54,7 +54,7 @@ impl Node {
 
     /// Makes the group of this one voter if there is none, and takes its leadership without waiting
     /// for a timeout. Returns when the whole log is committed and applied.
-    pub(crate) async fn lead_alone(&self, id: u64) -> Result<(), StartError> {
+    pub(crate) async fn become_sole_leader(&self, id: u64) -> Result<(), StartError> {
         let stopped = |fatal| StartError::Stopped(reason(&self.failure, &fatal));
         if self.raft.is_initialized().await.map_err(stopped)? {
             let voters = self.voters().await.map_err(stopped)?;
@@ -93,9 +93,9 @@ impl Node {
 
     /// Makes openraft take the flush mark, which is set already, as its snapshot, and purge the log below it. Only one call
     /// at a time is allowed, because openraft forgets a request that comes while it builds a snapshot.
-    pub(crate) async fn take_mark(&self, mark: LogId) -> Result<(), StopReason> {
-        let asked = self.raft.trigger().snapshot().await;
-        asked.map_err(|fatal| reason(&self.failure, &fatal))?;
+    pub(crate) async fn snapshot_at(&self, mark: LogId) -> Result<(), StopReason> {
+        let triggered = self.raft.trigger().snapshot().await;
+        triggered.map_err(|fatal| reason(&self.failure, &fatal))?;
         // openraft purges in the same round in which it notes the snapshot.
         let wait = self.raft.wait(None);
         let taken = wait.metrics(|node| node.snapshot >= Some(mark), "flush mark").await;
@@ -120,7 +120,7 @@ impl Node {
         if let Err(panicked) = self.raft.shutdown().await {
             tracing::error!(%panicked, "the Raft core did not end in order");
         }
-        self.machine_end.clone().reached().await;
+        self.adapter_dropped.clone().reached().await;
     }
 
     /// The reason why the node stopped. Call it only after the node has stopped.
@@ -143,9 +143,9 @@ impl Node {
                 // openraft reports other changes here as well. They are not passed on, because receivers take every change
                 // for the end of a leadership.
                 publish.send_if_modified(|before| {
-                    let is_news = !before.is_still(&now);
+                    let has_changed = !before.is_same_as(&now);
                     *before = now;
-                    is_news
+                    has_changed
                 });
             }
             publish.send_replace(Leadership::Stopped { reason: node.stop_reason() });

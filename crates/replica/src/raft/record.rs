@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 use openraft::impls::leader_id_std::LeaderId;
 
 use super::type_config::{
-    CommittedLeaderId, Entry, EntryPayload, LogId, Mark, Membership, Payload, StoredMembership, Vote,
+    CommittedLeaderId, Entry, EntryPayload, FlushMark, LogId, Membership, Payload, StoredMembership, Vote,
 };
 use crate::codec::{self, EntryHeader, EntryKind, LogIdRecord, MembershipRecord, PositionRecord, VoteRecord};
 use crate::error::DecodeError;
@@ -61,9 +61,9 @@ impl From<&Membership> for MembershipRecord {
     }
 }
 
-impl From<PositionRecord> for Mark {
+impl From<PositionRecord> for FlushMark {
     fn from(record: PositionRecord) -> Self {
-        Mark {
+        FlushMark {
             last_log_id: Some(record.log_id.into()),
             last_membership: StoredMembership::new(record.membership_log_id.map(LogId::from), record.membership.into()),
         }
@@ -84,9 +84,9 @@ pub(crate) fn encode_entry(out: &mut BytesMut, entry: &Entry) {
 /// The entry that the log keeps at `at`; its payload is a slice of `stored`.
 pub(crate) fn entry_from_log(at: u64, stored: &Bytes) -> Result<Entry, DecodeError> {
     let (EntryHeader { kind, log_id }, payload) = codec::decode_entry(stored)?;
-    let says = log_index(log_id.index);
-    if says != at {
-        return Err(DecodeError::Misplaced { at, says });
+    let claimed = log_index(log_id.index);
+    if claimed != at {
+        return Err(DecodeError::Misplaced { at, claimed });
     }
     let payload = match kind {
         EntryKind::Blank => EntryPayload::Blank,

@@ -9,15 +9,15 @@ use std::io;
 use bytes::Bytes;
 use openraft::{RaftSnapshotBuilder, Snapshot};
 
-use super::type_config::{CommittedLeaderId, Mark, TypeConfig};
+use super::type_config::{CommittedLeaderId, FlushMark, TypeConfig};
 use crate::codec;
 use crate::error::DecodeError;
 
 /// The data of a snapshot, as openraft hands it around. It is empty, because the mark says everything.
 #[derive(Debug)]
-pub(crate) struct MarkOnly;
+pub(crate) struct NoSnapshotData;
 
-pub(crate) type MarkSnapshot = Snapshot<CommittedLeaderId, u64, openraft::EmptyNode, MarkOnly>;
+pub(crate) type MarkSnapshot = Snapshot<CommittedLeaderId, u64, openraft::EmptyNode, NoSnapshotData>;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SnapshotError {
@@ -29,22 +29,22 @@ pub(crate) enum SnapshotError {
 }
 
 /// The mark of a position that the state machine kept.
-pub(crate) fn mark_at(position: &Bytes) -> Result<Mark, DecodeError> {
-    Ok(Mark::from(codec::decode_position(position)?))
+pub(crate) fn mark_at(position: &Bytes) -> Result<FlushMark, DecodeError> {
+    Ok(FlushMark::from(codec::decode_position(position)?))
 }
 
 /// Returns the mark as the snapshot. The mark was set before openraft was asked to build one.
 #[derive(Debug)]
 pub(crate) struct MarkBuilder {
-    pub mark: Option<Mark>,
+    pub mark: Option<FlushMark>,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for MarkBuilder {
-    type SnapshotData = MarkOnly;
+    type SnapshotData = NoSnapshotData;
 
     async fn build_snapshot(&mut self) -> Result<MarkSnapshot, io::Error> {
         match self.mark.clone() {
-            Some(meta) => Ok(Snapshot { meta, snapshot: MarkOnly }),
+            Some(meta) => Ok(Snapshot { meta, snapshot: NoSnapshotData }),
             None => Err(io::Error::other(SnapshotError::NothingFlushed)),
         }
     }

@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::machine::Machine;
+use super::state_machine_adapter::StateMachineAdapter;
 
 /// The source of openraft's tasks, time and randomness. In tests of several members all of them depend on a seed.
 #[cfg(not(test))]
@@ -26,7 +26,7 @@ openraft::declare_raft_types!(
         AsyncRuntime = Runtime,
 );
 
-pub(crate) type Raft = openraft::Raft<TypeConfig, Machine>;
+pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachineAdapter>;
 pub(crate) type CommittedLeaderId = openraft::type_config::alias::CommittedLeaderIdOf<TypeConfig>;
 pub(crate) type Entry = openraft::type_config::alias::EntryOf<TypeConfig>;
 pub(crate) type EntryPayload = openraft::type_config::alias::EntryPayloadOf<TypeConfig>;
@@ -36,7 +36,7 @@ pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershi
 pub(crate) type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
 
 /// A flush mark (P30): the position up to which the store is durable, and the membership there.
-pub(crate) type Mark = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
+pub(crate) type FlushMark = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 
 /// A proposed payload. openraft requires the serde traits for everything that a network of its own might carry. Our stored
 /// form is that of `codec.rs`, never theirs.

@@ -6,17 +6,17 @@ use handfast_wal::LogWriter;
 use tokio::sync::watch;
 
 use super::record::log_index;
-use super::type_config::Mark;
+use super::type_config::FlushMark;
 
 /// The log knows the exact number, but behind a lock. This copy is updated after each append and each flush.
 pub(crate) struct Unflushed {
     log: LogWriter,
-    mark: watch::Receiver<Option<Mark>>,
+    mark: watch::Receiver<Option<FlushMark>>,
     bytes: AtomicU64,
 }
 
 impl Unflushed {
-    pub(crate) fn new(log: LogWriter, mark: watch::Receiver<Option<Mark>>) -> Self {
+    pub(crate) fn new(log: LogWriter, mark: watch::Receiver<Option<FlushMark>>) -> Self {
         let unflushed = Unflushed { log, mark, bytes: AtomicU64::new(0) };
         unflushed.refresh();
         unflushed

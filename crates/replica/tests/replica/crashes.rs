@@ -1,7 +1,7 @@
 //! A replica over a simulated disk: failed writes and syncs, kills and power losses. After each of them every entry that was
 //! applied before is applied again, in the same order (G2), and nothing that was never proposed.
 
-use crate::recorder::{Kept, Record, Recorder};
+use crate::recorder::{Contents, Record, Recorder};
 use bytes::Bytes;
 use handfast_replica::{Leadership, ProposeError, Replica, ReplicaConfig, StopReason};
 use handfast_wal::disk::{Crash, Fault, SimulatedDisk, SplitMix64, Survival};
@@ -23,8 +23,8 @@ fn open_log(disk: &SimulatedDisk) -> Option<LogWriter> {
     Log::open(disk.clone(), options).ok().map(LogWriter::start)
 }
 
-async fn start(disk: &SimulatedDisk, kept: Kept) -> Option<(Replica, Record)> {
-    let (machine, record) = Recorder::opened_with(kept);
+async fn start(disk: &SimulatedDisk, contents: Contents) -> Option<(Replica, Record)> {
+    let (machine, record) = Recorder::opened_with(contents);
     let log = open_log(disk)?;
     let replica = Replica::start(ReplicaConfig::default(), log, machine).await;
     Some((replica.ok()?, record))
@@ -42,7 +42,7 @@ fn payload(number: usize) -> Bytes {
 async fn propose_until_stopped(replica: &Replica, record: &mut Record, next: &mut usize) -> StopReason {
     loop {
         let pipelined = 1 + *next % PIPELINED_MAX;
-        let expected = record.kept().payloads.len() + pipelined;
+        let expected = record.contents().payloads.len() + pipelined;
         for _ in 0..pipelined {
             match replica.propose(payload(*next)).await {
                 Ok(()) => *next += 1,
@@ -61,7 +61,7 @@ async fn propose_until_stopped(replica: &Replica, record: &mut Record, next: &mu
 }
 
 /// The first entries of `all` must be those of `begin`.
-fn assert_begins_with(all: &Kept, begin: &Kept, what: &str) {
+fn assert_begins_with(all: &Contents, begin: &Contents, what: &str) {
     let count = begin.payloads.len();
     assert!(all.payloads.len() >= count, "{what}: lost what was applied");
     assert_eq!(all.payloads[..count], begin.payloads, "{what}");
@@ -69,9 +69,9 @@ fn assert_begins_with(all: &Kept, begin: &Kept, what: &str) {
 
 /// Payloads must be applied in the order in which they were proposed, each at most once. Some may be missing if a run was
 /// cut off.
-fn assert_in_proposed_order(kept: &Kept, proposed: usize, what: &str) {
+fn assert_in_proposed_order(contents: &Contents, proposed: usize, what: &str) {
     let mut candidates = (0..proposed).map(payload);
-    for (_, applied) in &kept.payloads {
+    for (_, applied) in &contents.payloads {
         let known = candidates.any(|candidate| candidate == *applied);
         assert!(known, "{what}: never proposed, twice, or out of order: {applied:?}");
     }
@@ -79,21 +79,21 @@ fn assert_in_proposed_order(kept: &Kept, proposed: usize, what: &str) {
 
 /// After the first failed write or sync the log does nothing more, and the shell is told the cause (D12).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_failed_disk_stops_the_replica_and_says_why() {
+async fn a_disk_failure_stops_the_replica_with_its_cause() {
     for nth in 0..12 {
         for fault in [Fault::SyncError { nth }, Fault::WriteError { nth }] {
             let mut disk = SimulatedDisk::new();
             let mut next = 0;
-            let (replica, mut record) = start(&disk, Kept::default()).await.unwrap();
+            let (replica, mut record) = start(&disk, Contents::default()).await.unwrap();
             disk.plan(fault);
             let reason = propose_until_stopped(&replica, &mut record, &mut next).await;
             assert!(matches!(reason, StopReason::Log(LogError::Disk(_))), "{fault:?}: {reason}");
             assert!(reason.to_string().contains("the process must end"), "{reason}");
 
-            let applied = record.kept();
+            let applied = record.contents();
             disk.crash(Crash::PowerLoss(Survival::Nothing));
-            let (replica, record) = start(&disk, Kept::default()).await.unwrap();
-            let again = record.kept();
+            let (replica, record) = start(&disk, Contents::default()).await.unwrap();
+            let again = record.contents();
             assert_begins_with(&again, &applied, &format!("{fault:?}"));
             assert_in_proposed_order(&again, next, &format!("{fault:?}"));
             replica.shutdown().await.unwrap();
@@ -120,8 +120,8 @@ async fn what_was_applied_is_applied_again_after_every_crash() {
     for seed in 0..12 {
         let mut random = SplitMix64::new(seed);
         let mut disk = SimulatedDisk::new();
-        let (mut flushed, mut applied, mut next) = (Kept::default(), Kept::default(), 0);
-        let mut lives = 0;
+        let (mut flushed, mut applied, mut next) = (Contents::default(), Contents::default(), 0);
+        let mut starts = 0;
         for crash in 0..20 {
             let what = format!("seed {seed}, crash {crash}");
             let early = random.below(4) == 0;
@@ -129,11 +129,11 @@ async fn what_was_applied_is_applied_again_after_every_crash() {
                 disk.plan(Fault::Halt { after: random.below(30) });
             }
             if let Some((replica, mut record)) = start(&disk, flushed.clone()).await {
-                lives += 1;
-                assert_begins_with(&record.kept(), &applied, &what);
-                assert_in_proposed_order(&record.kept(), next, &what);
+                starts += 1;
+                assert_begins_with(&record.contents(), &applied, &what);
+                assert_in_proposed_order(&record.contents(), next, &what);
                 if random.below(3) == 0 {
-                    let durable = record.kept();
+                    let durable = record.contents();
                     let marked = replica.flushed(durable.position.clone().unwrap()).await;
                     // The store is flushed before the log hears of it, and stays so.
                     flushed = durable;
@@ -141,14 +141,14 @@ async fn what_was_applied_is_applied_again_after_every_crash() {
                 }
                 disk.plan(Fault::Halt { after: random.below(60) });
                 propose_until_stopped(&replica, &mut record, &mut next).await;
-                applied = record.kept();
+                applied = record.contents();
             }
             disk.crash(any_crash(&mut random));
         }
-        assert!(lives > 10, "seed {seed}: only {lives} lives");
+        assert!(starts > 10, "seed {seed}: only {starts} lives");
         let (replica, record) = start(&disk, flushed).await.unwrap();
-        assert_begins_with(&record.kept(), &applied, &format!("seed {seed}, at last"));
-        assert_in_proposed_order(&record.kept(), next, &format!("seed {seed}, at last"));
+        assert_begins_with(&record.contents(), &applied, &format!("seed {seed}, at last"));
+        assert_in_proposed_order(&record.contents(), next, &format!("seed {seed}, at last"));
         replica.shutdown().await.unwrap();
     }
 }

@@ -3,5 +3,5 @@
 #![allow(clippy::unwrap_used, reason = "a helper of a test fails as the test does")]
 
 mod crashes;
-mod life;
+mod lifecycle;
 mod recorder;

@@ -3,6 +3,6 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod conformance;
-mod damage;
+mod corruption;
 mod disks;
 mod space;

@@ -9,7 +9,7 @@ use handfast_store_rocksdb::RocksStore;
 
 const BODIES: u64 = 320;
 const BODY_BYTES: usize = 256 << 10;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Bytes that do not compress.
 fn body(number: u64) -> Vec<u8> {
@@ -44,7 +44,7 @@ fn p18_space_of_deleted_bodies_comes_back() {
     store.flush().unwrap();
     let since = Instant::now();
     while bytes_of(&path) > full / 10 {
-        assert!(since.elapsed() < PATIENCE, "{} of {full} bytes are still there", bytes_of(&path));
+        assert!(since.elapsed() < TIMEOUT, "{} of {full} bytes are still there", bytes_of(&path));
         std::thread::sleep(Duration::from_millis(50));
     }
     println!("{} of {full} bytes after {:?}", bytes_of(&path), since.elapsed());

@@ -48,7 +48,7 @@ pub fn a_big_value_is_read_back_whole(mut store: impl Reopen) {
     }
 }
 
-pub fn a_later_write_of_a_batch_wins(mut store: impl Store) {
+pub fn the_last_write_in_a_batch_wins(mut store: impl Store) {
     let mut batch = WriteBatch::default();
     batch.put(Family::State, &b"put, deleted"[..], &b"1"[..]);
     batch.delete(Family::State, &b"put, deleted"[..]);
@@ -64,7 +64,7 @@ pub fn a_later_write_of_a_batch_wins(mut store: impl Store) {
     assert_eq!(entries(&store, Family::State), pairs(&expected));
 }
 
-pub fn families_are_apart(mut store: impl Store) {
+pub fn families_are_independent(mut store: impl Store) {
     let values: [&[u8]; 3] = [b"state", b"messages", b"bodies"];
     let mut batch = WriteBatch::default();
     for (family, value) in Family::ALL.into_iter().zip(values) {
@@ -118,7 +118,7 @@ pub fn a_scan_keeps_its_bounds(mut store: impl Store) {
     }
 }
 
-pub fn a_scan_ends_when_the_visitor_breaks(mut store: impl Store) {
+pub fn a_scan_stops_when_the_callback_breaks(mut store: impl Store) {
     put(&mut store, Family::State, &[(b"a", b"1"), (b"b", b"2"), (b"c", b"3")]);
     let mut visited = Vec::new();
     ok(store.scan(Family::State, b"", b"", &mut |key, _| {

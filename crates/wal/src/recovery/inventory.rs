@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::disk::{Disk, DiskError};
 use crate::segment::{FileName, Sequence};
 
-use super::stored::Stored;
+use super::stored_segment::StoredSegment;
 
 /// The segments and spares in the directory.
 #[derive(Debug, Default)]
@@ -43,8 +43,12 @@ impl Inventory {
     }
 
     /// A crash may bring a removed segment back. Then the next start removes it.
-    pub(super) fn remove_segments_but<D: Disk>(&self, disk: &D, kept: &[Stored<D::File>]) -> Result<(), DiskError> {
-        let kept: BTreeSet<Sequence> = kept.iter().map(|stored| stored.header.sequence).collect();
-        self.segments.difference(&kept).try_for_each(|sequence| disk.remove(&sequence.file_name()))
+    pub(super) fn remove_segments_except<D: Disk>(
+        &self,
+        disk: &D,
+        retained: &[StoredSegment<D::File>],
+    ) -> Result<(), DiskError> {
+        let retained: BTreeSet<Sequence> = retained.iter().map(|stored| stored.header.sequence).collect();
+        self.segments.difference(&retained).try_for_each(|sequence| disk.remove(&sequence.file_name()))
     }
 }

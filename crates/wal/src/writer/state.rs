@@ -6,34 +6,34 @@ use std::ops::Range;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use super::Done;
+use super::Callback;
 use crate::catalog::Catalog;
-use crate::chain::Chain;
 use crate::disk::{Disk, DiskError};
 use crate::error::LogError;
 use crate::frame::BATCH_HEADER_BYTES;
-use crate::limits::{IDLE_MARK, PENDING_BYTES_MAX, SPARE_RETRY};
+use crate::free_space::FreeSpace;
+use crate::limits::{IDLE_MARKER_DELAY, PENDING_BYTES_MAX, SPARE_RETRY};
 use crate::log::{check, debug_assert_invariants};
 use crate::read::ReadPlan;
 use crate::record::Record;
-use crate::room::Room;
 use crate::segment::Sequence;
+use crate::segment_chain::SegmentChain;
 
-/// The thread waits on `work`. Callers that need room wait on `room`.
+/// The thread waits on `work`. Callers that need room wait on `space`.
 #[derive(Debug)]
 pub(super) struct Shared {
     state: Mutex<State>,
     work: Condvar,
-    room: Condvar,
+    space: Condvar,
     segment_bytes: u64,
 }
 
-/// Invariants: `catalog` holds all records that were taken in, written or not. `room` is the room that is left once all of
+/// Invariants: `catalog` holds all records that were taken in, written or not. `space` is the room that is left once all of
 /// them are written.
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) catalog: Catalog,
-    pub(super) room: Room,
+    pub(super) space: FreeSpace,
     pub(super) pending: Vec<Pending>,
     pending_bytes: u64,
     /// The number of callers that wait for room. If there is none, a notification would be a wasted system call.
@@ -41,12 +41,12 @@ pub(super) struct State {
     /// A caller waits for one more segment.
     spare_wanted: bool,
     /// Counts the rounds that the thread did not do.
-    rounds_of_others: u64,
+    inline_commits: u64,
     /// The thread sleeps without a time limit.
     is_asleep: bool,
     /// Counts the times that the disk had no room for a spare segment. A waiting caller compares counts, so that it ignores earlier
     /// refusals.
-    spares_refused: u64,
+    spare_failures: u64,
     pub(super) failure: Option<DiskError>,
     stopping: bool,
     /// The thread is gone: nobody would take or answer anything.
@@ -57,33 +57,33 @@ pub(super) struct State {
 pub(super) struct Pending {
     pub(super) records: Vec<Record>,
     first_serial: u64,
-    pub(super) done: Done,
+    pub(super) done: Callback,
 }
 
 /// Why the thread goes on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wake {
     /// There is something to do.
-    AtHand,
+    WorkReady,
     /// The idle time has passed without an append.
     Idle,
     /// Another thread has done a round, so the idle log may need something else now.
-    Overtaken,
+    InlineCommit,
     Ended,
 }
 
 /// The thread's next piece of work.
 #[derive(Debug)]
 pub(super) enum Work {
-    Round(Round),
+    CommitGroup(CommitGroup),
     AddSpare,
-    Mark,
+    WriteMarker,
     End,
 }
 
 /// All appends that waited.
 #[derive(Debug)]
-pub(super) struct Round {
+pub(super) struct CommitGroup {
     pub(super) appends: Vec<Pending>,
     pub(super) first_serial: u64,
     /// The oldest segment with a live entry once the round is durable: every purge that the catalog
@@ -103,9 +103,9 @@ impl fmt::Debug for Pending {
 
 impl Work {
     /// The work that an idle log needs, and the idle time before it is due.
-    pub(super) fn when_idle<D: Disk>(chain: &Chain<D>) -> Option<(Duration, Work)> {
-        match (chain.needs_mark(), chain.lacks_spare()) {
-            (true, _) => Some((IDLE_MARK, Work::Mark)),
+    pub(super) fn when_idle<D: Disk>(chain: &SegmentChain<D>) -> Option<(Duration, Work)> {
+        match (chain.needs_marker(), chain.lacks_spare()) {
+            (true, _) => Some((IDLE_MARKER_DELAY, Work::WriteMarker)),
             (false, true) => Some((SPARE_RETRY, Work::AddSpare)),
             (false, false) => None,
         }
@@ -113,17 +113,17 @@ impl Work {
 }
 
 impl Shared {
-    pub(super) fn new<D: Disk>(chain: &Chain<D>, catalog: Catalog, failure: Option<DiskError>) -> Self {
+    pub(super) fn new<D: Disk>(chain: &SegmentChain<D>, catalog: Catalog, failure: Option<DiskError>) -> Self {
         let state = State {
             catalog,
-            room: chain.room(),
+            space: chain.free_space(),
             pending: Vec::new(),
             pending_bytes: 0,
             waiting: 0,
             spare_wanted: false,
-            rounds_of_others: 0,
+            inline_commits: 0,
             is_asleep: false,
-            spares_refused: 0,
+            spare_failures: 0,
             failure,
             stopping: false,
             ended: false,
@@ -131,7 +131,7 @@ impl Shared {
         Shared {
             state: Mutex::new(state),
             work: Condvar::new(),
-            room: Condvar::new(),
+            space: Condvar::new(),
             segment_bytes: chain.segment_bytes(),
         }
     }
@@ -148,8 +148,13 @@ impl Shared {
 
     /// Takes the records in, or hands the callback back with the reason. True if nothing waited before: the thread must be
     /// woken, or the caller does the round itself.
-    pub(super) fn append(&self, records: Vec<Record>, done: Done, may_wait: bool) -> Result<bool, (LogError, Done)> {
-        let mut state = match self.wait_for_room(&records, may_wait) {
+    pub(super) fn append(
+        &self,
+        records: Vec<Record>,
+        done: Callback,
+        may_wait: bool,
+    ) -> Result<bool, (LogError, Callback)> {
+        let mut state = match self.wait_for_space(&records, may_wait) {
             Ok(state) => state,
             Err(error) => return Err((error, done)),
         };
@@ -168,9 +173,9 @@ impl Shared {
 
     /// Counts a round that a caller did. Wakes the thread if it sleeps without a time limit, because the log may need a
     /// marker now.
-    pub(super) fn overtaken(&self) {
+    pub(super) fn note_inline_commit(&self) {
         let mut state = self.lock();
-        state.rounds_of_others += 1;
+        state.inline_commits += 1;
         let is_asleep = state.is_asleep;
         drop(state);
         if is_asleep {
@@ -178,29 +183,29 @@ impl Shared {
         }
     }
 
-    pub(super) fn rounds_of_others(&self) -> u64 {
-        self.lock().rounds_of_others
+    pub(super) fn inline_commits(&self) -> u64 {
+        self.lock().inline_commits
     }
 
     pub(super) fn stop(&self) {
         self.lock().stopping = true;
         self.work.notify_one();
-        self.room.notify_all();
+        self.space.notify_all();
     }
 
     /// Sleeps until there is work for the thread, at most for the time `idle`. The thread computed `idle` when the count of
-    /// others' rounds was `rounds_of_others`.
-    pub(super) fn wait(&self, idle: Option<Duration>, rounds_of_others: u64) -> Wake {
+    /// others' rounds was `inline_commits`.
+    pub(super) fn wait(&self, idle: Option<Duration>, inline_commits: u64) -> Wake {
         let mut state = self.lock();
         loop {
             if state.ended {
                 return Wake::Ended;
             }
-            if !state.is_quiet() {
-                return Wake::AtHand;
+            if !state.has_no_work() {
+                return Wake::WorkReady;
             }
-            if state.rounds_of_others != rounds_of_others {
-                return Wake::Overtaken;
+            if state.inline_commits != inline_commits {
+                return Wake::InlineCommit;
             }
             let Some(idle) = idle else {
                 state.is_asleep = true;
@@ -210,34 +215,34 @@ impl Shared {
             };
             let (woken, timeout) = self.work.wait_timeout(state, idle).unwrap_or_else(PoisonError::into_inner);
             state = woken;
-            let is_idle = state.is_quiet() && !state.ended && state.rounds_of_others == rounds_of_others;
+            let is_idle = state.has_no_work() && !state.ended && state.inline_commits == inline_commits;
             if timeout.timed_out() && is_idle {
                 return Wake::Idle;
             }
         }
     }
 
-    pub(super) fn work_at_hand<D: Disk>(&self, chain: &Chain<D>) -> Option<Work> {
-        self.take_at_hand(self.lock(), chain).ok()
+    pub(super) fn ready_work<D: Disk>(&self, chain: &SegmentChain<D>) -> Option<Work> {
+        self.take_ready_work(self.lock(), chain).ok()
     }
 
-    pub(super) fn idle_work<D: Disk>(&self, chain: &Chain<D>) -> Option<Work> {
+    pub(super) fn idle_work<D: Disk>(&self, chain: &SegmentChain<D>) -> Option<Work> {
         let mut state = self.lock();
-        let (_, work) = Work::when_idle(chain).filter(|_| state.is_quiet())?;
+        let (_, work) = Work::when_idle(chain).filter(|_| state.has_no_work())?;
         state.charge_idle(&work);
         Some(work)
     }
 
     /// Returns the lock if there is nothing to do.
-    fn take_at_hand<'a, D: Disk>(
+    fn take_ready_work<'a, D: Disk>(
         &'a self,
         mut state: MutexGuard<'a, State>,
-        chain: &Chain<D>,
+        chain: &SegmentChain<D>,
     ) -> Result<Work, MutexGuard<'a, State>> {
         if !state.pending.is_empty() {
-            let round = state.take_round(chain.active_sequence());
-            self.tell_waiting(state);
-            return Ok(Work::Round(round));
+            let group = state.take_group(chain.active_sequence());
+            self.notify_waiters(state);
+            return Ok(Work::CommitGroup(group));
         }
         if state.spare_wanted {
             return Ok(Work::AddSpare);
@@ -249,26 +254,26 @@ impl Shared {
     }
 
     /// Updates the room, and wakes the callers that wait for some.
-    pub(super) fn set_room(&self, room: Room) {
+    pub(super) fn set_free_space(&self, space: FreeSpace) {
         let mut state = self.lock();
-        state.charge_pending(room);
-        self.tell_waiting(state);
+        state.charge_pending(space);
+        self.notify_waiters(state);
     }
 
     /// Answers the callers that asked for one more segment.
-    pub(super) fn spare_tried(&self, added: bool, room: Room) {
+    pub(super) fn spare_tried(&self, added: bool, space: FreeSpace) {
         let mut state = self.lock();
         state.spare_wanted = false;
-        state.spares_refused += u64::from(!added);
-        state.charge_pending(room);
-        self.tell_waiting(state);
+        state.spare_failures += u64::from(!added);
+        state.charge_pending(space);
+        self.notify_waiters(state);
     }
 
-    fn tell_waiting(&self, state: MutexGuard<'_, State>) {
+    fn notify_waiters(&self, state: MutexGuard<'_, State>) {
         let is_anyone_waiting = state.waiting > 0;
         drop(state);
         if is_anyone_waiting {
-            self.room.notify_all();
+            self.space.notify_all();
         }
     }
 
@@ -282,32 +287,32 @@ impl Shared {
         let waiting = mem::take(&mut state.pending);
         drop(state);
         self.work.notify_one();
-        self.room.notify_all();
+        self.space.notify_all();
         waiting
     }
 
     /// Waits until the records may be taken in, and charges their room.
-    fn wait_for_room(&self, records: &[Record], may_wait: bool) -> Result<MutexGuard<'_, State>, LogError> {
+    fn wait_for_space(&self, records: &[Record], may_wait: bool) -> Result<MutexGuard<'_, State>, LogError> {
         let needed = cost(records);
         let mut state = self.lock();
-        let mut refused_before = None;
+        let mut failures_before = None;
         loop {
             state.check_open()?;
             check(&state.catalog, records, self.segment_bytes)?;
             let overfull = !state.pending.is_empty() && state.pending_bytes + needed > PENDING_BYTES_MAX;
             if !(overfull && may_wait) {
-                if state.room.admit(records) {
+                if state.space.admit(records) {
                     return Ok(state);
                 }
-                let refused = *refused_before.get_or_insert(state.spares_refused) < state.spares_refused;
+                let refused = *failures_before.get_or_insert(state.spare_failures) < state.spare_failures;
                 if refused || !may_wait {
-                    return Err(LogError::NoSpace { needed, headroom: state.room.headroom() });
+                    return Err(LogError::NoSpace { needed, headroom: state.space.headroom() });
                 }
                 state.spare_wanted = true;
                 self.work.notify_one();
             }
             state.waiting += 1;
-            state = self.room.wait(state).unwrap_or_else(PoisonError::into_inner);
+            state = self.space.wait(state).unwrap_or_else(PoisonError::into_inner);
             state.waiting -= 1;
         }
     }
@@ -326,32 +331,32 @@ impl State {
         if self.stopping || self.ended { Err(LogError::Closed) } else { Ok(()) }
     }
 
-    fn take_round(&mut self, active: Sequence) -> Round {
+    fn take_group(&mut self, active: Sequence) -> CommitGroup {
         let appends = mem::take(&mut self.pending);
         let first_serial = appends.first().expect("a round has appends").first_serial;
         self.pending_bytes = 0;
-        Round { appends, first_serial, lowest_live: self.catalog.lowest_live(active) }
+        CommitGroup { appends, first_serial, lowest_live: self.catalog.lowest_live(active) }
     }
 
-    fn is_quiet(&self) -> bool {
+    fn has_no_work(&self) -> bool {
         self.pending.is_empty() && !self.spare_wanted && !self.stopping
     }
 
     /// Takes the marker's bytes out of the room that callers can use.
     fn charge_idle(&mut self, work: &Work) {
-        if matches!(work, Work::Mark) {
-            self.room.remaining = self.room.remaining.saturating_sub(BATCH_HEADER_BYTES);
+        if matches!(work, Work::WriteMarker) {
+            self.space.remaining = self.space.remaining.saturating_sub(BATCH_HEADER_BYTES);
         }
     }
 
-    /// Sets the room that is left. `room` is that of the chain, of which the waiting records were promised their part.
-    fn charge_pending(&mut self, mut room: Room) {
-        let fits = room.charge(self.pending.iter().flat_map(|pending| &pending.records));
+    /// Sets the room that is left. `space` is that of the chain, of which the waiting records were promised their part.
+    fn charge_pending(&mut self, mut space: FreeSpace) {
+        let fits = space.charge(self.pending.iter().flat_map(|pending| &pending.records));
         assert!(fits, "what was taken in was charged before");
-        self.room = room;
+        self.space = space;
     }
 }
 
 fn cost(records: &[Record]) -> u64 {
-    records.iter().map(Room::cost).sum()
+    records.iter().map(FreeSpace::cost).sum()
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use handfast_wal::disk::{Cause, Crash, Disk, DiskFile, Fault, Operation, SimulatedDisk, Survival};
-use handfast_wal::{Damage, Log, LogError, LogOptions, OpenError, Record};
+use handfast_wal::{Corruption, Log, LogError, LogOptions, OpenError, Record};
 
 use crate::model::Model;
 use crate::workload::SMALL;
@@ -47,18 +47,18 @@ fn open_flipped(disk: &SimulatedDisk, file: &str, offset: u64) -> Result<Model, 
 }
 
 #[test]
-fn p28_every_flip_below_the_synced_position_stops_the_start_and_names_the_place() {
+fn p28_every_bit_flip_below_the_synced_position_fails_recovery_with_its_offset() {
     let (disk, _, _, tail) = two_segments();
     let first_end = segment_end(&disk);
     for (file, end) in [(FIRST, first_end), (SECOND, tail.start)] {
         let mut last_offset = 0;
         for flipped in 0..end {
             match open_flipped(&disk, file, flipped) {
-                Err(OpenError::Corrupt { file: named, offset, damage, .. }) => {
+                Err(OpenError::Corrupt { file: named, offset, corruption, .. }) => {
                     assert_eq!(named, file);
                     assert!(offset <= flipped, "byte {flipped} of {file} was reported at {offset}");
                     assert!(offset >= last_offset, "places go up with the byte that was flipped");
-                    assert_eq!(damage == Damage::SegmentHeader, flipped < 64, "byte {flipped} of {file}");
+                    assert_eq!(corruption == Corruption::SegmentHeader, flipped < 64, "byte {flipped} of {file}");
                     last_offset = offset;
                 }
                 other => panic!("byte {flipped} of {file} was flipped and gave {other:?}"),
@@ -109,7 +109,7 @@ fn p28_a_valid_batch_behind_a_hole_is_cut_and_stays_cut() {
 
 /// The synced position counts wherever it is named, also behind the bad bytes.
 #[test]
-fn p28_a_synced_position_named_behind_bad_bytes_makes_them_damage() {
+fn p28_a_later_header_proves_that_bad_bytes_are_corruption() {
     let disk = SimulatedDisk::new();
     let mut log = Log::open(disk.clone(), SMALL).unwrap();
     let first = log.append(&[entry(1, 10)]).unwrap();
@@ -154,7 +154,8 @@ fn a_segment_that_does_not_follow_stops_the_start() {
     let crc = crc32c::crc32c(&header[12..]);
     header[8..12].copy_from_slice(&crc.to_le_bytes());
     file.write_at(0, &header).unwrap();
-    let refused = OpenError::Corrupt { file: SECOND.to_owned(), offset: 0, synced: 64, damage: Damage::Sequence };
+    let refused =
+        OpenError::Corrupt { file: SECOND.to_owned(), offset: 0, synced: 64, corruption: Corruption::Sequence };
     assert_eq!(Log::open(disk, SMALL).unwrap_err(), refused);
 }
 
@@ -193,7 +194,7 @@ fn a_flip_under_a_running_log_fails_the_read_and_names_the_entry() {
 }
 
 #[test]
-fn a_newer_format_is_told_from_damage() {
+fn a_newer_format_is_not_reported_as_corruption() {
     let disk = SimulatedDisk::new();
     drop(Log::open(disk.clone(), SMALL).unwrap());
     let file = disk.open(FIRST).unwrap();
@@ -208,7 +209,7 @@ fn a_newer_format_is_told_from_damage() {
 }
 
 #[test]
-fn a_disk_that_cannot_be_read_is_no_damage() {
+fn a_read_error_is_not_reported_as_corruption() {
     let (disk, _, with_tail, _) = two_segments();
     for nth in 0.. {
         let disk = disk.fork();

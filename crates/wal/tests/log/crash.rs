@@ -135,11 +135,11 @@ fn a_spare_of_an_earlier_start_never_becomes_a_segment() {
 }
 
 /// One life after another, each with its own options, ended by a random crash at a random change.
-fn live_and_die(seed: u64, lives: usize) {
+fn crash_repeatedly(seed: u64, runs: usize) {
     let mut workload = Workload::new(seed);
     let mut disk = SimulatedDisk::new();
     let mut history = History::starting_at(Model::default());
-    for life in 0..lives {
+    for run_number in 0..runs {
         let options = LogOptions {
             segment_bytes: 4096 << workload.generator.below(3),
             cache_bytes: 600,
@@ -160,13 +160,13 @@ fn live_and_die(seed: u64, lives: usize) {
         let mut copy = disk.fork();
         copy.set_capacity(None);
         let log = Log::open(copy.clone(), CHECKING)
-            .unwrap_or_else(|error| panic!("seed {seed}, life {life}, {crash:?}: {error}"));
+            .unwrap_or_else(|error| panic!("seed {seed}, life {run_number}, {crash:?}: {error}"));
         let found = Model::of(&log);
         check(&history, crash, &found);
         copy.crash(Crash::PowerLoss(Survival::Nothing));
         let again = Log::open(copy, CHECKING)
-            .unwrap_or_else(|error| panic!("seed {seed}, life {life}, {crash:?}, again: {error}"));
-        assert_eq!(Model::of(&again), found, "seed {seed}, life {life}, {crash:?}");
+            .unwrap_or_else(|error| panic!("seed {seed}, life {run_number}, {crash:?}, again: {error}"));
+        assert_eq!(Model::of(&again), found, "seed {seed}, life {run_number}, {crash:?}");
         // The state after a loss of power is durable. After a kill it is no more durable than before.
         if crash != Crash::ProcessKill {
             history = History::starting_at(found);
@@ -191,8 +191,8 @@ fn random_crash(generator: &mut SplitMix64, disk: &SimulatedDisk) -> Crash {
 }
 
 #[test]
-fn many_lives_keep_what_was_synced() {
+fn repeated_crashes_preserve_synced_records() {
     for seed in 0..200 {
-        live_and_die(seed, 12);
+        crash_repeatedly(seed, 12);
     }
 }

@@ -29,16 +29,16 @@ fn d12_the_nth_failed_write_or_sync_poisons_and_nothing_durable_is_lost() {
     let kinds: [fn(u64) -> Fault; 3] =
         [|nth| Fault::WriteError { nth }, |nth| Fault::ShortWrite { nth, bytes: 50 }, |nth| Fault::SyncError { nth }];
     for fault in kinds {
-        let mut struck = 0;
+        let mut injected = 0;
         for nth in 0..60 {
-            struck += u32::from(strike(fault(nth)));
+            injected += u32::from(run_with_fault(fault(nth)));
         }
-        assert!(struck > 40, "the faults must fall within the run");
+        assert!(injected > 40, "the faults must fall within the run");
     }
 }
 
 /// Runs a workload with this fault planned. Returns whether the fault struck.
-fn strike(fault: Fault) -> bool {
+fn run_with_fault(fault: Fault) -> bool {
     let disk = SimulatedDisk::new();
     let mut log = Log::open(disk.clone(), SMALL).unwrap();
     let mut history = History::starting_at(Model::default());
@@ -121,7 +121,7 @@ fn p18_what_headroom_promises_can_be_appended() {
 }
 
 #[test]
-fn p18_a_full_disk_opens_with_the_room_of_its_spare() {
+fn p18_recovery_on_a_full_disk_reuses_the_space_of_the_spare() {
     let mut disk = SimulatedDisk::new();
     disk.set_capacity(Some(2 * SMALL.segment_bytes));
     let mut log = Log::open(disk.clone(), SMALL).unwrap();
@@ -192,7 +192,7 @@ fn impossible_segments_are_refused() {
 }
 
 #[test]
-fn what_a_user_sees_names_the_thing_the_reason_and_the_remedy() {
+fn error_messages_give_subject_cause_and_remedy() {
     let full = LogError::NoSpace { needed: 10, headroom: 5 };
     assert_eq!(
         full.to_string(),

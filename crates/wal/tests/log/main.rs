@@ -3,12 +3,12 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
-mod by_hand;
+mod blocking_disk;
 mod corruption;
 mod crash;
 mod faults;
-mod gated_disk;
-mod in_place;
+mod inline;
+mod manual_driver;
 mod model;
 mod power;
 mod real_disk;

@@ -89,7 +89,7 @@ impl History {
         self.states.truncate(self.appended + 1);
     }
 
-    pub fn answered(&mut self) {
+    pub fn acknowledged(&mut self) {
         self.appended = self.states.len() - 1;
     }
 

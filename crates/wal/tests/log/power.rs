@@ -109,7 +109,7 @@ fn writes_until_the_power_goes() {
         Err(error) => return println!("did not start: {error}"),
     };
     let steps = steps(seed, &from);
-    match script::carry_out(&mut log, &steps, 0) {
+    match script::execute(&mut log, &steps, 0) {
         Ok(()) => println!("done"),
         Err(error) => println!("ended: {error}"),
     }

@@ -69,7 +69,7 @@ fn a_hole_in_a_real_file_stops_the_start() {
 }
 
 #[test]
-fn a_real_disk_says_what_the_trait_says() {
+fn a_real_disk_follows_the_contract_of_the_trait() {
     let directory = tempfile::tempdir().unwrap();
     let disk = RealDisk::open(&directory.path().join("made")).unwrap();
     let file = disk.create("b").unwrap();

@@ -44,9 +44,9 @@ pub fn open(directory: &Path, options: LogOptions) -> Result<Log<RealDisk>, Open
 
 /// Carries out the steps and reports each; the first one has the number `first`. After a failure of its disk the log must
 /// refuse everything.
-pub fn carry_out(log: &mut Log<RealDisk>, script: &[Step], first: usize) -> Result<(), LogError> {
+pub fn execute(log: &mut Log<RealDisk>, script: &[Step], first: usize) -> Result<(), LogError> {
     for (number, step) in (first..).zip(script) {
-        let carried = carry_out_one(log, step, number);
+        let carried = execute_step(log, step, number);
         if let Err(LogError::Disk(cause)) = &carried {
             let poisoned = Err(LogError::Poisoned { cause: cause.clone() });
             assert_eq!(
@@ -59,7 +59,7 @@ pub fn carry_out(log: &mut Log<RealDisk>, script: &[Step], first: usize) -> Resu
     Ok(())
 }
 
-fn carry_out_one(log: &mut Log<RealDisk>, step: &Step, number: usize) -> Result<(), LogError> {
+fn execute_step(log: &mut Log<RealDisk>, step: &Step, number: usize) -> Result<(), LogError> {
     println!("appending {number}");
     log.append(&step.records)?;
     println!("appended {number}");
@@ -81,7 +81,7 @@ pub fn history(from: Model, script: &[Step], reports: impl IntoIterator<Item = S
         let Some((what, number)) = report.split_once(' ') else { continue };
         match (what, number.parse::<usize>()) {
             ("appending", Ok(number)) => history.tried(&script[number].records),
-            ("appended", Ok(_)) => history.answered(),
+            ("appended", Ok(_)) => history.acknowledged(),
             ("synced", Ok(_)) => history.synced(),
             // The test harness prints too.
             _ => {}

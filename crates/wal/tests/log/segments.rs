@@ -48,7 +48,7 @@ fn the_state_survives_the_purge_of_its_segment() {
 
 /// The copy also recycles the same segments, although that depends on their readers.
 #[test]
-fn a_log_over_a_copy_of_its_disk_goes_on_for_itself_and_does_the_same() {
+fn a_forked_log_is_independent_and_behaves_identically() {
     let disk = SimulatedDisk::new();
     let mut log = Log::open(disk.clone(), SMALL).unwrap();
     let first = fill(&mut log, 1, 2) + 1;
@@ -94,7 +94,7 @@ fn a_segment_with_one_live_entry_stays() {
 
 /// Segments are recycled many times. Each time a crash shows the bytes that an earlier use left in the file.
 #[test]
-fn what_an_earlier_use_left_in_a_recycled_segment_never_comes_back() {
+fn stale_records_in_a_recycled_segment_are_never_recovered() {
     let disk = SimulatedDisk::new();
     let mut log = Log::open(disk.clone(), SMALL).unwrap();
     let mut reused = 0;
@@ -129,7 +129,7 @@ fn a_purged_log_keeps_to_few_files() {
 }
 
 #[test]
-fn opening_twice_is_opening_once() {
+fn recovery_is_idempotent() {
     let disk = SimulatedDisk::new();
     let mut log = Log::open(disk.clone(), SMALL).unwrap();
     let last = fill(&mut log, 1, 2);
@@ -255,7 +255,7 @@ fn p28_a_marker_follows_when_idle_and_only_then() {
 }
 
 #[test]
-fn zeros_are_written_behind_small_batches_alone() {
+fn zeros_are_written_only_after_small_batches() {
     let disk = SimulatedDisk::new();
     let mut log = Log::open(disk.clone(), LogOptions { segment_bytes: 4 << 20, ..SMALL }).unwrap();
     let mut ahead = |index, bytes| {

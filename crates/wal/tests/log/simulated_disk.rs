@@ -32,7 +32,7 @@ fn expected(parts: &[(usize, usize, u8)]) -> Option<Vec<u8>> {
 }
 
 #[test]
-fn each_survival_keeps_what_it_says() {
+fn each_survival_mode_keeps_the_expected_changes() {
     let cases = [
         (Crash::ProcessKill, expected(&[(0, 1000, 1), (1000, 2000, 2)])),
         (Crash::PowerLoss(Survival::Nothing), expected(&[])),
@@ -59,7 +59,7 @@ fn a_kill_makes_nothing_more_durable() {
 }
 
 #[test]
-fn sectors_survive_by_their_own_coins_and_equally_for_equal_seeds() {
+fn sectors_survive_independently_and_deterministically() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..64 {
         let outcome = || {
@@ -93,7 +93,7 @@ fn names_are_durable_after_a_sync_of_the_directory_only() {
 }
 
 #[test]
-fn handles_of_a_crashed_machine_are_refused() {
+fn handles_from_before_a_crash_are_rejected() {
     let mut disk = with_two_writes();
     let clone = disk.clone();
     let file = disk.open("f").unwrap();
@@ -104,7 +104,7 @@ fn handles_of_a_crashed_machine_are_refused() {
 }
 
 #[test]
-fn a_failed_sync_loses_what_it_should_have_kept_and_the_next_one_lies() {
+fn a_failed_sync_loses_its_data_although_the_next_sync_succeeds() {
     let mut disk = with_two_writes();
     let file = disk.open("f").unwrap();
     disk.plan(Fault::SyncError { nth: 0 });
@@ -116,7 +116,7 @@ fn a_failed_sync_loses_what_it_should_have_kept_and_the_next_one_lies() {
 }
 
 #[test]
-fn planned_faults_strike_once_and_at_their_turn() {
+fn a_planned_fault_hits_only_the_nth_call() {
     let disk = with_two_writes();
     let file = disk.open("f").unwrap();
     disk.plan(Fault::WriteError { nth: 1 });
@@ -131,7 +131,7 @@ fn planned_faults_strike_once_and_at_their_turn() {
 }
 
 #[test]
-fn a_halted_machine_does_nothing_until_it_crashes() {
+fn a_halted_disk_does_nothing_until_it_crashes() {
     let mut disk = with_two_writes();
     let file = disk.open("f").unwrap();
     disk.plan(Fault::Halt { after: 1 });

@@ -36,7 +36,7 @@ fn faults(call: &str) -> Vec<Fault> {
     match call {
         // One returns 0, as if nothing was written. The other lies: it claims eight bytes that were not written, and the
         // caller goes on behind them.
-        "pwrite64" => faults.extend([Fault::Returns(0), LIE]),
+        "pwrite64" => faults.extend([Fault::Returns(0), FALSE_SUCCESS]),
         // The file system cannot reserve space, so the log writes zeros.
         "fallocate" => faults.push(Fault::Error("EOPNOTSUPP")),
         _ => {}
@@ -44,10 +44,10 @@ fn faults(call: &str) -> Vec<Fault> {
     faults
 }
 
-const LIE: Fault = Fault::Returns(8);
+const FALSE_SUCCESS: Fault = Fault::Returns(8);
 
 /// The log may go on if there is no room for a spare, or if the directory exists already. Every other fault ends it (D12).
-fn may_go_on(call: &str, fault: Fault) -> bool {
+fn may_continue(call: &str, fault: Fault) -> bool {
     call == "mkdir" || fault == Fault::Error("EOPNOTSUPP") || fault == Fault::Error("ENOSPC")
 }
 
@@ -69,7 +69,7 @@ struct Tally {
     /// The log went on after the fault: without a spare, or with zeros in place of a reservation.
     went_on: u32,
     lies: u32,
-    lies_found_out: u32,
+    false_successes_detected: u32,
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn a_fault_at_every_call_keeps_what_was_synced() {
         assert!(tally.runs.contains_key(call), "{call} is called: {calls:?}");
     }
     assert!(tally.killed > 100 && tally.failed > 100 && tally.went_on > 0, "{tally:?}");
-    assert!(tally.lies_found_out > 10, "{tally:?}");
+    assert!(tally.false_successes_detected > 10, "{tally:?}");
 }
 
 /// A writer that was traced to its end, and the directory it left.
@@ -122,15 +122,15 @@ impl Run {
     }
 
     fn check(self, steps: &[Step], (call, fault): (&str, Fault), what: &str, tally: &mut Tally) {
-        assert!(self.traced.struck, "{what}: the call came");
+        assert!(self.traced.injected, "{what}: the call came");
         let history = script::history(Model::default(), steps, self.traced.reports.iter().cloned());
-        if fault == LIE {
-            return self.check_after_lie(&history, what, tally);
+        if fault == FALSE_SUCCESS {
+            return self.check_after_false_success(&history, what, tally);
         }
         match self.traced.ending {
             Ending::Killed => tally.killed += 1,
             Ending::Returned if self.is_done() => {
-                assert!(may_go_on(call, fault), "{what}: the writer went on");
+                assert!(may_continue(call, fault), "{what}: the writer went on");
                 tally.went_on += 1;
             }
             Ending::Returned => tally.failed += 1,
@@ -145,10 +145,10 @@ impl Run {
     }
 
     /// The disk has lied. The log must report damage, or have lost nothing that was synced.
-    fn check_after_lie(self, history: &History, what: &str, tally: &mut Tally) {
+    fn check_after_false_success(self, history: &History, what: &str, tally: &mut Tally) {
         tally.lies += 1;
         match found(self.directory.path()) {
-            Err(OpenError::Corrupt { .. }) => tally.lies_found_out += 1,
+            Err(OpenError::Corrupt { .. }) => tally.false_successes_detected += 1,
             Err(other) => panic!("{what}: {other}"),
             Ok(found) => history.check_after_power_loss(&found),
         }
@@ -168,7 +168,7 @@ fn writes_and_starts_again() {
             Ok(log) => log,
             Err(error) => return println!("did not start: {error}"),
         };
-        if let Err(error) = script::carry_out(&mut log, part, start * STEPS) {
+        if let Err(error) = script::execute(&mut log, part, start * STEPS) {
             return println!("ended: {error}");
         }
     }

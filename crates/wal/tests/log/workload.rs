@@ -82,7 +82,7 @@ impl Workload {
             Err(LogError::NoSpace { .. }) => history.refused(),
             answer => {
                 answer?;
-                history.answered();
+                history.acknowledged();
             }
         }
         assert_eq!(&Model::of(log), history.latest());

@@ -8,12 +8,12 @@ use bytes::Bytes;
 use handfast_wal::disk::{Cause, Crash, Fault, SimulatedDisk, Survival};
 use handfast_wal::{Log, LogError, LogOptions, LogWriter, Record};
 
-use crate::gated_disk::{Gate, GatedDisk, Keeper};
+use crate::blocking_disk::{BlockingDisk, SyncBarrier, SyncControl};
 use crate::model::Model;
 use crate::workload::{SMALL, Workload};
 
 /// A test fails if the thread takes longer than this, which is far more than it ever needs.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub fn entry(index: u64, bytes: usize) -> Record {
     Record::Entry { index, payload: Bytes::from(vec![index as u8; bytes]) }
@@ -24,16 +24,16 @@ pub fn start(disk: &SimulatedDisk, options: LogOptions) -> LogWriter {
 }
 
 /// A log on a gated disk, opened with the gate open.
-pub fn gated(disk: &SimulatedDisk, options: LogOptions) -> (LogWriter, Keeper) {
+pub fn start_blocking(disk: &SimulatedDisk, options: LogOptions) -> (LogWriter, SyncControl) {
     let (arrived, hears) = channel();
     let (lets, passes) = channel();
-    let gate = Arc::new(Gate { arrived, passes: Mutex::new(passes) });
-    let keeper = Keeper { arrived: hears, passes: lets };
+    let barrier = Arc::new(SyncBarrier { arrived, passes: Mutex::new(passes) });
+    let control = SyncControl { arrived: hears, passes: lets };
     // The syncs of the open: the spare, the segment, and one more spare.
-    (0..3).for_each(|_| keeper.let_one_pass());
-    let log = Log::open(GatedDisk { disk: disk.clone(), gate }, options).unwrap();
-    (0..3).for_each(|_| keeper.wait_for_a_sync());
-    (LogWriter::start(log), keeper)
+    (0..3).for_each(|_| control.let_one_pass());
+    let log = Log::open(BlockingDisk { disk: disk.clone(), barrier }, options).unwrap();
+    (0..3).for_each(|_| control.wait_for_a_sync());
+    (LogWriter::start(log), control)
 }
 
 /// Callbacks that note their number and their answer, in the order in which they ran.
@@ -63,35 +63,35 @@ impl Notes {
 }
 
 #[test]
-fn what_arrives_during_a_sync_shares_the_next_one() {
+fn appends_during_a_sync_share_the_next_sync() {
     let disk = SimulatedDisk::new();
-    let (log, keeper) = gated(&disk, SMALL);
+    let (log, control) = start_blocking(&disk, SMALL);
     let notes = Notes::new();
     log.append(vec![entry(1, 10)], notes.done(1));
-    keeper.wait_for_a_sync();
+    control.wait_for_a_sync();
     let (writes, syncs) = (disk.writes(), disk.syncs());
     for index in 2..=20 {
         log.append(vec![entry(index, 10)], notes.done(index));
     }
     assert!(notes.is_empty(), "nothing is answered before its sync");
-    keeper.let_one_pass();
-    keeper.wait_for_a_sync();
+    control.let_one_pass();
+    control.wait_for_a_sync();
     assert_eq!(notes.take(1), [(1, Ok(()))]);
     assert!(notes.is_empty());
-    keeper.let_one_pass();
+    control.let_one_pass();
     assert_eq!(notes.take(19), (2..=20).map(|number| (number, Ok(()))).collect::<Vec<_>>());
     assert_eq!((disk.writes() - writes, disk.syncs() - syncs), (1, 2), "nineteen appends took one write and one sync");
-    drop(keeper);
+    drop(control);
 }
 
 #[test]
 fn entries_are_readable_as_soon_as_append_returns_and_no_reader_waits_for_a_sync() {
     let disk = SimulatedDisk::new();
     // Without a cache, too, records are readable before they are written.
-    let (log, keeper) = gated(&disk, LogOptions { cache_bytes: 0, ..SMALL });
+    let (log, control) = start_blocking(&disk, LogOptions { cache_bytes: 0, ..SMALL });
     let notes = Notes::new();
     log.append(vec![entry(1, 10), Record::State { payload: Bytes::from_static(b"s") }], notes.done(1));
-    keeper.wait_for_a_sync();
+    control.wait_for_a_sync();
     log.append(vec![entry(2, 20), entry(3, 30)], notes.done(2));
     // The first entry comes from the file, the others from memory; the sync still stands at the
     // gate.
@@ -101,7 +101,7 @@ fn entries_are_readable_as_soon_as_append_returns_and_no_reader_waits_for_a_sync
     assert_eq!((log.first_index(), log.last_index(), log.state()), (1, 3, Some(Bytes::from_static(b"s"))));
     assert_eq!(log.bytes_since(1), 2 * 24 + 24 + 32);
     assert!(notes.is_empty());
-    drop(keeper);
+    drop(control);
     assert_eq!(notes.take(2), [(1, Ok(())), (2, Ok(()))]);
 }
 
@@ -109,22 +109,22 @@ fn entries_are_readable_as_soon_as_append_returns_and_no_reader_waits_for_a_sync
 #[test]
 fn an_index_taken_again_during_a_write_reads_as_the_later_entry() {
     let disk = SimulatedDisk::new();
-    let (log, keeper) = gated(&disk, LogOptions { cache_bytes: 0, ..SMALL });
+    let (log, control) = start_blocking(&disk, LogOptions { cache_bytes: 0, ..SMALL });
     let notes = Notes::new();
     log.append(vec![entry(1, 10), entry(2, 10)], notes.done(1));
-    keeper.wait_for_a_sync();
+    control.wait_for_a_sync();
     let later = Bytes::from_static(b"the later one");
     log.append(
         vec![Record::TruncateAfter { index: 1 }, Record::Entry { index: 2, payload: later.clone() }],
         notes.done(2),
     );
-    drop(keeper);
+    drop(control);
     notes.take(2);
     assert_eq!(log.read(2..3, 0).unwrap(), [(2, later)]);
 }
 
 #[test]
-fn what_was_answered_survives_a_power_loss() {
+fn acknowledged_appends_survive_a_power_loss() {
     for seed in 0..20 {
         let mut disk = SimulatedDisk::new();
         let log = start(&disk, SMALL);
@@ -162,7 +162,7 @@ fn many_threads_append_through_one_log() {
                         if thread % 2 == 0 {
                             log.append(records, done);
                         } else {
-                            log.append_in_place(records, done);
+                            log.append_inline(records, done);
                         }
                         *next += 1;
                     }
@@ -180,21 +180,21 @@ fn many_threads_append_through_one_log() {
 }
 
 #[test]
-fn d12_a_failed_sync_answers_all_that_wait_and_every_later_call() {
+fn d12_a_failed_sync_fails_pending_and_future_calls() {
     let mut disk = SimulatedDisk::new();
-    let (log, keeper) = gated(&disk, SMALL);
+    let (log, control) = start_blocking(&disk, SMALL);
     let notes = Notes::new();
     log.append(vec![entry(1, 10)], notes.done(1));
-    keeper.wait_for_a_sync();
+    control.wait_for_a_sync();
     log.append(vec![entry(2, 10)], notes.done(2));
     log.append(vec![entry(3, 10)], notes.done(3));
     disk.plan(Fault::SyncError { nth: 0 });
-    drop(keeper);
-    let answers = notes.take(3);
-    let Err(LogError::Disk(cause)) = answers[0].1.clone() else { panic!("{answers:?}") };
+    drop(control);
+    let results = notes.take(3);
+    let Err(LogError::Disk(cause)) = results[0].1.clone() else { panic!("{results:?}") };
     assert_eq!(cause.cause, Cause::System(5));
     let poisoned = Err(LogError::Poisoned { cause });
-    assert_eq!(answers[1..], [(2, poisoned.clone()), (3, poisoned.clone())]);
+    assert_eq!(results[1..], [(2, poisoned.clone()), (3, poisoned.clone())]);
     assert_eq!(log.append_blocking(vec![entry(4, 10)]), poisoned);
     assert_eq!(log.read(1..2, 10).map(|_| ()), poisoned);
     log.shutdown();
@@ -243,7 +243,7 @@ fn p18_headroom_grows_when_segments_come_back() {
     (1..=10).for_each(|index| log.append_blocking(vec![entry(index, 1000)]).unwrap());
     let before = log.headroom();
     log.append_blocking(vec![Record::Purge { index: 10, payload: Bytes::new() }]).unwrap();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while log.headroom() <= before {
         assert!(Instant::now() < deadline, "the room never came back");
         std::thread::yield_now();
@@ -277,7 +277,7 @@ fn a_callback_may_append() {
 }
 
 #[test]
-fn a_shutdown_makes_durable_what_was_taken_in_and_closes() {
+fn shutdown_syncs_accepted_appends_and_closes_the_log() {
     let mut disk = SimulatedDisk::new();
     let log = start(&disk, SMALL);
     let notes = Notes::new();
@@ -289,11 +289,11 @@ fn a_shutdown_makes_durable_what_was_taken_in_and_closes() {
     disk.crash(Crash::PowerLoss(Survival::Nothing));
     // The last batch is named as synced too (P28).
     let end = 64 + 40 + 40 + 5 * (24 + 16);
-    assert!(flipped_is_damage(&disk, end - 1));
+    assert!(flip_is_corruption(&disk, end - 1));
     assert_eq!(Log::open(disk, SMALL).unwrap().last_index(), 5);
 }
 
-fn flipped_is_damage(disk: &SimulatedDisk, offset: u64) -> bool {
+fn flip_is_corruption(disk: &SimulatedDisk, offset: u64) -> bool {
     let disk = disk.fork();
     disk.flip("0000000000000001.log", offset, 0).unwrap();
     Log::open(disk, SMALL).is_err()
@@ -314,12 +314,12 @@ fn the_thread_ends_with_the_last_handle() {
 #[test]
 fn a_callback_that_panics_closes_the_log() {
     let disk = SimulatedDisk::new();
-    let (log, keeper) = gated(&disk, SMALL);
+    let (log, control) = start_blocking(&disk, SMALL);
     let notes = Notes::new();
     log.append(vec![entry(1, 10)], Box::new(|_| panic!("on purpose")));
-    keeper.wait_for_a_sync();
+    control.wait_for_a_sync();
     log.append(vec![entry(2, 10)], notes.done(2));
-    drop(keeper);
+    drop(control);
     assert_eq!(notes.take(1), [(2, Err(LogError::Closed))]);
     assert_eq!(log.append_blocking(vec![entry(3, 10)]), Err(LogError::Closed));
     log.shutdown();
@@ -327,21 +327,21 @@ fn a_callback_that_panics_closes_the_log() {
 
 /// The thread itself measures the idle time, so this test waits for it.
 #[test]
-fn p28_an_idle_log_names_its_synced_position() {
+fn p28_an_idle_log_records_its_synced_position() {
     let disk = SimulatedDisk::new();
     let log = start(&disk, SMALL);
     log.append_blocking(vec![entry(1, 8)]).unwrap();
-    wait_until_named(&disk);
+    wait_for_sync_marker(&disk);
 }
 
 /// Waits until the synced position behind the one entry of 8 bytes is named on the disk (P28).
-pub fn wait_until_named(disk: &SimulatedDisk) {
+pub fn wait_for_sync_marker(disk: &SimulatedDisk) {
     let end = 64 + 40 + 40 + 24 + 8;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let named = || {
         let mut crashed = disk.fork();
         crashed.crash(Crash::PowerLoss(Survival::Nothing));
-        flipped_is_damage(&crashed, end - 1)
+        flip_is_corruption(&crashed, end - 1)
     };
     while !named() {
         assert!(Instant::now() < deadline, "the marker never came");

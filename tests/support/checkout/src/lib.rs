@@ -17,9 +17,9 @@ pub fn commit() -> &'static str {
 fn find() -> String {
     let mut git = Command::new("git");
     git.args(["describe", "--always", "--dirty", "--abbrev=40", "--exclude=*"]);
-    let said = git.stderr(Stdio::null()).output().ok().filter(|output| output.status.success());
-    let said = said.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
-    said.unwrap_or_else(|| NONE.to_owned())
+    let text = git.stderr(Stdio::null()).output().ok().filter(|output| output.status.success());
+    let text = text.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
+    text.unwrap_or_else(|| NONE.to_owned())
 }
 
 #[cfg(test)]
@@ -30,7 +30,7 @@ mod tests {
     fn the_commit_is_named_whole() {
         let commit = commit();
         let name = commit.trim_end_matches("-dirty");
-        let is_whole = name.len() == 40 && name.chars().all(|letter| letter.is_ascii_hexdigit());
+        let is_whole = name.len() == 40 && name.chars().all(|digit| digit.is_ascii_hexdigit());
         assert!(is_whole || commit == NONE, "{commit}");
     }
 }

@@ -33,9 +33,9 @@ const MEMORY_FREE_MIN: u64 = 2 << 30;
 
 /// A directory in memory, if there is room for one. It is for tests that need no real disk and would only wait for it.
 pub fn memory_directory() -> TempDir {
-    let has_room =
+    let has_space =
         rustix::fs::statvfs(MEMORY).is_ok_and(|fs| fs.f_bavail.saturating_mul(fs.f_frsize) >= MEMORY_FREE_MIN);
-    let directory = if has_room { tempfile::tempdir_in(MEMORY) } else { tempfile::tempdir() };
+    let directory = if has_space { tempfile::tempdir_in(MEMORY) } else { tempfile::tempdir() };
     directory.expect("a test has a temporary directory")
 }
 

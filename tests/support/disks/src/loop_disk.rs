@@ -14,7 +14,7 @@ use crate::{Unavailable, memory_directory};
 
 /// A process that is just starting may keep the file system busy. Unmounting is tried again for so long, at these intervals.
 const BUSY_FOR: Duration = Duration::from_secs(10);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The file that holds the file system, in the scratch directory.
 const IMAGE: &str = "image";
@@ -49,12 +49,12 @@ impl FileSystem {
     }
 
     fn make(self) -> Command {
-        let (program, force) = match self {
+        let (binary, force) = match self {
             FileSystem::Ext4 => ("mkfs.ext4", "-F"),
             FileSystem::Xfs => ("mkfs.xfs", "-f"),
             FileSystem::Btrfs => ("mkfs.btrfs", "-f"),
         };
-        let mut make = Command::new(program);
+        let mut make = Command::new(binary);
         make.args(["-q", force]);
         make
     }
@@ -133,7 +133,7 @@ impl LoopDisk {
         let since = Instant::now();
         loop {
             match output(Command::new("umount").arg(self.mount_point())) {
-                Err(_busy) if since.elapsed() < BUSY_FOR => sleep(LOOK_AGAIN),
+                Err(_busy) if since.elapsed() < BUSY_FOR => sleep(RETRY_INTERVAL),
                 unmounted => return unmounted.map(drop),
             }
         }

@@ -38,7 +38,7 @@ pub struct Traced {
     /// The count of each call to the files, in the thread that made it most often. strace counts for each thread, too.
     pub calls: BTreeMap<String, u32>,
     /// The fault has come.
-    pub struck: bool,
+    pub injected: bool,
 }
 
 impl Strace {
@@ -81,7 +81,7 @@ impl Strace {
             reports: String::from_utf8_lossy(&ended.stdout).lines().map(str::to_owned).collect(),
             ending: Ending::of(ended.status),
             calls: count(&text),
-            struck: text.contains("(INJECTED)") || text.contains("killed by SIGKILL"),
+            injected: text.contains("(INJECTED)") || text.contains("killed by SIGKILL"),
         }
     }
 }
@@ -111,7 +111,7 @@ impl fmt::Display for Fault {
         match self {
             Fault::Kill => formatter.write_str("signal=SIGKILL"),
             Fault::Error(name) => write!(formatter, "error={name}"),
-            Fault::Returns(answer) => write!(formatter, "retval={answer}"),
+            Fault::Returns(value) => write!(formatter, "retval={value}"),
         }
     }
 }

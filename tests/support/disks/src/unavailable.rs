@@ -15,11 +15,11 @@ impl fmt::Display for Unavailable {
 
 /// Standard output of the command, or the error that it reports.
 pub(crate) fn output(command: &mut Command) -> Result<String, Unavailable> {
-    let program = command.get_program().to_string_lossy().into_owned();
-    let output = command.output().map_err(|error| Unavailable(format!("{program}: {error}")))?;
+    let binary = command.get_program().to_string_lossy().into_owned();
+    let output = command.output().map_err(|error| Unavailable(format!("{binary}: {error}")))?;
     if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stderr).trim().replace('\n', "; ");
-        return Err(Unavailable(format!("{program} ends with {}: {said}", output.status)));
+        let text = String::from_utf8_lossy(&output.stderr).trim().replace('\n', "; ");
+        return Err(Unavailable(format!("{binary} ends with {}: {text}", output.status)));
     }
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

@@ -8,18 +8,18 @@ use std::process::{Command, Output};
 /// # Panics
 ///
 /// If the program fails.
-pub fn instructions(program: &str, arguments: &[&str]) -> Option<(u64, String)> {
+pub fn instructions(binary: &str, arguments: &[&str]) -> Option<(u64, String)> {
     let valgrind = Command::new("valgrind")
-        .args(["--tool=callgrind", "--callgrind-out-file=/dev/null", program])
+        .args(["--tool=callgrind", "--callgrind-out-file=/dev/null", binary])
         .args(arguments)
         .output();
     let Ok(Output { status, stderr, .. }) = valgrind else {
         println!("skipped: valgrind is not installed");
         return None;
     };
-    let said = String::from_utf8_lossy(&stderr).into_owned();
-    assert!(status.success(), "{program} {arguments:?}: {said}");
-    let collected = said.lines().find_map(|line| line.split_once("Collected : "));
+    let text = String::from_utf8_lossy(&stderr).into_owned();
+    assert!(status.success(), "{binary} {arguments:?}: {text}");
+    let collected = text.lines().find_map(|line| line.split_once("Collected : "));
     let count = collected.and_then(|(_, count)| count.trim().parse().ok());
-    Some((count.unwrap_or_else(|| panic!("valgrind has counted nothing: {said}")), said))
+    Some((count.unwrap_or_else(|| panic!("valgrind has counted nothing: {text}")), text))
 }

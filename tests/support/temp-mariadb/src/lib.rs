@@ -12,7 +12,7 @@ use std::time::Duration;
 use handfast_temp_postgres::{Account, OrphanGuard, PostgresError, copy, free_port, run};
 use tempfile::TempDir;
 
-struct Programs {
+struct Binaries {
     server: PathBuf,
     install: PathBuf,
     client: PathBuf,
@@ -20,15 +20,15 @@ struct Programs {
     server_args: &'static [&'static str],
 }
 
-static PROGRAMS: LazyLock<Programs> = LazyLock::new(|| match std::env::var_os("HANDFAST_MYSQL").map(PathBuf::from) {
-    Some(mysql) => Programs {
+static BINARIES: LazyLock<Binaries> = LazyLock::new(|| match std::env::var_os("HANDFAST_MYSQL").map(PathBuf::from) {
+    Some(mysql) => Binaries {
         server: mysql.join("mysqld"),
         install: mysql.join("mysqld"),
         client: mysql.join("mysql"),
         install_args: &["--initialize-insecure"],
         server_args: &["--mysqlx=0"],
     },
-    None => Programs {
+    None => Binaries {
         server: "/usr/sbin/mariadbd".into(),
         install: "/usr/bin/mariadb-install-db".into(),
         client: "/usr/bin/mariadb".into(),
@@ -59,8 +59,8 @@ struct Template {
 
 #[derive(Debug, thiserror::Error)]
 pub enum MariadbError {
-    #[error("{program} is missing: install Debian's packages mariadb-server-core and mariadb-client-core", program = program.display())]
-    NotInstalled { program: &'static Path },
+    #[error("{binary} is missing: install Debian's packages mariadb-server-core and mariadb-client-core", binary = binary.display())]
+    NotInstalled { binary: &'static Path },
     #[error(transparent)]
     Process(#[from] PostgresError),
     #[error("{path}: {cause}", path = path.display())]
@@ -82,9 +82,9 @@ pub struct MariadbServer {
 impl MariadbServer {
     /// A fresh server that accepts connections. `settings`: more flags, such as `--sync-binlog=0`.
     pub fn start(settings: &[&str]) -> Result<MariadbServer, MariadbError> {
-        for program in [&PROGRAMS.server, &PROGRAMS.install, &PROGRAMS.client] {
-            if !program.exists() {
-                return Err(MariadbError::NotInstalled { program });
+        for binary in [&BINARIES.server, &BINARIES.install, &BINARIES.client] {
+            if !binary.exists() {
+                return Err(MariadbError::NotInstalled { binary });
             }
         }
         let account = Account::find()?;
@@ -119,15 +119,15 @@ impl MariadbServer {
 
     /// Runs statements through the program `mariadb`. Gives the rows, with tabs between their fields.
     pub fn sql(&self, sql: &str) -> Result<String, MariadbError> {
-        let mut command = Command::new(&PROGRAMS.client);
+        let mut command = Command::new(&BINARIES.client);
         command.args(["--no-defaults", "--host=127.0.0.1", "--user=app", "--skip-column-names", "--batch"]);
         command.arg(format!("--port={}", self.port)).arg("--execute").arg(sql).arg("shop");
-        Ok(run(&PROGRAMS.client, command)?.trim_end().to_owned())
+        Ok(run(&BINARIES.client, command)?.trim_end().to_owned())
     }
 
     fn launch(&mut self) -> Result<(), MariadbError> {
         let at = |name: &str| self.dir.path().join(name).display().to_string();
-        let mut command = self.account.command(&PROGRAMS.server, self.dir.path());
+        let mut command = self.account.command(&BINARIES.server, self.dir.path());
         command.args([
             "--no-defaults",
             "--bind-address=127.0.0.1",
@@ -137,15 +137,15 @@ impl MariadbServer {
         ]);
         command.arg(format!("--datadir={}", at("data"))).arg(format!("--socket={}", at("socket")));
         command.arg(format!("--pid-file={}", at("pid"))).arg(format!("--init-file={}", at("init.sql")));
-        command.arg(format!("--port={}", self.port)).args(PROGRAMS.server_args).args(&self.settings);
+        command.arg(format!("--port={}", self.port)).args(BINARIES.server_args).args(&self.settings);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut child = command.spawn().map_err(|cause| MariadbError::File { path: PROGRAMS.server.clone(), cause })?;
+        let mut child = command.spawn().map_err(|cause| MariadbError::File { path: BINARIES.server.clone(), cause })?;
         let stderr = child.stderr.take().expect("the command above pipes it");
-        let (said, lines) = channel();
+        let (log_sender, lines) = channel();
         std::thread::spawn(move || {
             for line in BufReader::new(stderr).lines().map_while(Result::ok) {
                 // After the start nobody listens.
-                said.send(line).ok();
+                log_sender.send(line).ok();
             }
         });
         let guard = OrphanGuard::of_server(self.dir.path(), child.id())?;
@@ -186,9 +186,9 @@ fn template(account: Account) -> Result<PathBuf, MariadbError> {
     let dir = directory(account)?;
     let guard = OrphanGuard::of_directory(dir.path())?;
     let data = dir.path().join("data");
-    let mut install = account.command(&PROGRAMS.install, dir.path());
-    install.arg("--no-defaults").args(PROGRAMS.install_args).arg(format!("--datadir={}", data.display()));
-    run(&PROGRAMS.install, install)?;
+    let mut install = account.command(&BINARIES.install, dir.path());
+    install.arg("--no-defaults").args(BINARIES.install_args).arg(format!("--datadir={}", data.display()));
+    run(&BINARIES.install, install)?;
     *template = Some(Template { data: data.clone(), _dir: dir, _guard: guard });
     Ok(data)
 }

@@ -19,8 +19,8 @@ use tempfile::TempDir;
 use super::*;
 use crate::codec::encode_log_id;
 use crate::raft::members_test::SeededRuntime;
-use crate::raft::snapshot::{MarkOnly, MarkSnapshot};
-use crate::raft::type_config::{Mark, StoredMembership};
+use crate::raft::snapshot::{MarkSnapshot, NoSnapshotData};
+use crate::raft::type_config::{FlushMark, StoredMembership};
 
 struct Gapped {
     store: LogStore,
@@ -84,24 +84,24 @@ impl RaftLogStorage<TypeConfig> for Gapped {
 /// Keeps its position, and makes a snapshot of it when asked.
 #[derive(Default)]
 struct InMemory {
-    applied: Mark,
-    snapshot: Option<Mark>,
+    applied: FlushMark,
+    snapshot: Option<FlushMark>,
 }
 
 struct InMemoryBuilder {
-    mark: Mark,
+    mark: FlushMark,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for InMemoryBuilder {
-    type SnapshotData = MarkOnly;
+    type SnapshotData = NoSnapshotData;
 
     async fn build_snapshot(&mut self) -> Result<MarkSnapshot, io::Error> {
-        Ok(Snapshot { meta: self.mark.clone(), snapshot: MarkOnly })
+        Ok(Snapshot { meta: self.mark.clone(), snapshot: NoSnapshotData })
     }
 }
 
 impl RaftStateMachine<TypeConfig> for InMemory {
-    type SnapshotData = MarkOnly;
+    type SnapshotData = NoSnapshotData;
     type SnapshotBuilder = InMemoryBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
@@ -128,14 +128,14 @@ impl RaftStateMachine<TypeConfig> for InMemory {
         InMemoryBuilder { mark: self.applied.clone() }
     }
 
-    async fn install_snapshot(&mut self, mark: &Mark, _data: MarkOnly) -> Result<(), io::Error> {
+    async fn install_snapshot(&mut self, mark: &FlushMark, _data: NoSnapshotData) -> Result<(), io::Error> {
         self.applied = mark.clone();
         self.snapshot = Some(mark.clone());
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<MarkSnapshot>, io::Error> {
-        Ok(self.snapshot.clone().map(|meta| Snapshot { meta, snapshot: MarkOnly }))
+        Ok(self.snapshot.clone().map(|meta| Snapshot { meta, snapshot: NoSnapshotData }))
     }
 }
 

@@ -11,11 +11,11 @@ use handfast_queue::manager::{self, NewBody, NewMessage, RequestRefused};
 use handfast_state_machine::{Answer, Event, Refusal, Request, local_branch};
 use handfast_wal::disk::SplitMix64;
 
-use super::judge::{Judge, Violation};
+use super::checker::{Checker, Violation};
 use super::shell::Shell;
 
 /// A client gives up an operation after this many ticks without an answer.
-const PATIENCE: u64 = 400;
+const REQUEST_TIMEOUT: u64 = 400;
 
 /// The number of messages in one peek, and the number of bytes of each.
 const PAGE: usize = 100;
@@ -43,11 +43,11 @@ enum Step {
 }
 
 #[derive(Debug)]
-struct Asked {
+struct PendingRequest {
     request: RequestId,
     connection: ConnectionId,
     member: usize,
-    life: u64,
+    process: u64,
     at: u64,
     step: Step,
 }
@@ -59,7 +59,7 @@ pub(super) struct Client {
     requests: u64,
     /// The member that it asks next.
     member: usize,
-    asked: Option<Asked>,
+    pending: Option<PendingRequest>,
     next: Option<(ConnectionId, Step)>,
     /// Operations that ended as they should.
     pub done: u64,
@@ -71,12 +71,12 @@ impl Client {
     }
 
     pub fn is_idle(&self) -> bool {
-        self.asked.is_none() && self.next.is_none()
+        self.pending.is_none() && self.next.is_none()
     }
 
     /// The member whose answer it waits for, and the number of that member's life.
     pub fn waits_for(&self) -> Option<(usize, u64)> {
-        self.asked.as_ref().map(|asked| (asked.member, asked.life))
+        self.pending.as_ref().map(|pending| (pending.member, pending.process))
     }
 
     pub fn begin(&mut self, random: &mut SplitMix64) {
@@ -92,16 +92,16 @@ impl Client {
     }
 
     /// Asks for its next step, if it has one.
-    pub fn ask(&mut self, now: u64, life: u64, shell: &Shell) {
+    pub fn send_next(&mut self, now: u64, process: u64, shell: &Shell) {
         let Some((connection, step)) = self.next.take() else { return };
         self.requests += 1;
         let request = RequestId(self.number << 32 | self.requests);
         shell.step(Event::Request { caller: Caller::administrator(request, connection), ask: request_of(&step) });
-        self.asked = Some(Asked { request, connection, member: self.member, life, at: now, step });
+        self.pending = Some(PendingRequest { request, connection, member: self.member, process, at: now, step });
     }
 
     /// The member is away, so the client turns to the next one.
-    pub fn turn_away(&mut self) {
+    pub fn try_next_member(&mut self) {
         self.next = None;
         self.member = (self.member + 1) % super::MEMBERS.len();
     }
@@ -111,32 +111,36 @@ impl Client {
     }
 
     /// Gives up the request if the answer is late or the member has gone. The outcome of the request is then unknown.
-    pub fn give_up(&mut self, now: u64, member_lives: bool, shell: Option<&Shell>, judge: &mut Judge) {
-        let Some(asked) = self.asked.take_if(|asked| !member_lives || now >= asked.at + PATIENCE) else { return };
-        if let Some(shell) = shell.filter(|_| member_lives) {
-            shell.step(Event::Disconnected { connection: asked.connection });
+    pub fn give_up(&mut self, now: u64, member_is_running: bool, shell: Option<&Shell>, checker: &mut Checker) {
+        let Some(pending) = self.pending.take_if(|pending| !member_is_running || now >= pending.at + REQUEST_TIMEOUT)
+        else {
+            return;
+        };
+        if let Some(shell) = shell.filter(|_| member_is_running) {
+            shell.step(Event::Disconnected { connection: pending.connection });
         }
-        unknown(&asked.step, judge);
+        unknown(&pending.step, checker);
         self.member = (self.member + 1) % super::MEMBERS.len();
     }
 
-    pub fn answered(
+    pub fn on_response(
         &mut self,
         request: RequestId,
         answer: Result<Answer, Refusal>,
         shell: &Shell,
-        judge: &mut Judge,
+        checker: &mut Checker,
     ) -> Result<(), Violation> {
-        let Some(Asked { connection, step, .. }) = self.asked.take_if(|asked| asked.request == request) else {
+        let Some(PendingRequest { connection, step, .. }) = self.pending.take_if(|pending| pending.request == request)
+        else {
             return Ok(());
         };
         match answer {
             Ok(answer) => {
-                self.next = after(step, answer, judge)?.map(|step| (connection, step));
+                self.next = after(step, answer, checker)?.map(|step| (connection, step));
                 self.done += u64::from(self.next.is_none());
             }
             Err(Refusal::NotLeader) => self.member = (self.member + 1) % super::MEMBERS.len(),
-            Err(Refusal::Queue(RequestRefused::Unknown)) => unknown(&step, judge),
+            Err(Refusal::Queue(RequestRefused::Unknown)) => unknown(&step, checker),
             // The request had no effect. The client disconnects, so that earlier steps of its transaction leave nothing
             // locked.
             Err(_) => shell.step(Event::Disconnected { connection }),
@@ -145,9 +149,9 @@ impl Client {
     }
 }
 
-fn unknown(step: &Step, judge: &mut Judge) {
+fn unknown(step: &Step, checker: &mut Checker) {
     if *step == Step::Receive {
-        judge.receive_unknown();
+        checker.receive_unknown();
     }
 }
 
@@ -175,17 +179,17 @@ fn request_of(step: &Step) -> Request {
 }
 
 /// Tells the judge what the answer means, and returns the next step.
-fn after(step: Step, answer: Answer, judge: &mut Judge) -> Result<Option<Step>, Violation> {
+fn after(step: Step, answer: Answer, checker: &mut Checker) -> Result<Option<Step>, Violation> {
     use coordinator::Answer::{Begun, Outcome};
     use manager::Answer::{Done, NoMessage, Received, Sent};
     Ok(match (step, answer) {
         (Step::Create(_), Answer::Queue(Done)) => None,
         (Step::Send(body), Answer::Queue(Sent { .. })) => {
-            judge.sent(body);
+            checker.sent(body);
             None
         }
         (Step::Receive, Answer::Queue(Received(received))) => {
-            judge.received(&text(&received.message.body))?;
+            checker.received(&text(&received.message.body))?;
             None
         }
         (Step::Receive, Answer::Queue(NoMessage)) => None,
@@ -194,7 +198,7 @@ fn after(step: Step, answer: Answer, judge: &mut Judge) -> Result<Option<Step>, 
         (Step::Take(id), Answer::Queue(NoMessage)) => Some(Step::Commit(id, None)),
         (Step::Put(id, body), Answer::Queue(Sent { .. })) => Some(Step::Commit(id, Some(body))),
         (Step::Commit(_, moved), Answer::Coordinator(Outcome(outcome))) => {
-            moved.filter(|_| outcome == KnownOutcome::Committed).into_iter().for_each(|body| judge.moved(body));
+            moved.filter(|_| outcome == KnownOutcome::Committed).into_iter().for_each(|body| checker.moved(body));
             None
         }
         (step, answer) => return Err(Violation(format!("{step:?} is answered {answer:?}"))),
@@ -210,7 +214,7 @@ pub(super) fn left(leader: &Shell) -> Result<Vec<(&'static str, String)>, Violat
             let peek = manager::Request::Peek { queue: queue(name), after, limit: PAGE, body_bytes: PAGE, held: false };
             let caller = Caller::administrator(RequestId(0), ConnectionId(0));
             leader.step(Event::Request { caller, ask: Request::Queue(peek) });
-            let page = match leader.desk().answers.pop() {
+            let page = match leader.state().answers.pop() {
                 Some((_, Ok(Answer::Queue(manager::Answer::Peeked(page))))) => page,
                 Some((_, Err(Refusal::Queue(RequestRefused::QueueNotFound { .. })))) => break,
                 other => return Err(Violation(format!("a look into {name} is answered {other:?}"))),

@@ -6,14 +6,14 @@ use bytes::Bytes;
 use handfast_protocol::Timestamp;
 use handfast_store::{Family, MemStore, Store, WriteBatch};
 use handfast_wal::disk::{Crash, Disk, Fault, SimulatedDisk};
-use handfast_wal::{ByHand, Log, LogOptions, LogWriter, OpenError, Record};
+use handfast_wal::{CommitDriver, Log, LogOptions, LogWriter, OpenError, Record};
 use openraft::rt::AsyncRuntime;
 use tokio::sync::mpsc;
 
 use super::network::{Call, Outbox, SimulatedNetwork};
 use super::runtime::SeededRuntime;
-use super::shell::{Ends, Shell, Start, position_of};
-use super::{Mistake, TICK};
+use super::shell::{Handles, Shell, Start, position_of};
+use super::{Mutant, TICK};
 use crate::codec::{StateRecord, decode_state, encode_state};
 
 /// Segments are small, so that a run changes them often and a purge frees them. The largest append of a leader to a member
@@ -30,26 +30,26 @@ pub(super) struct Member {
     store: MemStore,
     /// The last entry that was applied when the whole log was durable. A crash cannot lose it.
     pub safe: u64,
-    pub life: Option<Life>,
+    pub process: Option<Process>,
     /// A fault of its disk is planned, so its log may fail.
-    pub is_struck: bool,
-    mistake: Option<Mistake>,
+    pub has_planned_fault: bool,
+    mutant: Option<Mutant>,
     /// The disk that a mistake leaves behind after a loss of power.
-    forgetful: Option<SimulatedDisk>,
+    unsynced_disk: Option<SimulatedDisk>,
 }
 
-pub(super) struct Life {
+pub(super) struct Process {
     runtime: SeededRuntime,
     pub shell: Shell,
     pub calls: mpsc::UnboundedSender<(u64, Call)>,
     pub outbox: Outbox,
-    log: ByHand<SimulatedDisk>,
+    log: CommitDriver<SimulatedDisk>,
     pub writer: LogWriter,
     /// The log was durable at least up to this entry after its last round.
     pub durable: u64,
     pub number: u64,
     /// The tick at which the disk is free for the next round.
-    pub turn_at: u64,
+    pub next_commit_at: u64,
     /// A store image on its way to the disk. It becomes durable when every member has the log up to it.
     flushing: Option<Image>,
 }
@@ -61,94 +61,95 @@ struct Image {
 }
 
 impl Member {
-    pub fn new(id: u64, mistake: Option<Mistake>) -> Member {
+    pub fn new(id: u64, mutant: Option<Mutant>) -> Member {
         let (disk, store) = (SimulatedDisk::new(), MemStore::default());
-        Member { id, disk, store, safe: 0, life: None, is_struck: false, mistake, forgetful: None }
+        Member { id, disk, store, safe: 0, process: None, has_planned_fault: false, mutant, unsynced_disk: None }
     }
 
     /// Starts a new process with the stored log and the flushed store.
-    pub fn start(&mut self, life: u64, seed: u64, now: Timestamp, apply_time: Duration) -> Result<(), OpenError> {
+    pub fn start(&mut self, process: u64, seed: u64, now: Timestamp, apply_time: Duration) -> Result<(), OpenError> {
         let options = LogOptions { segment_bytes: SEGMENT_BYTES, cache_bytes: CACHE_BYTES, salt: self.id };
         let mut log = Log::open(self.disk.clone(), options)?;
-        if self.mistake == Some(Mistake::ForgetsVote) {
+        if self.mutant == Some(Mutant::ForgetsVote) {
             forget_vote(&mut log);
         }
-        let (writer, log) = LogWriter::by_hand(log);
+        let (writer, log) = LogWriter::without_thread(log);
         let mut runtime = SeededRuntime::new(1);
         runtime.set_seed(seed);
         let outbox = Outbox::default();
         let network = SimulatedNetwork { from: self.id, outbox: outbox.clone() };
-        let start = Start { id: self.id, life, log: writer.clone(), network, apply_time, mistake: self.mistake };
+        let start = Start { id: self.id, process, log: writer.clone(), network, apply_time, mutant: self.mutant };
         let store = self.store.clone();
-        let Ends { shell, calls } =
+        let Handles { shell, calls } =
             runtime.block_on(async { Shell::start(start, store, now) }).expect("a store of ours");
         let durable = writer.last_index();
-        let (number, turn_at, flushing) = (life, 0, None);
-        self.life = Some(Life { runtime, shell, calls, outbox, log, writer, durable, number, turn_at, flushing });
+        let (number, next_commit_at, flushing) = (process, 0, None);
+        self.process =
+            Some(Process { runtime, shell, calls, outbox, log, writer, durable, number, next_commit_at, flushing });
         Ok(())
     }
 
     /// Plans a fault of its disk. A crash cancels the fault if it has not struck yet.
-    pub fn strike(&mut self, fault: Fault) {
-        self.is_struck = true;
+    pub fn inject_fault(&mut self, fault: Fault) {
+        self.has_planned_fault = true;
         self.disk.plan(fault);
     }
 
     /// Ends the process in the middle of a round of its log. The disk still takes `changes` changes of that round.
     pub fn crash(&mut self, crash: Crash, changes: u64) {
-        if let Some(Life { runtime, shell, mut log, .. }) = self.life.take() {
-            if self.mistake == Some(Mistake::FlushesAheadOfLog) {
-                self.store = flushed(shell.desk().node.store());
+        if let Some(Process { runtime, shell, mut log, .. }) = self.process.take() {
+            if self.mutant == Some(Mutant::FlushesAheadOfLog) {
+                self.store = flushed(shell.state().node.store());
             }
             // This ends all tasks of the process, so nobody hears the result of the round.
             drop(runtime);
             self.disk.plan(Fault::Halt { after: changes });
-            log.turn();
+            log.commit_pending();
         }
-        if let (Crash::PowerLoss(_), Some(forgetful)) = (crash, self.forgetful.take()) {
-            self.disk = forgetful;
+        if let (Crash::PowerLoss(_), Some(unsynced_disk)) = (crash, self.unsynced_disk.take()) {
+            self.disk = unsynced_disk;
         }
         self.disk.crash(crash);
-        self.is_struck = false;
+        self.has_planned_fault = false;
     }
 
     /// Does a round of the log, or its idle work. Returns whether there was a round to do.
-    pub fn turn(&mut self) -> bool {
-        let Some(life) = &mut self.life else { return false };
-        let before = (self.mistake == Some(Mistake::AnswersBeforeSync)).then(|| self.disk.fork());
-        let worked = life.log.turn();
+    pub fn commit_log(&mut self) -> bool {
+        let Some(process) = &mut self.process else { return false };
+        let before = (self.mutant == Some(Mutant::AcknowledgesBeforeSync)).then(|| self.disk.fork());
+        let worked = process.log.commit_pending();
         if worked {
-            self.forgetful = before;
+            self.unsynced_disk = before;
         } else {
-            life.log.rest();
+            process.log.run_idle_work();
         }
         // Nothing is known about a log that may have failed.
-        if !self.is_struck {
+        if !self.has_planned_fault {
             // Everything that the log was given is durable.
-            life.durable = life.writer.last_index();
-            self.safe = self.safe.max(life.shell.desk().last);
+            process.durable = process.writer.last_index();
+            self.safe = self.safe.max(process.shell.state().last);
         }
         worked
     }
 
     /// Begins to flush the store as it is now.
     pub fn begin_flush(&mut self) {
-        let Some(life) = self.life.as_mut().filter(|life| life.flushing.is_none()) else { return };
-        let desk = life.shell.desk();
-        let Some(position) = desk.node.state().position().cloned() else { return };
-        let store = flushed(desk.node.store());
-        drop(desk);
+        let Some(process) = self.process.as_mut().filter(|process| process.flushing.is_none()) else { return };
+        let state = process.shell.state();
+        let Some(position) = state.node.state().position().cloned() else { return };
+        let store = flushed(state.node.store());
+        drop(state);
         let (index, _) = position_of(&position);
-        life.flushing = Some(Image { store, index, position });
+        process.flushing = Some(Image { store, index, position });
     }
 
     /// Ends the flush when no member can need the entries that are purged then, because snapshots carry no data yet (P30).
-    /// `spare` is the last entry that no member needs any more.
-    pub fn end_flush(&mut self, spare: u64) -> Option<u64> {
-        let life = self.life.as_mut()?;
-        let replica = life.shell.desk().replica.clone()?;
-        let Image { mut store, index, position } = life.flushing.take_if(|image| image.index <= spare)?;
-        if self.mistake == Some(Mistake::FlushesPositionOnly) {
+    /// `purgeable` is the last entry that no member needs any more.
+    pub fn end_flush(&mut self, purgeable: u64) -> Option<u64> {
+        let process = self.process.as_mut()?;
+        let replica = process.shell.state().replica.clone()?;
+        let Image { mut store, index, position } = process.flushing.take_if(|image| image.index <= purgeable)?;
+        if self.mutant == Some(Mutant::FlushesPositionOnly) {
             let mut batch = WriteBatch::default();
             batch.put(Family::State, POSITION_KEY, position.clone());
             store = self.store.clone();
@@ -156,19 +157,19 @@ impl Member {
             store.flush().expect("in memory");
         }
         self.store = store;
-        let flushed = life.shell.clone().flushed(replica, position);
-        life.runtime.block_on(async { drop(tokio::spawn(flushed)) });
+        let flushed = process.shell.clone().flushed(replica, position);
+        process.runtime.block_on(async { drop(tokio::spawn(flushed)) });
         Some(index)
     }
 }
 
-impl Life {
+impl Process {
     /// Lets the process run for a tick.
     pub fn run(&mut self, now: Timestamp) -> Result<(), handfast_state_machine::Fatal> {
-        let mut desk = self.shell.desk();
-        desk.now = now;
-        desk.tick()?;
-        drop(desk);
+        let mut state = self.shell.state();
+        state.now = now;
+        state.tick()?;
+        drop(state);
         self.runtime.block_on(async { tokio::time::sleep(TICK).await });
         Ok(())
     }

@@ -17,9 +17,9 @@
 //! This shell does three things that the server's shell does not, because a group of one does not need them. For each of
 //! them one of the mistakes below leaves it out.
 
+mod checker;
 mod clients;
 mod counts;
-mod judge;
 mod member;
 mod network;
 mod plan;
@@ -32,9 +32,9 @@ use std::ops::Range;
 use std::time::Duration;
 use std::{env, thread};
 
+use checker::Violation;
 use counts::Counts;
 use handfast_test_checkout::commit;
-use judge::Violation;
 use plan::Plan;
 pub(crate) use runtime::SeededRuntime;
 use trace::Trace;
@@ -51,7 +51,7 @@ fn seeds() -> u64 {
 }
 
 /// Each mistake must be seen within this many seeds. Otherwise the runs do not test enough.
-const SEEDS_OF_A_MISTAKE: u64 = 100;
+const SEEDS_PER_MUTANT: u64 = 100;
 
 const REPLAY: &str =
     "cargo test --profile ci -p handfast-replica --lib three_members_survive_every_seed -- --nocapture";
@@ -59,9 +59,9 @@ const REPLAY: &str =
 /// Mistakes that storage and shell could make. The tests make them on purpose, outside of the product's code, to prove that
 /// they would be seen. The last three leave out something that only a shell of several members has to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mistake {
+enum Mutant {
     /// The last round of a log was answered before its sync.
-    AnswersBeforeSync,
+    AcknowledgesBeforeSync,
     /// A restarted member does not know whom it has voted for.
     ForgetsVote,
     /// A store's position is durable without the effects.
@@ -78,14 +78,14 @@ enum Mistake {
 }
 
 /// Each mistake, with a part of the message that must report it.
-const MISTAKES: [(Mistake, &str); 7] = [
-    (Mistake::AnswersBeforeSync, "applied another entry"),
-    (Mistake::ForgetsVote, "both led term"),
-    (Mistake::FlushesPositionOnly, "has another state than its log gives"),
-    (Mistake::ProposesAgain, "one proposal was committed"),
-    (Mistake::LeadsUnconfirmed, "did not recover"),
-    (Mistake::PurgesUnconfirmed, "did not recover"),
-    (Mistake::FlushesAheadOfLog, "the log was lost or replaced"),
+const MUTANTS: [(Mutant, &str); 7] = [
+    (Mutant::AcknowledgesBeforeSync, "applied another entry"),
+    (Mutant::ForgetsVote, "both led term"),
+    (Mutant::FlushesPositionOnly, "has another state than its log gives"),
+    (Mutant::ProposesAgain, "one proposal was committed"),
+    (Mutant::LeadsUnconfirmed, "did not recover"),
+    (Mutant::PurgesUnconfirmed, "did not recover"),
+    (Mutant::FlushesAheadOfLog, "the log was lost or replaced"),
 ];
 
 /// Events that must happen in some run. Otherwise the runs prove too little.
@@ -108,21 +108,21 @@ const REACHED: [&str; 15] = [
 ];
 
 /// Some mistakes do harm only together with certain faults, so their plans have more of these.
-fn plan_for(mistake: Mistake, seed: u64) -> Plan {
+fn plan_for(mutant: Mutant, seed: u64) -> Plan {
     let plan = Plan::new(seed);
-    match mistake {
-        Mistake::PurgesUnconfirmed => Plan { lost: Some(200), flushes: Some(50), ..plan },
-        Mistake::FlushesAheadOfLog => Plan { power_losses: Some(200), slow_disks: Some(60), ..plan },
-        Mistake::AnswersBeforeSync
-        | Mistake::ForgetsVote
-        | Mistake::FlushesPositionOnly
-        | Mistake::ProposesAgain
-        | Mistake::LeadsUnconfirmed => plan,
+    match mutant {
+        Mutant::PurgesUnconfirmed => Plan { lost: Some(200), flushes: Some(50), ..plan },
+        Mutant::FlushesAheadOfLog => Plan { power_losses: Some(200), slow_disks: Some(60), ..plan },
+        Mutant::AcknowledgesBeforeSync
+        | Mutant::ForgetsVote
+        | Mutant::FlushesPositionOnly
+        | Mutant::ProposesAgain
+        | Mutant::LeadsUnconfirmed => plan,
     }
 }
 
-fn run(plan: Plan, mistake: Option<Mistake>, trace: Trace) -> (Result<(), Violation>, World) {
-    let mut world = World::new(plan, mistake, trace);
+fn run(plan: Plan, mutant: Option<Mutant>, trace: Trace) -> (Result<(), Violation>, World) {
+    let mut world = World::new(plan, mutant, trace);
     (world.run(), world)
 }
 
@@ -146,7 +146,7 @@ fn run_all(seeds: Range<u64>) -> Counts {
 #[test]
 fn three_members_survive_every_seed() {
     if let Some(seed) = env::var("HANDFAST_MEMBERS_SEED").ok().and_then(|seed| seed.parse().ok()) {
-        let (result, world) = run(Plan::new(seed), None, Trace::aloud());
+        let (result, world) = run(Plan::new(seed), None, Trace::verbose());
         println!("{:?}\n{:?}\n{result:?}", Plan::new(seed), world.counts);
         return result.unwrap();
     }
@@ -173,20 +173,16 @@ fn the_same_seed_is_the_same_run() {
 }
 
 #[test]
-fn each_mistake_is_seen() {
-    for (mistake, said) in MISTAKES {
-        let seen = (0..SEEDS_OF_A_MISTAKE).find_map(|seed| {
-            let (result, _) = run(plan_for(mistake, seed), Some(mistake), Trace::silent());
+fn each_mutant_is_caught() {
+    for (mutant, expected) in MUTANTS {
+        let seen = (0..SEEDS_PER_MUTANT).find_map(|seed| {
+            let (result, _) = run(plan_for(mutant, seed), Some(mutant), Trace::silent());
             let violation = result.err().map(|violation| violation.to_string()).unwrap_or_default();
-            violation.contains(said).then_some((seed, violation))
+            violation.contains(expected).then_some((seed, violation))
         });
-        let (seed, violation) = seen.unwrap_or_else(|| panic!("{mistake:?} is not seen in {SEEDS_OF_A_MISTAKE} seeds"));
-        println!("{mistake:?}: seed {seed}: {violation}");
-        let (result, _) = run(plan_for(mistake, seed), None, Trace::silent());
-        assert_eq!(
-            result.err().map(|violation| violation.to_string()),
-            None,
-            "{mistake:?}, and seed {seed} without it"
-        );
+        let (seed, violation) = seen.unwrap_or_else(|| panic!("{mutant:?} is not seen in {SEEDS_PER_MUTANT} seeds"));
+        println!("{mutant:?}: seed {seed}: {violation}");
+        let (result, _) = run(plan_for(mutant, seed), None, Trace::silent());
+        assert_eq!(result.err().map(|violation| violation.to_string()), None, "{mutant:?}, and seed {seed} without it");
     }
 }

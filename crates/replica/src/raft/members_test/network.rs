@@ -9,7 +9,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotRespon
 use openraft::{EmptyNode, RaftNetworkFactory, RaftNetworkV2};
 use tokio::sync::oneshot;
 
-use crate::raft::snapshot::{MarkOnly, MarkSnapshot};
+use crate::raft::snapshot::{MarkSnapshot, NoSnapshotData};
 use crate::raft::type_config::{Raft, TypeConfig, Vote};
 
 #[derive(Debug, Clone)]
@@ -24,13 +24,13 @@ pub(super) enum Reply {
     Vote(VoteResponse<TypeConfig>),
 }
 
-/// A call on its way out. Dropping `answer` ends the call. If a message is lost, `answer` is kept, because the caller cannot
+/// A call on its way out. Dropping `reply_to` ends the call. If a message is lost, `reply_to` is kept, because the caller cannot
 /// know of the loss.
 #[derive(Debug)]
 pub(super) struct Outgoing {
     pub to: u64,
     pub call: Call,
-    pub answer: oneshot::Sender<Reply>,
+    pub reply_to: oneshot::Sender<Reply>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -71,12 +71,12 @@ struct NoSnapshots;
 
 impl Client {
     /// Without a reply the call times out, whichever message was lost.
-    async fn ask(&self, call: Call, action: RPCTypes, option: &RPCOption) -> Result<Reply, RPCError<TypeConfig>> {
-        let (answer, answered) = oneshot::channel();
-        let outgoing = Outgoing { to: self.to, call, answer };
+    async fn send_call(&self, call: Call, action: RPCTypes, option: &RPCOption) -> Result<Reply, RPCError<TypeConfig>> {
+        let (reply_to, replied) = oneshot::channel();
+        let outgoing = Outgoing { to: self.to, call, reply_to };
         self.network.outbox.calls.lock().unwrap_or_else(PoisonError::into_inner).push(outgoing);
         let timeout = option.soft_ttl();
-        match tokio::time::timeout(timeout, answered).await {
+        match tokio::time::timeout(timeout, replied).await {
             Ok(Ok(reply)) => Ok(reply),
             Ok(Err(_)) | Err(_) => Err(Timeout { action, id: self.network.from, target: self.to, timeout }.into()),
         }
@@ -84,14 +84,14 @@ impl Client {
 }
 
 impl RaftNetworkV2<TypeConfig> for Client {
-    type SnapshotData = MarkOnly;
+    type SnapshotData = NoSnapshotData;
 
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.ask(Call::Append(rpc), RPCTypes::AppendEntries, &option).await? {
+        match self.send_call(Call::Append(rpc), RPCTypes::AppendEntries, &option).await? {
             Reply::Append(reply) => Ok(reply),
             Reply::Vote(reply) => panic!("a vote answers an append: {reply:?}"),
         }
@@ -102,7 +102,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.ask(Call::Vote(rpc), RPCTypes::Vote, &option).await? {
+        match self.send_call(Call::Vote(rpc), RPCTypes::Vote, &option).await? {
             Reply::Vote(reply) => Ok(reply),
             Reply::Append(reply) => panic!("an append answers a vote: {reply:?}"),
         }

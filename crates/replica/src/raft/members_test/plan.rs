@@ -16,7 +16,7 @@ pub(super) struct Plan {
     /// Chance that a start is cut off as well.
     pub cut_starts: Option<u64>,
     pub partitions: Option<u64>,
-    pub one_way: Option<u64>,
+    pub asymmetric_partitions: Option<u64>,
     pub lost: Option<u64>,
     pub doubled: Option<u64>,
     /// The longest time of a message on its way. Messages can overtake each other.
@@ -39,7 +39,7 @@ impl Plan {
             disk_errors: None,
             cut_starts: None,
             partitions: None,
-            one_way: None,
+            asymmetric_partitions: None,
             lost: None,
             doubled: None,
             delays: None,
@@ -63,7 +63,7 @@ impl Plan {
             disk_errors: draw(500, 4_000),
             cut_starts: draw(50, 500),
             partitions: draw(400, 4_000),
-            one_way: draw(400, 4_000),
+            asymmetric_partitions: draw(400, 4_000),
             lost: draw(5, 200),
             doubled: draw(5, 200),
             delays: draw(2, 80),

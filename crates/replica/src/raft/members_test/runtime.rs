@@ -158,15 +158,15 @@ impl<T: OptionalSend + OptionalSync> WatchReceiver<OrderedWatch, T> for OrderedR
     async fn changed(&mut self) -> Result<(), RecvError> {
         let news = Arc::clone(&self.news);
         loop {
-            let mut told = pin!(news.notified());
-            told.as_mut().enable();
+            let mut notified = pin!(news.notified());
+            notified.as_mut().enable();
             if self.values.borrow_and_update().has_changed() {
                 return Ok(());
             }
             if self.values.has_changed().is_err() {
                 return Err(RecvError(()));
             }
-            told.await;
+            notified.await;
         }
     }
 

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
 use super::network::{Call, Reply, SimulatedNetwork, serve};
-use super::{MEMBERS, Mistake, TICK};
+use super::{MEMBERS, Mutant, TICK};
 use crate::codec;
 use crate::error::{BarrierError, FlushError, ProposeError, StartError, StateMachineError, StopReason};
 use crate::leadership::Leadership;
@@ -54,7 +54,7 @@ pub(super) enum Ended {
 }
 
 /// The part of a process that both its tasks and the world use, in turn, on one thread.
-pub(super) struct Desk {
+pub(super) struct ShellState {
     pub node: Node<MemStore>,
     pub now: Timestamp,
     pub replica: Option<Replica>,
@@ -70,42 +70,42 @@ pub(super) struct Desk {
     barriers: mpsc::UnboundedSender<u64>,
     /// Leaderships take fresh ids from here.
     next_leadership: u128,
-    mistake: Option<Mistake>,
-    /// The entries that [`Mistake::ProposesAgain`] proposes again.
+    mutant: Option<Mutant>,
+    /// The entries that [`Mutant::ProposesAgain`] proposes again.
     unanswered: Vec<Bytes>,
 }
 
 #[derive(Clone)]
 pub(super) struct Shell {
-    desk: Arc<Mutex<Desk>>,
+    state: Arc<Mutex<ShellState>>,
 }
 
 /// The parameters of a new process, apart from its store.
 pub(super) struct Start {
     pub id: u64,
     /// Counts the lives of all members.
-    pub life: u64,
+    pub process: u64,
     pub log: LogWriter,
     pub network: SimulatedNetwork,
     pub apply_time: Duration,
-    pub mistake: Option<Mistake>,
+    pub mutant: Option<Mutant>,
 }
 
 /// The world's handles to a process.
-pub(super) struct Ends {
+pub(super) struct Handles {
     pub shell: Shell,
     pub calls: mpsc::UnboundedSender<(u64, Call)>,
 }
 
 impl Shell {
     /// Opens the store; the rest happens in tasks of the runtime that it is called in.
-    pub(super) fn start(start: Start, store: MemStore, now: Timestamp) -> Result<Ends, Fatal> {
+    pub(super) fn start(start: Start, store: MemStore, now: Timestamp) -> Result<Handles, Fatal> {
         let node = Node::open(store)?;
         let last = node.state().position().map_or(0, |position| position_of(position).0);
         let (proposals, proposed) = mpsc::unbounded_channel();
-        let (barriers, asked) = mpsc::unbounded_channel();
+        let (barriers, barrier_requests) = mpsc::unbounded_channel();
         let (calls, called) = mpsc::unbounded_channel();
-        let desk = Desk {
+        let state = ShellState {
             node,
             now,
             replica: None,
@@ -117,34 +117,34 @@ impl Shell {
             replies: Vec::new(),
             proposals,
             barriers,
-            next_leadership: u128::from(start.life) << 64,
-            mistake: start.mistake,
+            next_leadership: u128::from(start.process) << 64,
+            mutant: start.mutant,
             unanswered: Vec::new(),
         };
-        let shell = Shell { desk: Arc::new(Mutex::new(desk)) };
-        tokio::spawn(shell.clone().run(start, proposed, asked, called));
-        Ok(Ends { shell, calls })
+        let shell = Shell { state: Arc::new(Mutex::new(state)) };
+        tokio::spawn(shell.clone().run(start, proposed, barrier_requests, called));
+        Ok(Handles { shell, calls })
     }
 
-    pub(super) fn desk(&self) -> MutexGuard<'_, Desk> {
-        self.desk.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn state(&self) -> MutexGuard<'_, ShellState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn run(
         self,
         start: Start,
         proposed: mpsc::UnboundedReceiver<Bytes>,
-        asked: mpsc::UnboundedReceiver<u64>,
+        barrier_requests: mpsc::UnboundedReceiver<u64>,
         called: mpsc::UnboundedReceiver<(u64, Call)>,
     ) {
-        let machine = Machine { shell: self.clone(), apply_time: start.apply_time };
-        let replica = match Replica::member(start.id, start.network, start.log, machine).await {
+        let adapter = NodeStateMachine { shell: self.clone(), apply_time: start.apply_time };
+        let replica = match Replica::member(start.id, start.network, start.log, adapter).await {
             Ok(replica) => replica,
             Err(error) => return self.end(Ended::Start(error)),
         };
-        self.desk().replica = Some(replica.clone());
+        self.state().replica = Some(replica.clone());
         tokio::spawn(self.clone().propose(replica.clone(), proposed));
-        tokio::spawn(self.clone().pass_barriers(replica.clone(), asked));
+        tokio::spawn(self.clone().pass_barriers(replica.clone(), barrier_requests));
         tokio::spawn(self.clone().serve(replica.clone(), called));
         tokio::spawn(self.follow_leadership(replica.clone()));
         if start.id == 1 {
@@ -163,8 +163,8 @@ impl Shell {
         }
     }
 
-    async fn pass_barriers(self, replica: Replica, mut asked: mpsc::UnboundedReceiver<u64>) {
-        while let Some(barrier) = asked.recv().await {
+    async fn pass_barriers(self, replica: Replica, mut barrier_requests: mpsc::UnboundedReceiver<u64>) {
+        while let Some(barrier) = barrier_requests.recv().await {
             match replica.read_barrier().await {
                 Ok(()) => self.step(Event::BarrierPassed { barrier }),
                 // Without a barrier there is no sweep. The coordinator asks again at the next one.
@@ -178,7 +178,7 @@ impl Shell {
             let (shell, replica) = (self.clone(), replica.clone());
             tokio::spawn(async move {
                 if let Some(reply) = serve(&replica.node().raft, call).await {
-                    shell.desk().replies.push((id, reply));
+                    shell.state().replies.push((id, reply));
                 }
             });
         }
@@ -190,7 +190,7 @@ impl Shell {
             let now = leadership.borrow_and_update().clone();
             match now {
                 Leadership::Leader { term } => {
-                    self.desk().terms_led.push(term);
+                    self.state().terms_led.push(term);
                     tokio::select! {
                         biased;
                         _ = leadership.changed() => {}
@@ -210,11 +210,11 @@ impl Shell {
     async fn lead(&self, replica: &Replica) {
         const _: () = assert!(2 * CONFIRM_WITHIN.as_millis() + CONFIRM_EVERY.as_millis() < LEASE_MS as u128);
         let confirmed = async || matches!(timeout(CONFIRM_WITHIN, replica.read_barrier()).await, Ok(Ok(())));
-        let confirms = self.desk().mistake != Some(Mistake::LeadsUnconfirmed);
+        let confirms = self.state().mutant != Some(Mutant::LeadsUnconfirmed);
         while confirms && !confirmed().await {
             sleep(CONFIRM_EVERY).await;
         }
-        let event = self.desk().leads();
+        let event = self.state().leads();
         self.step(event);
         while !confirms || confirmed().await {
             sleep(CONFIRM_EVERY).await;
@@ -230,26 +230,26 @@ impl Shell {
     }
 
     /// If it leads: its term, and the last entry that it knows every member to have.
-    pub(super) fn spread(&self) -> Option<(u64, u64)> {
-        let replica = self.desk().replica.clone()?;
+    pub(super) fn replicated_index(&self) -> Option<(u64, u64)> {
+        let replica = self.state().replica.clone()?;
         let metrics = replica.node().raft.metrics().borrow_watched().clone();
         let everywhere = metrics.replication?.values().map(|&has| has.map_or(0, |has| log_index(has.index))).min()?;
         Some((metrics.current_term, everywhere))
     }
 
     pub(super) fn step(&self, event: Event) {
-        let mut desk = self.desk();
-        if let Err(fatal) = desk.step(event) {
-            desk.ended.get_or_insert(Ended::Broken(fatal));
+        let mut state = self.state();
+        if let Err(fatal) = state.step(event) {
+            state.ended.get_or_insert(Ended::Broken(fatal));
         }
     }
 
     fn end(&self, ended: Ended) {
-        self.desk().ended.get_or_insert(ended);
+        self.state().ended.get_or_insert(ended);
     }
 }
 
-impl Desk {
+impl ShellState {
     fn step(&mut self, event: Event) -> Result<(), Fatal> {
         let mut actions = Vec::new();
         let done = self.node.step(self.now, event, &mut actions);
@@ -297,7 +297,7 @@ impl Desk {
             match action {
                 // A receiver is gone only with the whole process.
                 Action::Propose(entry) => {
-                    if self.mistake == Some(Mistake::ProposesAgain) {
+                    if self.mutant == Some(Mutant::ProposesAgain) {
                         self.unanswered.push(entry.clone());
                     }
                     drop(self.proposals.send(entry));
@@ -311,21 +311,21 @@ impl Desk {
     }
 }
 
-struct Machine {
+struct NodeStateMachine {
     shell: Shell,
     apply_time: Duration,
 }
 
-impl StateMachine for Machine {
+impl StateMachine for NodeStateMachine {
     async fn position(&mut self) -> Result<Option<Bytes>, StateMachineError> {
-        Ok(self.shell.desk().node.state().position().cloned())
+        Ok(self.shell.state().node.state().position().cloned())
     }
 
     async fn apply(&mut self, entries: Vec<Committed>) -> Result<(), StateMachineError> {
         if self.apply_time >= TICK {
             sleep(self.apply_time).await;
         }
-        self.shell.desk().committed(entries).map_err(StateMachineError::new)
+        self.shell.state().committed(entries).map_err(StateMachineError::new)
     }
 }
 

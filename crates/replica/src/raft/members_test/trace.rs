@@ -5,22 +5,22 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 #[derive(Debug)]
 pub(super) struct Trace {
     sum: DefaultHasher,
-    aloud: bool,
+    verbose: bool,
 }
 
 impl Trace {
     pub fn silent() -> Trace {
-        Trace { sum: DefaultHasher::new(), aloud: false }
+        Trace { sum: DefaultHasher::new(), verbose: false }
     }
 
-    pub fn aloud() -> Trace {
-        Trace { aloud: true, ..Trace::silent() }
+    pub fn verbose() -> Trace {
+        Trace { verbose: true, ..Trace::silent() }
     }
 
-    pub fn tell(&mut self, now: u64, line: impl FnOnce() -> String) {
+    pub fn log(&mut self, now: u64, line: impl FnOnce() -> String) {
         let line = line();
         (now, &line).hash(&mut self.sum);
-        if self.aloud {
+        if self.verbose {
             println!("{now:>6} {line}");
         }
     }

@@ -11,19 +11,19 @@ const COUNTER: &[u8] = b"batches";
 
 /// The numbers of batches that were written and flushed, as far as the writer was told before its end.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Told {
+pub struct Acknowledged {
     pub written: u64,
     pub flushed: u64,
 }
 
 /// Counts the batches in a store after its last writer was told this much, or says what is wrong.
-pub fn judge(opened: &Result<RocksStore, OpenError>, told: Told) -> Result<u64, String> {
+pub fn verify(opened: &Result<RocksStore, OpenError>, acknowledged: Acknowledged) -> Result<u64, String> {
     let store = opened.as_ref().map_err(|error| format!("it does not open: {error}"))?;
     let count = whole(store)?;
-    if (told.flushed..=told.written).contains(&count) {
+    if (acknowledged.flushed..=acknowledged.written).contains(&count) {
         Ok(count)
     } else {
-        Err(format!("{count} batches are left, {told:?}"))
+        Err(format!("{count} batches are left, {acknowledged:?}"))
     }
 }
 

@@ -8,7 +8,7 @@ use handfast_store::Store;
 use handfast_store_rocksdb::RocksStore;
 use handfast_test_disks::Writer;
 
-use crate::disks::batches::{Told, batch, count, judge};
+use crate::disks::batches::{Acknowledged, batch, count, verify};
 
 /// Set in the process that is killed: the store's directory.
 const DIR: &str = "HANDFAST_TEST_STORE_DIR";
@@ -19,7 +19,7 @@ fn a_killed_process_leaves_a_prefix_that_holds_all_that_was_flushed() {
     let path = dir.path().join("store");
     for round in 1..=3 {
         let flushed = kill_after_flushes(&path, round * 2);
-        judge(&RocksStore::open(&path), Told { flushed, written: u64::MAX }).unwrap();
+        verify(&RocksStore::open(&path), Acknowledged { flushed, written: u64::MAX }).unwrap();
     }
 }
 

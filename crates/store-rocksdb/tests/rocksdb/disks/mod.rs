@@ -2,9 +2,9 @@
 //! flush that was answered.
 
 mod batches;
+mod io_errors;
 mod kill;
+mod phases;
 mod power;
-mod refusals;
-mod stages;
 mod syscalls;
 mod unsynced;

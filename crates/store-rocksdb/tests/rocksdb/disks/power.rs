@@ -7,7 +7,7 @@ use fastrand::Rng;
 use handfast_store_rocksdb::RocksStore;
 use handfast_test_disks::{FileSystem, LoopDisk, say, skipped};
 
-use crate::disks::batches::{Told, judge, latest};
+use crate::disks::batches::{Acknowledged, latest, verify};
 use crate::disks::kill::start_writer;
 
 /// Power cuts of each file system.
@@ -45,8 +45,8 @@ fn cut_again_and_again(kind: FileSystem, mut disk: LoopDisk) {
         drop(writer);
         disk.restart();
         // Batches that an earlier start has shown are durable, too. The writer may have come further than it could say.
-        let told = Told { flushed: latest(&reports, "flushed").max(shown), written: u64::MAX };
-        let count = judge(&RocksStore::open(&path), told);
+        let acknowledged = Acknowledged { flushed: latest(&reports, "flushed").max(shown), written: u64::MAX };
+        let count = verify(&RocksStore::open(&path), acknowledged);
         shown = count.unwrap_or_else(|wrong| panic!("{kind:?}, cut {cut}: {wrong}"));
         lost += u32::from(shown < latest(&reports, "written"));
     }

@@ -5,12 +5,12 @@ use std::thread;
 use std::time::Instant;
 
 use fastrand::Rng;
-use handfast_fault_env::{Failing, FaultEnv, Left, Unsynced};
+use handfast_fault_env::{Failing, FaultEnv, Surviving, Unsynced};
 use handfast_store::{Family, Store};
 use handfast_store_rocksdb::RocksStore;
 use handfast_test_disks::{memory_directory, say};
 
-use crate::disks::batches::{Told, batch, judge};
+use crate::disks::batches::{Acknowledged, batch, verify};
 
 /// Each seed has one store, with [`cycles`] power cuts that may take something away.
 const SEEDS: [u64; 2] = [20_261_122, 20_261_123];
@@ -55,13 +55,13 @@ fn cut_power(seed: u64) {
     let (mut cycle, mut dropping, cycles) = (0, 0, cycles());
     while dropping < cycles {
         cycle += 1;
-        let told = live(&faults, store, count, &mut rng, &mut tally);
+        let acknowledged = live(&faults, store, count, &mut rng, &mut tally);
         dropping += u32::from(lose(&faults, &mut rng));
         cut_while_opening(&faults, &path, &mut rng, &mut tally);
         let opened = RocksStore::open_in(faults.env(), &path);
-        count = judge(&opened, told).unwrap_or_else(|wrong| panic!("cycle {cycle}: {wrong}"));
-        tally.lost += u32::from(count < told.written);
-        tally.kept += u32::from(count > told.flushed);
+        count = verify(&opened, acknowledged).unwrap_or_else(|wrong| panic!("cycle {cycle}: {wrong}"));
+        tally.lost += u32::from(count < acknowledged.written);
+        tally.kept += u32::from(count > acknowledged.flushed);
         store = opened.unwrap();
     }
     let seconds = begun.elapsed().as_secs_f64();
@@ -78,23 +78,23 @@ fn cut_power(seed: u64) {
 }
 
 /// Writes and flushes, and cuts the power. The batches that the start has shown are durable.
-fn live(faults: &FaultEnv, mut store: RocksStore, shown: u64, rng: &mut Rng, tally: &mut Tally) -> Told {
-    let mut told = Told { written: shown, flushed: shown };
+fn live(faults: &FaultEnv, mut store: RocksStore, shown: u64, rng: &mut Rng, tally: &mut Tally) -> Acknowledged {
+    let mut acknowledged = Acknowledged { written: shown, flushed: shown };
     for _ in 0..rng.u32(1..4) {
         for _ in 0..rng.u32(1..4) {
-            store.write(batch(told.written + 1)).unwrap();
-            told.written += 1;
+            store.write(batch(acknowledged.written + 1)).unwrap();
+            acknowledged.written += 1;
         }
         match rng.u32(0..4) {
             0 => {
                 store.flush().unwrap();
-                told.flushed = told.written;
+                acknowledged.flushed = acknowledged.written;
                 tally.flushes += 1;
             }
             1 => {
-                faults.strike(rng.u64(0..CHANGES_OF_A_FLUSH), Failing::On);
+                faults.fail_after(rng.u64(0..CHANGES_OF_A_FLUSH), Failing::Permanently);
                 match store.flush() {
-                    Ok(()) => told.flushed = told.written,
+                    Ok(()) => acknowledged.flushed = acknowledged.written,
                     Err(_) => tally.flushes_cut += 1,
                 }
                 break;
@@ -103,15 +103,15 @@ fn live(faults: &FaultEnv, mut store: RocksStore, shown: u64, rng: &mut Rng, tal
         }
     }
     faults.cut();
-    told
+    acknowledged
 }
 
 /// Chooses at random what the cut leaves of the closed store. Returns whether it may take something away.
 fn lose(faults: &FaultEnv, rng: &mut Rng) -> bool {
     let left = match rng.u32(0..8) {
-        0 => Left::Everything,
-        1..4 => Left::Nothing,
-        _ => Left::Some(rng.u32(1..)),
+        0 => Surviving::Everything,
+        1..4 => Surviving::Nothing,
+        _ => Surviving::Some(rng.u32(1..)),
     };
     faults.restore(left);
     if rng.bool() {
@@ -119,7 +119,7 @@ fn lose(faults: &FaultEnv, rng: &mut Rng) -> bool {
     }
     // The rest is on the disk.
     faults.forget();
-    !matches!(left, Left::Everything)
+    !matches!(left, Surviving::Everything)
 }
 
 /// Sometimes the next power cut comes before the store is open again.
@@ -127,7 +127,7 @@ fn cut_while_opening(faults: &FaultEnv, path: &Path, rng: &mut Rng, tally: &mut 
     if rng.u32(0..8) > 0 {
         return;
     }
-    faults.strike(rng.u64(0..CHANGES_OF_A_FLUSH), Failing::On);
+    faults.fail_after(rng.u64(0..CHANGES_OF_A_FLUSH), Failing::Permanently);
     match RocksStore::open_in(faults.env(), path) {
         Ok(_) => {}
         Err(_) => tally.opens_cut += 1,
@@ -153,11 +153,11 @@ fn every_sync_that_a_flush_leaves_out_is_missed_after_a_power_cut() {
             assert!(nth > Family::ALL.len() as u64, "a table of each family is synced, and the list of files: {nth}");
             return say(&format!("the store without one of {} syncs of a flush: each is missed", nth - 1));
         }
-        faults.restore(Left::Nothing);
+        faults.restore(Surviving::Nothing);
         faults.lose_unsynced_names();
         let opened = RocksStore::open_in(faults.env(), &path);
-        let judged = judge(&opened, Told { written: 1, flushed: 1 });
-        judged.expect_err(&format!("sync {nth} was left out, and nobody misses it"));
+        let verified = verify(&opened, Acknowledged { written: 1, flushed: 1 });
+        verified.expect_err(&format!("sync {nth} was left out, and nobody misses it"));
         faults.cut();
         drop(opened);
         faults.forget();
@@ -185,10 +185,10 @@ fn what_is_not_synced_is_lost_and_what_is_synced_is_not() {
         let database = rocksdb::DB::open(&options, dir.path()).unwrap();
         (0..100_u32).filter(|key| database.get(key.to_be_bytes()).unwrap().is_some()).count()
     };
-    assert_eq!(found(Unsynced::Volatile, true, Left::Nothing), 100);
-    assert_eq!(found(Unsynced::Volatile, false, Left::Nothing), 0);
-    assert_eq!(found(Unsynced::Volatile, false, Left::Everything), 100);
-    let some = found(Unsynced::Volatile, false, Left::Some(1));
+    assert_eq!(found(Unsynced::Volatile, true, Surviving::Nothing), 100);
+    assert_eq!(found(Unsynced::Volatile, false, Surviving::Nothing), 0);
+    assert_eq!(found(Unsynced::Volatile, false, Surviving::Everything), 100);
+    let some = found(Unsynced::Volatile, false, Surviving::Some(1));
     assert!((1..100).contains(&some), "{some} are left of a part");
-    assert_eq!(found(Unsynced::Written, false, Left::Nothing), 100, "unasked, it loses nothing");
+    assert_eq!(found(Unsynced::Written, false, Surviving::Nothing), 100, "unasked, it loses nothing");
 }

@@ -59,11 +59,11 @@ pub(super) fn sectors(offset: u64, bytes: &[u8]) -> Vec<(u64, &[u8])> {
     let mut start = offset;
     let mut rest = bytes;
     while !rest.is_empty() {
-        let room = SECTOR_BYTES - start % SECTOR_BYTES;
-        let (part, later) = rest.split_at(rest.len().min(room as usize));
+        let space = SECTOR_BYTES - start % SECTOR_BYTES;
+        let (part, remainder) = rest.split_at(rest.len().min(space as usize));
         parts.push((start, part));
         start += part.len() as u64;
-        rest = later;
+        rest = remainder;
     }
     parts
 }

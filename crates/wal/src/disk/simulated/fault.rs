@@ -61,7 +61,7 @@ pub(super) struct Plan {
 
 /// The outcome of a write.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum WriteFate {
+pub(super) enum WriteOutcome {
     Done,
     Failed,
     Short(usize),
@@ -93,15 +93,15 @@ impl Plan {
         !self.halted
     }
 
-    pub(super) fn write(&mut self) -> WriteFate {
+    pub(super) fn write(&mut self) -> WriteOutcome {
         let due = self.due(|fault| match fault {
             Fault::WriteError { nth } | Fault::ShortWrite { nth, .. } => Some(nth),
             Fault::SyncError { .. } | Fault::ReadError { .. } | Fault::Halt { .. } => None,
         });
         match due {
-            Some(Fault::ShortWrite { bytes, .. }) => WriteFate::Short(bytes),
-            Some(_) => WriteFate::Failed,
-            None => WriteFate::Done,
+            Some(Fault::ShortWrite { bytes, .. }) => WriteOutcome::Short(bytes),
+            Some(_) => WriteOutcome::Failed,
+            None => WriteOutcome::Done,
         }
     }
 

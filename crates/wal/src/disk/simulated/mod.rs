@@ -8,7 +8,7 @@ mod change;
 mod fault;
 mod image;
 mod split_mix;
-mod world;
+mod state;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -17,14 +17,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use fault::SECTOR_BYTES;
 pub use fault::{Crash, Fault, Survival};
 pub use split_mix::SplitMix64;
-use world::World;
+use state::DiskState;
 
 use super::{Cause, Disk, DiskError, DiskFile, Operation};
 
 /// The one directory of a simulated machine.
 #[derive(Clone, Default)]
 pub struct SimulatedDisk {
-    world: Arc<Mutex<World>>,
+    inner: Arc<Mutex<DiskState>>,
     generation: u64,
 }
 
@@ -51,16 +51,16 @@ impl SimulatedDisk {
 
     /// A separate disk in the same state. Open handles stay with the old one.
     pub fn fork(&self) -> Self {
-        let world = self.lock().clone();
-        SimulatedDisk { world: Arc::new(Mutex::new(world)), generation: self.generation }
+        let inner = self.lock().clone();
+        SimulatedDisk { inner: Arc::new(Mutex::new(inner)), generation: self.generation }
     }
 
     /// Ends the machine and starts it again; this handle belongs to the new one.
     pub fn crash(&mut self, crash: Crash) {
-        let mut world = self.lock();
-        world.crash(crash);
-        let generation = world.generation;
-        drop(world);
+        let mut inner = self.lock();
+        inner.crash(crash);
+        let generation = inner.generation;
+        drop(inner);
         self.generation = generation;
     }
 
@@ -76,7 +76,7 @@ impl SimulatedDisk {
 
     /// Flips one bit of a file on the medium.
     pub fn flip(&self, name: &str, offset: u64, bit: u8) -> Result<(), DiskError> {
-        self.world(Operation::Write, name, |world| world.flip(name, offset, bit))
+        self.with_state(Operation::Write, name, |inner| inner.flip(name, offset, bit))
     }
 
     /// Hashes the durable state and, in their order, the changes that are not durable yet. They determine every state that a
@@ -108,19 +108,19 @@ impl SimulatedDisk {
         self.lock().counts.syncs
     }
 
-    fn lock(&self) -> MutexGuard<'_, World> {
-        self.world.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, DiskState> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn world<T>(
+    fn with_state<T>(
         &self,
         operation: Operation,
         name: &str,
-        ask: impl FnOnce(&mut World) -> Result<T, Cause>,
+        operate: impl FnOnce(&mut DiskState) -> Result<T, Cause>,
     ) -> Result<T, DiskError> {
-        let mut world = self.lock();
-        let answer = if world.generation == self.generation { ask(&mut world) } else { Err(Cause::Crashed) };
-        answer.map_err(|cause| DiskError::new(operation, name, cause))
+        let mut inner = self.lock();
+        let result = if inner.generation == self.generation { operate(&mut inner) } else { Err(Cause::Crashed) };
+        result.map_err(|cause| DiskError::new(operation, name, cause))
     }
 
     fn file(&self, name: &str, file: u64) -> SimulatedFile {
@@ -131,12 +131,12 @@ impl SimulatedDisk {
 /// Leaves the bytes out, which would fill the report of a failed test.
 impl fmt::Debug for SimulatedDisk {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let world = self.lock();
+        let inner = self.lock();
         formatter
             .debug_struct("SimulatedDisk")
             .field("generation", &self.generation)
-            .field("pending_changes", &world.pending_changes())
-            .field("counts", &world.counts)
+            .field("pending_changes", &inner.pending_changes())
+            .field("counts", &inner.counts)
             .finish()
     }
 }
@@ -145,51 +145,51 @@ impl Disk for SimulatedDisk {
     type File = SimulatedFile;
 
     fn create(&self, name: &str) -> Result<SimulatedFile, DiskError> {
-        let file = self.world(Operation::Create, name, |world| world.create(name))?;
+        let file = self.with_state(Operation::Create, name, |inner| inner.create(name))?;
         Ok(self.file(name, file))
     }
 
     fn open(&self, name: &str) -> Result<SimulatedFile, DiskError> {
-        let file = self.world(Operation::Open, name, |world| world.open(name))?;
+        let file = self.with_state(Operation::Open, name, |inner| inner.open(name))?;
         Ok(self.file(name, file))
     }
 
     fn list(&self) -> Result<Vec<String>, DiskError> {
-        self.world(Operation::List, ".", |world| world.list())
+        self.with_state(Operation::List, ".", |inner| inner.list())
     }
 
     fn remove(&self, name: &str) -> Result<(), DiskError> {
-        self.world(Operation::Remove, name, |world| world.remove(name))
+        self.with_state(Operation::Remove, name, |inner| inner.remove(name))
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<(), DiskError> {
-        self.world(Operation::Rename, from, |world| world.rename(from, to))
+        self.with_state(Operation::Rename, from, |inner| inner.rename(from, to))
     }
 
     fn sync_directory(&self) -> Result<(), DiskError> {
-        self.world(Operation::SyncDirectory, ".", World::sync_directory)
+        self.with_state(Operation::SyncDirectory, ".", DiskState::sync_directory)
     }
 }
 
 impl DiskFile for SimulatedFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        self.disk.world(Operation::Write, &self.name, |world| world.write(self.file, offset, bytes))
+        self.disk.with_state(Operation::Write, &self.name, |inner| inner.write(self.file, offset, bytes))
     }
 
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> Result<(), DiskError> {
-        self.disk.world(Operation::Read, &self.name, |world| world.read(self.file, offset, buffer))
+        self.disk.with_state(Operation::Read, &self.name, |inner| inner.read(self.file, offset, buffer))
     }
 
     fn sync_data(&self) -> Result<(), DiskError> {
-        self.disk.world(Operation::Sync, &self.name, |world| world.sync_data(self.file))
+        self.disk.with_state(Operation::Sync, &self.name, |inner| inner.sync_data(self.file))
     }
 
     fn allocate(&self, length: u64) -> Result<(), DiskError> {
-        self.disk.world(Operation::Allocate, &self.name, |world| world.allocate(self.file, length))
+        self.disk.with_state(Operation::Allocate, &self.name, |inner| inner.allocate(self.file, length))
     }
 
     fn length(&self) -> Result<u64, DiskError> {
-        self.disk.world(Operation::Length, &self.name, |world| world.length(self.file))
+        self.disk.with_state(Operation::Length, &self.name, |inner| inner.length(self.file))
     }
 
     fn page_bytes(&self) -> u64 {
@@ -197,6 +197,6 @@ impl DiskFile for SimulatedFile {
     }
 
     fn data_end(&self) -> Result<u64, DiskError> {
-        self.disk.world(Operation::Length, &self.name, |world| world.data_end(self.file))
+        self.disk.with_state(Operation::Length, &self.name, |inner| inner.data_end(self.file))
     }
 }

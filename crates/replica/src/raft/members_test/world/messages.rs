@@ -1,33 +1,33 @@
 //! Messages between the members: delayed, lost, doubled, in any order; a call that is lost is never answered.
 
 use super::super::network::{Call, Outgoing, Reply};
-use super::{Coming, World};
+use super::{Scheduled, World};
 
 impl World {
     /// Sends the member's messages on their way. Some are lost, some are doubled.
     pub(super) fn carry(&mut self, from: usize) {
-        let Some(life) = &self.members[from].life else { return };
-        let (calls, number) = (life.outbox.take(), life.number);
-        let replies = std::mem::take(&mut life.shell.desk().replies);
-        for Outgoing { to, call, answer } in calls {
+        let Some(process) = &self.members[from].process else { return };
+        let (calls, number) = (process.outbox.take(), process.number);
+        let replies = std::mem::take(&mut process.shell.state().replies);
+        for Outgoing { to, call, reply_to } in calls {
             self.sequence += 1;
             let id = self.sequence;
-            self.callers.insert(id, (from, number, answer));
+            self.callers.insert(id, (from, number, reply_to));
             let to = to as usize - 1;
-            for ticks in self.ways() {
-                self.later(ticks, Coming::Call { from, to, call: call.clone(), id });
+            for ticks in self.delivery_delays() {
+                self.schedule(ticks, Scheduled::Call { from, to, call: call.clone(), id });
             }
         }
         for (id, reply) in replies {
-            let Some(&(to, life, _)) = self.callers.get(&id) else { continue };
-            for ticks in self.ways() {
-                self.later(ticks, Coming::Reply { from, to, life, id, reply: reply.clone() });
+            let Some(&(to, process, _)) = self.callers.get(&id) else { continue };
+            for ticks in self.delivery_delays() {
+                self.schedule(ticks, Scheduled::Reply { from, to, process, id, reply: reply.clone() });
             }
         }
     }
 
     /// The travel time of each copy of a message. There is none if the message is lost.
-    fn ways(&mut self) -> Vec<u64> {
+    fn delivery_delays(&mut self) -> Vec<u64> {
         if self.chance(self.plan.lost) {
             self.counts.add("messages lost", 1);
             return Vec::new();
@@ -42,22 +42,22 @@ impl World {
     }
 
     pub(super) fn deliver_call(&mut self, from: usize, to: usize, call: Call, id: u64) {
-        if let Some(life) = self.members[to].life.as_ref().filter(|_| self.passes(from, to)) {
-            self.trace.tell(self.now, || format!("{} -> {}: {call:?}", from + 1, to + 1));
+        if let Some(process) = self.members[to].process.as_ref().filter(|_| self.passes(from, to)) {
+            self.trace.log(self.now, || format!("{} -> {}: {call:?}", from + 1, to + 1));
             // If the process has stopped, the call is lost.
-            drop(life.calls.send((id, call)));
+            drop(process.calls.send((id, call)));
         }
     }
 
-    pub(super) fn deliver_reply(&mut self, from: usize, to: usize, life: u64, id: u64, reply: Reply) {
-        let lives = self.members[to].life.as_ref().is_some_and(|now| now.number == life);
-        if !lives || !self.passes(from, to) {
+    pub(super) fn deliver_reply(&mut self, from: usize, to: usize, process: u64, id: u64, reply: Reply) {
+        let is_running = self.members[to].process.as_ref().is_some_and(|now| now.number == process);
+        if !is_running || !self.passes(from, to) {
             return;
         }
-        if let Some((.., answer)) = self.callers.remove(&id) {
-            self.trace.tell(self.now, || format!("{} -> {}: {reply:?}", from + 1, to + 1));
+        if let Some((.., reply_to)) = self.callers.remove(&id) {
+            self.trace.log(self.now, || format!("{} -> {}: {reply:?}", from + 1, to + 1));
             // The caller may have given up.
-            drop(answer.send(reply));
+            drop(reply_to.send(reply));
         }
     }
 }

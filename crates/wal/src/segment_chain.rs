@@ -9,31 +9,31 @@ use std::sync::Arc;
 
 use crate::catalog::{Catalog, EntryLocation, ReadableSegment};
 use crate::disk::{Cause, Disk, DiskError, DiskFile};
-use crate::draft::{Active, Draft, Spare, place};
 use crate::frame::{BATCH_HEADER_BYTES, Salt, encode_record, framed_record_bytes};
+use crate::free_space::FreeSpace;
 use crate::limits::{BATCH_BYTES_MAX, SPARES_MAX};
 use crate::options::LogOptions;
 use crate::position::Position;
 use crate::record::Record;
-use crate::room::Room;
 use crate::segment::{FileName, Link, Sequence, reserve_bytes, usable_bytes};
-use crate::standing::LogSummary;
+use crate::segment_writer::{ActiveSegment, SegmentBuilder, Spare, location};
+use crate::summary::LogSummary;
 
 /// Invariant: everything before the active segment is durable.
 #[derive(Debug)]
-pub(crate) struct Chain<D: Disk> {
+pub(crate) struct SegmentChain<D: Disk> {
     disk: D,
     segment_bytes: u64,
     salt: u64,
-    active: Active<D::File>,
+    active: ActiveSegment<D::File>,
     /// The segments before the active one, oldest first.
     older: BTreeMap<Sequence, ReadOnlySegment<D::File>>,
     spares: VecDeque<Spare>,
     next_spare: u64,
     /// The standing at the end of the written records.
-    standing: LogSummary,
-    /// Segments begun since the last call of `take_begun`.
-    begun: Vec<ReadableSegment>,
+    summary: LogSummary,
+    /// Segments begun since the last call of `take_new_segments`.
+    new_segments: Vec<ReadableSegment>,
     buffer: Vec<u8>,
     buffered_records: usize,
 }
@@ -43,20 +43,20 @@ pub(crate) struct Chain<D: Disk> {
 pub(crate) struct ReadOnlySegment<F> {
     pub(crate) file: Arc<F>,
     pub(crate) capacity: u64,
-    /// See [`Active::written`].
+    /// See [`ActiveSegment::written`].
     pub(crate) written: u64,
 }
 
 /// Makes files that will become segments, and numbers their names.
 #[derive(Debug)]
-pub(crate) struct SegmentMaker<'d, D> {
+pub(crate) struct SpareAllocator<'d, D> {
     pub(crate) disk: &'d D,
     pub(crate) next_spare: u64,
 }
 
-impl<D: Disk> SegmentMaker<'_, D> {
+impl<D: Disk> SpareAllocator<'_, D> {
     /// A new file of this length with its blocks reserved, or None if the disk has no room for it.
-    pub(crate) fn make(&mut self, length: u64) -> Result<Option<(FileName, D::File)>, DiskError> {
+    pub(crate) fn allocate(&mut self, length: u64) -> Result<Option<(FileName, D::File)>, DiskError> {
         let name = FileName::Spare(self.next_spare);
         self.next_spare += 1;
         let file = match self.disk.create(&name.to_string()) {
@@ -79,16 +79,16 @@ pub(crate) fn salt_of(salt: u64, sequence: Sequence) -> Salt {
     Salt::new(salt ^ spread ^ (spread >> 32))
 }
 
-impl<D: Disk> Chain<D> {
+impl<D: Disk> SegmentChain<D> {
     pub(crate) fn new(
         disk: D,
         options: LogOptions,
-        active: Active<D::File>,
+        active: ActiveSegment<D::File>,
         older: BTreeMap<Sequence, ReadOnlySegment<D::File>>,
         next_spare: u64,
-        standing: LogSummary,
+        summary: LogSummary,
     ) -> Self {
-        Chain {
+        SegmentChain {
             disk,
             segment_bytes: options.segment_bytes,
             salt: options.salt,
@@ -96,8 +96,8 @@ impl<D: Disk> Chain<D> {
             older,
             spares: VecDeque::new(),
             next_spare,
-            standing,
-            begun: Vec::new(),
+            summary,
+            new_segments: Vec::new(),
             buffer: Vec::new(),
             buffered_records: 0,
         }
@@ -110,15 +110,15 @@ impl<D: Disk> Chain<D> {
             catalog.reattach(sequence, file.clone());
             Ok(file)
         };
-        let active = Active { file: reopened(self.active.sequence)?, ..self.active };
+        let active = ActiveSegment { file: reopened(self.active.sequence)?, ..self.active };
         let older = self.older.iter().map(|(sequence, older)| {
             let file = reopened(*sequence)?;
             Ok((*sequence, ReadOnlySegment { file, ..*older }))
         });
         let older = older.collect::<Result<_, DiskError>>()?;
         let options = LogOptions { segment_bytes: self.segment_bytes, salt: self.salt, ..LogOptions::default() };
-        let chain = Chain::new(disk, options, active, older, self.next_spare, self.standing.clone());
-        Ok(Chain { spares: self.spares.clone(), ..chain })
+        let chain = SegmentChain::new(disk, options, active, older, self.next_spare, self.summary.clone());
+        Ok(SegmentChain { spares: self.spares.clone(), ..chain })
     }
 
     pub(crate) fn segment_bytes(&self) -> u64 {
@@ -134,8 +134,8 @@ impl<D: Disk> Chain<D> {
         Position { segment: self.active.sequence.get(), offset: self.active.end }
     }
 
-    pub(crate) fn room(&self) -> Room {
-        Room {
+    pub(crate) fn free_space(&self) -> FreeSpace {
+        FreeSpace {
             remaining: self.active.capacity - self.active.end,
             spares: self.spares.len(),
             usable: usable_bytes(self.segment_bytes),
@@ -144,17 +144,17 @@ impl<D: Disk> Chain<D> {
     }
 
     /// Writes the records as one batch, or as a few if the segment or the buffer is too small for one. Adds the places of
-    /// the entries to `places`. The caller has reserved the room before (P18).
+    /// the entries to `locations`. The caller has reserved the room before (P18).
     pub(crate) fn append<'r>(
         &mut self,
         records: impl IntoIterator<Item = &'r Record>,
-        places: &mut Vec<EntryLocation>,
+        locations: &mut Vec<EntryLocation>,
     ) -> Result<(), DiskError> {
         for record in records {
             let framed = framed_record_bytes(record);
             if self.active.end + self.buffered_bytes() + framed > self.active.capacity {
                 self.write_buffer()?;
-                self.change_segment()?;
+                self.roll_segment()?;
             } else if self.buffered_bytes() + framed > BATCH_BYTES_MAX as u64 {
                 self.write_buffer()?;
             }
@@ -163,11 +163,11 @@ impl<D: Disk> Chain<D> {
             }
             if let Record::Entry { payload, .. } = record {
                 let offset = self.active.end + self.buffer.len() as u64;
-                places.push(place(self.active.sequence, offset, payload.len()));
+                locations.push(location(self.active.sequence, offset, payload.len()));
             }
             encode_record(&mut self.buffer, self.active.salt, record);
             self.buffered_records += 1;
-            self.standing.apply(record);
+            self.summary.apply(record);
         }
         self.write_buffer()
     }
@@ -178,16 +178,16 @@ impl<D: Disk> Chain<D> {
     }
 
     /// Whether a marker is needed, and fits: no later header names the latest records as synced yet (P28).
-    pub(crate) fn needs_mark(&self) -> bool {
-        let room = self.active.capacity - self.active.end >= BATCH_HEADER_BYTES;
-        room && self.active.named < self.active.data_end
+    pub(crate) fn needs_marker(&self) -> bool {
+        let space = self.active.capacity - self.active.end >= BATCH_HEADER_BYTES;
+        space && self.active.recorded_sync < self.active.data_end
     }
 
     /// Syncs, and names the synced position in a marker, which is a batch without records (P28). The marker is synced too,
     /// because it must survive a power loss that comes while nothing is appended.
     pub(crate) fn mark_synced(&mut self) -> Result<(), DiskError> {
         self.active.sync()?;
-        if self.needs_mark() {
+        if self.needs_marker() {
             self.active.write_batch(&mut vec![0; BATCH_HEADER_BYTES as usize], 0)?;
             self.active.sync()?;
         }
@@ -200,9 +200,9 @@ impl<D: Disk> Chain<D> {
 
     /// Makes one more spare; false if the disk has no room for it (P18).
     pub(crate) fn add_spare(&mut self) -> Result<bool, DiskError> {
-        let mut maker = SegmentMaker { disk: &self.disk, next_spare: self.next_spare };
-        let made = maker.make(self.segment_bytes)?;
-        self.next_spare = maker.next_spare;
+        let mut allocator = SpareAllocator { disk: &self.disk, next_spare: self.next_spare };
+        let made = allocator.allocate(self.segment_bytes)?;
+        self.next_spare = allocator.next_spare;
         match made {
             Some((name, _)) => {
                 self.spares.push_back(Spare { name, written: 0 });
@@ -213,8 +213,8 @@ impl<D: Disk> Chain<D> {
     }
 
     /// The segments begun since the last call. The catalog must learn of them before it learns of places in them.
-    pub(crate) fn take_begun(&mut self) -> Vec<ReadableSegment> {
-        mem::take(&mut self.begun)
+    pub(crate) fn take_new_segments(&mut self) -> Vec<ReadableSegment> {
+        mem::take(&mut self.new_segments)
     }
 
     pub(crate) fn has_older_than(&self, lowest: Sequence) -> bool {
@@ -227,9 +227,9 @@ impl<D: Disk> Chain<D> {
         if !self.has_older_than(lowest) {
             return Ok(());
         }
-        let kept = self.older.split_off(&lowest);
+        let retained = self.older.split_off(&lowest);
         let mut recycled = Vec::new();
-        for (sequence, older) in mem::replace(&mut self.older, kept) {
+        for (sequence, older) in mem::replace(&mut self.older, retained) {
             let wanted = self.spares.len() + recycled.len() < SPARES_MAX && older.capacity == self.segment_bytes;
             let unread = Arc::into_inner(older.file).is_some();
             if wanted && unread {
@@ -264,17 +264,17 @@ impl<D: Disk> Chain<D> {
     }
 
     /// Ends the active segment and begins the next one in a spare.
-    fn change_segment(&mut self) -> Result<(), DiskError> {
+    fn roll_segment(&mut self) -> Result<(), DiskError> {
         self.active.sync()?;
         let spare = self.spares.pop_front().expect("the room for the records was charged before");
         let file = self.disk.open(&spare.name.to_string())?;
         let sequence = self.active.sequence.next();
         let previous = Some(Link { sequence: self.active.sequence, end: self.active.end });
         let salt = salt_of(self.salt, sequence);
-        let next = Draft::begin(file, spare, sequence, salt, previous, &self.standing)?.finish(&self.disk)?;
-        self.begun.push(next.readable());
+        let next = SegmentBuilder::begin(file, spare, sequence, salt, previous, &self.summary)?.finish(&self.disk)?;
+        self.new_segments.push(next.readable());
         let ended = mem::replace(&mut self.active, next);
-        let Active { sequence, file, capacity, written, .. } = ended;
+        let ActiveSegment { sequence, file, capacity, written, .. } = ended;
         self.older.insert(sequence, ReadOnlySegment { file, capacity, written });
         Ok(())
     }

@@ -18,7 +18,7 @@ use super::shell::Applied;
 pub(super) struct Violation(pub String);
 
 #[derive(Debug, Default)]
-pub(super) struct Judge {
+pub(super) struct Checker {
     /// Each entry as the first member applied it. The first entry has index 1.
     committed: Vec<Applied>,
     /// The index at which each proposal was committed.
@@ -37,7 +37,7 @@ fn violation(what: String) -> Result<(), Violation> {
     Err(Violation(what))
 }
 
-impl Judge {
+impl Checker {
     pub fn committed(&self) -> u64 {
         self.committed.len() as u64
     }

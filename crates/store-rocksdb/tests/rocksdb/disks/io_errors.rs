@@ -4,12 +4,12 @@ use std::path::Path;
 use std::thread;
 use std::time::Instant;
 
-use handfast_fault_env::{Failing, FaultEnv, Left, Unsynced};
+use handfast_fault_env::{Failing, FaultEnv, Surviving, Unsynced};
 use handfast_store::Store;
 use handfast_store_rocksdb::{OpenError, RocksStore};
 use handfast_test_disks::{copy_directory, memory_directory, say};
 
-use crate::disks::batches::{Told, batch, judge};
+use crate::disks::batches::{Acknowledged, batch, verify};
 
 /// Enough for a compaction among the flushes.
 const FLUSHES: u64 = 6;
@@ -20,7 +20,7 @@ const MISSED: u32 = 8;
 
 /// The kind of change that fails.
 #[derive(Debug, Clone, Copy)]
-enum Struck {
+enum FaultTarget {
     /// Any change. Nothing of it happens.
     Change,
     /// A write. This many eighths of it are on the disk to stay.
@@ -30,36 +30,36 @@ enum Struck {
 /// The result of one run.
 #[derive(Debug, Default)]
 struct Run {
-    told: Told,
+    acknowledged: Acknowledged,
     /// The change that was to fail came before the last flush.
-    struck: bool,
+    injected: bool,
     /// The last flush failed, or the start did.
     failed: bool,
 }
 
 #[test]
-fn every_change_that_fails_is_told_and_costs_no_flush_that_was_answered() {
-    once_and_for_good(|failing| {
-        let (struck, told) = strike_each(Struck::Change, failing);
-        assert!(struck > 60 && told > 40, "{struck} changes, {told} told");
+fn a_failed_file_operation_is_reported_and_loses_no_acknowledged_flush() {
+    transient_and_permanent(|failing| {
+        let (injected, reported) = fail_each(FaultTarget::Change, failing);
+        assert!(injected > 60 && reported > 40, "{injected} changes, {reported} told");
     });
 }
 
 /// The part that arrives ends in the head of a record, in it, or behind the first of several that belong together.
 #[test]
-fn every_write_that_is_cut_short_is_told_and_costs_no_flush_that_was_answered() {
-    once_and_for_good(|failing| {
+fn a_short_write_is_reported_and_loses_no_acknowledged_flush() {
+    transient_and_permanent(|failing| {
         for eighths in [1, 4, 7] {
-            let (struck, told) = strike_each(Struck::Write(eighths), failing);
-            assert!(struck > 20 && told > 15, "{struck} writes, {told} told");
+            let (injected, reported) = fail_each(FaultTarget::Write(eighths), failing);
+            assert!(injected > 20 && reported > 15, "{injected} writes, {reported} told");
         }
     });
 }
 
 /// Runs both at the same time, because each waits for its store's own threads.
-fn once_and_for_good(test: impl Fn(Failing) + Sync) {
+fn transient_and_permanent(test: impl Fn(Failing) + Sync) {
     thread::scope(|scope| {
-        for failing in [Failing::Once, Failing::On] {
+        for failing in [Failing::Once, Failing::Permanently] {
             let test = &test;
             scope.spawn(move || test(failing));
         }
@@ -68,40 +68,43 @@ fn once_and_for_good(test: impl Fn(Failing) + Sync) {
 
 /// Strikes each change or write that a store makes, in a run of its own. Returns how many there are, and how many runs were told
 /// of it.
-fn strike_each(what: Struck, failing: Failing) -> (u64, u32) {
+fn fail_each(what: FaultTarget, failing: Failing) -> (u64, u32) {
     let (begun, dir, faults) = (Instant::now(), memory_directory(), FaultEnv::new(Unsynced::Volatile));
     let empty = dir.path().join("empty");
     drop(RocksStore::open_in(faults.env(), &empty).unwrap());
     faults.forget();
-    let (mut told, mut nth, mut missed) = (0, 0, 0);
+    let (mut reported, mut nth, mut missed) = (0, 0, 0);
     while missed < MISSED {
         let path = dir.path().join(nth.to_string());
         copy_directory(&empty, &path).unwrap();
         match what {
-            Struck::Change => faults.strike(nth, failing),
-            Struck::Write(eighths) => faults.cut_short(nth, eighths, failing),
+            FaultTarget::Change => faults.fail_after(nth, failing),
+            FaultTarget::Write(eighths) => faults.cut_short(nth, eighths, failing),
         }
         let run = run(&faults, &path);
         // A single failure may go unnoticed, if the change only tidies something away.
-        assert!(!(run.struck && failing == Failing::On) || run.failed, "{what:?} {nth} failed and nobody heard");
-        told += u32::from(run.failed);
+        assert!(
+            !(run.injected && failing == Failing::Permanently) || run.failed,
+            "{what:?} {nth} failed and nobody heard"
+        );
+        reported += u32::from(run.failed);
         faults.cut();
-        faults.restore(Left::Nothing);
+        faults.restore(Surviving::Nothing);
         faults.lose_unsynced_names();
         let opened = RocksStore::open_in(faults.env(), &path);
-        judge(&opened, run.told).unwrap_or_else(|wrong| panic!("{what:?} {nth} failed, {failing:?}: {wrong}"));
+        verify(&opened, run.acknowledged).unwrap_or_else(|wrong| panic!("{what:?} {nth} failed, {failing:?}: {wrong}"));
         faults.cut();
         drop(opened);
         faults.forget();
         std::fs::remove_dir_all(&path).unwrap();
-        missed = if run.struck { 0 } else { missed + 1 };
+        missed = if run.injected { 0 } else { missed + 1 };
         nth += 1;
     }
-    let (struck, seconds) = (nth - u64::from(MISSED), begun.elapsed().as_secs_f64());
+    let (injected, seconds) = (nth - u64::from(MISSED), begun.elapsed().as_secs_f64());
     say(&format!(
-        "the store on files that refuse: {what:?} failing {failing:?}: {struck}, {told} told, {seconds:.1} s"
+        "the store on files that refuse: {what:?} failing {failing:?}: {injected}, {reported} told, {seconds:.1} s"
     ));
-    (struck, told)
+    (injected, reported)
 }
 
 /// Writes and flushes, and goes on after a failure. The store must not lie to a caller who does not stop at an error.
@@ -109,17 +112,19 @@ fn run(faults: &FaultEnv, path: &Path) -> Run {
     let mut run = Run::default();
     let mut store = match RocksStore::open_in(faults.env(), path) {
         Ok(store) => store,
-        Err(OpenError::Failed { .. } | OpenError::Damaged { .. }) => return Run { struck: true, failed: true, ..run },
+        Err(OpenError::Failed { .. } | OpenError::Damaged { .. }) => {
+            return Run { injected: true, failed: true, ..run };
+        }
         Err(other) => panic!("{other}"),
     };
     for _ in 0..FLUSHES {
-        if store.write(batch(run.told.written + 1)).is_ok() {
-            run.told.written += 1;
+        if store.write(batch(run.acknowledged.written + 1)).is_ok() {
+            run.acknowledged.written += 1;
         }
-        run.struck = faults.has_struck();
+        run.injected = faults.has_failed();
         run.failed = store.flush().is_err();
         if !run.failed {
-            run.told.flushed = run.told.written;
+            run.acknowledged.flushed = run.acknowledged.written;
         }
     }
     // Nothing more is written when it is closed.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 
 use super::change::{Change, apply_to_image, apply_to_names, sectors};
-use super::fault::{Crash, Plan, SECTOR_BYTES, Survival, WriteFate};
+use super::fault::{Crash, Plan, SECTOR_BYTES, Survival, WriteOutcome};
 use super::image::Image;
 use super::split_mix::SplitMix64;
 use crate::disk::Cause;
@@ -18,7 +18,7 @@ const STALE_SECTORS_MAX: u64 = 64;
 
 /// Invariant: applying `pending` in order to what is durable gives what is cached.
 #[derive(Debug, Default, Clone)]
-pub(super) struct World {
+pub(super) struct DiskState {
     /// Counts crashes. A handle of an earlier generation belongs to a machine that is gone.
     pub(super) generation: u64,
     files: BTreeMap<u64, FileState>,
@@ -47,7 +47,7 @@ struct FileState {
     cached: Image,
 }
 
-impl Hash for World {
+impl Hash for DiskState {
     fn hash<H: Hasher>(&self, state: &mut H) {
         for (name, file) in &self.names {
             (name, &self.files[file].cached).hash(state);
@@ -56,7 +56,7 @@ impl Hash for World {
     }
 }
 
-impl World {
+impl DiskState {
     pub(super) fn create(&mut self, name: &str) -> Result<u64, Cause> {
         self.change()?;
         if self.names.contains_key(name) {
@@ -104,15 +104,15 @@ impl World {
     pub(super) fn write(&mut self, file: u64, offset: u64, bytes: &[u8]) -> Result<(), Cause> {
         self.change()?;
         self.counts.writes += 1;
-        let (bytes, answer) = match self.plan.write() {
-            WriteFate::Done => (bytes, Ok(())),
-            WriteFate::Failed => return Err(EIO),
-            WriteFate::Short(kept) => (&bytes[..kept.min(bytes.len())], Err(EIO)),
+        let (bytes, result) = match self.plan.write() {
+            WriteOutcome::Done => (bytes, Ok(())),
+            WriteOutcome::Failed => return Err(EIO),
+            WriteOutcome::Short(length) => (&bytes[..length.min(bytes.len())], Err(EIO)),
         };
         let end = offset + bytes.len() as u64;
         self.reserve(file, end)?;
         self.change_file(Change::Write { file, offset, bytes: bytes.to_vec() });
-        answer
+        result
     }
 
     pub(super) fn allocate(&mut self, file: u64, length: u64) -> Result<(), Cause> {
@@ -240,11 +240,15 @@ impl World {
             Survival::Nothing => {}
             Survival::Everything => pending.iter().for_each(|change| self.apply_durably(change)),
             Survival::Prefix { changes } => pending.iter().take(changes).for_each(|change| self.apply_durably(change)),
-            Survival::Torn { changes, bytes: kept } => {
+            Survival::Torn { changes, bytes: length } => {
                 pending.iter().take(changes).for_each(|change| self.apply_durably(change));
                 if let Some(Change::Write { file, offset, bytes }) = pending.get(changes) {
-                    let kept = kept.min(bytes.len());
-                    self.apply_durably(&Change::Write { file: *file, offset: *offset, bytes: bytes[..kept].to_vec() });
+                    let length = length.min(bytes.len());
+                    self.apply_durably(&Change::Write {
+                        file: *file,
+                        offset: *offset,
+                        bytes: bytes[..length].to_vec(),
+                    });
                 }
             }
             Survival::Sectors { seed } => self.keep_sectors(&pending, &mut SplitMix64::new(seed)),
@@ -272,7 +276,7 @@ impl World {
                         let durable = &mut self.state_mut(*file).durable;
                         let old = durable.length();
                         durable.set_length(*length);
-                        lay_stale_bytes(durable, old, generator);
+                        write_stale_bytes(durable, old, generator);
                     }
                 }
                 Change::Link { .. } | Change::Unlink { .. } | Change::Rename { .. } => {
@@ -286,7 +290,7 @@ impl World {
 }
 
 /// If a file grew and its new blocks were not written, they may show what they held before.
-fn lay_stale_bytes(image: &mut Image, old: u64, generator: &mut SplitMix64) {
+fn write_stale_bytes(image: &mut Image, old: u64, generator: &mut SplitMix64) {
     let first = old.div_ceil(SECTOR_BYTES);
     let last = (image.length() / SECTOR_BYTES).min(first + STALE_SECTORS_MAX);
     for sector in first..last {

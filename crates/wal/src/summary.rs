@@ -68,7 +68,7 @@ impl LogSummary {
     }
 
     /// The records that open a segment. They bring an empty log to this standing, but without its entries.
-    pub(crate) fn opening(&self) -> Vec<Record> {
+    pub(crate) fn preamble(&self) -> Vec<Record> {
         let purge = self.purged.clone().map(|(index, payload)| Record::Purge { index, payload });
         let state = self.state.clone().map(|payload| Record::State { payload });
         purge.into_iter().chain(state).collect()
@@ -91,5 +91,5 @@ fn follow(next: u64, purged: u64, kind: Kind, index: u64) -> Result<(u64, u64), 
 }
 
 #[cfg(test)]
-#[path = "standing_test.rs"]
+#[path = "summary_test.rs"]
 mod tests;

@@ -5,21 +5,21 @@ use std::time::Duration;
 
 use handfast_crash_points::{CrashPoint, reach};
 
-use super::state::{Pending, Round, Shared, Work};
+use super::state::{CommitGroup, Pending, Shared, Work};
 use crate::catalog::EntryLocation;
-use crate::chain::Chain;
 use crate::disk::{Disk, DiskError};
 use crate::error::LogError;
-use crate::log::{Log, debug_assert_invariants, keep_spare};
+use crate::log::{Log, debug_assert_invariants, ensure_spare};
 use crate::segment::Sequence;
+use crate::segment_chain::SegmentChain;
 
 /// Owns the file side of the log. Dropping it closes the log for everybody.
 #[derive(Debug)]
-pub(super) struct Rounds<D: Disk> {
-    chain: Chain<D>,
+pub(super) struct GroupCommitter<D: Disk> {
+    chain: SegmentChain<D>,
     shared: Arc<Shared>,
     /// Kept only to reuse its memory.
-    places: Vec<EntryLocation>,
+    locations: Vec<EntryLocation>,
 }
 
 /// The reason why the log failed, and the appends of the round that failed.
@@ -29,11 +29,11 @@ struct Failure {
     appends: Vec<Pending>,
 }
 
-impl<D: Disk> Rounds<D> {
+impl<D: Disk> GroupCommitter<D> {
     pub(super) fn new(log: Log<D>) -> Self {
         let (chain, catalog, failure) = log.into_parts();
         let shared = Arc::new(Shared::new(&chain, catalog, failure));
-        Rounds { chain, shared, places: Vec::new() }
+        GroupCommitter { chain, shared, locations: Vec::new() }
     }
 
     pub(super) fn shared(&self) -> Arc<Shared> {
@@ -50,8 +50,8 @@ impl<D: Disk> Rounds<D> {
     }
 
     /// The work that can be done at once.
-    pub(super) fn work_at_hand(&self) -> Option<Work> {
-        self.shared.work_at_hand(&self.chain)
+    pub(super) fn ready_work(&self) -> Option<Work> {
+        self.shared.ready_work(&self.chain)
     }
 
     /// The work to do after the idle time.
@@ -60,15 +60,15 @@ impl<D: Disk> Rounds<D> {
     }
 
     /// Does the work. Returns false if it was the last, because the log has ended or failed.
-    pub(super) fn carry_out(&mut self, work: Work) -> bool {
-        let (outcome, goes_on) = match work {
-            Work::Round(round) => (self.round(round), true),
-            Work::AddSpare => (self.add_spare().map_err(Failure::between_rounds), true),
-            Work::Mark => (self.mark().map_err(Failure::between_rounds), true),
-            Work::End => (self.chain.mark_synced().map_err(Failure::between_rounds), false),
+    pub(super) fn execute(&mut self, work: Work) -> bool {
+        let (outcome, keep_running) = match work {
+            Work::CommitGroup(group) => (self.commit_group(group), true),
+            Work::AddSpare => (self.add_spare().map_err(Failure::between_commits), true),
+            Work::WriteMarker => (self.write_marker().map_err(Failure::between_commits), true),
+            Work::End => (self.chain.mark_synced().map_err(Failure::between_commits), false),
         };
         match outcome {
-            Ok(()) => goes_on,
+            Ok(()) => keep_running,
             Err(failure) => {
                 self.fail(failure);
                 false
@@ -76,30 +76,30 @@ impl<D: Disk> Rounds<D> {
         }
     }
 
-    fn round(&mut self, round: Round) -> Result<(), Failure> {
-        if let Err(cause) = self.write_and_sync(&round) {
-            return Err(Failure { cause, appends: round.appends });
+    fn commit_group(&mut self, group: CommitGroup) -> Result<(), Failure> {
+        if let Err(cause) = self.write_and_sync(&group) {
+            return Err(Failure { cause, appends: group.appends });
         }
-        for append in round.appends {
+        for append in group.appends {
             (append.done)(Ok(()));
         }
-        self.after_round(round.lowest_live).map_err(Failure::between_rounds)
+        self.after_commit(group.lowest_live).map_err(Failure::between_commits)
     }
 
-    fn write_and_sync(&mut self, round: &Round) -> Result<(), DiskError> {
+    fn write_and_sync(&mut self, group: &CommitGroup) -> Result<(), DiskError> {
         reach(CrashPoint::LogWriting);
-        self.places.clear();
-        let records = round.appends.iter().flat_map(|append| &append.records);
-        self.chain.append(records, &mut self.places)?;
+        self.locations.clear();
+        let records = group.appends.iter().flat_map(|append| &append.records);
+        self.chain.append(records, &mut self.locations)?;
         {
             let mut state = self.shared.lock();
-            for segment in self.chain.take_begun() {
+            for segment in self.chain.take_new_segments() {
                 state.catalog.attach(segment);
             }
-            state.catalog.place(round.first_serial, &self.places);
+            state.catalog.set_locations(group.first_serial, &self.locations);
             debug_assert_invariants(&state.catalog);
         }
-        self.shared.set_room(self.chain.room());
+        self.shared.set_free_space(self.chain.free_space());
         reach(CrashPoint::LogWritten);
         self.chain.sync()?;
         reach(CrashPoint::LogSynced);
@@ -108,29 +108,29 @@ impl<D: Disk> Rounds<D> {
 
     /// Releases segments that the round made free, and makes a spare. This comes after the callbacks, because no caller
     /// needs to wait for it.
-    fn after_round(&mut self, lowest_live: Sequence) -> Result<(), DiskError> {
+    fn after_commit(&mut self, lowest_live: Sequence) -> Result<(), DiskError> {
         let releases = self.chain.has_older_than(lowest_live);
         if releases {
             self.shared.lock().catalog.detach_below(lowest_live);
             self.chain.release_below(lowest_live)?;
         }
         let lacked = self.chain.lacks_spare();
-        keep_spare(&mut self.chain)?;
+        ensure_spare(&mut self.chain)?;
         if releases || lacked {
-            self.shared.set_room(self.chain.room());
+            self.shared.set_free_space(self.chain.free_space());
         }
         Ok(())
     }
 
     fn add_spare(&mut self) -> Result<(), DiskError> {
         let added = self.chain.add_spare()?;
-        self.shared.spare_tried(added, self.chain.room());
+        self.shared.spare_tried(added, self.chain.free_space());
         Ok(())
     }
 
-    fn mark(&mut self) -> Result<(), DiskError> {
+    fn write_marker(&mut self) -> Result<(), DiskError> {
         self.chain.mark_synced()?;
-        self.shared.set_room(self.chain.room());
+        self.shared.set_free_space(self.chain.free_space());
         Ok(())
     }
 
@@ -139,18 +139,18 @@ impl<D: Disk> Rounds<D> {
         let Failure { cause, appends } = failure;
         tracing::error!(%cause, "the log failed and takes nothing more");
         let waiting = self.shared.end(Some(cause.clone()));
-        answer(appends, &LogError::Disk(cause.clone()));
-        answer(waiting, &LogError::Poisoned { cause });
+        fail_all(appends, &LogError::Disk(cause.clone()));
+        fail_all(waiting, &LogError::Poisoned { cause });
     }
 }
 
 impl Failure {
-    fn between_rounds(cause: DiskError) -> Self {
+    fn between_commits(cause: DiskError) -> Self {
         Failure { cause, appends: Vec::new() }
     }
 }
 
-impl<D: Disk> Drop for Rounds<D> {
+impl<D: Disk> Drop for GroupCommitter<D> {
     fn drop(&mut self) {
         close(&self.shared);
     }
@@ -158,10 +158,10 @@ impl<D: Disk> Drop for Rounds<D> {
 
 /// Refuses everything from now on, because nobody would do another round.
 pub(super) fn close(shared: &Shared) {
-    answer(shared.end(None), &LogError::Closed);
+    fail_all(shared.end(None), &LogError::Closed);
 }
 
-fn answer(waiting: Vec<Pending>, error: &LogError) {
+fn fail_all(waiting: Vec<Pending>, error: &LogError) {
     for append in waiting {
         (append.done)(Err(error.clone()));
     }

@@ -11,8 +11,8 @@ use tokio::sync::{Mutex, watch};
 
 use super::failure::FirstFailure;
 use super::record::log_index;
-use super::snapshot::{MarkBuilder, MarkOnly, MarkSnapshot, SnapshotError};
-use super::type_config::{Entry, EntryPayload, LogId, Mark, Membership, Payload, StoredMembership, TypeConfig};
+use super::snapshot::{MarkBuilder, MarkSnapshot, NoSnapshotData, SnapshotError};
+use super::type_config::{Entry, EntryPayload, FlushMark, LogId, Membership, Payload, StoredMembership, TypeConfig};
 use crate::codec::{self, LogIdRecord, MembershipRecord, PositionRecord};
 use crate::error::StateMachineError;
 use crate::limits::{APPLY_BYTES_MAX, APPLY_ENTRIES_MAX};
@@ -29,37 +29,41 @@ impl<S: StateMachine> Apply for S {
     }
 }
 
-pub(crate) struct Machine {
+pub(crate) struct StateMachineAdapter {
     /// openraft requires `Sync`, but uses the machine through `&mut` only. So the lock is never taken.
-    shell: Mutex<Box<dyn Apply>>,
+    state_machine: Mutex<Box<dyn Apply>>,
     applied: Option<LogId>,
     membership_log_id: Option<LogId>,
     membership: Membership,
-    mark: watch::Receiver<Option<Mark>>,
+    mark: watch::Receiver<Option<FlushMark>>,
     failure: FirstFailure,
-    /// Closed by being dropped, which tells [`Machine::end`].
+    /// Closed by being dropped, which tells [`StateMachineAdapter::end`].
     alive: watch::Sender<()>,
 }
 
 /// Resolves when the machine is dropped: nothing is applied any more.
 #[derive(Clone)]
-pub(crate) struct MachineEnd {
+pub(crate) struct AdapterDropped {
     alive: watch::Receiver<()>,
 }
 
-impl MachineEnd {
+impl AdapterDropped {
     pub(crate) async fn reached(mut self) {
         while self.alive.changed().await.is_ok() {}
     }
 }
 
-impl Machine {
+impl StateMachineAdapter {
     /// `mark` holds the position of the store when it was opened, which is that of its last flush. The state machine starts
     /// there, and the first snapshot is the same position.
-    pub(crate) fn new(shell: impl StateMachine, mark: watch::Receiver<Option<Mark>>, failure: FirstFailure) -> Self {
+    pub(crate) fn new(
+        state_machine: impl StateMachine,
+        mark: watch::Receiver<Option<FlushMark>>,
+        failure: FirstFailure,
+    ) -> Self {
         let opened = mark.borrow().clone().unwrap_or_default();
-        Machine {
-            shell: Mutex::new(Box::new(shell)),
+        StateMachineAdapter {
+            state_machine: Mutex::new(Box::new(state_machine)),
             applied: opened.last_log_id,
             membership_log_id: *opened.last_membership.log_id(),
             membership: opened.last_membership.membership().clone(),
@@ -69,8 +73,8 @@ impl Machine {
         }
     }
 
-    pub(crate) fn end(&self) -> MachineEnd {
-        MachineEnd { alive: self.alive.subscribe() }
+    pub(crate) fn end(&self) -> AdapterDropped {
+        AdapterDropped { alive: self.alive.subscribe() }
     }
 
     async fn apply_batch(&mut self, batch: &mut Batch) -> Result<(), io::Error> {
@@ -79,7 +83,7 @@ impl Machine {
         }
         batch.bytes = 0;
         let entries = std::mem::take(&mut batch.entries);
-        let applied = self.shell.get_mut().apply(entries).await;
+        let applied = self.state_machine.get_mut().apply(entries).await;
         applied.map_err(|error| self.failure.record(error))?;
         for responder in batch.responders.drain(..) {
             responder.send(());
@@ -100,7 +104,7 @@ struct Batch {
 }
 
 impl Batch {
-    fn new(machine: &Machine) -> Self {
+    fn new(adapter: &StateMachineAdapter) -> Self {
         Batch {
             entries: Vec::new(),
             bytes: 0,
@@ -108,8 +112,8 @@ impl Batch {
             responders: Vec::new(),
             position: PositionRecord {
                 log_id: LogIdRecord { term: 0, index: 0 },
-                membership_log_id: machine.membership_log_id.as_ref().map(LogIdRecord::from),
-                membership: MembershipRecord::from(&machine.membership),
+                membership_log_id: adapter.membership_log_id.as_ref().map(LogIdRecord::from),
+                membership: MembershipRecord::from(&adapter.membership),
             },
         }
     }
@@ -127,8 +131,8 @@ impl Batch {
     }
 }
 
-impl RaftStateMachine<TypeConfig> for Machine {
-    type SnapshotData = MarkOnly;
+impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
+    type SnapshotData = NoSnapshotData;
     type SnapshotBuilder = MarkBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
@@ -173,12 +177,12 @@ impl RaftStateMachine<TypeConfig> for Machine {
         MarkBuilder { mark: self.mark.borrow().clone() }
     }
 
-    async fn install_snapshot(&mut self, _meta: &Mark, _data: MarkOnly) -> Result<(), io::Error> {
+    async fn install_snapshot(&mut self, _meta: &FlushMark, _data: NoSnapshotData) -> Result<(), io::Error> {
         Err(io::Error::other(SnapshotError::InstallUnsupported))
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<MarkSnapshot>, io::Error> {
         let mark = self.mark.borrow().clone();
-        Ok(mark.map(|meta| Snapshot { meta, snapshot: MarkOnly }))
+        Ok(mark.map(|meta| Snapshot { meta, snapshot: NoSnapshotData }))
     }
 }

@@ -7,7 +7,7 @@ fn purged_at_5_next_9() -> LogSummary {
 }
 
 #[test]
-fn each_record_is_judged_by_what_stands() {
+fn each_record_is_validated_against_the_preceding_records() {
     let entry = |index| Record::Entry { index, payload: Bytes::new() };
     let truncate = |index| Record::TruncateAfter { index };
     let purge = |index| Record::Purge { index, payload: Bytes::new() };
@@ -34,10 +34,10 @@ fn each_record_is_judged_by_what_stands() {
 }
 
 #[test]
-fn the_opening_brings_another_log_to_the_same_place() {
-    let standing = LogSummary { state: Some(Bytes::from_static(b"s")), ..purged_at_5_next_9() };
+fn replaying_the_preamble_restores_the_summary() {
+    let summary = LogSummary { state: Some(Bytes::from_static(b"s")), ..purged_at_5_next_9() };
     let mut other = LogSummary::new(9);
-    standing.opening().iter().for_each(|record| other.apply(record));
-    assert_eq!(other, standing);
-    assert_eq!(LogSummary::new(1).opening(), []);
+    summary.preamble().iter().for_each(|record| other.apply(record));
+    assert_eq!(other, summary);
+    assert_eq!(LogSummary::new(1).preamble(), []);
 }

@@ -11,23 +11,23 @@ use handfast_mutants::{Mutant, is};
 use crate::catalog::{EntryLocation, ReadableSegment};
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::frame::{BATCH_HEADER_BYTES, BatchHeader, Kind, RecordView, Salt, encode_parts, encode_record};
-use crate::limits::{WRITTEN_AHEAD_BYTES, WRITTEN_AHEAD_FOR_MAX};
+use crate::limits::{ZERO_AHEAD_BATCH_BYTES_MAX, ZERO_AHEAD_BYTES};
 use crate::segment::{FileName, Link, SEGMENT_HEADER_BYTES, SegmentHeader, Sequence};
-use crate::standing::LogSummary;
+use crate::summary::LogSummary;
 
-static ZEROS: [u8; WRITTEN_AHEAD_BYTES] = [0; WRITTEN_AHEAD_BYTES];
+static ZEROS: [u8; ZERO_AHEAD_BYTES] = [0; ZERO_AHEAD_BYTES];
 
 /// A file to become a segment.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Spare {
     pub(crate) name: FileName,
-    /// See [`Active::written`].
+    /// See [`ActiveSegment::written`].
     pub(crate) written: u64,
 }
 
 /// Batches are written one after another from `SEGMENT_HEADER_BYTES` on. The header is written last.
 #[derive(Debug)]
-pub(crate) struct Draft<F> {
+pub(crate) struct SegmentBuilder<F> {
     spare: Spare,
     file: F,
     sequence: Sequence,
@@ -39,9 +39,9 @@ pub(crate) struct Draft<F> {
     buffer: Vec<u8>,
 }
 
-/// The segment that is appended to. Invariant: `named <= synced <= end <= written <= capacity`.
+/// The segment that is appended to. Invariant: `recorded_sync <= synced <= end <= written <= capacity`.
 #[derive(Debug)]
-pub(crate) struct Active<F> {
+pub(crate) struct ActiveSegment<F> {
     pub(crate) sequence: Sequence,
     pub(crate) salt: Salt,
     pub(crate) file: Arc<F>,
@@ -53,38 +53,38 @@ pub(crate) struct Active<F> {
     /// Everything below is durable.
     pub(crate) synced: u64,
     /// The synced offset that the latest header names (P28).
-    pub(crate) named: u64,
-    /// The end of the latest batch with records. A marker is needed until `named` reaches it.
+    pub(crate) recorded_sync: u64,
+    /// The end of the latest batch with records. A marker is needed until `recorded_sync` reaches it.
     pub(crate) data_end: u64,
     pub(crate) next_number: u64,
 }
 
-impl<F: DiskFile> Draft<F> {
+impl<F: DiskFile> SegmentBuilder<F> {
     pub(crate) fn begin(
         file: F,
         spare: Spare,
         sequence: Sequence,
         salt: Salt,
         previous: Option<Link>,
-        standing: &LogSummary,
+        summary: &LogSummary,
     ) -> Result<Self, DiskError> {
-        let mut draft = Draft {
+        let mut builder = SegmentBuilder {
             spare,
             file,
             sequence,
             salt,
             previous,
-            next_index: standing.next_index,
+            next_index: summary.next_index,
             end: SEGMENT_HEADER_BYTES,
             next_number: 0,
             buffer: vec![0; BATCH_HEADER_BYTES as usize],
         };
-        let opening = standing.opening();
-        for record in &opening {
-            encode_record(&mut draft.buffer, salt, record);
+        let preamble = summary.preamble();
+        for record in &preamble {
+            encode_record(&mut builder.buffer, salt, record);
         }
-        draft.write_batch(opening.len())?;
-        Ok(draft)
+        builder.write_batch(preamble.len())?;
+        Ok(builder)
     }
 
     /// Adds one batch of records from another segment, and answers the places of its entries.
@@ -92,21 +92,21 @@ impl<F: DiskFile> Draft<F> {
         &mut self,
         records: impl IntoIterator<Item = RecordView<'r>>,
     ) -> Result<Vec<EntryLocation>, DiskError> {
-        let mut places = Vec::new();
+        let mut locations = Vec::new();
         let mut count = 0;
         self.buffer.resize(BATCH_HEADER_BYTES as usize, 0);
         for record in records {
             if record.kind == Kind::Entry {
-                places.push(place(self.sequence, self.end + self.buffer.len() as u64, record.payload.len()));
+                locations.push(location(self.sequence, self.end + self.buffer.len() as u64, record.payload.len()));
             }
             encode_parts(&mut self.buffer, self.salt, record);
             count += 1;
         }
         self.write_batch(count)?;
-        Ok(places)
+        Ok(locations)
     }
 
-    pub(crate) fn finish<D: Disk<File = F>>(self, disk: &D) -> Result<Active<F>, DiskError> {
+    pub(crate) fn finish<D: Disk<File = F>>(self, disk: &D) -> Result<ActiveSegment<F>, DiskError> {
         let capacity = self.file.length()?;
         assert!(self.end <= capacity, "a draft is made of a file that is large enough");
         let header = SegmentHeader {
@@ -125,7 +125,7 @@ impl<F: DiskFile> Draft<F> {
         if !is(Mutant::SkipsDirectorySync) {
             disk.sync_directory()?;
         }
-        Ok(Active {
+        Ok(ActiveSegment {
             sequence: self.sequence,
             salt: self.salt,
             file: Arc::new(disk.open(&name)?),
@@ -133,7 +133,7 @@ impl<F: DiskFile> Draft<F> {
             end: self.end,
             written: self.spare.written.max(self.end),
             synced: self.end,
-            named: self.end,
+            recorded_sync: self.end,
             data_end: self.end,
             next_number: self.next_number,
         })
@@ -150,7 +150,7 @@ impl<F: DiskFile> Draft<F> {
     }
 }
 
-impl<F: DiskFile> Active<F> {
+impl<F: DiskFile> ActiveSegment<F> {
     pub(crate) fn readable(&self) -> ReadableSegment {
         ReadableSegment { sequence: self.sequence, salt: self.salt, file: self.file.clone() }
     }
@@ -167,11 +167,11 @@ impl<F: DiskFile> Active<F> {
         buffer.resize(buffer.len() + (page_end - end) as usize, 0);
         self.file.write_at(self.end, buffer)?;
         self.end = end;
-        if buffer.len() <= WRITTEN_AHEAD_FOR_MAX {
-            self.write_ahead()?;
+        if buffer.len() <= ZERO_AHEAD_BATCH_BYTES_MAX {
+            self.zero_ahead()?;
         }
         self.written = self.written.max(self.end);
-        self.named = self.synced;
+        self.recorded_sync = self.synced;
         self.next_number += 1;
         if records > 0 {
             self.data_end = self.end;
@@ -179,9 +179,9 @@ impl<F: DiskFile> Active<F> {
         Ok(())
     }
 
-    fn write_ahead(&mut self) -> Result<(), DiskError> {
+    fn zero_ahead(&mut self) -> Result<(), DiskError> {
         if self.written < self.end {
-            let ahead = (self.capacity - self.end).min(WRITTEN_AHEAD_BYTES as u64);
+            let ahead = (self.capacity - self.end).min(ZERO_AHEAD_BYTES as u64);
             self.file.write_at(self.end, &ZEROS[..ahead as usize])?;
             self.written = self.end + ahead;
         }
@@ -197,7 +197,7 @@ impl<F: DiskFile> Active<F> {
     }
 }
 
-pub(crate) fn place(segment: Sequence, offset: u64, payload_bytes: usize) -> EntryLocation {
+pub(crate) fn location(segment: Sequence, offset: u64, payload_bytes: usize) -> EntryLocation {
     EntryLocation {
         segment,
         offset: u32::try_from(offset).expect("a segment is smaller than 2^32 bytes"),

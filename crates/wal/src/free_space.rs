@@ -12,7 +12,7 @@ use crate::record::Record;
 
 /// The rest of the active segment, and the spares behind it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Room {
+pub(crate) struct FreeSpace {
     pub(crate) remaining: u64,
     pub(crate) spares: usize,
     /// Bytes for batches in each spare.
@@ -21,7 +21,7 @@ pub(crate) struct Room {
     pub(crate) reserve: u64,
 }
 
-impl Room {
+impl FreeSpace {
     /// Bytes that entries may take.
     pub(crate) fn headroom(&self) -> u64 {
         (self.remaining + self.spares as u64 * self.usable).saturating_sub(self.reserve)
@@ -44,7 +44,7 @@ impl Room {
     /// Charges the room of records that were admitted before; false if there is too little.
     pub(crate) fn charge<'r>(&mut self, records: impl IntoIterator<Item = &'r Record>) -> bool {
         for record in records {
-            let cost = Room::cost(record);
+            let cost = FreeSpace::cost(record);
             while self.remaining < cost {
                 if self.spares == 0 {
                     return false;
@@ -68,7 +68,7 @@ mod tests {
 
     use super::*;
 
-    const ROOM: Room = Room { remaining: 200, spares: 2, usable: 330, reserve: 100 };
+    const SPACE: FreeSpace = FreeSpace { remaining: 200, spares: 2, usable: 330, reserve: 100 };
 
     /// Costs 40 + 24 + 96 = 160 bytes.
     fn entry() -> Record {
@@ -77,28 +77,28 @@ mod tests {
 
     #[test]
     fn a_record_that_does_not_fit_wastes_the_rest_of_its_segment() {
-        let mut room = ROOM;
-        assert!(room.admit(&[entry(), entry(), entry(), entry()]));
-        assert_eq!(room, Room { remaining: 170, spares: 0, ..ROOM });
-        assert_eq!(room.headroom(), 70);
+        let mut space = SPACE;
+        assert!(space.admit(&[entry(), entry(), entry(), entry()]));
+        assert_eq!(space, FreeSpace { remaining: 170, spares: 0, ..SPACE });
+        assert_eq!(space.headroom(), 70);
     }
 
     #[test]
-    fn what_does_not_fit_takes_nothing() {
-        let mut room = Room { spares: 1, ..ROOM };
-        let before = room;
-        assert!(!room.admit(&[entry(), entry(), entry(), entry()]));
-        assert_eq!(room, before);
+    fn rejected_records_reserve_nothing() {
+        let mut space = FreeSpace { spares: 1, ..SPACE };
+        let before = space;
+        assert!(!space.admit(&[entry(), entry(), entry(), entry()]));
+        assert_eq!(space, before);
     }
 
     #[test]
     fn p18_entries_leave_the_reserve_to_the_others() {
-        let mut room = Room { remaining: 250, spares: 0, ..ROOM };
-        let before = room;
-        assert!(!room.admit(&[entry()]));
-        assert_eq!(room, before);
-        assert!(room.admit(&[Record::Purge { index: 1, payload: Bytes::from(vec![0; 90]) }]));
-        assert_eq!(room, Room { remaining: 90, ..before });
-        assert_eq!(room.headroom(), 0);
+        let mut space = FreeSpace { remaining: 250, spares: 0, ..SPACE };
+        let before = space;
+        assert!(!space.admit(&[entry()]));
+        assert_eq!(space, before);
+        assert!(space.admit(&[Record::Purge { index: 1, payload: Bytes::from(vec![0; 90]) }]));
+        assert_eq!(space, FreeSpace { remaining: 90, ..before });
+        assert_eq!(space.headroom(), 0);
     }
 }

@@ -7,32 +7,32 @@ use handfast_wal::disk::{Disk, DiskError, DiskFile, SimulatedDisk};
 
 /// A disk whose syncs wait until the test releases each of them. So a test decides what happens meanwhile.
 #[derive(Debug)]
-pub struct GatedDisk {
+pub struct BlockingDisk {
     pub disk: SimulatedDisk,
-    pub gate: Arc<Gate>,
+    pub barrier: Arc<SyncBarrier>,
 }
 
 #[derive(Debug)]
-pub struct GatedFile {
+pub struct BlockingFile {
     file: <SimulatedDisk as Disk>::File,
-    gate: Arc<Gate>,
+    barrier: Arc<SyncBarrier>,
 }
 
 /// `arrived` gets a message for each sync that waits; each message through `passes` releases one. The gate is open once the
 /// test has dropped its side.
 #[derive(Debug)]
-pub struct Gate {
+pub struct SyncBarrier {
     pub arrived: Sender<()>,
     pub passes: Mutex<Receiver<()>>,
 }
 
 /// The test's side of the gate.
-pub struct Keeper {
+pub struct SyncControl {
     pub arrived: Receiver<()>,
     pub passes: Sender<()>,
 }
 
-impl Keeper {
+impl SyncControl {
     pub fn wait_for_a_sync(&self) {
         self.arrived.recv().unwrap();
     }
@@ -42,15 +42,15 @@ impl Keeper {
     }
 }
 
-impl Disk for GatedDisk {
-    type File = GatedFile;
+impl Disk for BlockingDisk {
+    type File = BlockingFile;
 
-    fn create(&self, name: &str) -> Result<GatedFile, DiskError> {
-        Ok(GatedFile { file: self.disk.create(name)?, gate: self.gate.clone() })
+    fn create(&self, name: &str) -> Result<BlockingFile, DiskError> {
+        Ok(BlockingFile { file: self.disk.create(name)?, barrier: self.barrier.clone() })
     }
 
-    fn open(&self, name: &str) -> Result<GatedFile, DiskError> {
-        Ok(GatedFile { file: self.disk.open(name)?, gate: self.gate.clone() })
+    fn open(&self, name: &str) -> Result<BlockingFile, DiskError> {
+        Ok(BlockingFile { file: self.disk.open(name)?, barrier: self.barrier.clone() })
     }
 
     fn list(&self) -> Result<Vec<String>, DiskError> {
@@ -70,7 +70,7 @@ impl Disk for GatedDisk {
     }
 }
 
-impl DiskFile for GatedFile {
+impl DiskFile for BlockingFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
         self.file.write_at(offset, bytes)
     }
@@ -80,9 +80,9 @@ impl DiskFile for GatedFile {
     }
 
     fn sync_data(&self) -> Result<(), DiskError> {
-        if self.gate.arrived.send(()).is_ok() {
+        if self.barrier.arrived.send(()).is_ok() {
             // An error means that the keeper is gone, and the gate open.
-            self.gate.passes.lock().unwrap().recv().unwrap_or_default();
+            self.barrier.passes.lock().unwrap().recv().unwrap_or_default();
         }
         self.file.sync_data()
     }

@@ -4,25 +4,25 @@ use handfast_mutants::{Mutant, is};
 
 use crate::catalog::Catalog;
 use crate::disk::{Disk, DiskFile};
-use crate::draft::place;
-use crate::error::{Damage, OpenError};
+use crate::error::{Corruption, OpenError};
 use crate::frame::{RecordView, framed_bytes};
-use crate::scan::{Batch, Found, Scanner};
+use crate::scan::{Batch, ScanResult, Scanner};
 use crate::segment::{FORMAT_VERSION, HeaderError, SEGMENT_HEADER_BYTES, SegmentHeader, Sequence};
+use crate::segment_writer::location;
 
 use super::replay_record;
 
 #[derive(Debug)]
-pub(super) struct Stored<F> {
+pub(super) struct StoredSegment<F> {
     pub(super) header: SegmentHeader,
     pub(super) file: F,
 }
 
 /// The newest segment, read up to its end.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Survey {
+pub(super) struct SegmentScan {
     /// The end of the opening batch.
-    pub(super) opening_end: u64,
+    pub(super) preamble_end: u64,
     pub(super) synced: u64,
     pub(super) synced_number: u64,
     pub(super) end: u64,
@@ -30,7 +30,7 @@ pub(super) struct Survey {
     pub(super) is_torn: bool,
 }
 
-impl<F: DiskFile> Stored<F> {
+impl<F: DiskFile> StoredSegment<F> {
     pub(super) fn open<D: Disk<File = F>>(disk: &D, sequence: Sequence) -> Result<Self, OpenError> {
         let name = sequence.file_name();
         let file = disk.open(&name)?;
@@ -44,13 +44,13 @@ impl<F: DiskFile> Stored<F> {
             Ok(header)
                 if header.sequence == sequence && header.previous.is_none_or(|link| link.sequence < sequence) =>
             {
-                Ok(Stored { header, file })
+                Ok(StoredSegment { header, file })
             }
-            Ok(_) | Err(HeaderError::Damaged) => Err(OpenError::Corrupt {
+            Ok(_) | Err(HeaderError::Corrupt) => Err(OpenError::Corrupt {
                 file: name,
                 offset: 0,
                 synced: SEGMENT_HEADER_BYTES,
-                damage: Damage::SegmentHeader,
+                corruption: Corruption::SegmentHeader,
             }),
             Err(HeaderError::Newer { version }) => {
                 Err(OpenError::NewerFormat { file: name, found: version, supported: FORMAT_VERSION })
@@ -59,51 +59,51 @@ impl<F: DiskFile> Stored<F> {
     }
 
     /// Reads the batches up to the first bad one, and decides whether that one is damage or the end of the log (P28).
-    pub(super) fn survey(&self) -> Result<Survey, OpenError> {
+    pub(super) fn scan(&self) -> Result<SegmentScan, OpenError> {
         let mut scanner = Scanner::new(&self.file)?;
         let mut ends = vec![SEGMENT_HEADER_BYTES];
         let mut synced = self.header.synced;
         let bad = loop {
             let end = *ends.last().expect("it began with one");
             match scanner.batch(end, self.header.salt, ends.len() as u64 - 1)? {
-                Found::Batch(batch) => {
+                ScanResult::Batch(batch) => {
                     synced = synced.max(batch.synced);
                     ends.push(batch.end);
                 }
-                Found::Bad { offset, damage } => break (offset, damage),
-                Found::Newer { version } => return Err(self.newer(version)),
+                ScanResult::Bad { offset, corruption } => break (offset, corruption),
+                ScanResult::Newer { version } => return Err(self.newer(version)),
             }
         };
         let end = *ends.last().expect("it began with one");
         synced = synced.max(scanner.highest_synced_from(end, self.header.salt)?);
-        let (offset, damage) = bad;
+        let (offset, corruption) = bad;
         if is(Mutant::TakesDamageForTheEnd) {
             synced = synced.min(end);
         }
         if end < synced {
-            return Err(self.corrupt(offset, synced, damage));
+            return Err(self.corrupt(offset, synced, corruption));
         }
-        let boundary = ends.binary_search(&synced).map_err(|_| self.corrupt(synced, synced, Damage::Sequence))?;
-        let opening_end = ends.get(1).copied().unwrap_or(SEGMENT_HEADER_BYTES);
-        let is_torn = matches!(damage, Damage::Record);
-        Ok(Survey { opening_end, synced, synced_number: boundary as u64, end, is_torn })
+        let boundary = ends.binary_search(&synced).map_err(|_| self.corrupt(synced, synced, Corruption::Sequence))?;
+        let preamble_end = ends.get(1).copied().unwrap_or(SEGMENT_HEADER_BYTES);
+        let is_torn = matches!(corruption, Corruption::Record);
+        Ok(SegmentScan { preamble_end, synced, synced_number: boundary as u64, end, is_torn })
     }
 
     /// Replays the batches up to `end`. They were durable, and so was everything in the segments before.
     pub(super) fn replay_to(&self, end: u64, catalog: &mut Catalog) -> Result<(), OpenError> {
-        if self.header.next_index != catalog.standing().next_index {
-            return Err(self.corrupt(0, SEGMENT_HEADER_BYTES, Damage::Sequence));
+        if self.header.next_index != catalog.summary().next_index {
+            return Err(self.corrupt(0, SEGMENT_HEADER_BYTES, Corruption::Sequence));
         }
         self.each_batch(0, SEGMENT_HEADER_BYTES, end, |batch| {
             for record in &batch.records {
                 self.check(&record.view, record.offset, catalog)?;
                 let payload_bytes = record.view.payload.len();
-                let place = place(self.header.sequence, record.offset, payload_bytes);
-                replay_record(&record.view, Some(place), catalog);
+                let location = location(self.header.sequence, record.offset, payload_bytes);
+                replay_record(&record.view, Some(location), catalog);
             }
             // The next start does not copy the opening batch, so that batch must not change the next index.
-            if batch.number == 0 && catalog.standing().next_index != self.header.next_index {
-                return Err(self.corrupt(SEGMENT_HEADER_BYTES, batch.end, Damage::Sequence));
+            if batch.number == 0 && catalog.summary().next_index != self.header.next_index {
+                return Err(self.corrupt(SEGMENT_HEADER_BYTES, batch.end, Corruption::Sequence));
             }
             Ok(())
         })
@@ -121,26 +121,27 @@ impl<F: DiskFile> Stored<F> {
         let mut number = number;
         while offset < end {
             match scanner.batch(offset, self.header.salt, number)? {
-                Found::Batch(batch) if batch.end <= end => {
+                ScanResult::Batch(batch) if batch.end <= end => {
                     visit(&batch)?;
                     offset = batch.end;
                     number += 1;
                 }
-                Found::Batch(_) => return Err(self.corrupt(offset, end, Damage::Sequence)),
-                Found::Bad { offset, damage } => return Err(self.corrupt(offset, end, damage)),
-                Found::Newer { version } => return Err(self.newer(version)),
+                ScanResult::Batch(_) => return Err(self.corrupt(offset, end, Corruption::Sequence)),
+                ScanResult::Bad { offset, corruption } => return Err(self.corrupt(offset, end, corruption)),
+                ScanResult::Newer { version } => return Err(self.newer(version)),
             }
         }
         Ok(())
     }
 
     pub(super) fn check(&self, view: &RecordView<'_>, offset: u64, catalog: &Catalog) -> Result<(), OpenError> {
-        let checked = catalog.standing().check_stored(view);
-        checked.map_err(|_| self.corrupt(offset, offset + framed_bytes(view.payload.len() as u64), Damage::Sequence))
+        let checked = catalog.summary().check_stored(view);
+        checked
+            .map_err(|_| self.corrupt(offset, offset + framed_bytes(view.payload.len() as u64), Corruption::Sequence))
     }
 
-    fn corrupt(&self, offset: u64, synced: u64, damage: Damage) -> OpenError {
-        OpenError::Corrupt { file: self.header.sequence.file_name(), offset, synced, damage }
+    fn corrupt(&self, offset: u64, synced: u64, corruption: Corruption) -> OpenError {
+        OpenError::Corrupt { file: self.header.sequence.file_name(), offset, synced, corruption }
     }
 
     fn newer(&self, version: u8) -> OpenError {

@@ -133,7 +133,7 @@ fn assert_damaged(path: &Path, file: &Path) {
 
 /// RocksDB alone would begin an empty store here.
 #[test]
-fn a_store_without_its_list_of_files_is_damaged_and_not_new() {
+fn a_store_without_its_manifest_is_corrupt_and_not_new() {
     let (_dir, path) = store_with_one_file();
     fs::remove_file(path.join("CURRENT")).unwrap();
     let error = RocksStore::open(&path).err().unwrap();
@@ -198,7 +198,7 @@ impl Flushed {
 }
 
 #[test]
-fn a_list_of_files_is_read_up_to_where_a_power_cut_tore_it() {
+fn a_torn_manifest_is_truncated() {
     let flushed = Flushed::new();
     let mut torn = flushed.list.clone();
     torn[flushed.last.next_multiple_of(SECTOR_BYTES)..].fill(0);
@@ -214,7 +214,7 @@ fn a_list_of_files_is_read_up_to_where_a_power_cut_tore_it() {
 }
 
 #[test]
-fn a_list_of_files_that_is_damaged_is_not_cut() {
+fn a_corrupt_manifest_is_not_truncated() {
     let flushed = Flushed::new();
     let Flushed { list, last, .. } = &flushed;
     let flipped = |at: usize| [&list[..at], &[list[at] ^ 0x10], &list[at + 1..]].concat();
@@ -241,7 +241,7 @@ fn a_store_has_one_process_at_a_time_and_is_closed_to_others() {
 }
 
 #[test]
-fn what_a_dead_beginner_left_is_begun_again() {
+fn an_interrupted_creation_is_redone() {
     let dir = tempfile::tempdir().unwrap();
     fs::create_dir(dir.path().join("store.new")).unwrap();
     fs::write(dir.path().join("store.new/CURRENT"), "garbage").unwrap();
@@ -251,7 +251,7 @@ fn what_a_dead_beginner_left_is_begun_again() {
 }
 
 #[test]
-fn a_directory_that_cannot_be_is_named() {
+fn a_directory_that_cannot_be_created_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("no such parent/store");
     let error = RocksStore::open(&path).err().unwrap();
@@ -260,7 +260,7 @@ fn a_directory_that_cannot_be_is_named() {
 }
 
 #[test]
-fn a_family_of_a_later_version_is_not_opened_around() {
+fn an_unknown_column_family_is_rejected() {
     let (_dir, path) = store_with_one_file();
     let mut database = rocksdb::DB::open_cf(&rocksdb::Options::default(), &path, FAMILIES).unwrap();
     database.create_cf("directory", &rocksdb::Options::default()).unwrap();

@@ -26,40 +26,40 @@ const STARTS: u32 = 2;
 const FLUSHES: u32 = 2;
 
 /// The wait for a merge ends after this time. Without space, or without the disk, the files are never merged.
-const MERGED_WITHIN: Duration = Duration::from_millis(300);
+const COMPACTION_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Numbers of files that the writer may come to.
 const NUMBERS: u64 = 40;
 
 /// A part of the writer's work. One thread changes the files in it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Stage {
+pub enum Phase {
     /// The thread that opens the store.
     Start,
     /// RocksDB's thread for flushes.
     Flush,
     /// RocksDB's thread for compactions.
-    Merge,
+    Compaction,
 }
 
 /// A mistake that the writer makes on purpose, for the judgement to find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mistake {
+enum Mutant {
     None,
     /// A flush is answered before it is made.
-    AnswersEarly,
+    AcknowledgesEarly,
     /// A flush that fails is reported as done.
     PassesOver,
 }
 
-impl Stage {
-    pub const ALL: [Stage; 3] = [Stage::Start, Stage::Flush, Stage::Merge];
+impl Phase {
+    pub const ALL: [Phase; 3] = [Phase::Start, Phase::Flush, Phase::Compaction];
 
     fn name(self) -> &'static str {
         match self {
-            Stage::Start => "start",
-            Stage::Flush => "flush",
-            Stage::Merge => "merge",
+            Phase::Start => "start",
+            Phase::Flush => "flush",
+            Phase::Compaction => "merge",
         }
     }
 
@@ -89,39 +89,39 @@ impl Stage {
 /// themselves. When a stage comes, its name and the one before change places, so the old name leads to the new one. The store
 /// still finds its files by the name that it was opened under.
 pub fn lay_out(parent: &Path) {
-    fs::create_dir(parent.join(Stage::Start.name())).unwrap();
-    for later in [Stage::Flush, Stage::Merge] {
+    fs::create_dir(parent.join(Phase::Start.name())).unwrap();
+    for later in [Phase::Flush, Phase::Compaction] {
         symlink(later.name(), parent.join(later.name())).unwrap();
     }
 }
 
 pub fn store(parent: &Path) -> PathBuf {
-    parent.join(Stage::Start.name()).join("store")
+    parent.join(Phase::Start.name()).join("store")
 }
 
-fn turn(parent: &Path, from: Stage, to: Stage) {
+fn advance(parent: &Path, from: Phase, to: Phase) {
     renameat_with(CWD, parent.join(from.name()), CWD, parent.join(to.name()), RenameFlags::EXCHANGE).unwrap();
 }
 
 #[test]
 #[ignore = "run by the tests that trace it, in a process of its own"]
 fn writes_and_starts_again() {
-    write(Mistake::None);
+    write(Mutant::None);
 }
 
 #[test]
 #[ignore = "run by the tests that trace it, in a process of its own"]
-fn answers_early() {
-    write(Mistake::AnswersEarly);
+fn acknowledges_early() {
+    write(Mutant::AcknowledgesEarly);
 }
 
 #[test]
 #[ignore = "run by the tests that trace it, in a process of its own"]
-fn passes_over_failures() {
-    write(Mistake::PassesOver);
+fn ignores_failures() {
+    write(Mutant::PassesOver);
 }
 
-fn write(mistake: Mistake) {
+fn write(mutant: Mutant) {
     let parent = PathBuf::from(std::env::var_os(DIRECTORY).unwrap());
     // All stores of this process share this environment. Opening a store makes sure that there are threads for merges.
     let mut threads = Env::new().unwrap();
@@ -131,33 +131,33 @@ fn write(mistake: Mistake) {
             Err(error) => return println!("did not start: {error}"),
         };
         threads.set_low_priority_background_threads(0);
-        turn(&parent, Stage::Start, Stage::Flush);
+        advance(&parent, Phase::Start, Phase::Flush);
         let mut written = count(&store);
         for _ in 0..FLUSHES {
             written += 1;
             println!("writing {written}");
             end_at_error(store.write(batch(written)));
-            flush(&mut store, written, mistake);
+            flush(&mut store, written, mutant);
         }
         if start == STARTS {
-            turn(&parent, Stage::Flush, Stage::Merge);
+            advance(&parent, Phase::Flush, Phase::Compaction);
             threads.set_low_priority_background_threads(1);
-            wait_until_merged(&parent);
+            wait_for_compaction(&parent);
             end_at_error(store.write(batch(written)));
             println!("done");
             end();
         }
         drop(store);
-        turn(&parent, Stage::Flush, Stage::Start);
+        advance(&parent, Phase::Flush, Phase::Start);
     }
 }
 
-fn flush(store: &mut RocksStore, written: u64, mistake: Mistake) {
-    if mistake == Mistake::AnswersEarly {
+fn flush(store: &mut RocksStore, written: u64, mutant: Mutant) {
+    if mutant == Mutant::AcknowledgesEarly {
         println!("flushed {written}");
     }
     let flushed = store.flush();
-    if mistake != Mistake::PassesOver {
+    if mutant != Mutant::PassesOver {
         end_at_error(flushed);
     }
     println!("flushed {written}");
@@ -176,15 +176,15 @@ fn end() -> ! {
 }
 
 /// Waits until one table of each family is left.
-fn wait_until_merged(parent: &Path) {
+fn wait_for_compaction(parent: &Path) {
     // This spelling of the path is not the one that strace watches, because this is no call of the store.
-    let files = parent.join(Stage::Merge.name()).join("store/.");
+    let files = parent.join(Phase::Compaction.name()).join("store/.");
     let tables = || {
         let names = fs::read_dir(&files).unwrap().map(|file| file.unwrap().file_name());
         names.filter(|name| name.to_string_lossy().ends_with(".sst")).count()
     };
     let begun = Instant::now();
-    while tables() > Family::ALL.len() && begun.elapsed() < MERGED_WITHIN {
+    while tables() > Family::ALL.len() && begun.elapsed() < COMPACTION_TIMEOUT {
         thread::sleep(Duration::from_millis(1));
     }
 }

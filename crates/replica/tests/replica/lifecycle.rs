@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::recorder::{Kept, Record, Recorder};
+use crate::recorder::{Contents, Record, Recorder};
 use bytes::Bytes;
 use handfast_replica::{
     Leadership, PAYLOAD_BYTES_MAX, ProposeError, Replica, ReplicaConfig, StartError, StopReason, UNFLUSHED_BYTES_MAX,
@@ -18,30 +18,30 @@ fn open_log(directory: &Path) -> LogWriter {
     LogWriter::start(Log::open(disk, options).unwrap())
 }
 
-async fn start(directory: &Path, kept: Kept) -> (Replica, Record) {
-    let (machine, record) = Recorder::opened_with(kept);
+async fn start(directory: &Path, contents: Contents) -> (Replica, Record) {
+    let (machine, record) = Recorder::opened_with(contents);
     let log = open_log(directory);
     let replica = Replica::start(ReplicaConfig::default(), log, machine).await.unwrap();
     (replica, record)
 }
 
 /// A replica that leads, with the gate of its state machine closed.
-async fn start_gated(directory: &Path) -> (Replica, Record) {
-    let (replica, record) = start(directory, Kept::default()).await;
-    let known = record.kept();
+async fn start_paused(directory: &Path) -> (Replica, Record) {
+    let (replica, record) = start(directory, Contents::default()).await;
+    let known = record.contents();
     replica.shutdown().await.unwrap();
-    let (machine, mut record) = Recorder::gated(known.clone());
+    let (machine, mut record) = Recorder::paused(known.clone());
     let log = open_log(directory);
     let starting = tokio::spawn(Replica::start(ReplicaConfig::default(), log, machine));
     // The new leader's own entry is all that is left to apply, and start waits for it.
-    record.until_asked(known.index + 1).await;
+    record.until_apply_called(known.index + 1).await;
     assert!(!starting.is_finished());
-    record.open_gate_for(1);
+    record.resume_for(1);
     (starting.await.unwrap().unwrap(), record)
 }
 
-async fn start_error(directory: &Path, config: ReplicaConfig, kept: Kept) -> StartError {
-    let (machine, _) = Recorder::opened_with(kept);
+async fn start_error(directory: &Path, config: ReplicaConfig, contents: Contents) -> StartError {
+    let (machine, _) = Recorder::opened_with(contents);
     Replica::start(config, open_log(directory), machine).await.unwrap_err()
 }
 
@@ -59,8 +59,8 @@ async fn propose(replica: &Replica, numbers: std::ops::Range<usize>) {
     }
 }
 
-fn applied(kept: &Kept) -> Vec<Bytes> {
-    kept.payloads.iter().map(|(_, payload)| payload.clone()).collect()
+fn applied(contents: &Contents) -> Vec<Bytes> {
+    contents.payloads.iter().map(|(_, payload)| payload.clone()).collect()
 }
 
 fn term(replica: &Replica) -> u64 {
@@ -85,7 +85,7 @@ async fn leads_without_waiting_for_an_election_timeout() {
     let mut last_term = 0;
     for _ in 0..3 {
         let before = Instant::now();
-        let (replica, _) = start(directory.path(), Kept::default()).await;
+        let (replica, _) = start(directory.path(), Contents::default()).await;
         let took = before.elapsed();
         assert!(took < Duration::from_secs(1), "took {took:?}");
         // Every start is a new leadership (P2).
@@ -98,10 +98,10 @@ async fn leads_without_waiting_for_an_election_timeout() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pipelined_proposals_are_applied_in_order() {
     let directory = tempfile::tempdir().unwrap();
-    let (replica, mut record) = start(directory.path(), Kept::default()).await;
+    let (replica, mut record) = start(directory.path(), Contents::default()).await;
     propose(&replica, 0..1000).await;
-    let kept = record.until_payloads(1000).await;
-    assert_eq!(applied(&kept), payloads(0..1000));
+    let contents = record.until_payloads(1000).await;
+    assert_eq!(applied(&contents), payloads(0..1000));
     replica.shutdown().await.unwrap();
 }
 
@@ -110,22 +110,22 @@ async fn pipelined_proposals_are_applied_in_order() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restart_replays_exactly_what_is_above_the_position() {
     let directory = tempfile::tempdir().unwrap();
-    let mut kept = vec![Kept::default()];
+    let mut contents = vec![Contents::default()];
     let mut proposed = 0;
     for _ in 0..4 {
-        let (replica, mut record) = start(directory.path(), kept[kept.len() - 1].clone()).await;
+        let (replica, mut record) = start(directory.path(), contents[contents.len() - 1].clone()).await;
         for step in [1, 7, 100] {
             propose(&replica, proposed..proposed + step).await;
             proposed += step;
-            kept.push(record.until_payloads(proposed).await);
+            contents.push(record.until_payloads(proposed).await);
         }
         replica.shutdown().await.unwrap();
     }
-    for flushed in kept {
+    for flushed in contents {
         let from = flushed.payloads.len();
         let (replica, record) = start(directory.path(), flushed).await;
         // No waiting: `start` returns when all is applied again.
-        let again = record.kept();
+        let again = record.contents();
         assert_eq!(applied(&again), payloads(0..proposed), "store flushed at {from}");
         replica.shutdown().await.unwrap();
     }
@@ -136,7 +136,7 @@ async fn restart_replays_exactly_what_is_above_the_position() {
 async fn p30_flushed_purges_and_a_restart_goes_on_from_there() {
     let directory = tempfile::tempdir().unwrap();
     let log = open_log(directory.path());
-    let (machine, mut record) = Recorder::opened_with(Kept::default());
+    let (machine, mut record) = Recorder::opened_with(Contents::default());
     let replica = Replica::start(ReplicaConfig::default(), log.clone(), machine).await.unwrap();
 
     propose(&replica, 0..100).await;
@@ -154,7 +154,7 @@ async fn p30_flushed_purges_and_a_restart_goes_on_from_there() {
     replica.shutdown().await.unwrap();
 
     let (replica, mut record) = start(directory.path(), flushed).await;
-    assert_eq!(applied(&record.kept()), payloads(0..150));
+    assert_eq!(applied(&record.contents()), payloads(0..150));
     propose(&replica, 150..160).await;
     let all = record.until_payloads(160).await;
     assert_eq!(applied(&all), payloads(0..160));
@@ -163,7 +163,7 @@ async fn p30_flushed_purges_and_a_restart_goes_on_from_there() {
     assert_eq!(replica.unflushed_bytes(), 0);
     replica.shutdown().await.unwrap();
     let (replica, record) = start(directory.path(), all.clone()).await;
-    assert_eq!(record.kept().payloads, all.payloads);
+    assert_eq!(record.contents().payloads, all.payloads);
     replica.shutdown().await.unwrap();
 }
 
@@ -171,7 +171,7 @@ async fn p30_flushed_purges_and_a_restart_goes_on_from_there() {
 #[tokio::test]
 async fn store_and_log_that_do_not_belong_together_are_refused() {
     let directory = tempfile::tempdir().unwrap();
-    let (replica, mut record) = start(directory.path(), Kept::default()).await;
+    let (replica, mut record) = start(directory.path(), Contents::default()).await;
     propose(&replica, 0..10).await;
     let flushed = record.until_payloads(10).await;
     replica.flushed(flushed.position.clone().unwrap()).await.unwrap();
@@ -180,7 +180,7 @@ async fn store_and_log_that_do_not_belong_together_are_refused() {
     replica.shutdown().await.unwrap();
 
     let config = ReplicaConfig::default();
-    let error = start_error(directory.path(), config.clone(), Kept::default()).await;
+    let error = start_error(directory.path(), config.clone(), Contents::default()).await;
     assert!(matches!(error, StartError::StoreBehindLog { position: 0, purged } if purged == flushed.index), "{error}");
 
     let other = tempfile::tempdir().unwrap();
@@ -189,7 +189,7 @@ async fn store_and_log_that_do_not_belong_together_are_refused() {
 
     // A log of the same length. Its second leadership wrote the entries that the first one wrote in the store's log.
     for round in 0..2 {
-        let (replica, mut record) = start(other.path(), Kept::default()).await;
+        let (replica, mut record) = start(other.path(), Contents::default()).await;
         propose(&replica, 0..20 * round).await;
         record.until_payloads(20 * round).await;
         replica.shutdown().await.unwrap();
@@ -206,12 +206,12 @@ async fn store_and_log_that_do_not_belong_together_are_refused() {
 #[tokio::test]
 async fn another_nodes_directory_is_refused() {
     let directory = tempfile::tempdir().unwrap();
-    let (replica, _) = start(directory.path(), Kept::default()).await;
+    let (replica, _) = start(directory.path(), Contents::default()).await;
     replica.shutdown().await.unwrap();
-    let error = start_error(directory.path(), ReplicaConfig { node_id: 2 }, Kept::default()).await;
+    let error = start_error(directory.path(), ReplicaConfig { node_id: 2 }, Contents::default()).await;
     assert!(matches!(&error, StartError::Members { node_id: 2, voters } if voters == &[1]), "{error}");
     // Nothing was changed by the refusal.
-    let (replica, _) = start(directory.path(), Kept::default()).await;
+    let (replica, _) = start(directory.path(), Contents::default()).await;
     replica.shutdown().await.unwrap();
 }
 
@@ -219,23 +219,23 @@ async fn another_nodes_directory_is_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn read_barrier_waits_for_the_apply_of_what_is_committed() {
     let directory = tempfile::tempdir().unwrap();
-    let (replica, mut record) = start_gated(directory.path()).await;
-    let led = record.kept().index;
+    let (replica, mut record) = start_paused(directory.path()).await;
+    let led = record.contents().index;
     propose(&replica, 0..1).await;
-    record.until_asked(led + 1).await;
+    record.until_apply_called(led + 1).await;
     let mut barrier = Box::pin(replica.read_barrier());
     let early = tokio::time::timeout(Duration::from_millis(50), &mut barrier).await;
     assert!(early.is_err(), "the barrier did not wait for the apply");
-    record.open_gate();
+    record.resume();
     barrier.await.unwrap();
-    assert_eq!(applied(&record.kept()), payloads(0..1));
+    assert_eq!(applied(&record.contents()), payloads(0..1));
     replica.shutdown().await.unwrap();
 }
 
 #[tokio::test]
-async fn a_failed_state_machine_stops_the_replica_and_says_why() {
+async fn a_state_machine_error_stops_the_replica_with_its_cause() {
     let directory = tempfile::tempdir().unwrap();
-    let (machine, record) = Recorder::opened_with(Kept::default());
+    let (machine, record) = Recorder::opened_with(Contents::default());
     let machine = machine.failing_on(b"payload 1");
     let log = open_log(directory.path());
     let replica = Replica::start(ReplicaConfig::default(), log, machine).await.unwrap();
@@ -248,8 +248,8 @@ async fn a_failed_state_machine_stops_the_replica_and_says_why() {
     assert!(matches!(refused, ProposeError::Stopped(StopReason::StateMachine(_))), "{refused}");
     assert!(matches!(replica.shutdown().await, Err(StopReason::StateMachine(_))));
     // The payload is in the log, so a restart with a working state machine applies it.
-    let (replica, record) = start(directory.path(), record.kept()).await;
-    assert_eq!(applied(&record.kept()), payloads(0..2));
+    let (replica, record) = start(directory.path(), record.contents()).await;
+    assert_eq!(applied(&record.contents()), payloads(0..2));
     replica.shutdown().await.unwrap();
 }
 
@@ -257,7 +257,7 @@ async fn a_failed_state_machine_stops_the_replica_and_says_why() {
 #[tokio::test]
 async fn a_panic_of_the_state_machine_stops_the_replica_at_once() {
     let directory = tempfile::tempdir().unwrap();
-    let (machine, record) = Recorder::opened_with(Kept::default());
+    let (machine, record) = Recorder::opened_with(Contents::default());
     let machine = machine.panicking_on(b"payload 0");
     let log = open_log(directory.path());
     let replica = Replica::start(ReplicaConfig::default(), log, machine).await.unwrap();
@@ -267,7 +267,7 @@ async fn a_panic_of_the_state_machine_stops_the_replica_at_once() {
     replica.shutdown().await.unwrap_err();
 
     // A panic during a start stops the replica, too.
-    let (machine, _) = Recorder::opened_with(record.kept());
+    let (machine, _) = Recorder::opened_with(record.contents());
     let machine = machine.panicking_on(b"payload 0");
     let log = open_log(directory.path());
     let error = Replica::start(ReplicaConfig::default(), log, machine).await;
@@ -275,42 +275,42 @@ async fn a_panic_of_the_state_machine_stops_the_replica_at_once() {
 }
 
 #[tokio::test]
-async fn after_shutdown_everything_answers_stopped() {
+async fn every_call_returns_stopped_after_shutdown() {
     let directory = tempfile::tempdir().unwrap();
-    let (replica, record) = start(directory.path(), Kept::default()).await;
+    let (replica, record) = start(directory.path(), Contents::default()).await;
     replica.shutdown().await.unwrap();
     assert!(matches!(until_stopped(&replica).await, StopReason::Shutdown));
     let proposed = replica.propose(payload(0)).await;
     assert!(matches!(proposed, Err(ProposeError::Stopped(StopReason::Shutdown))));
     replica.read_barrier().await.unwrap_err();
     // The position is of the leader's own entry, which no mark covers yet.
-    replica.flushed(record.kept().position.unwrap()).await.unwrap_err();
+    replica.flushed(record.contents().position.unwrap()).await.unwrap_err();
     replica.shutdown().await.unwrap();
 }
 
 /// The shell closes its store after `shutdown`, so no apply may begin or still run after it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn shutdown_waits_for_the_apply_under_way() {
+async fn shutdown_waits_for_a_running_apply() {
     let directory = tempfile::tempdir().unwrap();
-    let (replica, mut record) = start_gated(directory.path()).await;
-    let led = record.kept().index;
+    let (replica, mut record) = start_paused(directory.path()).await;
+    let led = record.contents().index;
     propose(&replica, 0..1).await;
-    record.until_asked(led + 1).await;
+    record.until_apply_called(led + 1).await;
     let mut shutdown = Box::pin(replica.shutdown());
     let early = tokio::time::timeout(Duration::from_millis(50), &mut shutdown).await;
     assert!(early.is_err(), "shutdown did not wait for the apply");
-    record.open_gate();
+    record.resume();
     shutdown.await.unwrap();
-    assert_eq!(applied(&record.kept()), payloads(0..1));
+    assert_eq!(applied(&record.contents()), payloads(0..1));
 }
 
 /// Both limits refuse a proposal before anything is written. After a flush proposals are taken again (P30, G7).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn too_large_and_too_much_are_refused() {
+async fn oversized_proposals_and_too_much_unflushed_log_are_refused() {
     let directory = tempfile::tempdir().unwrap();
     let disk = RealDisk::open(directory.path()).unwrap();
     let log = LogWriter::start(Log::open(disk, LogOptions::default()).unwrap());
-    let (machine, mut record) = Recorder::opened_with(Kept::default());
+    let (machine, mut record) = Recorder::opened_with(Contents::default());
     let replica = Replica::start(ReplicaConfig::default(), log, machine).await.unwrap();
 
     let refused = replica.propose(Bytes::from(vec![0; PAYLOAD_BYTES_MAX + 1])).await.unwrap_err();
@@ -324,7 +324,7 @@ async fn too_large_and_too_much_are_refused() {
     }
     let refused = replica.propose(payload(0)).await.unwrap_err();
     assert!(matches!(refused, ProposeError::Unflushed { bytes } if bytes >= UNFLUSHED_BYTES_MAX), "{refused}");
-    replica.flushed(record.kept().position.unwrap()).await.unwrap();
+    replica.flushed(record.contents().position.unwrap()).await.unwrap();
     replica.propose(payload(0)).await.unwrap();
     assert_eq!(record.until_payloads(fill + 1).await.payloads[fill].1, payload(0));
     replica.shutdown().await.unwrap();

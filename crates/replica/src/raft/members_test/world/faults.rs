@@ -3,11 +3,11 @@
 use handfast_protocol::Timestamp;
 use handfast_wal::disk::{Crash, Fault};
 
-use super::super::judge::Violation;
+use super::super::checker::Violation;
 use super::super::member::Member;
 use super::super::plan::any_power_loss;
 use super::super::{MEMBERS, TICK};
-use super::{AWAY_MAX, CUT_MAX, Coming, World};
+use super::{DOWNTIME_MAX, PARTITION_TICKS_MAX, Scheduled, World};
 
 impl World {
     pub(super) fn happens(&mut self, every: Option<u64>) -> bool {
@@ -23,9 +23,10 @@ impl World {
         1 + most.map_or(0, |most| self.random.below(most))
     }
 
-    fn anybody(&mut self) -> usize {
-        let leader =
-            |member: &Member| member.life.as_ref().is_some_and(|life| life.shell.desk().node.identity().is_some());
+    fn pick_member(&mut self) -> usize {
+        let leader = |member: &Member| {
+            member.process.as_ref().is_some_and(|process| process.shell.state().node.identity().is_some())
+        };
         match self.members.iter().position(leader) {
             Some(leader) if self.random.coin() => leader,
             _ => self.random.below(MEMBERS.len() as u64) as usize,
@@ -33,13 +34,13 @@ impl World {
     }
 
     /// Makes the faults of this tick.
-    pub(super) fn strike(&mut self) {
+    pub(super) fn inject_faults(&mut self) {
         if self.happens(self.plan.kills) {
-            let member = self.anybody();
+            let member = self.pick_member();
             self.crash(member, Crash::ProcessKill);
         }
         if self.happens(self.plan.power_losses) {
-            let (member, crash) = (self.anybody(), any_power_loss(&mut self.random));
+            let (member, crash) = (self.pick_member(), any_power_loss(&mut self.random));
             self.crash(member, crash);
         }
         if self.happens(self.plan.blackouts) {
@@ -50,21 +51,21 @@ impl World {
             }
         }
         if self.happens(self.plan.disk_errors) {
-            let (member, nth) = (self.anybody(), self.random.below(4));
+            let (member, nth) = (self.pick_member(), self.random.below(4));
             let fault = if self.random.coin() { Fault::SyncError { nth } } else { Fault::WriteError { nth } };
-            if self.members[member].life.is_some() {
-                self.members[member].strike(fault);
+            if self.members[member].process.is_some() {
+                self.members[member].inject_fault(fault);
             }
         }
         if self.happens(self.plan.partitions) {
-            let (alone, until) = (self.anybody(), self.now + self.random.below(CUT_MAX));
+            let (alone, until) = (self.pick_member(), self.now + self.random.below(PARTITION_TICKS_MAX));
             for other in (0..MEMBERS.len()).filter(|&other| other != alone) {
                 self.cut(alone, other, until);
                 self.cut(other, alone, until);
             }
         }
-        if self.happens(self.plan.one_way) {
-            let (from, until) = (self.anybody(), self.now + self.random.below(CUT_MAX));
+        if self.happens(self.plan.asymmetric_partitions) {
+            let (from, until) = (self.pick_member(), self.now + self.random.below(PARTITION_TICKS_MAX));
             let to = (from + 1 + self.random.below(2) as usize) % MEMBERS.len();
             self.cut(from, to, until);
         }
@@ -72,52 +73,52 @@ impl World {
 
     fn cut(&mut self, from: usize, to: usize, until: u64) {
         self.counts.add("directions cut", 1);
-        self.trace.tell(self.now, || format!("nothing from {} to {} until {until}", from + 1, to + 1));
+        self.trace.log(self.now, || format!("nothing from {} to {} until {until}", from + 1, to + 1));
         self.cuts.insert((from, to), until);
     }
 
     /// Crashes a member, unless it is already away. It comes back after a while.
     pub(super) fn crash(&mut self, member: usize, crash: Crash) {
-        if self.members[member].life.is_none() {
+        if self.members[member].process.is_none() {
             return;
         }
         self.counts.add("crashes", 1);
-        self.trace.tell(self.now, || format!("member {} ends: {crash:?}", member + 1));
+        self.trace.log(self.now, || format!("member {} ends: {crash:?}", member + 1));
         let changes = self.random.below(12);
         self.members[member].crash(crash, changes);
-        self.comes_back(member);
+        self.schedule_restart(member);
     }
 
-    fn comes_back(&mut self, member: usize) {
-        let away = 1 + if self.calm { 0 } else { self.random.below(AWAY_MAX) };
-        self.later(away, Coming::Restart { member });
+    fn schedule_restart(&mut self, member: usize) {
+        let away = 1 + if self.calm { 0 } else { self.random.below(DOWNTIME_MAX) };
+        self.schedule(away, Scheduled::Restart { member });
     }
 
     pub(super) fn restart(&mut self, member: usize) -> Result<(), Violation> {
-        self.lives += 1;
+        self.process_count += 1;
         let cut = self.chance(self.plan.cut_starts);
         if cut {
             self.counts.add("starts cut off", 1);
             let after = self.random.below(40);
-            self.members[member].strike(Fault::Halt { after });
+            self.members[member].inject_fault(Fault::Halt { after });
         }
         let (seed, now) = (self.random.next_u64(), Timestamp(self.now * TICK.as_millis() as u64));
         let apply_time = TICK * (self.time(self.plan.slow_apply) as u32 - 1);
-        match self.members[member].start(self.lives, seed, now, apply_time) {
+        match self.members[member].start(self.process_count, seed, now, apply_time) {
             Ok(()) => {
-                let last = self.members[member].life.as_ref().map_or(0, |life| life.shell.desk().last);
-                self.heard[member] = last;
-                let end = self.members[member].life.as_ref().map_or(0, |life| life.writer.last_index());
+                let last = self.members[member].process.as_ref().map_or(0, |process| process.shell.state().last);
+                self.last_checked[member] = last;
+                let end = self.members[member].process.as_ref().map_or(0, |process| process.writer.last_index());
                 self.counts.add("ends of logs lost", u64::from(end < self.last_index[member]));
                 self.last_index[member] = end;
-                self.trace.tell(self.now, || format!("member {} starts at {last}", member + 1));
+                self.trace.log(self.now, || format!("member {} starts at {last}", member + 1));
                 Ok(())
             }
             Err(error) if cut => {
-                self.trace.tell(self.now, || format!("member {} does not get through its start: {error}", member + 1));
+                self.trace.log(self.now, || format!("member {} does not get through its start: {error}", member + 1));
                 let crash = any_power_loss(&mut self.random);
                 self.members[member].crash(crash, 0);
-                self.comes_back(member);
+                self.schedule_restart(member);
                 Ok(())
             }
             Err(error) => Err(Violation(format!("member {} does not start: {error}", member + 1))),
