@@ -1,4 +1,4 @@
-//! The log of a copied store.
+//! Creates the write-ahead log that accompanies the copy of the store in a backup.
 
 use handfast_wal::disk::Disk;
 use handfast_wal::{Log, LogError, Record};
@@ -11,18 +11,17 @@ use crate::replica::Replica;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CopyError {
-    #[error("a record cannot be read: {0}")]
+    #[error("cannot decode a record: {0}")]
     Record(#[from] DecodeError),
 
-    #[error("the log of the copy cannot be written: {0}")]
+    #[error("cannot write the log of the backup: {0}")]
     Log(#[from] LogError),
 }
 
 impl Replica {
-    /// Begins the log for a copy of the store that stands at `position`. It has no entries: they are purged up to there, as after a
-    /// flush of the store.
-    ///
-    /// So the copy needs nothing of this replica's own log, which goes on and purges what it likes.
+    /// Initializes `log` for a copy of the store at `position`. The log has no entries and is purged up to that
+    /// position, as after a flush. The backup therefore needs no entries from this replica's log, which may be purged
+    /// in the meantime.
     pub fn begin_log_of_copy<D: Disk>(&self, position: &[u8], log: &mut Log<D>) -> Result<(), CopyError> {
         let log_id: LogIdRecord = codec::decode_position(position)?.log_id;
         let state = self.log_state().map(|stored| codec::decode_state(&stored)).transpose()?.unwrap_or_default();

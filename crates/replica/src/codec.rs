@@ -1,18 +1,17 @@
-//! The stored forms of this crate: the only place that knows bincode (P31).
+//! The on-disk encoding of Raft's data, and the only module in this crate that uses bincode (P31).
 //!
-//! Each record begins with a version byte. The types are plain numbers of our own; how they map to
-//! openraft's is `raft/record.rs`. An entry's payload is not encoded: it follows its header as it
-//! is, so that reading it back is a slice of what the log returned.
+//! Each record starts with a version byte. The record types are independent of openraft; `raft/record.rs` converts
+//! between the two. An entry's payload follows its header unencoded, so reading it needs no copy.
 //!
-//! | record   | bytes                                            | kept in                          |
-//! |----------|--------------------------------------------------|----------------------------------|
-//! | entry    | version, [`EntryHeader`], payload                | log, one record per entry        |
-//! | state    | version, [`StateRecord`]                         | log, its latest state record     |
-//! | log id   | version, [`LogIdRecord`]                         | log, payload of the purge record |
-//! | position | version, [`PositionRecord`]                      | the state machine's store        |
+//! | record   | bytes                             | stored in                        |
+//! |----------|-----------------------------------|----------------------------------|
+//! | entry    | version, [`EntryHeader`], payload | log, one record per entry        |
+//! | state    | version, [`StateRecord`]          | log, its latest state record     |
+//! | log id   | version, [`LogIdRecord`]          | log, payload of the purge record |
+//! | position | version, [`PositionRecord`]       | the state machine's store        |
 //!
-//! Decoding takes any bytes: it never panics, reads at most [`RECORD_BYTES_MAX`] of a record, and refuses records with bytes
-//! left over.
+//! Decoding never panics on arbitrary input, reads at most [`RECORD_BYTES_MAX`] of a record, and rejects trailing
+//! bytes.
 
 use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -48,11 +47,12 @@ pub(crate) struct VoteRecord {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StateRecord {
     pub vote: Option<VoteRecord>,
-    /// Lags behind, because it is written with the next append. If it is lost, a restart learns it again from the election.
+    /// May be stale, because it is written only with the next append. If it is lost, the election after a restart
+    /// recovers it.
     pub committed: Option<LogIdRecord>,
 }
 
-/// Voters by configuration (two while a change is under way) and all members, learners included.
+/// The voters of each configuration (two during a joint-consensus change), and all members including learners.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MembershipRecord {
     pub voters: Vec<Vec<u64>>,
@@ -87,7 +87,7 @@ pub(crate) fn encode_entry(out: &mut BytesMut, header: &EntryHeader, payload: &[
     out.extend_from_slice(payload);
 }
 
-/// The payload is empty, and refused otherwise, unless the entry is a normal one.
+/// Only a normal entry may have a payload.
 pub(crate) fn decode_entry(stored: &Bytes) -> Result<(EntryHeader, Bytes), DecodeError> {
     const RECORD: &str = "log entry";
     let (header, consumed) = decode_versioned::<EntryHeader>(RECORD, ENTRY_VERSION, stored)?;

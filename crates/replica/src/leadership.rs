@@ -1,24 +1,24 @@
-//! The leadership, as the shell sees it.
+//! The Raft role of this node, as published to the server.
 
 use crate::error::StopReason;
 
-/// The shell watches this: a new `Leader` begins a new epoch (P2), and `Stopped` ends the process
+/// The server watches this value: each new `Leader` starts a new epoch (P2), and `Stopped` makes the process exit
 /// (D12).
 #[derive(Debug, Clone)]
 pub enum Leadership {
-    /// This node leads `term`. One leader a term, and no term twice, restarts included.
+    /// This node is the leader of `term`. A term has one leader and is never reused, even across restarts.
     Leader { term: u64 },
 
-    /// Another node leads, or nobody yet.
+    /// Another node is the leader, or no leader is known yet.
     Follower { leader: Option<u64> },
 
-    /// Nothing is proposed or committed any more, and it stays so. The state machine may still apply entries that were
-    /// committed before; [`crate::Replica::shutdown`] waits for that.
+    /// The replica has stopped for good. The state machine may still be applying entries that were already committed;
+    /// [`crate::Replica::shutdown`] waits for it.
     Stopped { reason: StopReason },
 }
 
 impl Leadership {
-    /// Whether nothing has changed between the two. `Stopped` counts as a change each time.
+    /// Whether both values describe the same leadership. `Stopped` never equals anything.
     pub(crate) fn is_same_as(&self, now: &Leadership) -> bool {
         match (self, now) {
             (Leadership::Leader { term }, Leadership::Leader { term: now }) => term == now,

@@ -1,20 +1,16 @@
-//! A deterministic state machine behind a replicated log: openraft over our own write-ahead log.
+//! Raft replication of a deterministic state machine, built on openraft and the write-ahead log in `handfast-wal`.
 //!
-//! A [`Replica`] takes opaque payloads, makes them durable in one order, and hands them to a
-//! [`StateMachine`] exactly in that order, each exactly once as long as the machine keeps the
-//! [`Committed::position`] in the same atomic write as the effects. One machine is a group of one
-//! voter; the code is the same for more.
+//! A [`Replica`] takes opaque payloads, makes them durable in a total order, and applies them to a [`StateMachine`].
+//! Each is applied exactly once, provided that the state machine stores [`Committed::position`] atomically with the
+//! effects. The server runs a cluster of one voter; the same code runs with three voters in the tests. This crate has
+//! no store and no network transport, and no openraft type is visible outside `raft/`.
 //!
-//! It is not: a store (the state machine keeps its own), a judge of payloads (they are opaque
-//! bytes here), or a network. Nothing of openraft is visible outside of this crate, and only
-//! `raft/` names it.
-//!
-//! Life of a payload:
-//! 1. [`Replica::propose`] queues it; nothing is durable and nothing may be answered yet.
-//! 2. Raft gives it an index, the log appends it with whatever else is waiting, one fdatasync.
-//! 3. It is committed and handed to [`StateMachine::apply`]: only now may its result be told (G2).
-//! 4. The state machine's store flushes some time later and says so with [`Replica::flushed`]:
-//!    the log below is purged. After a restart everything above that position is applied again.
+//! The path of a payload:
+//! 1. [`Replica::propose`] queues it. It is not durable yet and must not be acknowledged.
+//! 2. Raft assigns an index, and the log writes it in a group commit with one fsync.
+//! 3. It is committed and passed to [`StateMachine::apply`]. Only now may the client get a response (G2).
+//! 4. Later the store is flushed, and the server calls [`Replica::flushed`]. That position becomes the *flush mark*,
+//! which serves as the Raft snapshot: the log below it is purged, and a restart replays the log above it.
 
 mod backup_log;
 mod codec;

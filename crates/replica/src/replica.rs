@@ -1,4 +1,4 @@
-//! The replica: a log, a state machine and Raft between them, as the shell sees them.
+//! [`Replica`], the public handle of this crate. It connects the write-ahead log, the Raft node and the state machine.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::state_machine::StateMachine;
 
 #[derive(Debug, Clone)]
 pub struct ReplicaConfig {
-    /// This node's name in the group, for ever: it stands in votes and memberships.
+    /// The id of this node in the cluster. It is stored in votes and memberships, so it must never change.
     pub node_id: u64,
 }
 
@@ -42,14 +42,14 @@ struct Shared {
     log: LogWriter,
     leadership: watch::Receiver<Leadership>,
     mark: watch::Sender<Option<FlushMark>>,
-    /// One flush report at a time, held until the node took the mark. No other call needs it.
+    /// Serializes calls of `flushed`, and is held until openraft has taken the snapshot.
     flushing: Mutex<()>,
     unflushed: Arc<Unflushed>,
 }
 
 impl Replica {
-    /// Starts a group with this node as its only voter, new or as it was left. Returns when this node leads and all
-    /// committed entries above the state machine's position are applied again, each once and in order.
+    /// Starts or resumes a cluster with this node as its only voter. Returns when this node is the leader and has
+    /// replayed all committed entries above the state machine's position, each once and in order.
     pub async fn start(
         config: ReplicaConfig,
         log: LogWriter,
@@ -61,13 +61,14 @@ impl Replica {
             node.stop().await;
             return Err(error);
         }
-        // This node leads. Wait until the watch says so too.
+        // This node is the leader. Wait until the watch channel reflects that.
         let settled = |seen: &Leadership| !matches!(seen, Leadership::Follower { .. });
         leadership.clone().wait_for(settled).await.expect("its task publishes `Stopped` before it ends");
         Ok(replica)
     }
 
-    /// Opens this node with its stored log and state. It takes part in its group by way of `network`, and does not lead yet.
+    /// Starts this node from its stored log and state, connected to its cluster through `network`. The node is not the
+    /// leader yet.
     pub(crate) async fn member(
         node_id: u64,
         network: impl Network,
@@ -94,14 +95,13 @@ impl Replica {
         Ok(Replica { shared: Arc::new(shared) })
     }
 
-    /// Hands over a payload; payloads proposed one after the other are applied in that order. Waits
-    /// only while thousands are queued.
+    /// Proposes a payload. Consecutive proposals are applied in order. The call waits only if thousands of proposals
+    /// are queued.
     ///
-    /// `Ok` promises nothing yet: the result comes with the apply. If a payload has not reached the log when its leadership
-    /// ends, it is never applied, not in a later term either (P2).
+    /// `Ok` means only that the payload is queued; its result comes when it is applied. A payload that has not reached
+    /// the log when the leadership ends is never applied, not even in a later term (P2).
     ///
-    /// The caller must check that the log has room for the payload (P18, the log's `headroom`). A log without room stops the
-    /// replica.
+    /// The caller must check the log's `headroom` first (P18), because a full log stops the replica.
     pub async fn propose(&self, payload: Bytes) -> Result<(), ProposeError> {
         let shared = &*self.shared;
         let term = match &*shared.leadership.borrow() {
@@ -146,14 +146,13 @@ impl Replica {
         Ok(())
     }
 
-    /// Log bytes above the last flush mark. The shell flushes its store when this reaches
-    /// [`crate::UNFLUSHED_BYTES_FLUSH`]; at [`UNFLUSHED_BYTES_MAX`] proposals are refused (P30).
+    /// The number of log bytes above the flush mark. The server flushes its store at [`crate::UNFLUSHED_BYTES_FLUSH`],
+    /// and proposals are rejected at [`UNFLUSHED_BYTES_MAX`] (P30).
     pub fn unflushed_bytes(&self) -> u64 {
         self.shared.unflushed.bytes()
     }
 
-    /// Memory that the log's latest entries take, and those on their way to the disk: at most
-    /// [`crate::LOG_MEMORY_BYTES_MAX`].
+    /// The memory used by the log's cached and unwritten entries, at most [`crate::LOG_MEMORY_BYTES_MAX`].
     pub fn log_memory_bytes(&self) -> usize {
         self.shared.log.memory_bytes()
     }
@@ -164,7 +163,7 @@ impl Replica {
         self.shared.node.read_barrier().await
     }
 
-    /// As the log holds it now, with the latest vote.
+    /// The log's current state record, which includes the latest vote.
     pub(crate) fn log_state(&self) -> Option<Bytes> {
         self.shared.log.state()
     }
@@ -175,14 +174,14 @@ impl Replica {
         &self.shared.node
     }
 
-    /// Stops taking proposals, lets the state machine finish what it was given (nothing is applied after this returns), then
-    /// writes out and closes the log. Payloads that were proposed but not applied by then may or may not be there after a
-    /// restart. `Err` says that the replica had stopped before, and why.
+    /// Stops accepting proposals, waits for the state machine to finish, and then fsyncs and closes the log. Nothing is
+    /// applied after this returns. Payloads that were proposed but not yet applied may or may not survive a restart.
+    /// Returns the cause if the replica had already failed.
     pub async fn shutdown(&self) -> Result<(), StopReason> {
         let Shared { node, log, .. } = &*self.shared;
         node.stop().await;
         let log = log.clone();
-        // Not on a worker of the runtime: it joins a thread that may be in an fdatasync.
+        // Run on a blocking thread: this joins the writer thread, which may be in an fsync.
         let closed = tokio::task::spawn_blocking(move || log.shutdown()).await;
         closed.map_err(|panic| StopReason::Raft { report: panic.to_string() })?;
         match node.stop_reason() {

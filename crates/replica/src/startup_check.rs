@@ -1,16 +1,15 @@
-//! Checks, before anything starts, that the store's position and the log fit together.
+//! Checks at startup that the store and the log belong together.
 //!
-//! Nothing is repaired here. Each of these cases means that a directory was lost, replaced or put
-//! back from another time, and going on would either lose what the other half knows or apply one
-//! history on top of another.
+//! A mismatch means that a directory was lost, replaced or restored from a different point in time. It is never
+//! repaired: continuing would either lose data or apply one history on top of another.
 
 use handfast_wal::LogWriter;
 
 use crate::error::StartError;
 use crate::raft::{LogId, entry_from_log, log_index};
 
-/// The log has to begin at or below the store's position (P29), and to reach it: the store only ever
-/// applied what the log had durably.
+/// The log must start at or below the store's position (P29). It must also reach that position, because the store
+/// applies only durable entries.
 pub(crate) fn check_store_belongs_to_log(log: &LogWriter, stored: Option<LogId>) -> Result<(), StartError> {
     let position = stored.map_or(0, |log_id| log_index(log_id.index));
     let purged = log.first_index() - 1;

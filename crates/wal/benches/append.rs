@@ -1,9 +1,8 @@
-//! Appends per second through `LogWriter`, compared with the rate at which one thread can write the same bytes to the disk
-//! and sync.
+//! Measures the append throughput of `LogWriter`, against a baseline of one thread that writes and fsyncs the same
+//! bytes. Each simulated writer appends its next record from the callback of the previous one.
 //!
-//! `cargo bench -p handfast-log --bench append -- [DIRECTORY]`; the directory must be on the disk
-//! to be measured and is left as it was. A logical writer appends its next record from the callback
-//! of the last.
+//! Run `cargo bench -p handfast-wal --bench append -- [DIRECTORY]` with a directory on the disk to measure. The
+//! benchmark leaves no files behind.
 
 use std::env;
 use std::error::Error;

@@ -1,5 +1,5 @@
-//! Knows where every entry is: in memory while it is recent or not yet written, otherwise in a segment. It does no I/O, so a
-//! lock around it is never held during I/O.
+//! The in-memory index of the log. It maps each entry to its location in a segment, and caches the payloads of recent
+//! and unwritten entries. The catalog does no I/O, so its lock is never held during I/O.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -33,15 +33,15 @@ pub(crate) struct ReadableSegment {
 
 #[derive(Debug, Clone, Copy)]
 struct Slot {
-    /// Grows with each entry that is taken in. An index can be taken again after a truncation, a serial never is.
+    /// Increases with every accepted entry. A truncation allows an index to be reused, but never a serial.
     serial: u64,
     /// Framed bytes of the entries before this one.
     bytes_before: u64,
     location: Option<EntryLocation>,
 }
 
-/// Invariants: `slots` holds the entries from `first` up to, but not including, `summary.next_index`, with growing serials.
-/// `cache` holds the payloads of the last of them, among them every entry without a place.
+/// Invariants: `slots` holds the entries `first..summary.next_index`, with increasing serials. `cache` holds the
+/// payloads of a suffix of these entries, which includes every entry that has no location yet.
 #[derive(Debug, Clone)]
 pub(crate) struct Catalog {
     summary: LogSummary,
@@ -50,14 +50,14 @@ pub(crate) struct Catalog {
     cache: VecDeque<Bytes>,
     cached_bytes: usize,
     cache_bytes_max: usize,
-    /// Framed bytes of the entries up to the last.
+    /// The framed size of all entries, including the last.
     bytes_end: u64,
     next_serial: u64,
     segments: BTreeMap<Sequence, ReadableSegment>,
 }
 
 impl Catalog {
-    /// A log whose oldest segment begins at `next_index`.
+    /// Creates the catalog of a log whose oldest segment starts at `next_index`.
     pub(crate) fn new(next_index: u64, cache_bytes_max: usize) -> Self {
         Catalog {
             summary: LogSummary::new(next_index),
@@ -84,7 +84,7 @@ impl Catalog {
         self.summary.next_index - 1
     }
 
-    /// Payloads in memory.
+    /// The total size of the cached payloads.
     pub(crate) fn cached_bytes(&self) -> usize {
         self.cached_bytes
     }
@@ -96,8 +96,7 @@ impl Catalog {
         from.map_or(0, |slot| self.bytes_end - slot.bytes_before)
     }
 
-    /// Takes in records that were already checked to follow. Their entries are readable from now on. Returns the serial of
-    /// the first entry.
+    /// Adds validated records, whose entries become readable immediately. Returns the serial of the first entry.
     pub(crate) fn admit(&mut self, records: &[Record]) -> u64 {
         let first_serial = self.next_serial;
         for record in records {
@@ -115,8 +114,8 @@ impl Catalog {
         first_serial
     }
 
-    /// Notes the places at which the entries from `first_serial` on were written. Entries that were truncated or purged
-    /// meanwhile are skipped.
+    /// Records where the entries from `first_serial` on were written. Skips entries that were truncated or purged in
+    /// the meantime.
     pub(crate) fn set_locations(&mut self, first_serial: u64, locations: &[EntryLocation]) {
         let start = self.slots.partition_point(|slot| slot.serial < first_serial);
         for slot in self.slots.range_mut(start..) {
@@ -132,7 +131,7 @@ impl Catalog {
         self.segments.insert(segment.sequence, segment);
     }
 
-    /// A known segment is read from this file from now on.
+    /// Replaces the file handle of an attached segment.
     pub(crate) fn reattach(&mut self, sequence: Sequence, file: Arc<dyn DiskFile>) {
         if let Some(segment) = self.segments.get_mut(&sequence) {
             segment.file = file;
@@ -149,8 +148,8 @@ impl Catalog {
         self.segments = self.segments.split_off(&lowest);
     }
 
-    /// Plans the read of those entries of the range that exist. The first one is always included; more follow while the
-    /// payloads stay within `max_bytes`.
+    /// Plans a read of the entries in `range` that exist. The plan always includes the first entry, and further entries
+    /// while their payloads fit in `max_bytes`.
     pub(crate) fn plan_read(&self, range: Range<u64>, max_bytes: usize) -> ReadPlan {
         let start = range.start.max(self.first);
         let end = range.end.min(self.summary.next_index);
@@ -183,7 +182,7 @@ impl Catalog {
         self.first = self.first.min(self.summary.next_index);
         let retained = (self.summary.next_index - self.first) as usize;
         while self.slots.len() > retained {
-            let slot = self.slots.pop_back().expect("there are more than are kept");
+            let slot = self.slots.pop_back().expect("the loop condition guarantees a slot");
             self.bytes_end = slot.bytes_before;
             if let Some(payload) = self.cache.pop_back() {
                 self.cached_bytes -= payload.len();
@@ -196,7 +195,7 @@ impl Catalog {
         let gone = ((index + 1).saturating_sub(self.first) as usize).min(self.slots.len());
         self.slots.drain(..gone);
         while self.cache.len() > self.slots.len() {
-            let payload = self.cache.pop_front().expect("there are more than there are entries");
+            let payload = self.cache.pop_front().expect("the loop condition guarantees a cached payload");
             self.cached_bytes -= payload.len();
         }
         self.first = self.first.max(index + 1);
@@ -209,10 +208,7 @@ impl Catalog {
         assert!(self.cache.len() <= self.slots.len());
         assert_eq!(self.cached_bytes, self.cache.iter().map(Bytes::len).sum::<usize>());
         let uncached = self.slots.len() - self.cache.len();
-        assert!(
-            self.slots.iter().take(uncached).all(|slot| slot.location.is_some()),
-            "an entry without a place is in the cache"
-        );
+        assert!(self.slots.iter().take(uncached).all(|slot| slot.location.is_some()), "an unwritten entry is cached");
         assert!(self.slots.iter().zip(self.slots.iter().skip(1)).all(|(one, next)| one.serial < next.serial));
     }
 
@@ -247,7 +243,7 @@ impl Catalog {
     }
 
     fn location_at(&self, position: usize) -> EntryLocation {
-        self.slots[position].location.expect("an entry that is not cached has a place")
+        self.slots[position].location.expect("an entry that is not cached has a location")
     }
 
     fn plan_entry(&self, plan: &mut ReadPlan, index: u64, position: usize) {

@@ -1,4 +1,4 @@
-//! Entries that are not written yet, or that are truncated while the thread writes them.
+//! Tests of the catalog with entries that are still unwritten, or that are truncated while being written.
 
 use super::*;
 use crate::disk::{Disk, SimulatedDisk};

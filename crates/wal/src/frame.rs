@@ -1,14 +1,15 @@
-//! How batches and records lie in a segment: fixed-width little-endian fields, all aligned to 8 bytes.
+//! The on-disk format of batches and records. Fields are fixed-width and little-endian, and every batch and record is
+//! aligned to 8 bytes. The numbers below are byte offsets.
 //!
 //! ```text
-//! batch   0 crc32c of bytes 4..40   4 magic    8 salt of the segment   16 number in it
-//!        24 synced offset (P28)    32 bytes of the records that follow    36 how many records
+//! batch   0 crc32c of bytes 4..40   4 magic    8 salt of the segment   16 batch number in the segment
+//!        24 synced offset (P28)    32 size of the records in bytes     36 number of records
 //! record  0 crc32c of the salt and bytes 4..end   4 length of the payload   8 index
-//!        16 kind   17 version   18 zeros   24 payload, zeros up to the next multiple of 8
+//!        16 kind   17 version   18 zeros   24 payload, zero-padded to a multiple of 8
 //! ```
 //!
-//! A recycled segment still holds old batches and records. The salt tells them from the new ones. A batch without records
-//! only names the synced position.
+//! A recycled segment still holds stale batches; the salt distinguishes them from new ones. A batch without records is
+//! a *sync marker*, which only records the synced offset.
 
 use handfast_mutants::{Mutant, is};
 use memchr::memmem;
@@ -18,13 +19,13 @@ use crate::record::Record;
 pub(crate) const BATCH_HEADER_BYTES: u64 = 40;
 pub(crate) const RECORD_HEADER_BYTES: u64 = 24;
 
-/// The version of the records that are written today. Each record names its own.
+/// The format version of newly written records. Each record stores its version.
 pub(crate) const RECORD_VERSION: u8 = 1;
 
 const BATCH_MAGIC: [u8; 4] = *b"TBFH";
 const PADDING: [u8; 8] = [0; 8];
 
-/// The numbers are stored, so none of them may ever get another meaning.
+/// The type of a record. The discriminants are stored on disk and must never change meaning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Entry = 1,
@@ -33,14 +34,14 @@ pub(crate) enum Kind {
     Purge = 4,
 }
 
-/// Marks the batches of one segment. The checksum of each of its records starts from it.
+/// Identifies one use of a segment file. It is stored in each batch header and seeds each record's checksum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Salt {
     value: u64,
     seed: u32,
 }
 
-/// The head of a batch. Invariant on disk: `synced` is at most the offset of the batch itself.
+/// The header of a batch. Invariant on disk: `synced` is at most the offset of the batch itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct BatchHeader {
     pub(crate) number: u64,
@@ -50,7 +51,7 @@ pub(crate) struct BatchHeader {
     pub(crate) records: u32,
 }
 
-/// One record as it lies in the bytes it was read from.
+/// A decoded record that borrows its payload from the read buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RecordView<'a> {
     pub(crate) kind: Kind,
@@ -58,12 +59,12 @@ pub(crate) struct RecordView<'a> {
     pub(crate) payload: &'a [u8],
 }
 
-/// Why bytes are not a record.
+/// Why a record cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RecordError {
-    /// The bytes are not those that were written.
+    /// The record is truncated or its checksum is wrong.
     Corrupt,
-    /// A newer program wrote it.
+    /// A newer version of Handfast wrote the record.
     Newer { version: u8 },
 }
 
@@ -122,7 +123,7 @@ pub(crate) fn encode_parts(buffer: &mut Vec<u8>, salt: Salt, record: RecordView<
     buffer[start..start + 4].copy_from_slice(&crc.to_le_bytes());
 }
 
-/// The record at the start of the bytes, and how many of them it takes.
+/// Decodes the record at the start of `bytes`, and returns it with its framed size.
 pub(crate) fn decode_record(bytes: &[u8], salt: Salt) -> Result<(RecordView<'_>, usize), RecordError> {
     let header = bytes.first_chunk::<{ RECORD_HEADER_BYTES as usize }>().ok_or(RecordError::Corrupt)?;
     let payload_bytes = u32_at(header, 4);
@@ -155,14 +156,14 @@ impl BatchHeader {
         bytes
     }
 
-    /// The offsets at which a header may begin: multiples of 8 with the magic at its place behind them.
+    /// The offsets at which a header may start: multiples of 8 that are followed by the magic at offset 4.
     pub(crate) fn candidate_offsets(bytes: &[u8]) -> impl Iterator<Item = usize> {
         memmem::find_iter(bytes, &BATCH_MAGIC)
             .filter_map(|magic| magic.checked_sub(4))
             .filter(|at| at.is_multiple_of(8))
     }
 
-    /// The header at the start of the bytes, if it is whole and belongs to this segment.
+    /// Decodes the header at the start of `bytes`. Returns `None` if it is invalid or has another salt.
     pub(crate) fn decode(bytes: &[u8], salt: Salt) -> Option<Self> {
         let header = bytes.first_chunk::<{ BATCH_HEADER_BYTES as usize }>()?;
         let ours = header[4..8] == BATCH_MAGIC && u64_at(header, 8) == salt.value;

@@ -1,4 +1,4 @@
-//! Frames are read as they were written, and no other bytes are taken for one.
+//! Tests that batches and records round-trip, and that corrupt or stale bytes are rejected.
 
 use bytes::Bytes;
 use proptest::collection::vec;

@@ -1,16 +1,15 @@
-//! The room for records that can be appended before the disk must be asked for more (P18).
+//! Tracks how much can be appended before more disk space must be allocated (P18).
 //!
-//! The estimate is never too high: each record is charged as if it were a batch of its own, and a record that does not fit
-//! the rest of a segment wastes that rest. So records that are admitted here fit when they are written, however the writer
-//! groups them.
+//! The estimate is conservative: each record is charged as a batch of its own, and a record that does not fit in the
+//! rest of a segment wastes that rest. Admitted records therefore always fit, however the writer groups them.
 //!
-//! Entries leave a reserve for the other records. Even on a full disk there must be room for a vote, and for the purge that
-//! frees a segment.
+//! Entries must leave a reserve free. Even on a full disk there must be space for a Raft vote, and for the purge record
+//! that frees a segment.
 
 use crate::frame::{BATCH_HEADER_BYTES, framed_record_bytes};
 use crate::record::Record;
 
-/// The rest of the active segment, and the spares behind it.
+/// The free space in the active segment and in the spares.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct FreeSpace {
     pub(crate) remaining: u64,
@@ -27,7 +26,7 @@ impl FreeSpace {
         (self.remaining + self.spares as u64 * self.usable).saturating_sub(self.reserve)
     }
 
-    /// Charges the room of new records. If there is too little, it returns false and charges nothing.
+    /// Reserves space for new records. Returns false, and reserves nothing, if they do not fit.
     pub(crate) fn admit(&mut self, records: &[Record]) -> bool {
         let mut left = *self;
         if !left.charge(records) {
@@ -41,7 +40,7 @@ impl FreeSpace {
         true
     }
 
-    /// Charges the room of records that were admitted before; false if there is too little.
+    /// Subtracts the cost of records that were already admitted. Returns false if they do not fit.
     pub(crate) fn charge<'r>(&mut self, records: impl IntoIterator<Item = &'r Record>) -> bool {
         for record in records {
             let cost = FreeSpace::cost(record);

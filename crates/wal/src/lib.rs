@@ -1,12 +1,16 @@
-//! The write-ahead log. It stores records with an index. They are durable as soon as `sync` says so, and are found again
-//! after any crash, as long as the disk keeps its promises.
+//! The write-ahead log (WAL): indexed records in checksummed segment files. A record is durable once the fsync that
+//! covers it has returned, and recovery finds it after any crash, provided that the disk honours fsync. Payloads are
+//! opaque bytes; this crate knows nothing about Raft or queues.
 //!
-//! It knows records and indexes. It knows nothing of votes, queues or what a payload means.
+//! - [`LogWriter`] is the handle that the server uses. It implements **group commit**: concurrent appends share one
+//!   write and one fsync (`writer/group_commit.rs`). [`CommitDriver`] runs the same commits without a thread, for
+//!   simulations.
+//! - [`Log`] is the synchronous, deterministic log underneath, driven by a single owner.
+//! - [`disk::Disk`] abstracts the file system. The **fsync** itself is the `fdatasync` call in `RealFile::sync_data`
+//!   (`disk/real.rs`); [`disk::SimulatedDisk`] replaces it in tests.
 //!
-//! - `Log` is the log itself. Its owner drives it; it is synchronous and deterministic.
-//! - `LogWriter` is a thread around a `Log` that groups what many callers append into one sync; `CommitDriver` is the same
-//!   without the thread, for a simulation.
-//! - `Disk` is the interface below both: `RealDisk` in production, `SimulatedDisk` in tests and simulation.
+//! `segment.rs` and `frame.rs` define the file format, `segment_chain.rs` and `segment_writer.rs` write it,
+//! `catalog.rs` maps indexes to file offsets, and `recovery.rs` handles crash recovery.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_types, clippy::disallowed_methods, clippy::disallowed_macros))]
 
@@ -27,7 +31,7 @@ mod segment;
 mod segment_chain;
 mod segment_writer;
 mod summary;
-#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "it is the thread around a log")]
+#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "this module runs the writer thread")]
 mod writer;
 
 pub use error::{Corruption, LogError, OpenError};

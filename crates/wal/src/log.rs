@@ -1,7 +1,7 @@
-//! The log as one owner drives it: synchronous, deterministic, nothing in the background.
+//! The log with a single owner: synchronous, deterministic, and without background work.
 //!
-//! Order of a durable change: `append` writes the records to the file, where they survive a kill of the process. `sync`
-//! makes them durable. Nobody may be told of a change before `sync` has returned.
+//! `append` writes records to the file, where they survive a crash of the process but not a power loss. `sync` fsyncs
+//! them. A change must not be acknowledged before `sync` has returned.
 
 use std::fmt;
 use std::ops::Range;
@@ -21,7 +21,8 @@ use crate::recovery;
 use crate::segment::{entry_bytes_max, metadata_bytes_max};
 use crate::segment_chain::SegmentChain;
 
-/// Invariant: once `failure` is set the chain is not touched again (D12).
+/// A write-ahead log on `D`. After a failed write or fsync the log is poisoned: `failure` is set, and the segments are
+/// never touched again (D12).
 pub struct Log<D: Disk> {
     chain: SegmentChain<D>,
     catalog: Catalog,
@@ -30,7 +31,8 @@ pub struct Log<D: Disk> {
 }
 
 impl<D: Disk> Log<D> {
-    /// Everything in the opened log is durable, also a tail that was kept (P28).
+    /// Opens or creates the log and runs crash recovery. Every record in the opened log is durable, including a
+    /// recovered tail (P28).
     pub fn open(disk: D, options: LogOptions) -> Result<Self, OpenError> {
         let (mut chain, mut catalog, was_torn) = recovery::open(disk, options)?;
         release(&mut chain, &mut catalog)?;
@@ -38,16 +40,16 @@ impl<D: Disk> Log<D> {
         Ok(Log { chain, catalog, was_torn, failure: None })
     }
 
-    /// The same log over a copy of its disk. The two go on independently, so a simulation can try more than one future of a
-    /// moment.
+    /// Clones the log onto a copy of its disk. The two logs are independent, so a simulation can explore several
+    /// continuations of one state.
     pub fn over(&self, disk: D) -> Result<Self, DiskError> {
         let mut catalog = self.catalog.clone();
         let chain = self.chain.over(disk, &mut catalog)?;
         Ok(Log { chain, catalog, was_torn: self.was_torn, failure: self.failure.clone() })
     }
 
-    /// Writes the records as one batch (as a few, if they fill a segment or the write buffer). They are in the file then,
-    /// but not durable.
+    /// Writes the records without an fsync. They form one batch, or several if they overflow the segment or the write
+    /// buffer.
     pub fn append(&mut self, records: &[Record]) -> Result<Position, LogError> {
         self.check_alive()?;
         check(&self.catalog, records, self.chain.segment_bytes())?;
@@ -64,7 +66,7 @@ impl<D: Disk> Log<D> {
         Ok(self.chain.position())
     }
 
-    /// Makes everything appended before durable, then releases purged segments and makes a spare if there is none.
+    /// Fsyncs all appended records. Then releases purged segments, and allocates a spare if there is none.
     pub fn sync(&mut self) -> Result<Position, LogError> {
         self.check_alive()?;
         let synced = self.chain.sync();
@@ -75,8 +77,8 @@ impl<D: Disk> Log<D> {
         Ok(position)
     }
 
-    /// Names the synced position with a marker (P28), which an idle log needs. Does nothing if the position is named
-    /// already.
+    /// Records the synced position in a sync marker, which an idle log needs (P28). Does nothing if the position is
+    /// already recorded.
     pub fn mark_synced(&mut self) -> Result<Position, LogError> {
         self.check_alive()?;
         let marked = self.chain.mark_synced();
@@ -84,8 +86,8 @@ impl<D: Disk> Log<D> {
         Ok(self.chain.position())
     }
 
-    /// Those entries of the range that exist, in order. The first one is always included; more follow while the payloads
-    /// stay within `max_bytes`.
+    /// Reads the entries in `range` that exist, in order. Always returns the first entry, and further entries while
+    /// their payloads fit in `max_bytes`.
     pub fn read(&self, range: Range<u64>, max_bytes: usize) -> Result<Vec<(u64, Bytes)>, LogError> {
         self.check_alive()?;
         self.catalog.plan_read(range, max_bytes).fetch()
@@ -101,7 +103,7 @@ impl<D: Disk> Log<D> {
         self.catalog.last_index()
     }
 
-    /// Whether the last batch was incomplete when the log was opened, and was cut (P28).
+    /// Whether recovery discarded an incomplete last batch (P28).
     pub fn was_torn(&self) -> bool {
         self.was_torn
     }
@@ -115,19 +117,18 @@ impl<D: Disk> Log<D> {
         self.catalog.summary().purged.clone()
     }
 
-    /// Bytes in the log that the entries above `index` take.
+    /// The size on disk of the entries above `index`.
     pub fn bytes_since(&self, index: u64) -> u64 {
         self.catalog.bytes_since(index)
     }
 
-    /// Bytes that can be appended without asking the disk for more (P18). Each record takes
-    /// `Log::record_cost` at most, and at the end of each segment up to one record's cost is
-    /// wasted.
+    /// How many bytes can be appended without allocating more disk space (P18). Each record uses at most
+    /// `Log::record_cost`, and up to one record's cost is wasted at the end of each segment.
     pub fn headroom(&self) -> u64 {
         self.chain.free_space().headroom()
     }
 
-    /// The most that the record can take of the headroom.
+    /// An upper bound on the headroom that `record` uses.
     pub fn record_cost(record: &Record) -> u64 {
         FreeSpace::cost(record)
     }
@@ -153,7 +154,7 @@ impl<D: Disk> Log<D> {
         })
     }
 
-    /// Makes as many spares as the records may need, before anything is written (P18).
+    /// Allocates as many spares as the records may need, before anything is written (P18).
     fn ensure_space(&mut self, records: &[Record]) -> Result<(), LogError> {
         while !self.chain.free_space().admit(records) {
             let added = self.chain.add_spare();
@@ -180,7 +181,7 @@ impl<D: Disk> fmt::Debug for Log<D> {
     }
 }
 
-/// Refuses records that are too large, or that do not follow the last one.
+/// Rejects records that are too large or out of order.
 pub(crate) fn check(catalog: &Catalog, records: &[Record], segment_bytes: u64) -> Result<(), LogError> {
     check_sizes(records, entry_bytes_max(segment_bytes), metadata_bytes_max(segment_bytes))?;
     catalog.summary().check(records)
@@ -193,7 +194,7 @@ fn release<D: Disk>(chain: &mut SegmentChain<D>, catalog: &mut Catalog) -> Resul
     chain.release_below(lowest)
 }
 
-/// Makes a spare if there is none. A full disk is no error here; `headroom` shows it (P18).
+/// Allocates a spare if there is none. A full disk is not an error here; it shows in `headroom` (P18).
 pub(crate) fn ensure_spare<D: Disk>(chain: &mut SegmentChain<D>) -> Result<(), DiskError> {
     if chain.lacks_spare() {
         chain.add_spare()?;

@@ -1,4 +1,4 @@
-//! Changes to the log between the planning of a read and the read.
+//! Tests that a planned read stays valid when the log changes before the read is executed.
 
 use super::*;
 use crate::disk::SimulatedDisk;

@@ -1,9 +1,9 @@
-//! The options of a log.
+//! The settings with which a log is opened.
 
 use crate::error::OpenError;
 use crate::limits::{CACHE_BYTES_DEFAULT, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 
-/// The caller's choices. They may differ from one start to the next.
+/// The settings of a log. They may change between restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogOptions {
     /// Size of the segments that are made from now on.
@@ -11,8 +11,8 @@ pub struct LogOptions {
     /// Payload bytes of recent entries that are kept in memory. Entries that are not written yet are always kept, in
     /// addition.
     pub cache_bytes: usize,
-    /// Mixed into the salt of each segment. The shell gives a random number, so that nobody can send a message whose body
-    /// looks like a batch. A simulation may give any number.
+    /// Mixed into the salt of each segment. The server passes a random number, so that a client cannot craft a message
+    /// body that looks like a batch header. A simulation may pass any number.
     pub salt: u64,
 }
 

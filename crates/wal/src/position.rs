@@ -1,8 +1,8 @@
-//! A place in the log as a whole.
+//! A byte position in the log: a segment and an offset within it.
 
 use std::fmt;
 
-/// The end of something that was appended. Later in the log is greater.
+/// The position after an append. Positions are ordered as in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
     /// Sequence of the segment; never reused.

@@ -1,4 +1,5 @@
-//! Reads entries in two steps. The catalog plans the read under its lock; the plan is carried out without the lock.
+//! Reads entries in two steps, so that no I/O happens under a lock. The catalog builds a [`ReadPlan`] while it is
+//! locked, and the caller executes the plan after unlocking.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use crate::frame::{Kind, Salt, decode_record, framed_bytes};
 use crate::limits::READ_GAP_BYTES;
 use crate::segment::Sequence;
 
-/// Entries in order of their index, some at hand and some to be fetched.
+/// The entries to return, in index order. Each is either cached or must be read from a segment.
 #[derive(Debug, Default)]
 pub(crate) struct ReadPlan {
     parts: Vec<Part>,
@@ -23,7 +24,7 @@ enum Part {
     Stored(Run),
 }
 
-/// Entries that lie close together in one segment: one read fetches them.
+/// Nearby entries of one segment, which are fetched with a single read.
 #[derive(Debug)]
 struct Run {
     sequence: Sequence,

@@ -1,4 +1,4 @@
-//! The records of the log. Payloads are opaque bytes: the log never looks inside one.
+//! The four kinds of log record. Payloads are opaque bytes that the log never interprets.
 
 use bytes::Bytes;
 
@@ -10,10 +10,10 @@ pub enum Record {
     Entry { index: u64, payload: Bytes },
     /// Replaces the state kept beside the entries; the latest one wins.
     State { payload: Bytes },
-    /// The entries above `index` are gone.
+    /// Deletes the entries above `index`.
     TruncateAfter { index: u64 },
-    /// The entries up to and including `index` are gone, and the next entry follows `index` even if the log ended before it.
-    /// The payload describes the purge point to the caller.
+    /// Deletes the entries up to and including `index`. If the log ended before `index`, the next entry is `index + 1`.
+    /// The payload is the caller's description of the purge point.
     Purge { index: u64, payload: Bytes },
 }
 

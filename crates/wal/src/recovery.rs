@@ -1,14 +1,15 @@
-//! Opens a log: finds the segments, verifies them, replays them, and copies the records that may not be durable into a fresh
-//! segment.
+//! Crash recovery: finds the segments, verifies and replays them, and copies the records that may not be durable into a
+//! new segment.
 //!
-//! 1. The newest segment names the one before it, and so on down. Files outside of this chain are left over from a change
-//!    that a crash cut short. They are removed.
-//! 2. Each older segment was durable up to the point where the next one takes over. Bad bytes there are damage.
-//! 3. In the newest segment recovery reads the batches up to the first bad one. If any batch names a synced position beyond
-//!    the bad one, the bad one is damage. Otherwise the log ends there, whatever bytes follow (P28).
-//! 4. The records above the synced position may be in the page cache only, even after a sync that failed. They are copied
-//!    into a fresh segment and made durable before anybody acts on them (P28, D12). A new process never appends to an old
-//!    segment. So nothing that was cut can come back behind a new batch.
+//! 1. Each segment links to its predecessor. Files outside this chain were left by an interrupted operation, and are
+//! deleted.
+//! 2. Each older segment was fsynced up to the offset at which its successor takes over, so bad bytes there are
+//! corruption.
+//! 3. The newest segment is read up to the first bad batch. If any batch header records a synced position beyond that
+//! batch, it is corrupt. Otherwise it is a torn write, and the log ends there, whatever bytes follow (P28).
+//! 4. Records above the synced position may exist only in the page cache, even after a failed fsync. They are copied
+//! into a new segment and fsynced before they are used (P28, D12). A new process never appends to an old segment, so
+//! discarded bytes cannot reappear after a new batch.
 
 mod inventory;
 mod stored_segment;
@@ -62,7 +63,7 @@ pub(crate) fn open<D: Disk>(disk: D, options: LogOptions) -> Result<Opened<D>, O
     let inventory = Inventory::take(&disk)?;
     let mut replayed = Replayed::replay(&disk, &inventory, options)?;
 
-    // The disk is changed from here on. No segment is removed before the whole log is verified.
+    // Only the steps from here on modify the disk. No segment is deleted before the whole log is verified.
     inventory.remove_spares(&disk)?;
     let mut allocator = SpareAllocator { disk: &disk, next_spare: inventory.next_spare() };
     let active = replayed.start_new_segment(&mut allocator, options)?;
@@ -98,7 +99,7 @@ impl<F: DiskFile> Replayed<F> {
         Ok(Replayed { older, newest, catalog })
     }
 
-    /// Begins a fresh segment and copies the tail into it. Everything that the catalog holds is durable then.
+    /// Starts a new segment and copies the tail into it. Afterwards every entry in the catalog is durable.
     fn start_new_segment<D: Disk<File = F>>(
         &mut self,
         allocator: &mut SpareAllocator<'_, D>,
@@ -178,7 +179,7 @@ fn replay_newest<F: DiskFile>(
     Ok(tail)
 }
 
-/// A new file of a segment's length, or longer if the opening batch and the tail need it.
+/// Allocates a file of the segment size, or larger if the preamble and the tail need it.
 fn allocate_segment_file<D: Disk>(
     allocator: &mut SpareAllocator<'_, D>,
     summary: &LogSummary,
@@ -212,7 +213,7 @@ fn copy_tail<F: DiskFile>(
     })
 }
 
-/// Every segment opens with the state and the purge point, so they must be small beside it.
+/// The preamble of every segment repeats the state and the purge point, so they must be small relative to the segment.
 fn check_metadata_size(summary: &LogSummary, segment_bytes: u64) -> Result<(), OpenError> {
     let largest = summary.preamble().iter().map(|record| record.payload().len() as u64).max().unwrap_or(0);
     if largest > metadata_bytes_max(segment_bytes) {
@@ -236,7 +237,7 @@ fn check_complete<F>(oldest: Option<&StoredSegment<F>>, catalog: &Catalog) -> Re
 fn replay_record(view: &RecordView<'_>, location: Option<EntryLocation>, catalog: &mut Catalog) {
     let payload = || Bytes::copy_from_slice(view.payload);
     match view.kind {
-        Kind::Entry => catalog.replay_entry(view.index, location.expect("an entry is somewhere")),
+        Kind::Entry => catalog.replay_entry(view.index, location.expect("an entry has a location")),
         Kind::State => catalog.replay_state(payload()),
         Kind::TruncateAfter => catalog.replay_truncate_after(view.index),
         Kind::Purge => catalog.replay_purge(view.index, payload()),

@@ -1,4 +1,4 @@
-//! Reads a segment from front to back, and searches the bytes behind the first bad ones.
+//! Reads a segment sequentially during recovery, and searches for valid batch headers after the first bad batch.
 
 use crate::disk::{DiskError, DiskFile};
 use crate::error::Corruption;
@@ -7,7 +7,7 @@ use crate::frame::{
 };
 use crate::limits::READ_WINDOW_BYTES;
 
-/// A reader of one file, with a window that spares it a call to the disk per batch.
+/// A buffered reader of one segment file.
 #[derive(Debug)]
 pub(crate) struct Scanner<'f, F> {
     file: &'f F,
@@ -29,7 +29,7 @@ pub(crate) enum ScanResult<'w> {
 /// A whole batch, every checksum verified.
 #[derive(Debug)]
 pub(crate) struct Batch<'w> {
-    /// 0 for the opening one.
+    /// The number of the batch in its segment; 0 is the preamble.
     pub(crate) number: u64,
     pub(crate) synced: u64,
     pub(crate) end: u64,
@@ -48,7 +48,7 @@ impl<'f, F: DiskFile> Scanner<'f, F> {
         Ok(Scanner { file, length: file.length()?, data_end: file.data_end()?, window: Vec::new(), window_start: 0 })
     }
 
-    /// The batch at `offset`, which must be the one with this number of the segment with this salt.
+    /// Reads the batch at `offset`, which must have the given salt and number.
     pub(crate) fn batch(&mut self, offset: u64, salt: Salt, number: u64) -> Result<ScanResult<'_>, DiskError> {
         let bad_header = ScanResult::Bad { offset, corruption: Corruption::BatchHeader };
         let header = match self.bytes(offset, BATCH_HEADER_BYTES)? {
@@ -65,8 +65,8 @@ impl<'f, F: DiskFile> Scanner<'f, F> {
         }
     }
 
-    /// The highest synced offset that any batch header of this segment names, wherever it lies behind `offset`. Headers
-    /// behind bad bytes count: they were written later, so the bytes below the offset that they name were durable.
+    /// The highest synced offset recorded in any batch header after `offset`. Headers that follow bad bytes count too:
+    /// they were written later, so the bytes below their synced offset were durable.
     pub(crate) fn highest_synced_from(&mut self, offset: u64, salt: Salt) -> Result<u64, DiskError> {
         let mut highest = 0;
         let mut position = offset;
@@ -105,17 +105,17 @@ impl<'f, F: DiskFile> Scanner<'f, F> {
     }
 }
 
-/// The records of a batch, if they are exactly its body.
+/// Decodes the records of a batch, which must fill its body exactly.
 fn records<'w>(body: &'w [u8], body_offset: u64, salt: Salt, header: &BatchHeader) -> ScanResult<'w> {
-    // Reserves no more than the body has room for, whatever the header says.
+    // Bound the allocation by the size of the body, because the count in the header may be wrong.
     let space = body.len() / RECORD_HEADER_BYTES as usize;
     let mut records = Vec::with_capacity(space.min(header.records as usize));
     let mut taken = 0;
     for _ in 0..header.records {
         let offset = body_offset + taken as u64;
         match decode_record(&body[taken..], salt) {
-            // The opening batch holds the state and the purge point only. An entry in it would be lost, because the next
-            // start does not copy this batch.
+            // The preamble holds only the state and the purge point. An entry in it would be lost, because the next
+            // recovery does not copy the preamble.
             Ok((view, _)) if header.number == 0 && matches!(view.kind, Kind::Entry | Kind::TruncateAfter) => {
                 return ScanResult::Bad { offset, corruption: Corruption::Sequence };
             }

@@ -1,8 +1,9 @@
-//! A segment: one file of the log, its name, and the header that links it to the segment before it.
+//! The name and header of a segment, which is one file of the log. The header links to the previous segment. The first
+//! batch is the *preamble*: it repeats the latest state and purge point, so that older segments can be deleted.
 //!
-//! A file gets a segment's name only when its header, its opening batch and the records copied into it are durable. So a
-//! segment whose header is bad is always damage and never an unfinished start. A segment is appended to only by the process
-//! that began it, so its salt marks one use of the file.
+//! A file is renamed to a segment only after its header, its preamble and any copied records are durable, so a bad
+//! header always means corruption. Only the process that created a segment appends to it, so the salt identifies one
+//! use of the file.
 
 use std::fmt;
 use std::num::NonZeroU64;
@@ -42,18 +43,18 @@ pub(crate) struct SegmentHeader {
     pub(crate) synced: u64,
 }
 
-/// Why bytes are not a segment's header.
+/// Why a segment header cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum HeaderError {
     Corrupt,
     Newer { version: u32 },
 }
 
-/// The meaning of a file's name.
+/// A parsed file name in the log directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FileName {
     Segment(Sequence),
-    /// A file to become a segment. Its contents mean nothing yet.
+    /// A preallocated file that will become a segment. Its contents are ignored.
     Spare(u64),
 }
 
@@ -122,7 +123,7 @@ impl SegmentHeader {
         bytes
     }
 
-    /// The checksum has the same place in every version, so that a newer file can be told from a damaged one.
+    /// The checksum is at the same offset in every format version, which distinguishes a newer file from a corrupt one.
     pub(crate) fn decode(bytes: &[u8; SEGMENT_HEADER_BYTES as usize]) -> Result<Self, HeaderError> {
         if &bytes[..8] != SEGMENT_MAGIC || crc32c::crc32c(&bytes[12..]) != u32_at(bytes, 8) {
             return Err(HeaderError::Corrupt);

@@ -1,7 +1,8 @@
-//! The segments on the disk, from the writer's side: the active one, those before it that are still needed, and the spares.
-//! The chain decides when the next segment begins and when an old one can go. It keeps no entries.
+//! Manages the segment files for the writer: the active segment, the older segments that are still needed, and the
+//! preallocated spares. The chain rolls over to a new segment when the active one is full, and recycles or deletes
+//! purged segments.
 //!
-//! A failed call leaves the chain in an unknown state. Its owner must not call it again (D12).
+//! A failed call leaves the chain in an unknown state, so its owner must not call it again (D12).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
@@ -30,15 +31,15 @@ pub(crate) struct SegmentChain<D: Disk> {
     older: BTreeMap<Sequence, ReadOnlySegment<D::File>>,
     spares: VecDeque<Spare>,
     next_spare: u64,
-    /// The standing at the end of the written records.
+    /// The state of the log after the last written record.
     summary: LogSummary,
-    /// Segments begun since the last call of `take_new_segments`.
+    /// Segments created since the last call of `take_new_segments`.
     new_segments: Vec<ReadableSegment>,
     buffer: Vec<u8>,
     buffered_records: usize,
 }
 
-/// A segment that is only read.
+/// A segment that is no longer appended to.
 #[derive(Debug)]
 pub(crate) struct ReadOnlySegment<F> {
     pub(crate) file: Arc<F>,
@@ -47,7 +48,7 @@ pub(crate) struct ReadOnlySegment<F> {
     pub(crate) written: u64,
 }
 
-/// Makes files that will become segments, and numbers their names.
+/// Creates and preallocates spare files, with consecutive numbers as names.
 #[derive(Debug)]
 pub(crate) struct SpareAllocator<'d, D> {
     pub(crate) disk: &'d D,
@@ -55,7 +56,7 @@ pub(crate) struct SpareAllocator<'d, D> {
 }
 
 impl<D: Disk> SpareAllocator<'_, D> {
-    /// A new file of this length with its blocks reserved, or None if the disk has no room for it.
+    /// Creates a preallocated file of `length` bytes. Returns `None` if the disk is full.
     pub(crate) fn allocate(&mut self, length: u64) -> Result<Option<(FileName, D::File)>, DiskError> {
         let name = FileName::Spare(self.next_spare);
         self.next_spare += 1;
@@ -103,7 +104,7 @@ impl<D: Disk> SegmentChain<D> {
         }
     }
 
-    /// The same chain over a copy of its disk. From then on the catalog reads the copy's files.
+    /// Clones the chain onto a copy of its disk, and points `catalog` at the files of the copy.
     pub(crate) fn over(&self, disk: D, catalog: &mut Catalog) -> Result<Self, DiskError> {
         let mut reopened = |sequence: Sequence| {
             let file = Arc::new(disk.open(&sequence.file_name())?);
@@ -129,7 +130,7 @@ impl<D: Disk> SegmentChain<D> {
         self.active.sequence
     }
 
-    /// The end of what is written.
+    /// The position after the last written batch.
     pub(crate) fn position(&self) -> Position {
         Position { segment: self.active.sequence.get(), offset: self.active.end }
     }
@@ -143,8 +144,8 @@ impl<D: Disk> SegmentChain<D> {
         }
     }
 
-    /// Writes the records as one batch, or as a few if the segment or the buffer is too small for one. Adds the places of
-    /// the entries to `locations`. The caller has reserved the room before (P18).
+    /// Writes the records as one batch, or as several if they overflow the segment or the write buffer. Appends the
+    /// location of each entry to `locations`. The caller must have reserved the space (P18).
     pub(crate) fn append<'r>(
         &mut self,
         records: impl IntoIterator<Item = &'r Record>,
@@ -172,19 +173,20 @@ impl<D: Disk> SegmentChain<D> {
         self.write_buffer()
     }
 
-    /// Makes everything written durable.
+    /// Fsyncs the active segment, which makes every written record durable.
     pub(crate) fn sync(&mut self) -> Result<(), DiskError> {
         self.active.sync()
     }
 
-    /// Whether a marker is needed, and fits: no later header names the latest records as synced yet (P28).
+    /// Whether a sync marker is needed and fits. It is needed while no batch header records that the latest records are
+    /// synced (P28).
     pub(crate) fn needs_marker(&self) -> bool {
         let space = self.active.capacity - self.active.end >= BATCH_HEADER_BYTES;
         space && self.active.recorded_sync < self.active.data_end
     }
 
-    /// Syncs, and names the synced position in a marker, which is a batch without records (P28). The marker is synced too,
-    /// because it must survive a power loss that comes while nothing is appended.
+    /// Fsyncs, then records the synced position in a sync marker: a batch without records (P28). The marker is fsynced
+    /// too, because it must survive a power loss while the log is idle.
     pub(crate) fn mark_synced(&mut self) -> Result<(), DiskError> {
         self.active.sync()?;
         if self.needs_marker() {
@@ -198,7 +200,7 @@ impl<D: Disk> SegmentChain<D> {
         self.spares.is_empty()
     }
 
-    /// Makes one more spare; false if the disk has no room for it (P18).
+    /// Allocates another spare. Returns false if the disk is full (P18).
     pub(crate) fn add_spare(&mut self) -> Result<bool, DiskError> {
         let mut allocator = SpareAllocator { disk: &self.disk, next_spare: self.next_spare };
         let made = allocator.allocate(self.segment_bytes)?;
@@ -212,7 +214,8 @@ impl<D: Disk> SegmentChain<D> {
         }
     }
 
-    /// The segments begun since the last call. The catalog must learn of them before it learns of places in them.
+    /// Returns the segments created since the last call. They must be attached to the catalog before it is given
+    /// locations in them.
     pub(crate) fn take_new_segments(&mut self) -> Vec<ReadableSegment> {
         mem::take(&mut self.new_segments)
     }
@@ -221,8 +224,8 @@ impl<D: Disk> SegmentChain<D> {
         self.older.first_key_value().is_some_and(|(sequence, _)| *sequence < lowest)
     }
 
-    /// Releases the segments below `lowest`. None of them may hold a live entry, and the purge or truncation that emptied
-    /// them must be durable. A segment that nobody reads becomes a spare if one is wanted. The others are removed.
+    /// Releases the segments below `lowest`. They must hold no live entry, and the purge or truncation that emptied
+    /// them must be durable. A segment without readers is recycled if a spare is needed; the others are deleted.
     pub(crate) fn release_below(&mut self, lowest: Sequence) -> Result<(), DiskError> {
         if !self.has_older_than(lowest) {
             return Ok(());
@@ -241,8 +244,8 @@ impl<D: Disk> SegmentChain<D> {
                 self.disk.remove(&sequence.file_name())?;
             }
         }
-        // The renames must be durable before a recycled file is written to. If a crash brought the old name back, the new
-        // bytes would look like damage.
+        // The renames must be durable before a recycled file is written to. If a crash restored the old name, recovery
+        // would report the new bytes as corruption.
         self.disk.sync_directory()?;
         self.spares.extend(recycled);
         Ok(())
@@ -263,10 +266,10 @@ impl<D: Disk> SegmentChain<D> {
         Ok(())
     }
 
-    /// Ends the active segment and begins the next one in a spare.
+    /// Fsyncs the active segment and starts the next segment in a spare.
     fn roll_segment(&mut self) -> Result<(), DiskError> {
         self.active.sync()?;
-        let spare = self.spares.pop_front().expect("the room for the records was charged before");
+        let spare = self.spares.pop_front().expect("space for the records was reserved");
         let file = self.disk.open(&spare.name.to_string())?;
         let sequence = self.active.sequence.next();
         let previous = Some(Link { sequence: self.active.sequence, end: self.active.end });

@@ -1,4 +1,4 @@
-//! Names and headers of segments.
+//! Tests of segment file names and headers.
 
 use super::*;
 use crate::limits::{SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};

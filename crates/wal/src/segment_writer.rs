@@ -1,8 +1,8 @@
-//! A segment in the making.
+//! Writes batches to a segment file and fsyncs it.
 //!
-//! Lifecycle: `begin` on a spare file writes the opening batch, `copy` adds the records that recovery keeps, and `finish`
-//! writes the header, makes all of it durable, and only then gives the file its segment's name. A crash before the name is
-//! durable leaves a spare, whose contents are ignored.
+//! [`SegmentBuilder`] turns a spare file into a segment: `begin` writes the preamble, `copy` adds the records that
+//! recovery keeps, and `finish` writes the header, fsyncs, and only then renames the file. A crash before the rename is
+//! durable leaves a spare, whose contents are ignored. The result is the [`ActiveSegment`], which receives all appends.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::summary::LogSummary;
 
 static ZEROS: [u8; ZERO_AHEAD_BYTES] = [0; ZERO_AHEAD_BYTES];
 
-/// A file to become a segment.
+/// A preallocated file that will become a segment.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Spare {
     pub(crate) name: FileName,
@@ -25,7 +25,8 @@ pub(crate) struct Spare {
     pub(crate) written: u64,
 }
 
-/// Batches are written one after another from `SEGMENT_HEADER_BYTES` on. The header is written last.
+/// A segment under construction. Batches are written consecutively from `SEGMENT_HEADER_BYTES` on, and the header is
+/// written last.
 #[derive(Debug)]
 pub(crate) struct SegmentBuilder<F> {
     spare: Spare,
@@ -47,14 +48,15 @@ pub(crate) struct ActiveSegment<F> {
     pub(crate) file: Arc<F>,
     pub(crate) capacity: u64,
     pub(crate) end: u64,
-    /// Everything below was written at least once. The first write to a reserved block makes the next sync about half as
-    /// long again, because the file system records the change. So zeros are written to many blocks at once.
+    /// Every block below this offset has been written at least once. The first write to a preallocated block makes the
+    /// next fsync about 50% slower, because the file system must update its metadata, so many blocks are zeroed at a
+    /// time.
     pub(crate) written: u64,
-    /// Everything below is durable.
+    /// Everything below this offset is durable.
     pub(crate) synced: u64,
-    /// The synced offset that the latest header names (P28).
+    /// The synced offset recorded in the latest batch header (P28).
     pub(crate) recorded_sync: u64,
-    /// The end of the latest batch with records. A marker is needed until `recorded_sync` reaches it.
+    /// The end of the latest batch that has records. A sync marker is needed until `recorded_sync` reaches this offset.
     pub(crate) data_end: u64,
     pub(crate) next_number: u64,
 }
@@ -87,7 +89,7 @@ impl<F: DiskFile> SegmentBuilder<F> {
         Ok(builder)
     }
 
-    /// Adds one batch of records from another segment, and answers the places of its entries.
+    /// Appends one batch of records from another segment, and returns the locations of its entries.
     pub(crate) fn copy<'r>(
         &mut self,
         records: impl IntoIterator<Item = RecordView<'r>>,
@@ -108,7 +110,7 @@ impl<F: DiskFile> SegmentBuilder<F> {
 
     pub(crate) fn finish<D: Disk<File = F>>(self, disk: &D) -> Result<ActiveSegment<F>, DiskError> {
         let capacity = self.file.length()?;
-        assert!(self.end <= capacity, "a draft is made of a file that is large enough");
+        assert!(self.end <= capacity, "the spare is large enough for the copied batches");
         let header = SegmentHeader {
             sequence: self.sequence,
             salt: self.salt,
@@ -139,7 +141,7 @@ impl<F: DiskFile> SegmentBuilder<F> {
         })
     }
 
-    /// Writes the buffer, which begins with room for a batch header, as one batch.
+    /// Writes the buffer, which starts with a placeholder for the batch header, as one batch.
     fn write_batch(&mut self, records: usize) -> Result<(), DiskError> {
         fill_header(&mut self.buffer, self.salt, self.next_number, 0, records);
         self.file.write_at(self.end, &self.buffer)?;
@@ -155,10 +157,10 @@ impl<F: DiskFile> ActiveSegment<F> {
         ReadableSegment { sequence: self.sequence, salt: self.salt, file: self.file.clone() }
     }
 
-    /// Writes the buffer, which begins with room for a batch header, as one batch. The batch is not durable yet.
+    /// Writes `buffer`, which starts with a placeholder for the batch header, as one batch. Does not fsync.
     ///
-    /// Zeros fill the last page. Otherwise the old bytes of that page would have to be read first if the segment is
-    /// recycled.
+    /// The last page is padded with zeros. Otherwise the kernel would first have to read the old contents of that page
+    /// in a recycled segment.
     pub(crate) fn write_batch(&mut self, buffer: &mut Vec<u8>, records: usize) -> Result<(), DiskError> {
         let end = self.end + buffer.len() as u64;
         assert!(end <= self.capacity, "a batch is put together to fit");

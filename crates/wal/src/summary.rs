@@ -1,7 +1,7 @@
-//! The state of the log at one point: the next index, the purge point, and the latest `State` record.
+//! The state of the log apart from its entries: the next index, the purge point and the latest `State` record.
 //!
-//! The chain keeps one for the end of the written records, and opens every segment with it, so that older segments can be
-//! removed. The catalog keeps one for the end of all records that were taken in.
+//! The segment chain keeps a summary of the written records and stores it in the preamble of each new segment. The
+//! catalog keeps a summary of all accepted records, written or not, and validates new records against it.
 
 use bytes::Bytes;
 
@@ -28,7 +28,7 @@ impl LogSummary {
         self.purged.as_ref().map_or(0, |(index, _)| *index)
     }
 
-    /// Refuses records that do not follow from here, each from the one before.
+    /// Checks that the records, taken in order, are a valid continuation of the log.
     pub(crate) fn check(&self, records: &[Record]) -> Result<(), LogError> {
         let mut next = self.next_index;
         let mut purged = self.purged_index();
@@ -67,7 +67,7 @@ impl LogSummary {
         self.purged = Some((index, payload));
     }
 
-    /// The records that open a segment. They bring an empty log to this standing, but without its entries.
+    /// The records that start a new segment. Replaying them restores the purge point and the state, but no entries.
     pub(crate) fn preamble(&self) -> Vec<Record> {
         let purge = self.purged.clone().map(|(index, payload)| Record::Purge { index, payload });
         let state = self.state.clone().map(|payload| Record::State { payload });

@@ -1,4 +1,4 @@
-//! Which record may follow which.
+//! Tests of the rules for which record may follow which.
 
 use super::*;
 

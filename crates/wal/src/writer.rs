@@ -1,13 +1,11 @@
-//! The thread that owns the log's file, and the handle with which many callers append to it.
+//! Group commit for concurrent callers: [`LogWriter`] queues appends, and a dedicated thread makes them durable.
 //!
-//! In one round the thread takes all waiting appends, writes them as one batch, syncs once, and runs the callbacks in the
-//! order of the appends. Appends that arrive meanwhile form the next round, which starts at once. So the group grows with
-//! the load, and no timer is involved.
+//! The thread takes all queued appends, writes them as one batch, fsyncs once, and runs their callbacks in order
+//! (`group_commit.rs`). Appends that arrive in the meantime form the next group, which starts immediately. Groups
+//! therefore grow with the load, and no timer is involved.
 //!
-//! The lock guards memory only. The thread releases it before it writes or syncs, and a reader before it reads a file.
-//! Records are readable when `append` returns. They are durable when their callback says so.
-//!
-//! A simulation has no use for a thread: it takes [`CommitDriver`] instead and does the rounds when its own clock says so.
+//! Records are readable when `append` returns, and durable when their callback reports success. The shared lock
+//! protects only memory and is never held during I/O. A simulation uses [`CommitDriver`] instead of the thread.
 
 mod driver;
 mod group_commit;
@@ -31,20 +29,19 @@ use group_commit::GroupCommitter;
 use log_thread::{InlineCommit, SharedDriver, is_committing};
 use state::Shared;
 
-/// Is called once, with the answer whether the records are durable.
+/// Called exactly once: with `Ok` when the records are durable, or with the error.
 pub(crate) type Callback = Box<dyn FnOnce(Result<(), LogError>) + Send>;
 
-/// A handle to the log; clones share it. The thread ends with `shutdown`, or when the last handle
-/// goes.
+/// A cloneable handle to the log. The writer thread stops on `shutdown`, or when the last handle is dropped.
 #[derive(Clone)]
 pub struct LogWriter {
     owner: Arc<Owner>,
 }
 
-/// Ends the thread when the last handle goes.
+/// Stops the writer thread when the last handle is dropped.
 struct Owner {
     shared: Arc<Shared>,
-    /// `None`: the rounds are done by hand.
+    /// `None` if the caller runs the commits through a [`CommitDriver`].
     thread: Option<LogThread>,
 }
 
@@ -64,20 +61,20 @@ impl LogWriter {
         LogWriter { owner: Arc::new(Owner { shared, thread: Some(thread) }) }
     }
 
-    /// A log without a thread. The owner of the [`CommitDriver`] does the thread's work, whenever it likes. Nobody can wait for
-    /// that, so `append` refuses records where it would otherwise wait for room, and `append_blocking` must not be called.
+    /// Creates a writer without a thread. The caller runs the commits through the returned [`CommitDriver`]. Blocking
+    /// would deadlock, so `append` fails where it would wait for space, and `append_blocking` must not be called.
     pub fn without_thread<D: Disk>(log: Log<D>) -> (Self, CommitDriver<D>) {
         let committer = GroupCommitter::new(log);
         let owner = Owner { shared: committer.shared(), thread: None };
         (LogWriter { owner: Arc::new(owner) }, CommitDriver::new(committer))
     }
 
-    /// Takes the records in and returns; `done` runs on the log's thread once they are durable, after those of earlier
-    /// appends. If the records are refused, `done` runs at once on this thread. Without records `done` tells when everything
-    /// appended before is durable.
+    /// Queues the records for the next group commit. `done` runs on the committing thread once they are durable, after
+    /// the callbacks of earlier appends. If the records are rejected, `done` runs immediately on this thread. An empty
+    /// append completes when all earlier appends are durable.
     ///
-    /// The call waits in two cases, but never in a callback. If more than `PENDING_BYTES_MAX` would wait, it waits until the
-    /// thread takes some. If the records need one more segment, it waits until the thread has tried to make it (P18).
+    /// Outside a callback, the call blocks in two cases: while the queue would exceed `PENDING_BYTES_MAX`, and while
+    /// the thread tries to allocate a segment that the records need (P18).
     pub fn append(&self, records: Vec<Record>, done: Callback) {
         match self.shared().append(records, done, self.may_wait()) {
             Ok(true) => self.shared().wake(),
@@ -86,8 +83,8 @@ impl LogWriter {
         }
     }
 
-    /// Like `append`, for a caller that has nothing to do before its records are durable. Unless a round is under way, this
-    /// call does the next one itself, callbacks included, before it returns. So two threads fewer have to be woken.
+    /// Like `append`, but runs the commit and its callbacks on the calling thread, unless another commit is running or
+    /// queued. This saves two thread wake-ups for a caller that would only wait for the fsync.
     pub fn append_inline(&self, records: Vec<Record>, done: Callback) {
         match self.shared().append(records, done, self.may_wait()) {
             Ok(true) => match &self.owner.thread {
@@ -100,28 +97,28 @@ impl LogWriter {
         }
     }
 
-    /// Inside a round, or if rounds are done by hand, nobody would end the wait.
+    /// Blocking would deadlock inside a commit, or if there is no writer thread.
     fn may_wait(&self) -> bool {
         self.owner.thread.is_some() && !is_committing()
     }
 
-    /// Appends and waits until the records are durable. Must not be called in a callback, which runs on the thread that
-    /// would have to answer.
+    /// Appends the records and blocks until they are durable. Must not be called from a callback, which runs on the
+    /// committing thread.
     pub fn append_blocking(&self, records: Vec<Record>) -> Result<(), LogError> {
-        assert!(self.may_wait(), "a callback cannot wait for a later one, nor anybody for rounds done by hand");
+        assert!(self.may_wait(), "blocking in a callback or without a writer thread would deadlock");
         let (sender, receiver) = mpsc::sync_channel(1);
         self.append(
             records,
             Box::new(move |result| {
-                sender.send(result).expect("the caller waits for its answer");
+                sender.send(result).expect("the caller waits for the result");
             }),
         );
-        // The thread ends without answering only if it panicked.
+        // The callback is dropped without being called only if the thread panicked.
         receiver.recv().unwrap_or(Err(LogError::Closed))
     }
 
-    /// Those entries of the range that exist, in order, also if they are not durable yet. The first one is always included;
-    /// more follow while the payloads stay within `max_bytes`.
+    /// Reads the entries in `range` that exist, in order, including entries that are not durable yet. Always returns
+    /// the first entry, and further entries while their payloads fit in `max_bytes`.
     pub fn read(&self, range: Range<u64>, max_bytes: usize) -> Result<Vec<(u64, Bytes)>, LogError> {
         self.shared().plan_read(range, max_bytes)?.fetch()
     }
@@ -145,7 +142,7 @@ impl LogWriter {
         self.shared().lock().catalog.summary().purged.clone()
     }
 
-    /// Bytes in the log that the entries above `index` take.
+    /// The size on disk of the entries above `index`.
     pub fn bytes_since(&self, index: u64) -> u64 {
         self.shared().lock().catalog.bytes_since(index)
     }
@@ -155,14 +152,13 @@ impl LogWriter {
         self.shared().lock().catalog.cached_bytes()
     }
 
-    /// Bytes that can be appended without asking the disk for more, like `Log::headroom`, minus the room of the waiting
-    /// records.
+    /// Like `Log::headroom`, minus the space reserved for queued records.
     pub fn headroom(&self) -> u64 {
         self.shared().lock().space.headroom()
     }
 
-    /// Refuses new records, makes those that were taken in durable, and waits for the thread to end. In a callback it does
-    /// not wait.
+    /// Rejects new appends, makes the queued appends durable, and waits for the thread to exit. Does not wait if called
+    /// from a callback.
     pub fn shutdown(&self) {
         self.owner.stop();
     }
@@ -188,7 +184,7 @@ impl LogThread {
         if let Some(handle) = handle.take()
             && handle.join().is_err()
         {
-            tracing::error!("the log's thread ended in a panic");
+            tracing::error!("the log writer thread panicked");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Stored forms: fixtures that must not change, round trips, and arbitrary bytes (P31).
+//! Tests of the on-disk encoding: fixtures that must never change, round trips, and arbitrary input (P31).
 
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
@@ -75,7 +75,7 @@ fn refusals() {
     // Only a normal entry has a payload.
     assert_eq!(entry(&[1, 0, 1, 1, 9]), DecodeError::TrailingBytes { record: "log entry", bytes: 1 });
     assert_eq!(decode_log_id(&[1, 3, 1, 0]), Err(DecodeError::TrailingBytes { record: "log id", bytes: 1 }));
-    // An index without room above it.
+    // An index too large to be incremented.
     assert_eq!(
         decode_log_id(&encode_log_id(&log_id(1, u64::MAX))),
         Err(DecodeError::Malformed { record: "log id", bytes: 11 })

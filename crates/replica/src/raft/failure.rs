@@ -1,4 +1,5 @@
-//! The first failure, kept with its type while openraft carries only its text.
+//! Keeps the first storage error with its type. openraft passes on only the text of an error, and the server needs the
+//! real cause.
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -13,8 +14,8 @@ pub(crate) struct FirstFailure {
 }
 
 impl FirstFailure {
-    /// Keeps `reason` unless an earlier one is known, and returns the first. Another thread may find the log poisoned before
-    /// the failed call reports its error. The cause is the same, so it is kept as that error.
+    /// Stores `reason` unless there is an earlier failure, and returns the first. Another thread may see the poisoned
+    /// log before the failed call returns, so `Poisoned` is stored as the underlying disk error.
     pub(crate) fn keep(&self, reason: StopReason) -> StopReason {
         let first = match reason {
             StopReason::Log(LogError::Poisoned { cause }) => StopReason::Log(LogError::Disk(cause)),

@@ -1,7 +1,7 @@
-//! Decides whether the replica's own thread writes and syncs an append, in place of the log's thread.
+//! Decides whether an append is written and fsynced inline, on the replica's thread, or by the log's writer thread.
 //!
-//! A single append is durable sooner this way, because two threads fewer have to be woken. If more appends are coming, the
-//! thread has better things to do. On a slow disk the rest of the server must not wait for the sync.
+//! An inline fsync lowers the latency of a lone append, because it saves two thread wake-ups. It also blocks the thread
+//! that serves requests, so it is avoided under load and on a slow disk.
 
 use std::time::Duration;
 
@@ -11,14 +11,15 @@ use crate::limits::{INLINE_BACKOFF_APPENDS, INLINE_BYTES_MAX, INLINE_LATENCY_MAX
 
 #[derive(Debug, Default)]
 pub(super) struct InlineSyncPolicy {
-    /// The usual duration of recent syncs. A slow one among quick ones hardly counts.
+    /// A moving average of recent fsync latencies, in which a single outlier has little weight.
     average_latency: Duration,
-    /// The disk was slow, so this many appends are left to the log's thread.
+    /// The number of appends that still go to the writer thread because the disk was slow.
     backoff_appends: u32,
 }
 
 impl InlineSyncPolicy {
-    /// Whether to append in place. Not for a large append: it comes from many callers, and more are coming.
+    /// Whether to fsync these records inline. A large append never is: it combines many proposals, and more are likely
+    /// to follow.
     pub(super) fn should_sync_inline(&mut self, records: &[Record]) -> bool {
         if records.iter().map(|record| record.payload().len()).sum::<usize>() > INLINE_BYTES_MAX {
             return false;

@@ -1,7 +1,8 @@
-//! openraft's reading side of our log: entries in bounded bites, and the vote.
+//! Implements openraft's `RaftLogReader` on the write-ahead log. It reads entries in bounded chunks, and the saved
+//! vote.
 //!
-//! Most reads are served from the log's cache. During replay, or when a state machine has fallen far behind, a read is one
-//! bounded read of a segment on the calling task.
+//! Most reads hit the log's cache. During replay, or when the state machine lags far behind, each chunk is read from
+//! disk on the calling task.
 
 use std::fmt::Debug;
 use std::io;
@@ -52,8 +53,8 @@ impl LogReader {
     }
 }
 
-/// Consecutive entries, read in bites of at most [`READ_BYTES_MAX`] and decoded one by one. After
-/// an error it ends.
+/// An iterator over consecutive entries. It reads chunks of at most [`READ_BYTES_MAX`], decodes lazily, and ends after
+/// an error.
 struct Entries {
     reader: LogReader,
     /// The next log index. The entries in `chunk` begin there.

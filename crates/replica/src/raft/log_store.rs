@@ -1,8 +1,8 @@
-//! openraft's writing side of our log.
+//! Implements openraft's `RaftLogStorage` on the write-ahead log.
 //!
-//! The log's thread appends entries and answers when they are durable, unless this thread does it in place. Vote, truncation
-//! and purge wait until they are durable, because openraft relies on them at once. The log is one sequence, so requests
-//! reach the disk in their order.
+//! An append completes through a callback once it is durable. Saving a vote, truncating and purging wait for their
+//! fsync, because openraft relies on them immediately. All of them are records in the same log, so they reach the disk
+//! in order.
 
 use std::io;
 use std::sync::Arc;
@@ -67,7 +67,7 @@ impl LogStore {
 
     async fn write_durably(&self, record: Record) -> Result<(), io::Error> {
         let (done, durable) = oneshot::channel();
-        // The receiver is gone only when the Raft core is: then nobody is left to be told.
+        // The receiver is dropped only together with the Raft core, so a failed send can be ignored.
         self.log.append(vec![record], Box::new(move |result| drop(done.send(result))));
         match durable.await {
             Ok(Ok(())) => Ok(()),
@@ -90,7 +90,7 @@ impl LogStore {
     }
 }
 
-/// Stored forms of a batch, cut from one allocation.
+/// Encodes a batch of entries into slices of one allocation.
 fn records(entries: impl IntoIterator<Item = Entry>) -> Vec<Record> {
     let entries: Vec<Entry> = entries.into_iter().collect();
     let payloads = entries.iter().map(|entry| match &entry.payload {
@@ -98,7 +98,7 @@ fn records(entries: impl IntoIterator<Item = Entry>) -> Vec<Record> {
         EntryPayload::Blank | EntryPayload::Membership(_) => PLAIN_HEADER_BYTES_MAX,
     });
     let mut buffer = BytesMut::with_capacity(payloads.sum());
-    // One more place, for a state record that may be written with them.
+    // Reserve one more slot for a state record that may be written with the entries.
     let mut records = Vec::with_capacity(entries.len() + 1);
     for entry in &entries {
         encode_entry(&mut buffer, entry);

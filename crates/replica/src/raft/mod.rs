@@ -1,13 +1,13 @@
-//! openraft, and only here: its traits over our log and state machine, and how it is set up.
+//! The integration with openraft: its storage, state machine and network traits, and its configuration.
 //!
 //! ```text
-//!  Replica -> openraft core -> LogStore  -> LogWriter (one thread: append, fdatasync, callback)
-//!                 |            LogReader <- LogWriter (cache, else segment)
-//!                 +----------> Machine   -> StateMachine of the shell
+//!  Replica -> openraft core -> LogStore  -> LogWriter (group commit: write, fsync, callback)
+//!                 |            LogReader <- LogWriter (cache or segment file)
+//!                 +----------> StateMachineAdapter -> the server's StateMachine
 //! ```
 //!
-//! A failure in `LogStore` or `StateMachineAdapter` is kept in [`FirstFailure`] with its type before openraft
-//! sees it as an I/O error and stops its core; `replica.rs` then reports that cause.
+//! openraft sees a storage or state machine failure only as an I/O error, and stops. [`FirstFailure`] keeps the typed
+//! cause, which `replica.rs` reports.
 
 mod failure;
 mod inline_sync;

@@ -1,8 +1,8 @@
-//! The network as a node needs it, and the network for a group of one, in which nobody can be reached.
+//! The network trait that a Raft node needs, and a stub implementation for a single-member cluster.
 //!
-//! Members cannot be added in this version, so no client of [`NoNetwork`] is ever made. If openraft makes one all the same,
-//! every call fails with [`NoMembers`], like a call to an unreachable node. Groups of several exist in this crate's tests,
-//! over a simulated network.
+//! This version cannot add members, so openraft never creates a client from [`NoNetwork`]. If it did, every call would
+//! fail with [`NoMembers`], like a call to an unreachable node. Clusters of several members exist only in this crate's
+//! tests, on a simulated network.
 
 use std::future::Future;
 
@@ -26,7 +26,7 @@ impl<N> Network for N where
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("node {target} cannot be reached: members cannot be added in this version")]
+#[error("node {target} is unreachable: this version supports only a single member")]
 pub(crate) struct NoMembers {
     target: u64,
 }
@@ -72,7 +72,7 @@ impl RaftNetworkV2<TypeConfig> for NoClient {
         Err(self.unreachable().into())
     }
 
-    /// openraft's default would grant it.
+    /// The default implementation would grant the pre-vote.
     async fn pre_vote(
         &mut self,
         _rpc: VoteRequest<TypeConfig>,

@@ -1,4 +1,4 @@
-//! openraft's running node. Its interface uses this crate's own types.
+//! Wraps the running openraft node, and translates its results and errors into this crate's types.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Reads the log, and applies again what it knows to be committed; does not lead yet.
+    /// Starts the node and replays the entries that are known to be committed. The node is not the leader yet.
     pub(crate) async fn start(
         id: u64,
         network: impl Network,
@@ -42,8 +42,8 @@ impl Node {
         Ok(node)
     }
 
-    /// openraft's core notices a lost state machine only at the next entry for it. But a panic in the shell must stop
-    /// everything at once (D12). In every other case the core has ended first.
+    /// Stops the node as soon as the state machine panics (D12). openraft would notice only at the next entry. In every
+    /// other case the core stops before the adapter is dropped.
     async fn stop_when_adapter_drops(self) {
         self.adapter_dropped.clone().reached().await;
         if self.raft.metrics().borrow_watched().running_state.is_ok() {
@@ -52,8 +52,8 @@ impl Node {
         }
     }
 
-    /// Makes the group of this one voter if there is none, and takes its leadership without waiting
-    /// for a timeout. Returns when the whole log is committed and applied.
+    /// Initializes a single-voter cluster if there is none, and starts an election without waiting for the timeout.
+    /// Returns when the whole log is committed and applied.
     pub(crate) async fn become_sole_leader(&self, id: u64) -> Result<(), StartError> {
         let stopped = |fatal| StartError::Stopped(reason(&self.failure, &fatal));
         if self.raft.is_initialized().await.map_err(stopped)? {
@@ -68,7 +68,7 @@ impl Node {
                 Ok(()) => {}
                 Err(RaftError::Fatal(fatal)) => return Err(stopped(fatal)),
                 Err(RaftError::APIError(refused)) => {
-                    panic!("a node without log and vote is its own first member: {refused}")
+                    panic!("a node without a log or vote can always be initialized: {refused}")
                 }
             }
         }
@@ -91,12 +91,12 @@ impl Node {
         write.await.map_err(|fatal| reason(&self.failure, &fatal))
     }
 
-    /// Makes openraft take the flush mark, which is set already, as its snapshot, and purge the log below it. Only one call
-    /// at a time is allowed, because openraft forgets a request that comes while it builds a snapshot.
+    /// Makes openraft adopt the current flush mark as its snapshot and purge the log below it. Calls must not overlap,
+    /// because openraft drops a request that arrives while it builds a snapshot.
     pub(crate) async fn snapshot_at(&self, mark: LogId) -> Result<(), StopReason> {
         let triggered = self.raft.trigger().snapshot().await;
         triggered.map_err(|fatal| reason(&self.failure, &fatal))?;
-        // openraft purges in the same round in which it notes the snapshot.
+        // openraft starts the purge in the same step in which it records the snapshot.
         let wait = self.raft.wait(None);
         let taken = wait.metrics(|node| node.snapshot >= Some(mark), "flush mark").await;
         taken.map_err(|_| self.stop_reason())?;
@@ -114,11 +114,11 @@ impl Node {
         }
     }
 
-    /// Stops the node, and returns when it applies nothing any more. Entries that were already on their way to the state
-    /// machine are applied first. A node that has ended before may be stopped again.
+    /// Stops the node and waits until the state machine has applied the entries that were already sent to it. May be
+    /// called again on a stopped node.
     pub(crate) async fn stop(&self) {
         if let Err(panicked) = self.raft.shutdown().await {
-            tracing::error!(%panicked, "the Raft core did not end in order");
+            tracing::error!(%panicked, "the Raft core did not shut down cleanly");
         }
         self.adapter_dropped.clone().reached().await;
     }
@@ -131,7 +131,7 @@ impl Node {
         }
     }
 
-    /// Follows the node until it ends; the task ends with it.
+    /// Spawns a task that publishes leadership changes until the node stops.
     pub(crate) fn watch_leadership(&self) -> watch::Receiver<Leadership> {
         let node = self.clone();
         let mut server = self.raft.server_metrics();
@@ -140,8 +140,8 @@ impl Node {
             // The node's end closes the channel.
             while server.changed().await.is_ok() {
                 let now = leadership_of(&server.borrow_watched());
-                // openraft reports other changes here as well. They are not passed on, because receivers take every change
-                // for the end of a leadership.
+                // openraft reports other changes on this channel too. Filter them out, because receivers treat every
+                // notification as the end of a leadership.
                 publish.send_if_modified(|before| {
                     let has_changed = !before.is_same_as(&now);
                     *before = now;
@@ -163,7 +163,7 @@ fn leadership_of(server: &RaftServerMetrics<TypeConfig>) -> Leadership {
     }
 }
 
-/// Our own first failure says more than openraft's report of it.
+/// Prefers the typed failure over openraft's text of it.
 fn reason(failure: &FirstFailure, fatal: &Fatal<TypeConfig>) -> StopReason {
     match (failure.cause(), fatal) {
         (Some(cause), _) => cause,

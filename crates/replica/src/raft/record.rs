@@ -1,7 +1,7 @@
-//! Converts openraft's values to our stored records and back, and Raft's indexes to the log's.
+//! Converts between openraft's types and the stored records of `codec.rs`.
 //!
-//! Raft's indexes begin at 0 and `None` stands for "before the first". The log's indexes begin at 1, and 0 stands for
-//! "nothing". This crate shows the log's indexes. `log_index` is the only conversion.
+//! Raft indexes start at 0, with `None` for an empty log. Log indexes start at 1, with 0 for an empty log. The public
+//! API of this crate uses log indexes, and [`log_index`] is the only conversion.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use super::type_config::{
 use crate::codec::{self, EntryHeader, EntryKind, LogIdRecord, MembershipRecord, PositionRecord, VoteRecord};
 use crate::error::DecodeError;
 
-/// The log's index of a Raft index. Cannot overflow: decoding refuses an index without room above.
+/// Converts a Raft index to a log index. Cannot overflow, because decoding rejects indexes above `RAFT_INDEX_MAX`.
 pub(crate) fn log_index(raft_index: u64) -> u64 {
     raft_index + 1
 }
@@ -81,7 +81,7 @@ pub(crate) fn encode_entry(out: &mut BytesMut, entry: &Entry) {
     codec::encode_entry(out, &EntryHeader { kind, log_id }, payload);
 }
 
-/// The entry that the log keeps at `at`; its payload is a slice of `stored`.
+/// Decodes the entry stored at log index `at`. Its payload is a slice of `stored`.
 pub(crate) fn entry_from_log(at: u64, stored: &Bytes) -> Result<Entry, DecodeError> {
     let (EntryHeader { kind, log_id }, payload) = codec::decode_entry(stored)?;
     let claimed = log_index(log_id.index);

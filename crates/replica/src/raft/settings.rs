@@ -1,4 +1,4 @@
-//! The settings of openraft: every departure from its defaults, with the reason.
+//! The configuration of openraft, with the reason for each departure from its defaults.
 
 use std::sync::Arc;
 
@@ -15,13 +15,13 @@ pub(crate) fn settings() -> Arc<Config> {
         heartbeat_interval: HEARTBEAT_INTERVAL_MS,
         election_timeout_min: ELECTION_TIMEOUT_MIN_MS,
         election_timeout_max: ELECTION_TIMEOUT_MAX_MS,
-        // A snapshot is a flush mark, set when the store says that it flushed, and then nothing
-        // below it is kept (P30).
+        // A snapshot is a flush mark. It is taken only when the store reports a flush, and the whole log below it is
+        // then purged (P30).
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: 0,
         purge_batch_size: 1,
-        // Every start is a new leadership and so a new epoch (P2), and the state machine, whose
-        // store may stand behind the commit, catches up through that election.
+        // Every restart needs a new election, and thus a new epoch (P2). The election also makes the state machine
+        // catch up if its store is behind the commit index.
         enable_leader_restore: Some(false),
         max_append_entries: Some(APPEND_ENTRIES_MAX),
         api_channel_size: Some(PROPOSALS_QUEUED_MAX),

@@ -1,8 +1,8 @@
-//! Snapshots (P30): a snapshot is a flush mark, and openraft uses it only to purge the log below.
+//! Raft snapshots (P30). A snapshot is only a flush mark, the position up to which the store is durable, and openraft
+//! uses it only to purge the log.
 //!
-//! The files behind a mark are the state machine's store as it is on disk. Sending them to a new member (as a checkpoint
-//! made on demand) is not in this version: a member cannot be added. Calls that only a new member would make answer
-//! [`SnapshotError`].
+//! The snapshot's data is the store itself. This version cannot add members, so it never transfers that data, and
+//! installing a snapshot fails with [`SnapshotError`].
 
 use std::io;
 
@@ -13,7 +13,7 @@ use super::type_config::{CommittedLeaderId, FlushMark, TypeConfig};
 use crate::codec;
 use crate::error::DecodeError;
 
-/// The data of a snapshot, as openraft hands it around. It is empty, because the mark says everything.
+/// The snapshot data that openraft passes around. It is empty, because the flush mark is in the snapshot's metadata.
 #[derive(Debug)]
 pub(crate) struct NoSnapshotData;
 
@@ -21,14 +21,14 @@ pub(crate) type MarkSnapshot = Snapshot<CommittedLeaderId, u64, openraft::EmptyN
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SnapshotError {
-    #[error("the store was not flushed yet: there is nothing that a snapshot could hold")]
+    #[error("cannot take a snapshot: the store has not been flushed yet")]
     NothingFlushed,
 
-    #[error("snapshots cannot be installed: members cannot be added in this version")]
+    #[error("cannot install a snapshot: this version supports only a single member")]
     InstallUnsupported,
 }
 
-/// The mark of a position that the state machine kept.
+/// Decodes a position from the state machine's store into a flush mark.
 pub(crate) fn mark_at(position: &Bytes) -> Result<FlushMark, DecodeError> {
     Ok(FlushMark::from(codec::decode_position(position)?))
 }

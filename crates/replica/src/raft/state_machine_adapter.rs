@@ -1,4 +1,5 @@
-//! openraft's state machine over the shell's: entries in batches, each with its position.
+//! Adapts a [`StateMachine`] to openraft's `RaftStateMachine`. It passes on committed entries in bounded batches, each
+//! entry with its encoded position.
 
 use std::io;
 
@@ -18,7 +19,8 @@ use crate::error::StateMachineError;
 use crate::limits::{APPLY_BYTES_MAX, APPLY_ENTRIES_MAX};
 use crate::state_machine::{Committed, StateMachine};
 
-/// [`StateMachine`] without its type, so that a replica needs no type parameter. This costs one box for each batch.
+/// An object-safe form of [`StateMachine`], so that a replica needs no type parameter. It costs one allocation per
+/// batch.
 trait Apply: Send {
     fn apply(&mut self, entries: Vec<Committed>) -> BoxFuture<'_, Result<(), StateMachineError>>;
 }
@@ -30,18 +32,18 @@ impl<S: StateMachine> Apply for S {
 }
 
 pub(crate) struct StateMachineAdapter {
-    /// openraft requires `Sync`, but uses the machine through `&mut` only. So the lock is never taken.
+    /// openraft requires `Sync` but uses the state machine only through `&mut`, so this mutex is never locked.
     state_machine: Mutex<Box<dyn Apply>>,
     applied: Option<LogId>,
     membership_log_id: Option<LogId>,
     membership: Membership,
     mark: watch::Receiver<Option<FlushMark>>,
     failure: FirstFailure,
-    /// Closed by being dropped, which tells [`StateMachineAdapter::end`].
+    /// Dropped with the adapter, which resolves every [`AdapterDropped`].
     alive: watch::Sender<()>,
 }
 
-/// Resolves when the machine is dropped: nothing is applied any more.
+/// Resolves when the adapter is dropped, after which nothing is applied.
 #[derive(Clone)]
 pub(crate) struct AdapterDropped {
     alive: watch::Receiver<()>,
@@ -92,7 +94,7 @@ impl StateMachineAdapter {
     }
 }
 
-/// Entries on their way to the shell, with their positions cut from one buffer.
+/// The entries for the next `apply` call. Their positions are slices of one buffer.
 struct Batch {
     entries: Vec<Committed>,
     bytes: usize,

@@ -1,4 +1,4 @@
-//! openraft's types as this crate uses them.
+//! The type parameters of openraft, and short aliases for the resulting types.
 
 use std::fmt;
 
@@ -14,8 +14,8 @@ type Runtime = openraft::impls::TokioRuntime;
 type Runtime = super::members_test::SeededRuntime;
 
 openraft::declare_raft_types!(
-    /// Standard Raft: one leader a term, so that a term alone names a leadership (P2). A proposal
-    /// has no answer of its own: its result is the apply.
+    /// Standard Raft with one leader per term, so a term identifies a leadership (P2). A proposal has no response type:
+    /// its result is produced when it is applied.
     pub(crate) TypeConfig:
         D = Payload,
         R = (),
@@ -38,8 +38,8 @@ pub(crate) type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
 /// A flush mark (P30): the position up to which the store is durable, and the membership there.
 pub(crate) type FlushMark = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 
-/// A proposed payload. openraft requires the serde traits for everything that a network of its own might carry. Our stored
-/// form is that of `codec.rs`, never theirs.
+/// A proposed payload. The serde traits exist only because openraft requires them; the stored form is defined in
+/// `codec.rs`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Payload(pub Bytes);
 
@@ -49,7 +49,7 @@ impl fmt::Display for Payload {
     }
 }
 
-/// Users' data stays out of logs.
+/// Prints only the size, to keep message contents out of diagnostic logs.
 impl fmt::Debug for Payload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

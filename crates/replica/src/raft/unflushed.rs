@@ -1,4 +1,5 @@
-//! The number of log bytes above the last flush mark (P30), quick enough to ask for at every proposal.
+//! Caches the number of log bytes above the flush mark (P30), so that every proposal can check the limit without taking
+//! a lock.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -1,11 +1,12 @@
-//! Errors of the disk. They can be cloned, so that every waiting caller gets the same one.
+//! I/O errors with the operation and the file name. They are cloneable, so that every caller in a failed group commit
+//! receives the same error.
 
 use std::fmt;
 use std::io;
 
 use thiserror::Error;
 
-/// One refused operation on one file.
+/// A failed operation on a file.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("cannot {operation} {file}: {cause}")]
 pub struct DiskError {
@@ -15,7 +16,7 @@ pub struct DiskError {
     pub cause: Cause,
 }
 
-/// The operation that the disk refused.
+/// The operation that failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Operation {
@@ -32,19 +33,19 @@ pub enum Operation {
     Length,
 }
 
-/// Why it was refused.
+/// Why the operation failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Cause {
-    #[error("it does not exist")]
+    #[error("no such file or directory")]
     NotFound,
-    #[error("it exists already")]
+    #[error("the file already exists")]
     AlreadyExists,
-    #[error("no space is left")]
+    #[error("no space left on device")]
     NoSpace,
-    #[error("the file ends too early")]
+    #[error("unexpected end of file")]
     UnexpectedEnd,
-    #[error("the machine has crashed and this handle is of its past")]
+    #[error("the simulated disk has crashed")]
     Crashed,
     #[error("{}", io::Error::from_raw_os_error(*.0))]
     System(i32),
@@ -82,12 +83,12 @@ impl fmt::Display for Operation {
             Operation::List => "list",
             Operation::Remove => "remove",
             Operation::Rename => "rename",
-            Operation::SyncDirectory => "sync directory",
+            Operation::SyncDirectory => "fsync directory",
             Operation::Write => "write",
             Operation::Read => "read",
-            Operation::Sync => "sync",
-            Operation::Allocate => "reserve space for",
-            Operation::Length => "find the length of",
+            Operation::Sync => "fsync",
+            Operation::Allocate => "preallocate",
+            Operation::Length => "get the size of",
         })
     }
 }

@@ -1,14 +1,15 @@
-//! The disk as the log uses it: one directory of files. The interface keeps apart what is written and what is durable.
+//! The file system interface of the log: one directory of files, with explicit fsync. [`RealDisk`] calls the operating
+//! system. [`SimulatedDisk`] is in memory and can lose, tear, reorder and fail writes.
 //!
-//! Two implementations: `RealDisk` over the operating system, `SimulatedDisk` in memory, which can lose, tear, reorder and
-//! refuse. Both keep these rules, and the log relies on them:
-//! - bytes that `write_at` wrote are durable only after `sync_data` of that file; a write does not damage the bytes around
-//!   it;
-//! - a new, renamed or removed name is durable only after `sync_directory`;
-//! - after a failed `sync_data` the bytes written since the last good one may be lost, even if a later call succeeds.
+//! The log relies on these rules, which both implementations follow:
+//! - Bytes from `write_at` are durable only after `sync_data` on that file. A write does not corrupt neighbouring
+//!   bytes.
+//! - Creating, renaming or removing a file is durable only after `sync_directory`.
+//! - After a failed `sync_data`, the bytes written since the last successful call may be lost, even if a later call
+//!   succeeds.
 
 mod error;
-#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "it is the operating system's disk")]
+#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "this module does the real I/O")]
 mod real;
 mod simulated;
 
@@ -18,11 +19,11 @@ pub use error::{Cause, DiskError, Operation};
 pub use real::RealDisk;
 pub use simulated::{Crash, Fault, SimulatedDisk, SplitMix64, Survival};
 
-/// One directory.
+/// The directory that holds the files of one log.
 pub trait Disk: Debug + Send + 'static {
     type File: DiskFile;
 
-    /// A new, empty file; the name must not exist.
+    /// Creates an empty file. Fails if the name exists.
     fn create(&self, name: &str) -> Result<Self::File, DiskError>;
 
     fn open(&self, name: &str) -> Result<Self::File, DiskError>;
@@ -38,20 +39,19 @@ pub trait Disk: Debug + Send + 'static {
     fn sync_directory(&self) -> Result<(), DiskError>;
 }
 
-/// One open file. Reads and writes name their offset, so that readers share the handle with the one
-/// writer.
+/// An open file. Reads and writes take an explicit offset, so readers can share the handle with the single writer.
 pub trait DiskFile: Debug + Send + Sync + 'static {
     /// Writes all the bytes or fails.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError>;
 
-    /// Fills the buffer or fails; the end of the file within it is `Cause::UnexpectedEnd`.
+    /// Fills the whole buffer. Fails with `Cause::UnexpectedEnd` if the file is too short.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> Result<(), DiskError>;
 
-    /// Makes everything written to this file durable, its length included.
+    /// Makes the contents and the length of this file durable (`fdatasync`).
     fn sync_data(&self) -> Result<(), DiskError>;
 
-    /// Makes a new file `length` bytes long with its blocks reserved, so that a later write within
-    /// it does not run out of space. Reads as zeros.
+    /// Preallocates `length` bytes in a new file, so that later writes in that range cannot run out of space. The range
+    /// reads as zeros.
     fn allocate(&self, length: u64) -> Result<(), DiskError>;
 
     fn length(&self) -> Result<u64, DiskError>;
@@ -59,6 +59,7 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
     /// The size of a page. If a write changes only a part of a page, the rest may have to be read first.
     fn page_bytes(&self) -> u64;
 
-    /// An offset behind which the file holds only zeros. Space that was allocated and never written need not be read.
+    /// An offset after which the file holds only zeros. Readers use it to skip preallocated space that was never
+    /// written.
     fn data_end(&self) -> Result<u64, DiskError>;
 }

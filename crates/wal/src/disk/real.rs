@@ -1,4 +1,5 @@
-//! A directory of the operating system.
+//! The production implementation of [`Disk`]. Every write, fsync and preallocation of the log reaches the operating
+//! system here.
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
@@ -14,7 +15,7 @@ use rustix::io::Errno;
 use super::{Disk, DiskError, DiskFile, Operation};
 use crate::limits::ZERO_FILL_BYTES;
 
-/// The disk behind one directory. The caller locks the directory and sets its permissions.
+/// A directory in the local file system. The caller locks the directory and sets its permissions.
 #[derive(Debug)]
 pub struct RealDisk {
     path: PathBuf,
@@ -22,7 +23,7 @@ pub struct RealDisk {
     synced: Observer,
 }
 
-/// Is called with the duration of each sync of a file.
+/// Receives the latency of each file fsync.
 #[derive(Clone)]
 struct Observer(Arc<dyn Fn(Duration) + Send + Sync>);
 
@@ -41,7 +42,7 @@ pub struct RealFile {
 }
 
 impl RealDisk {
-    /// The directory at `path`, made if it does not exist.
+    /// Opens the directory at `path`, creating it if necessary.
     pub fn open(path: &Path) -> Result<Self, DiskError> {
         let shown = path.to_string_lossy();
         fs::create_dir_all(path).map_err(|error| DiskError::from_io(Operation::Create, &shown, &error))?;
@@ -49,7 +50,7 @@ impl RealDisk {
         Ok(RealDisk { path: path.to_owned(), directory, synced: Observer(Arc::new(|_| {})) })
     }
 
-    /// Calls `observer` with the duration of each sync of a file.
+    /// Reports the latency of each file fsync to `observer`.
     #[must_use]
     pub fn observed_by(self, observer: impl Fn(Duration) + Send + Sync + 'static) -> Self {
         RealDisk { synced: Observer(Arc::new(observer)), ..self }
@@ -152,7 +153,7 @@ impl DiskFile for RealFile {
         4 * 1024
     }
 
-    /// Pages that the operating system has read ahead count as data. So the answer is lowest before anything is read.
+    /// Pages that the kernel has read ahead count as data, so the result is tightest before the first read.
     fn data_end(&self) -> Result<u64, DiskError> {
         let mut end = 0;
         loop {
@@ -161,7 +162,7 @@ impl DiskFile for RealFile {
             match hole {
                 Ok(hole) => end = hole,
                 Err(Errno::NXIO) => return Ok(end),
-                // A file system that does not tell holes from data.
+                // The file system does not support `SEEK_DATA` and `SEEK_HOLE`.
                 Err(Errno::OPNOTSUPP | Errno::INVAL) => return self.length(),
                 Err(errno) => return Err(self.failed(Operation::Read)(errno.into())),
             }

@@ -1,4 +1,4 @@
-//! The files of the log's directory, by what their names say.
+//! Lists the segments and spares in the log directory, and deletes those that recovery does not keep.
 
 use std::collections::BTreeSet;
 
@@ -31,18 +31,20 @@ impl Inventory {
         Ok(inventory)
     }
 
-    /// A number that no spare of an earlier process has, because the removal of those may not be durable.
+    /// Returns an unused spare number. Old numbers are not reused, because the deletion of their files may not be
+    /// durable.
     pub(super) fn next_spare(&self) -> u64 {
         self.spares.last().map_or(0, |last| last + 1)
     }
 
-    /// Spares of an earlier process are not used again. One of them may be a draft with the sequence of the next segment,
-    /// and so with the same salt. They are removed first, because a full disk may need their room.
+    /// Deletes the spares of the previous process. They cannot be reused: one may be an unfinished segment with the
+    /// next sequence number, and therefore the same salt. They are deleted first, because a full disk may need their
+    /// space.
     pub(super) fn remove_spares<D: Disk>(&self, disk: &D) -> Result<(), DiskError> {
         self.spares.iter().try_for_each(|number| disk.remove(&FileName::Spare(*number).to_string()))
     }
 
-    /// A crash may bring a removed segment back. Then the next start removes it.
+    /// The deletions are not fsynced. If a crash restores a segment, the next recovery deletes it again.
     pub(super) fn remove_segments_except<D: Disk>(
         &self,
         disk: &D,

@@ -1,4 +1,4 @@
-//! A segment found on the disk: opened, followed to its end, replayed.
+//! Verifies and replays one segment file during recovery. This is where a torn write is distinguished from corruption.
 
 use handfast_mutants::{Mutant, is};
 
@@ -18,10 +18,10 @@ pub(super) struct StoredSegment<F> {
     pub(super) file: F,
 }
 
-/// The newest segment, read up to its end.
+/// The result of scanning the newest segment.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SegmentScan {
-    /// The end of the opening batch.
+    /// The end of the preamble.
     pub(super) preamble_end: u64,
     pub(super) synced: u64,
     pub(super) synced_number: u64,
@@ -58,7 +58,7 @@ impl<F: DiskFile> StoredSegment<F> {
         }
     }
 
-    /// Reads the batches up to the first bad one, and decides whether that one is damage or the end of the log (P28).
+    /// Reads up to the first bad batch, and decides whether it is corruption or the end of the log (P28).
     pub(super) fn scan(&self) -> Result<SegmentScan, OpenError> {
         let mut scanner = Scanner::new(&self.file)?;
         let mut ends = vec![SEGMENT_HEADER_BYTES];
@@ -101,7 +101,7 @@ impl<F: DiskFile> StoredSegment<F> {
                 let location = location(self.header.sequence, record.offset, payload_bytes);
                 replay_record(&record.view, Some(location), catalog);
             }
-            // The next start does not copy the opening batch, so that batch must not change the next index.
+            // The next recovery does not copy the preamble, so the preamble must not change the next index.
             if batch.number == 0 && catalog.summary().next_index != self.header.next_index {
                 return Err(self.corrupt(SEGMENT_HEADER_BYTES, batch.end, Corruption::Sequence));
             }

@@ -1,5 +1,5 @@
-//! Does the rounds of a log. Its owner is the log's thread, a caller in the thread's place, or a simulation, in which
-//! nothing may happen by itself.
+//! Runs group commits one step at a time. The writer thread, an inline append and a simulation all drive the log
+//! through [`CommitDriver`].
 
 use std::time::Duration;
 
@@ -7,11 +7,11 @@ use super::group_commit::GroupCommitter;
 use super::state::Work;
 use crate::disk::Disk;
 
-/// Does rounds when its owner says so and on the owner's thread, callbacks included. Dropping it closes the log.
+/// Runs commits and their callbacks on the calling thread, only on request. Dropping the driver closes the log.
 #[derive(Debug)]
 pub struct CommitDriver<D: Disk> {
     committer: GroupCommitter<D>,
-    /// Nothing is done any more: the log has failed (D12), or was shut down.
+    /// Set once the log has failed (D12) or was shut down.
     ended: bool,
 }
 
@@ -21,12 +21,13 @@ impl<D: Disk> CommitDriver<D> {
         CommitDriver { committer, ended }
     }
 
-    /// One round: all that waits is written, synced once, and answered. False if nothing waited.
+    /// Runs one group commit: writes all queued appends, fsyncs once, and runs their callbacks. Returns false if there
+    /// was nothing to do.
     pub fn commit_pending(&mut self) -> bool {
         self.execute(GroupCommitter::ready_work)
     }
 
-    /// Does the work of an idle log: a marker, or a spare segment. False if none is needed.
+    /// Writes a sync marker or allocates a spare segment. Returns false if neither is needed.
     pub fn run_idle_work(&mut self) -> bool {
         self.execute(GroupCommitter::idle_work)
     }

@@ -1,4 +1,5 @@
-//! The work of the log's thread: its rounds, and the work of an idle log.
+//! Group commit: writes all queued appends as one batch, fsyncs once, and then acknowledges them. Between commits, the
+//! same code recycles segments, allocates spares and writes sync markers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use crate::log::{Log, debug_assert_invariants, ensure_spare};
 use crate::segment::Sequence;
 use crate::segment_chain::SegmentChain;
 
-/// Owns the file side of the log. Dropping it closes the log for everybody.
+/// Owns the segment files and does all writes to them. Dropping it closes the log for every handle.
 #[derive(Debug)]
 pub(super) struct GroupCommitter<D: Disk> {
     chain: SegmentChain<D>,
@@ -22,7 +23,7 @@ pub(super) struct GroupCommitter<D: Disk> {
     locations: Vec<EntryLocation>,
 }
 
-/// The reason why the log failed, and the appends of the round that failed.
+/// An I/O error, with the appends of the group that it failed.
 #[derive(Debug)]
 struct Failure {
     cause: DiskError,
@@ -40,7 +41,7 @@ impl<D: Disk> GroupCommitter<D> {
         Arc::clone(&self.shared)
     }
 
-    /// The idle time after which there is something else to do.
+    /// How long the log may be idle before maintenance is due; `None` if it needs none.
     pub(super) fn idle_after(&self) -> Option<Duration> {
         Work::when_idle(&self.chain).map(|(idle, _)| idle)
     }
@@ -49,17 +50,17 @@ impl<D: Disk> GroupCommitter<D> {
         self.shared.lock().failure.is_some()
     }
 
-    /// The work that can be done at once.
+    /// Takes the work that is ready now.
     pub(super) fn ready_work(&self) -> Option<Work> {
         self.shared.ready_work(&self.chain)
     }
 
-    /// The work to do after the idle time.
+    /// Takes the maintenance that is due after the idle delay.
     pub(super) fn idle_work(&self) -> Option<Work> {
         self.shared.idle_work(&self.chain)
     }
 
-    /// Does the work. Returns false if it was the last, because the log has ended or failed.
+    /// Returns false if the log has shut down or failed.
     pub(super) fn execute(&mut self, work: Work) -> bool {
         let (outcome, keep_running) = match work {
             Work::CommitGroup(group) => (self.commit_group(group), true),
@@ -106,8 +107,8 @@ impl<D: Disk> GroupCommitter<D> {
         Ok(())
     }
 
-    /// Releases segments that the round made free, and makes a spare. This comes after the callbacks, because no caller
-    /// needs to wait for it.
+    /// Releases the segments that the commit freed, and allocates a spare. This runs after the callbacks, so that it
+    /// adds no latency to the appends.
     fn after_commit(&mut self, lowest_live: Sequence) -> Result<(), DiskError> {
         let releases = self.chain.has_older_than(lowest_live);
         if releases {
@@ -134,10 +135,10 @@ impl<D: Disk> GroupCommitter<D> {
         Ok(())
     }
 
-    /// From here on every call is refused with the first cause (D12).
+    /// Poisons the log: every later call fails with the first error (D12).
     fn fail(&self, failure: Failure) {
         let Failure { cause, appends } = failure;
-        tracing::error!(%cause, "the log failed and takes nothing more");
+        tracing::error!(%cause, "write-ahead log I/O error; the log accepts no more writes");
         let waiting = self.shared.end(Some(cause.clone()));
         fail_all(appends, &LogError::Disk(cause.clone()));
         fail_all(waiting, &LogError::Poisoned { cause });
@@ -156,7 +157,7 @@ impl<D: Disk> Drop for GroupCommitter<D> {
     }
 }
 
-/// Refuses everything from now on, because nobody would do another round.
+/// Fails all queued and future appends, because no further commit will run.
 pub(super) fn close(shared: &Shared) {
     fail_all(shared.end(None), &LogError::Closed);
 }

@@ -1,4 +1,4 @@
-//! Decides who does a round: the log's thread, or a caller that finds the thread idle.
+//! The main loop of the writer thread, and the lock that lets a caller run a commit inline while that thread is idle.
 
 use std::cell::Cell;
 use std::sync::{Arc, Mutex, PoisonError, TryLockError};
@@ -9,29 +9,29 @@ use super::state::{Shared, Wake};
 use crate::disk::Disk;
 
 thread_local! {
-    /// This thread does a round, and may be in a callback of it.
+    /// Set while this thread runs a commit, including its callbacks.
     static IS_COMMITTING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Whether this thread is doing a round. If so, it cannot wait for one.
+/// Whether this thread is running a commit, in which case it must not wait for another.
 pub(super) fn is_committing() -> bool {
     IS_COMMITTING.get()
 }
 
-/// A round on the caller's thread.
+/// Runs a commit on the caller's thread. The trait erases the disk type.
 pub(super) trait InlineCommit: Send + Sync {
-    /// Does a round. Returns false if somebody else is doing one, or if nothing waits.
+    /// Runs a commit. Returns false if another thread is committing or the queue is empty.
     fn try_commit(&self) -> bool;
 }
 
-/// The rounds of a log with a thread. One thread at a time can do them.
+/// The commit driver behind a mutex, so that only one thread commits at a time.
 #[derive(Debug)]
 pub(super) struct SharedDriver<D: Disk> {
     driver: Mutex<CommitDriver<D>>,
     shared: Arc<Shared>,
 }
 
-/// Marks this thread as doing a round. If the round panics, the log is closed and all waiting callers are told.
+/// Marks this thread as committing. If the commit panics, the guard closes the log and fails all queued appends.
 struct CommitGuard<'s>(&'s Shared);
 
 impl<'s> CommitGuard<'s> {
@@ -55,10 +55,10 @@ impl<D: Disk> SharedDriver<D> {
         SharedDriver { driver: Mutex::new(driver), shared }
     }
 
-    /// The log's thread: it does every round that no caller does, and the work of an idle log.
+    /// The main loop of the writer thread. It runs every commit that no caller runs inline, and the idle maintenance.
     pub(super) fn run(&self) {
         loop {
-            // The count is read first, so that a round between the two reads is noticed.
+            // Read the counter first, so that an inline commit between the two reads is noticed.
             let inline_commits = self.shared.inline_commits();
             let idle = self.driver.lock().unwrap_or_else(PoisonError::into_inner).idle_after();
             let wake = self.shared.wait(idle, inline_commits);

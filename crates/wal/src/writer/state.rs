@@ -1,4 +1,5 @@
-//! The state that callers share with the log's thread, and the ways in which they wait for each other.
+//! The queue of pending appends, shared between callers and the writer thread. It also implements backpressure: callers
+//! block while the queue is full or a segment must be allocated.
 
 use std::fmt;
 use std::mem;
@@ -19,7 +20,7 @@ use crate::record::Record;
 use crate::segment::Sequence;
 use crate::segment_chain::SegmentChain;
 
-/// The thread waits on `work`. Callers that need room wait on `space`.
+/// The writer thread waits on `work`. Callers that need queue or disk space wait on `space`.
 #[derive(Debug)]
 pub(super) struct Shared {
     state: Mutex<State>,
@@ -28,28 +29,28 @@ pub(super) struct Shared {
     segment_bytes: u64,
 }
 
-/// Invariants: `catalog` holds all records that were taken in, written or not. `space` is the room that is left once all of
-/// them are written.
+/// Invariants: `catalog` holds all accepted records, written or not. `space` is what will be left once they are all
+/// written.
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) catalog: Catalog,
     pub(super) space: FreeSpace,
     pub(super) pending: Vec<Pending>,
     pending_bytes: u64,
-    /// The number of callers that wait for room. If there is none, a notification would be a wasted system call.
+    /// The number of callers that wait for space. If it is zero, a notification would be a wasted system call.
     waiting: usize,
     /// A caller waits for one more segment.
     spare_wanted: bool,
-    /// Counts the rounds that the thread did not do.
+    /// The number of commits that callers ran inline.
     inline_commits: u64,
     /// The thread sleeps without a time limit.
     is_asleep: bool,
-    /// Counts the times that the disk had no room for a spare segment. A waiting caller compares counts, so that it ignores earlier
-    /// refusals.
+    /// The number of spare allocations that failed on a full disk. A waiting caller compares counts to ignore earlier
+    /// failures.
     spare_failures: u64,
     pub(super) failure: Option<DiskError>,
     stopping: bool,
-    /// The thread is gone: nobody would take or answer anything.
+    /// Set once no further commit will run.
     ended: bool,
 }
 
@@ -60,14 +61,14 @@ pub(super) struct Pending {
     pub(super) done: Callback,
 }
 
-/// Why the thread goes on.
+/// Why the writer thread woke up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wake {
     /// There is something to do.
     WorkReady,
     /// The idle time has passed without an append.
     Idle,
-    /// Another thread has done a round, so the idle log may need something else now.
+    /// A caller ran a commit inline, so different maintenance may be due.
     InlineCommit,
     Ended,
 }
@@ -81,13 +82,13 @@ pub(super) enum Work {
     End,
 }
 
-/// All appends that waited.
+/// The appends that share one fsync.
 #[derive(Debug)]
 pub(super) struct CommitGroup {
     pub(super) appends: Vec<Pending>,
     pub(super) first_serial: u64,
-    /// The oldest segment with a live entry once the round is durable: every purge that the catalog
-    /// knows is in the round or before it.
+    /// The oldest segment with a live entry once this group is durable. Every purge that the catalog knows is in this
+    /// group or an earlier one.
     pub(super) lowest_live: Sequence,
 }
 
@@ -146,8 +147,8 @@ impl Shared {
         Ok(state.catalog.plan_read(range, max_bytes))
     }
 
-    /// Takes the records in, or hands the callback back with the reason. True if nothing waited before: the thread must be
-    /// woken, or the caller does the round itself.
+    /// Queues the records, or returns the error together with the callback. Returns true if the queue was empty: the
+    /// caller must then wake the thread or commit inline.
     pub(super) fn append(
         &self,
         records: Vec<Record>,
@@ -171,8 +172,7 @@ impl Shared {
         self.work.notify_one();
     }
 
-    /// Counts a round that a caller did. Wakes the thread if it sleeps without a time limit, because the log may need a
-    /// marker now.
+    /// Counts an inline commit. Wakes the thread if it sleeps without a timeout, because a sync marker may now be due.
     pub(super) fn note_inline_commit(&self) {
         let mut state = self.lock();
         state.inline_commits += 1;
@@ -193,8 +193,8 @@ impl Shared {
         self.space.notify_all();
     }
 
-    /// Sleeps until there is work for the thread, at most for the time `idle`. The thread computed `idle` when the count of
-    /// others' rounds was `inline_commits`.
+    /// Sleeps until there is work, or for at most `idle`. `inline_commits` is the value of that counter when the thread
+    /// computed `idle`.
     pub(super) fn wait(&self, idle: Option<Duration>, inline_commits: u64) -> Wake {
         let mut state = self.lock();
         loop {
@@ -253,14 +253,14 @@ impl Shared {
         Err(state)
     }
 
-    /// Updates the room, and wakes the callers that wait for some.
+    /// Updates the free space and wakes the callers that wait for it.
     pub(super) fn set_free_space(&self, space: FreeSpace) {
         let mut state = self.lock();
         state.charge_pending(space);
         self.notify_waiters(state);
     }
 
-    /// Answers the callers that asked for one more segment.
+    /// Publishes the result of a spare allocation to the callers that wait for it.
     pub(super) fn spare_tried(&self, added: bool, space: FreeSpace) {
         let mut state = self.lock();
         state.spare_wanted = false;
@@ -277,7 +277,7 @@ impl Shared {
         }
     }
 
-    /// Ends everything: later calls get `failure`, or `Closed` without one. Returns the appends that waited.
+    /// Closes the log: later calls fail with `failure`, or with `Closed` if it is `None`. Returns the queued appends.
     pub(super) fn end(&self, failure: Option<DiskError>) -> Vec<Pending> {
         let mut state = self.lock();
         state.ended = true;
@@ -291,7 +291,7 @@ impl Shared {
         waiting
     }
 
-    /// Waits until the records may be taken in, and charges their room.
+    /// Blocks until the records can be accepted, and reserves their space.
     fn wait_for_space(&self, records: &[Record], may_wait: bool) -> Result<MutexGuard<'_, State>, LogError> {
         let needed = cost(records);
         let mut state = self.lock();
@@ -333,7 +333,7 @@ impl State {
 
     fn take_group(&mut self, active: Sequence) -> CommitGroup {
         let appends = mem::take(&mut self.pending);
-        let first_serial = appends.first().expect("a round has appends").first_serial;
+        let first_serial = appends.first().expect("a group is not empty").first_serial;
         self.pending_bytes = 0;
         CommitGroup { appends, first_serial, lowest_live: self.catalog.lowest_live(active) }
     }
@@ -342,17 +342,17 @@ impl State {
         self.pending.is_empty() && !self.spare_wanted && !self.stopping
     }
 
-    /// Takes the marker's bytes out of the room that callers can use.
+    /// Reserves space for a sync marker.
     fn charge_idle(&mut self, work: &Work) {
         if matches!(work, Work::WriteMarker) {
             self.space.remaining = self.space.remaining.saturating_sub(BATCH_HEADER_BYTES);
         }
     }
 
-    /// Sets the room that is left. `space` is that of the chain, of which the waiting records were promised their part.
+    /// Sets the free space to that of the segment chain, minus the reservations of the queued records.
     fn charge_pending(&mut self, mut space: FreeSpace) {
         let fits = space.charge(self.pending.iter().flat_map(|pending| &pending.records));
-        assert!(fits, "what was taken in was charged before");
+        assert!(fits, "space for the queued records was reserved");
         self.space = space;
     }
 }

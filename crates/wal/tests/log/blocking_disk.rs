@@ -1,11 +1,11 @@
-//! A disk with a gate before every sync of a file.
+//! A disk whose file fsyncs block until the test releases them, so that a test can act while a commit is in progress.
 
 use std::sync::mpsc::{Receiver, Sender};
 use std::sync::{Arc, Mutex};
 
 use handfast_wal::disk::{Disk, DiskError, DiskFile, SimulatedDisk};
 
-/// A disk whose syncs wait until the test releases each of them. So a test decides what happens meanwhile.
+/// A simulated disk that waits at a [`SyncBarrier`] before each file fsync.
 #[derive(Debug)]
 pub struct BlockingDisk {
     pub disk: SimulatedDisk,
@@ -18,15 +18,15 @@ pub struct BlockingFile {
     barrier: Arc<SyncBarrier>,
 }
 
-/// `arrived` gets a message for each sync that waits; each message through `passes` releases one. The gate is open once the
-/// test has dropped its side.
+/// Each blocked fsync sends a message to `arrived`, and each message on `passes` releases one. Nothing blocks once the
+/// test has dropped its [`SyncControl`].
 #[derive(Debug)]
 pub struct SyncBarrier {
     pub arrived: Sender<()>,
     pub passes: Mutex<Receiver<()>>,
 }
 
-/// The test's side of the gate.
+/// The test's end of the [`SyncBarrier`].
 pub struct SyncControl {
     pub arrived: Receiver<()>,
     pub passes: Sender<()>,
@@ -81,7 +81,7 @@ impl DiskFile for BlockingFile {
 
     fn sync_data(&self) -> Result<(), DiskError> {
         if self.barrier.arrived.send(()).is_ok() {
-            // An error means that the keeper is gone, and the gate open.
+            // An error means that the test has dropped its control, so nothing blocks.
             self.barrier.passes.lock().unwrap().recv().unwrap_or_default();
         }
         self.file.sync_data()

@@ -1,5 +1,5 @@
-//! Flipped bits: below the synced position they stop the start with file and offset, above it they
-//! are the tail (P28, D12).
+//! Tests of bit flips. Below the synced position a flip makes recovery fail with the file and offset; above it,
+//! recovery discards the tail (P28, D12).
 
 use std::ops::Range;
 
@@ -17,8 +17,8 @@ fn entry(index: u64, bytes: usize) -> Record {
     Record::Entry { index, payload: Bytes::from(vec![index as u8; bytes]) }
 }
 
-/// Two segments: the first one full, the second one with synced batches, a marker, and one batch that no header names as
-/// synced. Returns the range of that batch in the second segment.
+/// Builds a log of two segments. The first is full. The second has synced batches, a sync marker, and one batch that no
+/// header records as synced; the returned range is that batch.
 fn two_segments() -> (SimulatedDisk, Model, Model, Range<u64>) {
     let mut disk = SimulatedDisk::new();
     let mut log = Log::open(disk.clone(), SMALL).unwrap();
@@ -107,7 +107,7 @@ fn p28_a_valid_batch_behind_a_hole_is_cut_and_stays_cut() {
     assert_eq!(Log::open(disk, SMALL).unwrap().state(), Some(Bytes::from_static(b"lost")));
 }
 
-/// The synced position counts wherever it is named, also behind the bad bytes.
+/// A header that records the synced position counts even if it comes after the bad bytes.
 #[test]
 fn p28_a_later_header_proves_that_bad_bytes_are_corruption() {
     let disk = SimulatedDisk::new();
@@ -125,7 +125,7 @@ fn p28_a_later_header_proves_that_bad_bytes_are_corruption() {
     );
 }
 
-/// A copy of a batch lies where the next one would begin. All its checksums are right, but it is not the next batch.
+/// A copy of a batch is placed where the next batch would start. Its checksums are valid, but its number is wrong.
 #[test]
 fn a_batch_at_the_place_of_another_is_cut() {
     let mut disk = SimulatedDisk::new();
@@ -220,7 +220,7 @@ fn a_read_error_is_not_reported_as_corruption() {
             }
             Err(other) => panic!("read {nth} failed and gave {other}"),
             Ok(log) => {
-                // Every read of the recovery was tried; the fault strikes the first one after it.
+                // Every read of the recovery has been failed in turn; this fault hits the first read after recovery.
                 assert!(nth > 3);
                 assert!(log.read(0..u64::MAX, usize::MAX).is_err());
                 assert_eq!(Model::of(&log), with_tail);

@@ -1,8 +1,7 @@
-//! Crashes: at every single change that a run makes, during recovery too, and at random over long
-//! runs.
+//! Crashes the log at every disk change of a run, during recovery too, and at random points of long runs.
 //!
-//! After each crash everything that was synced is there, nothing behind a hole, and nothing that was never appended. The
-//! state that an open showed survives the next loss of power (P28, D12; crash points 33 to 35 and 51).
+//! After each crash the log must hold every synced record, nothing after a gap, and nothing that was never appended.
+//! What recovery returns must survive the next power loss (P28, D12; crash points 33 to 35 and 51).
 
 use handfast_wal::disk::{Cause, Crash, Disk, DiskFile, Fault, SimulatedDisk, SplitMix64, Survival};
 use handfast_wal::{Log, LogError, LogOptions, OpenError};
@@ -30,7 +29,7 @@ fn check(history: &History, crash: Crash, found: &Model) {
     }
 }
 
-/// Runs the workload of this seed until it ends or the machine halts. Returns the history, and whether the machine halted.
+/// Runs the workload of `seed` until it finishes or the disk halts. Returns the history and whether the disk halted.
 fn run(disk: &SimulatedDisk, seed: u64) -> (History, bool) {
     let mut history = History::starting_at(Model::default());
     let mut log = match Log::open(disk.clone(), SMALL) {
@@ -134,7 +133,7 @@ fn a_spare_of_an_earlier_start_never_becomes_a_segment() {
     }
 }
 
-/// One life after another, each with its own options, ended by a random crash at a random change.
+/// Restarts the log repeatedly, each time with different options, and crashes it at a random change.
 fn crash_repeatedly(seed: u64, runs: usize) {
     let mut workload = Workload::new(seed);
     let mut disk = SimulatedDisk::new();
@@ -160,13 +159,13 @@ fn crash_repeatedly(seed: u64, runs: usize) {
         let mut copy = disk.fork();
         copy.set_capacity(None);
         let log = Log::open(copy.clone(), CHECKING)
-            .unwrap_or_else(|error| panic!("seed {seed}, life {run_number}, {crash:?}: {error}"));
+            .unwrap_or_else(|error| panic!("seed {seed}, run {run_number}, {crash:?}: {error}"));
         let found = Model::of(&log);
         check(&history, crash, &found);
         copy.crash(Crash::PowerLoss(Survival::Nothing));
         let again = Log::open(copy, CHECKING)
-            .unwrap_or_else(|error| panic!("seed {seed}, life {run_number}, {crash:?}, again: {error}"));
-        assert_eq!(Model::of(&again), found, "seed {seed}, life {run_number}, {crash:?}");
+            .unwrap_or_else(|error| panic!("seed {seed}, run {run_number}, {crash:?}, again: {error}"));
+        assert_eq!(Model::of(&again), found, "seed {seed}, run {run_number}, {crash:?}");
         // The state after a loss of power is durable. After a kill it is no more durable than before.
         if crash != Crash::ProcessKill {
             history = History::starting_at(found);
@@ -174,7 +173,7 @@ fn crash_repeatedly(seed: u64, runs: usize) {
     }
 }
 
-/// Options that no life had, because they may change with each start.
+/// Options that no run has used, because options may change between restarts.
 const CHECKING: LogOptions = LogOptions { segment_bytes: 8192, cache_bytes: 0, salt: 99 };
 
 fn random_crash(generator: &mut SplitMix64, disk: &SimulatedDisk) -> Crash {

@@ -1,4 +1,4 @@
-//! A disk that refuses: failed writes and syncs poison the log (D12), a full disk does not (P18).
+//! Tests of I/O errors. A failed write or fsync poisons the log (D12); a full disk does not (P18).
 
 use bytes::Bytes;
 use handfast_wal::disk::{Cause, Crash, Disk, DiskError, Fault, Operation, SimulatedDisk, Survival};
@@ -37,7 +37,7 @@ fn d12_the_nth_failed_write_or_sync_poisons_and_nothing_durable_is_lost() {
     }
 }
 
-/// Runs a workload with this fault planned. Returns whether the fault struck.
+/// Runs a workload with `fault` scheduled. Returns whether the fault was injected.
 fn run_with_fault(fault: Fault) -> bool {
     let disk = SimulatedDisk::new();
     let mut log = Log::open(disk.clone(), SMALL).unwrap();
@@ -88,7 +88,7 @@ fn p18_a_full_disk_refuses_before_anything_is_written_and_the_log_goes_on() {
         }
     };
     assert_eq!(refused, LogError::NoSpace { needed: 40 + 24 + 504, headroom: log.headroom() });
-    // Smaller records still fit, and so does the purge that makes room again.
+    // Smaller records still fit, and so does the purge that frees space.
     log.append(&[Record::Purge { index: index - 1, payload: Bytes::new() }]).unwrap();
     log.sync().unwrap();
     assert!(log.headroom() > SMALL.segment_bytes / 2);
@@ -196,13 +196,13 @@ fn error_messages_give_subject_cause_and_remedy() {
     let full = LogError::NoSpace { needed: 10, headroom: 5 };
     assert_eq!(
         full.to_string(),
-        "the log has room for 5 bytes, the records need 10, and the disk gives no more: free some space"
+        "the disk is full: the records need 10 bytes, but the log has only 5 left; free some space"
     );
     let cause = DiskError { operation: Operation::Sync, file: "0000000000000001.log".to_owned(), cause: EIO };
     assert_eq!(
         LogError::Poisoned { cause }.to_string(),
-        "the log takes nothing since it failed earlier: cannot sync 0000000000000001.log: Input/output error (os error 5)"
+        "the log is unusable after an earlier I/O error: cannot fsync 0000000000000001.log: Input/output error (os error 5)"
     );
     let disk = SimulatedDisk::new();
-    assert_eq!(disk.open("x").unwrap_err().to_string(), "cannot open x: it does not exist");
+    assert_eq!(disk.open("x").unwrap_err().to_string(), "cannot open x: no such file or directory");
 }

@@ -1,4 +1,4 @@
-//! Appends whose caller does the round itself, beside the thread.
+//! Tests of `append_inline`, which commits on the caller's thread while the writer thread is idle.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
@@ -44,7 +44,7 @@ fn an_inline_append_during_a_commit_joins_the_next_group() {
     assert_eq!(disk.syncs() - syncs, 2, "the two shared a sync");
 }
 
-/// The thread slept while a caller did the round. It must be woken, because there is a synced position to name.
+/// The writer thread slept through the inline commit. It must be woken to write the sync marker.
 #[test]
 fn p28_an_idle_log_writes_a_marker_after_an_inline_sync() {
     let disk = SimulatedDisk::new();

@@ -1,5 +1,5 @@
-//! The log against a model, over a simulated disk that crashes, lies and fails in every way it
-//! knows, and over a real one.
+//! Integration tests of the write-ahead log. They compare the log with a model, on a simulated disk that crashes and
+//! fails, and on real disks.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 

@@ -1,4 +1,5 @@
-//! The writer's rounds, done by hand. Nothing happens by itself, and the results are those of the thread.
+//! Tests of group commit through `CommitDriver`. Nothing happens until the test drives the log, and the results match
+//! those of the writer thread.
 
 use std::sync::{Arc, Mutex};
 
@@ -38,7 +39,7 @@ fn one_commit_syncs_all_pending_appends_together() {
     assert_eq!(disk.syncs(), syncs + 1);
     assert!(!driver.commit_pending(), "nothing waits any more");
 
-    // P28: the synced position is named once the log is idle.
+    // P28: an idle log records its synced position.
     let writes = disk.writes();
     assert!(driver.run_idle_work());
     assert_eq!(disk.writes(), writes + 1);
@@ -47,7 +48,7 @@ fn one_commit_syncs_all_pending_appends_together() {
     assert_eq!(Log::open(disk, SMALL).unwrap().last_index(), 3);
 }
 
-/// The log takes nothing after a failure (D12).
+/// The log rejects every append after a failure (D12).
 #[test]
 fn a_failed_commit_poisons_the_log() {
     let disk = SimulatedDisk::new();
@@ -82,7 +83,7 @@ fn appends_accepted_before_shutdown_are_written() {
     assert_eq!(taken(&results), [(2, Err(LogError::Closed))]);
     assert!(driver.commit_pending());
     assert_eq!(taken(&results), [(1, Ok(()))]);
-    assert!(driver.commit_pending(), "the end names the synced position");
+    assert!(driver.commit_pending(), "shutdown records the synced position");
     assert!(!driver.commit_pending());
     assert_eq!(Log::open(disk, SMALL).unwrap().last_index(), 1);
 }

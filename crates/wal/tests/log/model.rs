@@ -1,4 +1,4 @@
-//! The expected contents of a log, in the simplest form.
+//! A reference model of the log's contents, and the history of states against which a recovered log is checked.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use handfast_wal::disk::Disk;
 use handfast_wal::{Log, LogError, Record};
 
-/// Compared as a whole with a log.
+/// The full contents of a log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Model {
     pub entries: BTreeMap<u64, Bytes>,
@@ -61,7 +61,7 @@ pub struct History {
     states: Vec<Model>,
     /// Records that a sync or an open has made durable.
     durable: usize,
-    /// Records whose append was answered.
+    /// The number of records whose append was acknowledged.
     appended: usize,
 }
 
@@ -74,8 +74,7 @@ impl History {
         self.states.last().expect("a history has a start")
     }
 
-    /// To be called before the append: a record may be on the disk even if the append was not
-    /// answered.
+    /// Call before the append: a record may reach the disk even if the append is never acknowledged.
     pub fn tried(&mut self, records: &[Record]) {
         for record in records {
             let mut state = self.latest().clone();
@@ -102,12 +101,12 @@ impl History {
         self.check_from(self.durable, found);
     }
 
-    /// After a kill every answered append must be there.
+    /// After a kill, every acknowledged append must be present.
     pub fn check_after_kill(&self, found: &Model) {
         self.check_from(self.appended, found);
     }
 
-    /// Whether `found` has all answered appends, or more.
+    /// Whether `found` contains at least all acknowledged appends.
     pub fn is_all(&self, found: &Model) -> bool {
         self.states[self.appended..].contains(found)
     }

@@ -1,4 +1,4 @@
-//! The log on a real file system whose power is cut while a process appends.
+//! Simulates power loss on a real file system while a child process appends to the log.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -27,8 +27,8 @@ const SYNCS_MAX: u64 = 30;
 /// Set in the writer's process: the seed of its script.
 const SEED: &str = "HANDFAST_TEST_LOG_SEED";
 
-/// Segments are small, so that many cuts strike a change of segments. Writers that only append get large ones, because each
-/// change of segments syncs.
+/// Segments are small, so that many power cuts hit a rollover. Writers that only append get large segments, because
+/// each rollover fsyncs.
 fn options(seed: u64) -> LogOptions {
     let segment_bytes = if appends_only(seed) { 1024 * 1024 } else { 16 * 1024 };
     LogOptions { segment_bytes, cache_bytes: 4096, salt: 7 }

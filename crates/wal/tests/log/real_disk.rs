@@ -1,4 +1,4 @@
-//! The same log over a directory of the operating system.
+//! Tests of the log on `RealDisk`, in a temporary directory.
 
 use bytes::Bytes;
 use handfast_wal::disk::{Cause, Disk, DiskFile, Operation, RealDisk};
@@ -48,7 +48,7 @@ fn a_flip_in_a_real_file_stops_the_start() {
     assert!(matches!(refused, OpenError::Corrupt { offset, .. } if offset == end - 32), "{refused}");
 }
 
-/// The header that proves these bytes were synced lies behind the hole.
+/// The header that proves these bytes were synced comes after the hole.
 #[test]
 fn a_hole_in_a_real_file_stops_the_start() {
     const HOLE: std::ops::Range<u64> = 1 << 20..8 << 20;

@@ -1,4 +1,4 @@
-//! The kept tail: a restart makes it durable before it shows it (P28, D12).
+//! Tests that recovery makes an unsynced tail durable before returning it (P28, D12).
 
 use bytes::Bytes;
 use handfast_wal::disk::{Crash, Disk, Fault, SimulatedDisk, Survival};

@@ -1,5 +1,5 @@
-//! The steps of a writer in its own process. The writer reports each step to the test that started it. The test knows the
-//! same steps, and so the records that must be found when the process or its disk is gone.
+//! A deterministic script for a writer in a child process. The writer reports each step to the parent test, which
+//! generates the same script and so knows which records must survive a crash.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! The change of segments, and the reuse of purged ones.
+//! Tests of segment rollover, and of the recycling of purged segments.
 
 use bytes::Bytes;
 use handfast_wal::disk::{Crash, Disk, DiskFile, SimulatedDisk, Survival};
@@ -236,7 +236,7 @@ fn a_read_is_the_present_part_of_its_range_within_its_bytes() {
     }
 }
 
-/// An idle log names its synced position once.
+/// An idle log records its synced position only once.
 #[test]
 fn p28_a_marker_follows_when_idle_and_only_then() {
     let mut disk = SimulatedDisk::new();
@@ -248,7 +248,7 @@ fn p28_a_marker_follows_when_idle_and_only_then() {
     let marked = log.mark_synced().unwrap();
     assert_eq!(marked.offset, end.offset + 40);
     assert_eq!(log.mark_synced().unwrap(), marked);
-    // The marker is durable. So a flipped bit in the batch that it names is damage, not a torn tail.
+    // The marker is durable, so a bit flip in the batch that it covers is corruption, not a torn tail.
     disk.crash(Crash::PowerLoss(Survival::Nothing));
     disk.flip("0000000000000001.log", end.offset - 1, 0).unwrap();
     assert!(matches!(Log::open(disk, SMALL), Err(OpenError::Corrupt { .. })));

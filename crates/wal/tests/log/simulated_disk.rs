@@ -1,4 +1,4 @@
-//! The simulated disk itself: a harness that loses nothing proves nothing.
+//! Tests of the simulated disk itself. The crash tests prove nothing unless it really loses unsynced data.
 
 use handfast_wal::disk::{Cause, Crash, Disk, DiskFile, Fault, SimulatedDisk, Survival};
 

@@ -1,8 +1,8 @@
-//! The log on a real disk, with a fault at the nth system call: the call fails, or the process is killed. This is done for
-//! every n and for every call that changes a file.
+//! Injects faults into the log's system calls with strace. For every n and every call that modifies a file, the nth
+//! call fails or the process is killed.
 //!
-//! After each fault everything that was reported as synced must be there, no record in part, and only a prefix of the
-//! records. An error poisons the log (D12). A start after it shows the same records as the start after that.
+//! After each fault the log must hold a prefix of the records that includes everything reported as synced, and no
+//! partial record. An error poisons the log (D12), and two consecutive recoveries return the same records.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -34,8 +34,8 @@ const NUMBERS: u64 = 40;
 fn faults(call: &str) -> Vec<Fault> {
     let mut faults = vec![Fault::Kill, Fault::Error("EIO"), Fault::Error("ENOSPC")];
     match call {
-        // One returns 0, as if nothing was written. The other lies: it claims eight bytes that were not written, and the
-        // caller goes on behind them.
+        // One fault returns 0, as if nothing was written. The other reports eight bytes that were not written, and the
+        // caller continues after them.
         "pwrite64" => faults.extend([Fault::Returns(0), FALSE_SUCCESS]),
         // The file system cannot reserve space, so the log writes zeros.
         "fallocate" => faults.push(Fault::Error("EOPNOTSUPP")),
@@ -46,7 +46,8 @@ fn faults(call: &str) -> Vec<Fault> {
 
 const FALSE_SUCCESS: Fault = Fault::Returns(8);
 
-/// The log may go on if there is no room for a spare, or if the directory exists already. Every other fault ends it (D12).
+/// The log may continue if there is no space for a spare, or if the directory already exists. Every other fault poisons
+/// it (D12).
 fn may_continue(call: &str, fault: Fault) -> bool {
     call == "mkdir" || fault == Fault::Error("EOPNOTSUPP") || fault == Fault::Error("ENOSPC")
 }
@@ -144,7 +145,7 @@ impl Run {
         assert_eq!(self::found(self.directory.path()).unwrap(), found, "{what}: a start has shown it");
     }
 
-    /// The disk has lied. The log must report damage, or have lost nothing that was synced.
+    /// After a write that falsely reported success, the log must report corruption or have lost no synced record.
     fn check_after_false_success(self, history: &History, what: &str, tally: &mut Tally) {
         tally.lies += 1;
         match found(self.directory.path()) {

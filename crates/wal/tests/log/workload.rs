@@ -1,4 +1,4 @@
-//! Random work for a log, and the same work for its model.
+//! Generates random operations and applies them to both a log and its model.
 
 use bytes::Bytes;
 use handfast_wal::disk::{SimulatedDisk, SplitMix64};

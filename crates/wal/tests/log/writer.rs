@@ -1,4 +1,4 @@
-//! The thread around the log: grouping, order, failure, and what a reader sees meanwhile.
+//! Tests of `LogWriter`: group commit, callback order, failures, and reads during a commit.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
@@ -23,7 +23,7 @@ pub fn start(disk: &SimulatedDisk, options: LogOptions) -> LogWriter {
     LogWriter::start(Log::open(disk.clone(), options).unwrap())
 }
 
-/// A log on a gated disk, opened with the gate open.
+/// Starts a log on a blocking disk. The fsyncs of recovery are allowed to pass.
 pub fn start_blocking(disk: &SimulatedDisk, options: LogOptions) -> (LogWriter, SyncControl) {
     let (arrived, hears) = channel();
     let (lets, passes) = channel();
@@ -36,7 +36,7 @@ pub fn start_blocking(disk: &SimulatedDisk, options: LogOptions) -> (LogWriter, 
     (LogWriter::start(log), control)
 }
 
-/// Callbacks that note their number and their answer, in the order in which they ran.
+/// Creates callbacks that record their number and result in the order in which they run.
 pub struct Notes {
     sender: Sender<(u64, Result<(), LogError>)>,
     receiver: Receiver<(u64, Result<(), LogError>)>,
@@ -93,8 +93,7 @@ fn entries_are_readable_as_soon_as_append_returns_and_no_reader_waits_for_a_sync
     log.append(vec![entry(1, 10), Record::State { payload: Bytes::from_static(b"s") }], notes.done(1));
     control.wait_for_a_sync();
     log.append(vec![entry(2, 20), entry(3, 30)], notes.done(2));
-    // The first entry comes from the file, the others from memory; the sync still stands at the
-    // gate.
+    // The first entry comes from the file and the others from memory. The fsync is still blocked.
     let expected: Vec<(u64, Bytes)> =
         (1..=3).map(|index| (index, Bytes::from(vec![index as u8; 10 * index as usize]))).collect();
     assert_eq!(log.read(0..9, usize::MAX).unwrap(), expected);
@@ -227,15 +226,15 @@ fn p18_a_full_disk_refuses_and_the_log_goes_on() {
     assert!(matches!(refused, LogError::NoSpace { needed: 568, .. }), "{refused}");
     assert_eq!(log.last_index(), index - 1, "what was refused was not taken in");
     log.append_blocking(vec![Record::Purge { index: index - 1, payload: Bytes::new() }]).unwrap();
-    // The segments are released after the purge was answered. The next append waits for them if it must.
+    // Segments are released after the purge is acknowledged. The next append waits for them if necessary.
     log.append_blocking(vec![entry(index, 500)]).unwrap();
-    // The log finds room that the operator makes, without a restart.
+    // The log uses space that the operator frees, without a restart.
     disk.set_capacity(None);
     (index + 1..index + 20).for_each(|index| log.append_blocking(vec![entry(index, 500)]).unwrap());
 }
 
-/// The headroom grows after a purge, without a further append. The segments are released after the answer, so this test
-/// waits for the thread.
+/// The headroom grows after a purge, without a further append. Segments are released after the acknowledgment, so this
+/// test waits for the thread.
 #[test]
 fn p18_headroom_grows_when_segments_come_back() {
     let disk = SimulatedDisk::new();
@@ -287,7 +286,7 @@ fn shutdown_syncs_accepted_appends_and_closes_the_log() {
     assert_eq!(notes.take(1), [(1, Ok(()))]);
     assert_eq!(log.append_blocking(vec![entry(6, 10)]), Err(LogError::Closed));
     disk.crash(Crash::PowerLoss(Survival::Nothing));
-    // The last batch is named as synced too (P28).
+    // Shutdown records the last batch as synced too (P28).
     let end = 64 + 40 + 40 + 5 * (24 + 16);
     assert!(flip_is_corruption(&disk, end - 1));
     assert_eq!(Log::open(disk, SMALL).unwrap().last_index(), 5);
@@ -334,7 +333,7 @@ fn p28_an_idle_log_records_its_synced_position() {
     wait_for_sync_marker(&disk);
 }
 
-/// Waits until the synced position behind the one entry of 8 bytes is named on the disk (P28).
+/// Waits until a sync marker on disk covers the single 8-byte entry (P28).
 pub fn wait_for_sync_marker(disk: &SimulatedDisk) {
     let end = 64 + 40 + 40 + 24 + 8;
     let deadline = Instant::now() + TIMEOUT;

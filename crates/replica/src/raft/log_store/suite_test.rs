@@ -1,8 +1,8 @@
-//! openraft's own suite for log stores, on ours.
+//! Runs openraft's conformance suite for log stores against `LogStore`.
 //!
-//! The suite also tests state machines and their snapshots. Our snapshots are flush marks (P30), which the suite cannot set.
-//! So it gets a small state machine in memory beside our log store. The suite also appends entries 1, 2, .. to an empty log,
-//! which no Raft does. Our log refuses the gap, and `Gapped` lets such a log begin there.
+//! The suite also tests snapshots. Handfast's snapshots are flush marks (P30), which the suite cannot set, so it gets a
+//! small in-memory state machine. The suite also starts an empty log at index 1 instead of 0, which Raft never does.
+//! The log rejects that gap, and `Gapped` works around it.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! One change to the simulated disk, which a crash may lose.
+//! A single modification of the simulated disk. It stays pending until it is synced, and a power loss may discard it.
 
 use std::collections::BTreeMap;
 
@@ -53,7 +53,7 @@ pub(super) fn apply_to_names(names: &mut BTreeMap<String, u64>, change: &Change)
     }
 }
 
-/// A write cut at the sector boundaries of the file.
+/// Splits a write at the sector boundaries of the file.
 pub(super) fn sectors(offset: u64, bytes: &[u8]) -> Vec<(u64, &[u8])> {
     let mut parts = Vec::new();
     let mut start = offset;

@@ -1,55 +1,53 @@
-//! The faults that a simulated disk can be told to make, and the ways in which a machine can end.
+//! The I/O faults and crashes that a test can inject into a simulated disk.
 
-/// One planned failure. `nth` counts from the moment of planning; 0 is the next one.
+/// A scheduled fault. `nth` counts calls from the moment of scheduling; 0 is the next call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Fault {
     /// The nth write changes nothing and fails with EIO.
     WriteError { nth: u64 },
-    /// The nth write puts down its first `bytes` bytes and fails with EIO.
+    /// The nth write stores only its first `bytes` bytes and fails with EIO.
     ShortWrite { nth: u64, bytes: usize },
     /// The nth sync (of a file or of the directory) fails with EIO and loses the changes that it should have made durable.
     /// Reads still show them, and the next sync succeeds, as on real operating systems.
     SyncError { nth: u64 },
     /// The nth read fails with EIO.
     ReadError { nth: u64 },
-    /// After that many more changes of any kind the machine stands still: everything fails with
-    /// `Cause::Crashed` until `crash`.
+    /// After `after` more changes of any kind, every call fails with `Cause::Crashed` until the test calls `crash`.
     Halt { after: u64 },
 }
 
-/// How a machine ends.
+/// A kind of crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Crash {
-    /// The process is killed: the page cache lives on, and is no more durable than before.
+    /// The process is killed. Unsynced data stays in the page cache and is still not durable.
     ProcessKill,
-    /// The machine loses power: only what was synced is sure.
+    /// The host loses power. Only synced data is certain to survive.
     PowerLoss(Survival),
 }
 
-/// The unsynced changes that reached the disk before the power went. Changes are counted over all files and the directory,
-/// in order.
+/// Which unsynced changes survive a power loss. Changes are counted in order across all files and the directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Survival {
     Nothing,
     Everything,
-    /// The first so many changes.
+    /// The first `changes` changes.
     Prefix {
         changes: usize,
     },
-    /// The first so many changes, and of the next one, if it is a write, the first `bytes` bytes.
+    /// The first `changes` changes, plus the first `bytes` bytes of the next change if that is a write.
     Torn {
         changes: usize,
         bytes: usize,
     },
-    /// A coin decides for each 512-byte sector of each write, each length and each name, whatever their order. If a file
-    /// grew and no write reached the new part, that part holds zeros or stale bytes.
+    /// Each 512-byte sector of a write, each length change and each directory change survives at random, regardless of
+    /// order. If a file grew and no write reached the new range, that range holds zeros or stale bytes.
     Sectors {
         seed: u64,
     },
 }
 
-/// The unit that a disk writes whole or not at all.
+/// The unit that a disk writes atomically.
 pub(super) const SECTOR_BYTES: u64 = 512;
 
 /// Planned faults, each counting down.
@@ -80,7 +78,7 @@ impl Plan {
         self.halted
     }
 
-    /// Counts one change; false once the machine stands still.
+    /// Counts a change. Returns false once the disk has halted.
     pub(super) fn change(&mut self) -> bool {
         for fault in &mut self.faults {
             if let Fault::Halt { after } = fault {
@@ -121,7 +119,7 @@ impl Plan {
         due.is_some()
     }
 
-    /// Counts the faults of one kind down and takes the one whose turn it is.
+    /// Decrements the counters of one kind of fault, and removes and returns the fault that is due.
     fn due(&mut self, counter: impl Fn(&mut Fault) -> Option<&mut u64>) -> Option<Fault> {
         let mut taken = None;
         for (position, fault) in self.faults.iter_mut().enumerate() {

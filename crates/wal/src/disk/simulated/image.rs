@@ -1,4 +1,4 @@
-//! The bytes of one file. The zeros behind the last written byte take no memory.
+//! The contents of a simulated file. Trailing zeros take no memory, so preallocation is cheap.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -44,7 +44,7 @@ impl Image {
         self.length = length;
     }
 
-    /// Fills the buffer, or answers false if the file ends before it is full.
+    /// Fills the buffer. Returns false if the file is too short.
     pub(super) fn read(&self, offset: u64, buffer: &mut [u8]) -> bool {
         if offset + buffer.len() as u64 > self.length {
             return false;

@@ -1,8 +1,8 @@
-//! A disk in memory. It keeps apart what is durable and what is only written. It loses, tears, reorders and refuses writes
-//! as it is told.
+//! A deterministic in-memory disk for crash tests. It tracks durable data separately from data that is only written,
+//! and loses, tears, reorders or fails writes on request.
 //!
-//! A clone sees the same disk. `crash` ends the machine: from then on older handles and clones are refused, except for the
-//! one on which `crash` was called. The same calls give the same results on every run.
+//! Clones share the same disk. [`SimulatedDisk::crash`] invalidates every open file and every clone except the one that
+//! it is called on.
 
 mod change;
 mod fault;
@@ -21,7 +21,7 @@ use state::DiskState;
 
 use super::{Cause, Disk, DiskError, DiskFile, Operation};
 
-/// The one directory of a simulated machine.
+/// The log directory of a simulated host.
 #[derive(Clone, Default)]
 pub struct SimulatedDisk {
     inner: Arc<Mutex<DiskState>>,
@@ -36,8 +36,8 @@ pub struct SimulatedFile {
     file: u64,
 }
 
-/// Covers the files as a process reads them, and the planned faults. See [`SimulatedDisk::hash_at_risk`] for what a crash
-/// could leave.
+/// Hashes the files as a process would read them, and the planned faults. [`SimulatedDisk::hash_at_risk`] covers what a
+/// crash could leave.
 impl Hash for SimulatedDisk {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.lock().hash(state);
@@ -49,13 +49,13 @@ impl SimulatedDisk {
         SimulatedDisk::default()
     }
 
-    /// A separate disk in the same state. Open handles stay with the old one.
+    /// Returns an independent copy of the disk. Open files still refer to the original.
     pub fn fork(&self) -> Self {
         let inner = self.lock().clone();
         SimulatedDisk { inner: Arc::new(Mutex::new(inner)), generation: self.generation }
     }
 
-    /// Ends the machine and starts it again; this handle belongs to the new one.
+    /// Simulates a crash and a restart. Only this handle remains valid.
     pub fn crash(&mut self, crash: Crash) {
         let mut inner = self.lock();
         inner.crash(crash);
@@ -64,12 +64,12 @@ impl SimulatedDisk {
         self.generation = generation;
     }
 
-    /// Plans a failure; a crash forgets what is planned.
+    /// Schedules a fault. A crash cancels all scheduled faults.
     pub fn plan(&self, fault: Fault) {
         self.lock().plan.add(fault);
     }
 
-    /// The most bytes that all files together may have; `None` for no bound.
+    /// Limits the total size of all files. `None` removes the limit.
     pub fn set_capacity(&self, capacity: Option<u64>) {
         self.lock().capacity = capacity;
     }

@@ -1,7 +1,7 @@
-//! A small generator of pseudo-random numbers (SplitMix64): one seed, one sequence, on every
-//! machine.
+//! SplitMix64, a small pseudo-random number generator. A seed yields the same sequence on every platform, which makes
+//! simulations reproducible.
 
-/// Chooses for the simulated disk and for tests. Not for secrets.
+/// The source of randomness for the simulated disk and for tests. Not cryptographically secure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SplitMix64 {
     state: u64,

@@ -1,5 +1,5 @@
-//! The state of the simulated machine: the durable and the cached bytes of each file, and the order of the changes between
-//! them.
+//! The state of a simulated disk: the durable and the cached contents of each file, and the ordered list of changes
+//! that are not synced yet.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -10,7 +10,7 @@ use super::image::Image;
 use super::split_mix::SplitMix64;
 use crate::disk::Cause;
 
-/// EIO, as the faults answer it.
+/// The error that injected faults return.
 const EIO: Cause = Cause::System(5);
 
 /// If an extension of a file is lost, at most this many of its sectors get stale bytes.
@@ -19,7 +19,7 @@ const STALE_SECTORS_MAX: u64 = 64;
 /// Invariant: applying `pending` in order to what is durable gives what is cached.
 #[derive(Debug, Default, Clone)]
 pub(super) struct DiskState {
-    /// Counts crashes. A handle of an earlier generation belongs to a machine that is gone.
+    /// The number of crashes so far. Handles from an earlier generation are invalid.
     pub(super) generation: u64,
     files: BTreeMap<u64, FileState>,
     durable_names: BTreeMap<String, u64>,
@@ -33,7 +33,7 @@ pub(super) struct DiskState {
     pub(super) pending_before: Vec<usize>,
 }
 
-/// Requests since the disk was made.
+/// The number of calls since the disk was created.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Counts {
     pub(super) changes: u64,
@@ -193,7 +193,7 @@ impl DiskState {
         self.files.get_mut(&file).expect("a handle's file lives until the handle's generation ends")
     }
 
-    /// Refuses to let the file grow to `end` if the disk has no room for it.
+    /// Fails with `NoSpace` if growing the file to `end` would exceed the capacity.
     fn reserve(&self, file: u64, end: u64) -> Result<(), Cause> {
         let Some(capacity) = self.capacity else { return Ok(()) };
         let grown = end.saturating_sub(self.state(file).cached.length());
