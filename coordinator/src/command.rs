@@ -12,11 +12,11 @@ pub enum Command {
     AddResource { resource: Resource },
     /// Refused while anything of it is in doubt. -> [`Done::Recorded`]
     RemoveResource { name: ResourceName },
-    /// From here on only the last resource's row decides (P11). `branches`: the prepared ones, which are told the outcome later.
-    /// -> [`Done::Recorded`], or [`Refused`] and the transaction is rolled back
+    /// Delegates the decision to the last resource's marker row (P11). `branches` lists the prepared branches, which
+    /// are notified later. -> [`Done::Recorded`], or [`Refused`] and the transaction is rolled back
     Delegate { id: GlobalId, resource: ResourceName, branches: Vec<Branch> },
-    /// The decision to commit. `branches`: the prepared ones, which are told next. With none, the transaction is over. ->
-    /// [`Done::Decided`], or [`Refused`] and the transaction is rolled back
+    /// Records the decision to commit. `branches` lists the prepared branches to notify; with none, the transaction is
+    /// complete. -> [`Done::Decided`], or [`Refused`] and the transaction is rolled back
     Decide { id: GlobalId, branches: Vec<Branch> },
     /// The outcome that the last resource decided (P12), or an operator without it (`forced`, P16). -> [`Done::Decided`]
     Conclude { id: GlobalId, outcome: Outcome, forced: bool },
@@ -74,8 +74,8 @@ pub enum Refused {
     UnknownBranch { id: GlobalId, resource: ResourceName },
     #[error("transaction {id} has {count} branches, which exceeds the limit")]
     TooManyBranches { id: GlobalId, count: usize },
-    /// The host did not append the command, because the log or the store has no room (P18). Commands of phase two are never
-    /// refused so.
+    /// The host did not append the command because disk space is low (P18). Phase two commands are never refused for
+    /// this reason.
     #[error("there is not enough disk space to record transaction {id}")]
     NoSpace { id: GlobalId },
     /// The host's own branch of the transaction could not do its part (P17).

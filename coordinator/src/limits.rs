@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Transactions that have not ended, active and in doubt together: about 100 MB of memory at the worst.
 pub const OPEN_TRANSACTIONS_MAX: usize = 100_000;
 
-/// Resources in one transaction. Each is a call in the way of the answer; more than this is a design to be questioned.
+/// The most resources in one transaction. Each resource adds a call to the commit's critical path.
 pub const BRANCHES_MAX: usize = 16;
 
 /// Registered resources: each is scanned for as long as it is registered.
@@ -54,7 +54,7 @@ pub const BACKOFF: [Duration; 6] = [
     Duration::from_secs(5),
 ];
 
-/// The time after which the log repeats a note about trouble that lasts.
+/// The interval at which a persistent error is logged again.
 pub const NOTE_REPEAT_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The interval at which each resource is scanned for branches that nobody ends (P8).
@@ -106,6 +106,6 @@ const _: () = assert!(SLOTS_RESERVED < IN_FLIGHT_MAX);
 const _: () = assert!(SCAN_PERIOD.as_millis() < SWEEP_AGE.as_millis(), "an old branch is seen more than once");
 const _: () = assert!(TIMEOUT_DEFAULT.as_millis() <= TIMEOUT_MAX.as_millis());
 
-/// For so long an outage of any resource explains the timeout of a transaction that has joined none (P103). Meanwhile a message that is
-/// too slow can hold up its queue.
+/// How long an outage of any resource excuses the timeout of a transaction that has joined no resource (P103). During
+/// this period, a slow message can block its queue.
 pub const OUTAGE_GRACE_PERIOD: Duration = Duration::from_hours(1);

@@ -8,7 +8,7 @@ use crate::{CallFailed, Identity, Refused, Remembered, Resource};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    /// A timeout of zero asks for the usual one. -> [`Answer::Begun`]
+    /// Zero selects the default timeout. -> [`Answer::Begun`]
     Begin {
         timeout: Duration,
     },
@@ -51,7 +51,7 @@ pub enum Request {
         name: ResourceName,
     },
     ListResources,
-    /// Accepts a database whose last visitor is unknown or ahead (P3).
+    /// Accepts a database that was last used by an unknown coordinator, or by a later state of this one (P3).
     Adopt {
         name: ResourceName,
     },
@@ -105,7 +105,7 @@ pub enum Answer {
     /// The delegation is durable: insert the marker row and commit.
     Go,
     Outcome(KnownOutcome),
-    /// An operator's decision stands, and these branches have not been told of it.
+    /// The operator's decision was recorded, but these branches have not been notified yet.
     Untold {
         outcome: Outcome,
         branches: Vec<BranchView>,
@@ -159,7 +159,7 @@ pub struct TransactionView {
     pub began_at: Option<Timestamp>,
     pub age: Option<Duration>,
     pub branches: Vec<BranchView>,
-    /// Advice to the operator in plain words, with what follows from it. Empty if nothing need be done.
+    /// Advice for the operator, including its consequences. Empty if no action is needed.
     pub suggestion: String,
     /// The steps that it has taken, in their order. Those of an earlier leadership are missing.
     pub steps: Vec<TransactionStep>,

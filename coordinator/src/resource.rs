@@ -5,8 +5,8 @@ mod resource_test;
 
 use handfast_protocol::Resource;
 
-/// Registers `resource` anew. If the address stays the same, so do the settings, because programs rely on them. Only foreign keys
-/// can be switched on.
+/// Re-registers `resource`. If the address is unchanged, so are the settings, because applications rely on them. Only
+/// foreign keys can be switched on.
 pub(crate) fn in_place_of(resource: Resource, registered: &Resource) -> Resource {
     if resource.address != registered.address {
         return resource;

@@ -27,17 +27,17 @@ pub(super) struct Attachment {
     pub adopted: bool,
     /// Transactions that have joined it and are not done with it: each holds a slot at a two-phase resource.
     pub users: BTreeSet<GlobalId>,
-    /// Enlists that wait for a slot, by ticket.
+    /// Enlist requests waiting for a slot, in arrival order.
     pub waiting: BTreeMap<u64, Waiter>,
     /// Calls that wait because the resource is not attached, or because too many calls are under way.
     pub queue: VecDeque<ResourceCall>,
     pub running: usize,
-    /// Commits that a service has not been told of, in the order of the decisions (P19).
+    /// Commits that a service has not been notified of, in decision order (P19).
     pub ordered: BTreeMap<u64, GlobalId>,
-    /// The commit that the service is being told of now.
+    /// The commit that the service is being notified of now.
     pub notifying: Option<GlobalId>,
     pub sweep: Sweep,
-    /// Transactions whose row is being asked for. The row must not be cleared meanwhile.
+    /// Transactions whose marker row is being queried. The row must not be deleted meanwhile.
     pub fencing: BTreeSet<GlobalId>,
     pub markers: Markers,
     pub noted: NoteTimes,
@@ -48,8 +48,8 @@ pub(super) enum AttachState {
     /// It is being asked to attach, or will be asked again.
     Attaching,
     Attached,
-    /// The resource was used later than we know, or does not know this coordinator. Nothing is done there before the operator
-    /// says `adopt` (P3).
+    /// The resource was used more recently than this coordinator knows, or has no record of it. The coordinator leaves
+    /// it untouched until the operator runs `adopt` (P3).
     Blocked {
         found: Option<Identity>,
     },
@@ -61,7 +61,7 @@ pub(super) struct Waiter {
     pub request: RequestId,
 }
 
-/// The search for branches that nobody ends (P8).
+/// The state of the search for orphaned branches (P8).
 #[derive(Debug, Clone, Default)]
 pub(super) struct Sweep {
     /// The time when the scan that is under way was asked for.
@@ -74,7 +74,7 @@ pub(super) struct Sweep {
     pub at_barrier: bool,
     /// Branches of other incarnations, never touched before `adopt` (P3).
     pub foreign: usize,
-    /// Branches of later epochs, and of this epoch with ids that it has not given (P1). They are never touched (P8).
+    /// Branches of later epochs, or of this epoch with ids that it has not issued (P1). They are never touched (P8).
     pub future_epoch: usize,
 }
 
@@ -127,7 +127,7 @@ impl Attachment {
         self.problem.clone().unwrap_or_else(unacknowledged)
     }
 
-    /// Whether it has answered in this epoch, or could not be asked.
+    /// Whether the resource has responded in this epoch, or an attempt to attach it has failed.
     pub fn was_contacted(&self) -> bool {
         self.attach_state != AttachState::Attaching || self.attach_attempts > 0
     }
@@ -171,7 +171,8 @@ impl Attachment {
     }
 }
 
-/// Whether a failure means that the resource itself is not there: only then may an operator decide without it (P16).
+/// Whether a failure means that the resource is unreachable or replaced. Only then may an operator decide without it
+/// (P16).
 pub(super) fn is_unreachable(failure: &CallFailed) -> bool {
     match failure {
         CallFailed::Unreachable { .. } | CallFailed::WrongResource { .. } => true,

@@ -19,8 +19,8 @@ impl Coordinator {
         if is(Mutant::NamesAgain) { GlobalId { epoch: 1, ..id } } else { id }
     }
 
-    /// Whether this coordinator has given the id. If it has not given an id of its own epoch, the id comes from an epoch of the
-    /// same number that this directory has lost.
+    /// Whether this coordinator issued the id. An id with the current epoch that it did not issue comes from a lost
+    /// epoch with the same number.
     pub(super) fn has_issued(&self, id: GlobalId) -> bool {
         let is_of_epoch = id.epoch == self.identity.epoch && id.sequence > self.before_first;
         id.epoch < self.identity.epoch || is_of_epoch && id.sequence <= self.sequence

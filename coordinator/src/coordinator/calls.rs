@@ -56,7 +56,7 @@ impl Coordinator {
         }
     }
 
-    /// Issues queued calls as long as there is room for one more.
+    /// Starts queued calls until the concurrency limit is reached.
     pub(super) fn dispatch_calls(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
         loop {
             let Some(attachment) = self.attachments.get_mut(name) else {
@@ -182,7 +182,7 @@ impl Coordinator {
     }
 }
 
-/// An answer that does not belong to the question is no answer: the service that gave it does not speak the protocol.
+/// Treats a response that does not match the request as a failure, because the service violates the protocol.
 fn check_response_type(name: &ResourceName, purpose: &ResourceCall, reply: Told) -> Result<Told, CallFailed> {
     let fits = match purpose {
         ResourceCall::Attach { .. } => {

@@ -31,9 +31,9 @@ impl Coordinator {
         self.respond_all(cx, committers, &Ok(Answer::Go));
     }
 
-    /// The client reports the result of its commit. Only a report over the session that leads the transaction can decide, or make
-    /// the coordinator ask the database (P11). Any other may come from a stranger, and is only answered with the outcome, once
-    /// there is one. This also holds for a client that has connected anew.
+    /// Handles the client's report of its commit. Only a report from the session that started the transaction can
+    /// decide it or trigger a database query (P11). Any other report, including one from a client that reconnected, is
+    /// untrusted and only waits for the outcome.
     pub(super) fn report(
         &mut self,
         cx: &mut Context<'_>,
@@ -119,8 +119,8 @@ impl Coordinator {
         }
     }
 
-    /// Only the last resource can tell now whether it has committed, so it is asked. The question also keeps a late commit out
-    /// (P12).
+    /// Marks the transaction as in doubt and queries the last resource, which alone knows the outcome. The query also
+    /// prevents a late commit (P12).
     pub(super) fn doubt(&mut self, cx: &mut Context<'_>, id: GlobalId) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         if transaction.phase == Phase::Delegated {

@@ -46,7 +46,7 @@ use transaction::{LiveTransaction, Phase};
 pub use event::{Action, Event, Proposal};
 pub use note::Note;
 
-/// See the module.
+/// The coordinator's in-memory state during one leadership.
 #[derive(Debug, Clone)]
 pub struct Coordinator {
     identity: Identity,
@@ -105,9 +105,9 @@ fn numbers_before(identity: Identity) -> u64 {
 }
 
 impl Coordinator {
-    /// The coordinator of one epoch, after its `BeginEpoch` was applied (P2). Its ids begin after `before_first`, a random number
-    /// that leaves enough room to count. If a whole machine was set back, an epoch of the same number has been before, and the
-    /// random number keeps their ids apart (P1).
+    /// Creates the coordinator of one epoch, after its `BeginEpoch` was applied (P2). Its ids start after
+    /// `before_first`, a random number that leaves enough headroom. If the host was restored from a snapshot, the epoch
+    /// number may repeat, and the random start keeps the ids distinct (P1).
     pub fn new(identity: Identity, before_first: u64) -> Coordinator {
         Coordinator {
             identity,

@@ -13,11 +13,11 @@ use crate::state::State;
 /// One line of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Note {
-    /// Nobody need look: the resource is asked, or told, by itself.
+    /// Informational: the server queries or notifies the resource automatically.
     Doubt { resource: ResourceName, count: u64 },
-    /// Somebody should look: transactions wait for a resource that does not do what it is asked.
+    /// A warning: transactions are waiting for a resource whose calls fail.
     Waiting { resource: ResourceName, count: u64, failure: CallFailed },
-    /// Somebody has to look: the transaction did not end at the resource as it was decided.
+    /// Requires action: the transaction's outcome at the resource differs from the decision.
     Damage { id: GlobalId, outcome: Option<Outcome>, resource: ResourceName, heuristic: Heuristic },
     /// An operator has decided without the resource (P16): nobody knows how the transaction ended there.
     Forced { id: GlobalId, outcome: Outcome, resource: ResourceName },

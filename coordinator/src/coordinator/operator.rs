@@ -90,7 +90,7 @@ impl Coordinator {
         }
     }
 
-    /// Answers the operators at once if the database cannot be asked now.
+    /// Responds to waiting operators immediately if the database is not attached.
     pub(super) fn fail_resolvers_if_detached(&mut self, cx: &mut Context<'_>, id: GlobalId) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         let Some(name) = transaction.last.clone().filter(|_| !transaction.resolvers.is_empty()) else { return };
@@ -110,7 +110,8 @@ impl Coordinator {
         }
     }
 
-    /// The database did not answer. An operator may decide without it only by force, and only if it is gone.
+    /// Handles a database that did not respond. An operator may decide without it only with `force`, and only if it is
+    /// unreachable.
     pub(super) fn database_unavailable(&mut self, cx: &mut Context<'_>, id: GlobalId, failure: &CallFailed) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         let mut forced = None;

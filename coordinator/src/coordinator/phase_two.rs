@@ -82,8 +82,8 @@ impl Coordinator {
         }
     }
 
-    /// A branch answered phase two. After a failure it is told again. If a service refuses one commit, it is told the next ones
-    /// meanwhile. If it cannot be reached, it is told all of them later, in their order (P19).
+    /// Handles a branch's response to phase two, retrying after a failure. If a service refuses one commit, later
+    /// commits proceed. If it is unreachable, all commits wait and are delivered later in order (P19).
     pub(super) fn notified(
         &mut self,
         cx: &mut Context<'_>,

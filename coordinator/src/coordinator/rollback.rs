@@ -164,8 +164,8 @@ impl Coordinator {
         self.leave(cx, id, name);
     }
 
-    /// A branch that nothing waits for ended on its own. If it did as decided, there is no damage, and the service may drop it.
-    /// Otherwise the log keeps it for the operator (G6).
+    /// Handles a heuristic outcome of a branch that no live transaction waits for. If it matches the decision, the
+    /// service may forget it. Otherwise it is logged for the operator (G6).
     pub(super) fn ended_heuristically(
         &mut self,
         cx: &mut Context<'_>,

@@ -8,13 +8,13 @@ use crate::{BranchView, TransactionState, TransactionView};
 /// The resource that a transaction waits for, and the reason.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Waits<'a> {
-    /// It may not be used before the operator says so (P3).
+    /// The resource must not be used until the operator adopts it (P3).
     Blocked(&'a ResourceName),
     /// The client is committing there, and that decides (P11).
     ForClient(&'a ResourceName),
-    /// It is being asked for its row (P12).
+    /// The resource's marker row is being queried (P12).
     ForRow(&'a ResourceName),
-    /// It is being told the outcome.
+    /// The resource is being notified of the outcome.
     ForNotification(&'a ResourceName),
     ForNothing,
 }

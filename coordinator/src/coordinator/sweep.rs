@@ -26,7 +26,7 @@ enum Owner {
     Nobody,
     /// Another incarnation of this coordinator, which may be alive (P3).
     OtherIncarnation,
-    /// A later epoch, or an id of this one that it has not given: this leader knows less than it should.
+    /// A later epoch, or an id of this epoch that was not issued, so this leader's state is out of date.
     FutureEpoch,
     /// Not of this coordinator or not of this resource: never touched (D9).
     Foreign,

@@ -16,7 +16,7 @@ pub(super) enum Timer {
     Silence(GlobalId),
     /// The last resource is asked again.
     Fence(GlobalId),
-    /// A branch is told the outcome again.
+    /// Retries the notification of a branch.
     Notify(GlobalId, ResourceName),
     /// The answer to a commit waits no longer for services (P19).
     PhaseTwo(GlobalId),

@@ -63,7 +63,7 @@ pub(super) struct LiveTransaction {
     pub reached: StepTimes,
 }
 
-/// The times at which a transaction took its steps, for people (G6). A step of an earlier leadership has none.
+/// When the transaction reached each step, for display (G6). Steps taken under an earlier leadership have no time.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct StepTimes {
     /// Its client asked for the commit.
@@ -118,9 +118,9 @@ pub(super) enum BranchPhase {
     ReadOnly,
     /// Voted to roll back: over.
     Refused,
-    /// The call of phase two is queued or under way.
+    /// The phase two call is queued or in flight.
     Notifying,
-    /// That call failed, and is made again when its time has come.
+    /// The phase two call failed and will be retried after a backoff.
     NotifyFailed,
     /// It has ended; the log does not know yet.
     Acknowledging,

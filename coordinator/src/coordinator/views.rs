@@ -31,7 +31,7 @@ impl Coordinator {
         self.ended.0
     }
 
-    /// Whether every resource has answered in this epoch, or could not be asked.
+    /// Whether every resource has either responded or failed to attach in this epoch.
     pub fn has_heard_resources(&self) -> bool {
         self.attachments.values().all(super::Attachment::was_contacted)
     }

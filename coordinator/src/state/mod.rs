@@ -30,7 +30,7 @@ use outcomes::Outcomes;
 pub use invariants::InvariantBroken;
 pub use transaction::{Recorded, RecordedBranch, Transaction};
 
-/// See the module.
+/// The coordinator's durable state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct State {
     /// `None` before the first leadership.
@@ -90,7 +90,7 @@ impl State {
         Ok(())
     }
 
-    /// The identity of the present leadership, by which commands are judged (P2).
+    /// The identity of the current leadership, against which commands are validated (P2).
     pub fn identity(&self) -> Option<Identity> {
         self.identity
     }

@@ -1,4 +1,4 @@
-//! Scenarios as data: each file in `scenarios/` is a play of commands and what the coordinator does at each.
+//! Runs the scenario files in `scenarios/`, each a list of commands with the coordinator's expected actions.
 //!
 //! ```text
 //! # what the scenario shows, with the rule it shows (P11)
@@ -11,8 +11,8 @@
 //! ...
 //! ```
 //!
-//! `UPDATE=1 cargo test -p handfast-coordinator-core --test scenarios` writes the actions anew; read the difference before you
-//! keep it.
+//! `UPDATE=1 cargo test -p handfast-coordinator --test coordinator scenarios` rewrites the expected actions. Review the
+//! diff before committing it.
 
 use std::fmt::Write as _;
 use std::fs;

@@ -1,4 +1,4 @@
-//! The coordinator's actions, in words that are short enough for a scenario.
+//! Formats the coordinator's actions for comparison with a scenario.
 
 use super::*;
 use handfast_coordinator::{Answer, Branch, BranchView, KnownOutcome, RequestRefused, ResourceView, TransactionView};

@@ -1,4 +1,4 @@
-//! The stage of the scenarios: one coordinator over its state, with a clock, a log and resources that do what the text says.
+//! The scenario harness: one coordinator and its state, with a scripted clock, log and resources.
 
 mod display;
 mod parse;

@@ -1,4 +1,4 @@
-//! The meaning of the words in a scenario's commands.
+//! Parses the commands of a scenario.
 
 use super::*;
 use handfast_protocol::{Heuristic, PrepareVote};

@@ -1,4 +1,4 @@
-//! Counts the events of the histories, so that histories in which nothing happens do not pass for a proof.
+//! Counts events in the random histories, to check that the histories exercise the interesting cases.
 
 #[derive(Debug, Default)]
 pub struct Coverage {

@@ -1,4 +1,4 @@
-//! The manager's limits, and its answers when one is reached (G7, P26).
+//! Tests of the leader's limits and the refusals when they are reached (G7, P26).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The manager over the real state and a store in memory: scenarios as data, a model test, and tests of the limits.
+//! Tests of the leader over the real state and an in-memory store: scenario files, a model test and limits.
 
 mod bounds;
 mod model;

@@ -1,10 +1,10 @@
-//! Random requests, delays, crashes and lost connections against an oracle that knows the rightful holder of each
+//! Model test: runs random requests, delays, crashes and disconnects against an oracle that knows who should hold each
 //! message.
 //!
-//! Checked at every answer: a message is never handed to two branches, never again once its receive was committed, and
-//! never before an earlier message of its queue that could have been received (G3, G4, P22, P23, P25). After every step:
-//! no receive waits while a message could be received. At the end: every request was answered once, and nothing is left
-//! (A16). The effect of commands on the state is not checked here; it has its own model.
+//! At every response, it checks that a message is never dispatched to two branches, after its receive committed, or
+//! before an earlier receivable message (G3, G4, P22, P23, P25). After every step, no receive may be waiting while a
+//! message is available. At the end, every request must have exactly one response and nothing may have leaked (A16).
+//! The state has its own model test.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;

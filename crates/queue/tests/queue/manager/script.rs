@@ -1,8 +1,8 @@
-//! The language of the scenarios: one command a line.
+//! The scenario language, with one command per line.
 //!
-//! `cN VERB ...` is a request of connection N; requests are numbered from 1. Options follow as `word value` pairs.
-//! `apply [N|all]` applies commands and tells the manager; `apply-quietly` applies all and keeps the results back until
-//! `report_results`. `tx ...` is the coordinator beside the manager. Times are milliseconds.
+//! `cN VERB ...` is a request on connection N; requests are numbered from 1. Options follow as `word value` pairs.
+//! `apply [N|all]` applies commands and reports the results to the leader; `apply-quietly` applies all commands and
+//! withholds the results until `tell`. `tx ...` acts as the coordinator in the same server. Times are in milliseconds.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A queue manager without a log: proposals wait in a line until the test applies them, in order.
+//! A queue manager without a log: proposals are queued until the test applies them in order.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! The simplest possible model of the state: a list of letters for each queue, in the order of arrival.
+//! A naive model of the state: one list of messages per queue, in arrival order.
 
 use std::collections::{BTreeMap, BTreeSet};
 

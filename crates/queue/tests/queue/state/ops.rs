@@ -1,5 +1,5 @@
-//! Random commands. An operation is drawn blindly. It becomes a command only when its turn comes, so that most commands
-//! name things that exist, and some do not.
+//! Generates random commands. An operation is turned into a command only when it runs, so most commands refer to things
+//! that exist and some do not.
 
 use std::time::Duration;
 

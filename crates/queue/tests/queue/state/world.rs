@@ -1,4 +1,4 @@
-//! A state over a store, as the machine drives it: one batch for each log entry.
+//! Drives a state over a store as the server does, with one batch per log entry.
 
 use std::ops::ControlFlow;
 
