@@ -34,12 +34,13 @@ pub enum AddressRefused {
     #[error("the address is not a URL of the form mysql://USER@HOST:PORT/DATABASE")]
     NotAUrl,
     #[error(
-        "the address holds a password, which would be stored and shown; leave it out and set HANDFAST_PASSWORD_<NAME>, or use ~/.my.cnf"
+        "the address contains a password, which would be stored and displayed; remove it and use \
+         HANDFAST_PASSWORD_<NAME> or ~/.my.cnf"
     )]
     Password,
-    #[error("the address cannot be read: {reason}; it has the form mysql://USER@HOST:PORT/DATABASE")]
+    #[error("the address is invalid: {reason}; expected mysql://USER@HOST:PORT/DATABASE")]
     Unreadable { reason: String },
-    #[error("the address names no {missing}; it has the form mysql://USER@HOST:PORT/DATABASE")]
+    #[error("the address has no {missing}; expected mysql://USER@HOST:PORT/DATABASE")]
     Missing { missing: &'static str },
     #[error(transparent)]
     Unprotected(#[from] Unprotected),
@@ -63,7 +64,7 @@ impl FromStr for MysqlAddress {
             if name == "socket" {
                 settings.push(setting);
             } else if !tls.set(&name.replace('_', "-"), value.as_deref(), None) {
-                return Err(AddressRefused::Unreadable { reason: format!("{name} is no setting of it") });
+                return Err(AddressRefused::Unreadable { reason: format!("unknown option {name}") });
             }
         }
         tls.check()?;

@@ -26,9 +26,9 @@ pub enum ConnectError {
     Address(#[from] AddressRefused),
     #[error(transparent)]
     Tls(#[from] TlsSettingError),
-    #[error("{0}; does the user have an authentication plugin that the manual lists?")]
+    #[error("{0}; check that the user has a supported authentication plugin")]
     Panic(#[from] DriverPanic),
-    #[error("{server} did not answer within {within:?}")]
+    #[error("{server} did not respond within {within:?}")]
     TimedOut { server: String, within: Duration },
     #[error("{}{}", mysql_text(cause), hint(cause, *is_here, resource, ignored.as_ref()))]
     Mysql { cause: Error, is_here: bool, resource: ResourceName, ignored: Option<PasswordFileIgnored> },
@@ -41,13 +41,15 @@ fn hint(cause: &Error, is_here: bool, resource: &ResourceName, ignored: Option<&
     match cause {
         Error::Server(said) if said.code == DENIED => {}
         Error::Driver(DriverError::UnknownAuthPlugin { .. } | DriverError::CleartextPluginDisabled) => {
-            return "; give the user one of mysql_native_password, caching_sha2_password and ed25519; sha256_password needs TLS"
+            return "; use the authentication plugin mysql_native_password, caching_sha2_password or ed25519 for this \
+                 user; sha256_password needs TLS"
                 .to_owned();
         }
         _ => return String::new(),
     }
     if !is_here {
-        return "; a password for another machine needs ?ssl-mode=REQUIRED in the address, and a section with this host in ~/.my.cnf"
+        return "; a password for a remote host needs ?ssl-mode=REQUIRED in the address, and a section with this host in \
+             ~/.my.cnf"
             .to_owned();
     }
     let (variable, ignored) = (Secrets::variable_of(resource), in_parentheses(ignored));
@@ -125,8 +127,8 @@ impl Network<'_> {
         }
         let greeted = Greeted::connect(at).await?;
         if *mode == Mode::Required && !greeted.offers_tls() && !greeted.is_refused() {
-            let text = "the server offers no TLS, which ssl-mode, ssl-ca or another option of the address or of my.cnf asks \
-                        for; give the server a certificate, or end the address with ?ssl-mode=DISABLED";
+            let text = "the server offers no TLS, which is required by ssl-mode, ssl-ca or another option in the address or \
+                 my.cnf; give the server a certificate, or end the address with ?ssl-mode=DISABLED";
             return Err(io::Error::other(text).into());
         }
         let session = greeted.offers_tls().then_some((&self.connector, self.host));

@@ -105,18 +105,18 @@ impl TlsOptions {
         for (name, Given { value, .. }) in self.0.iter().filter(|(_, given)| !given.value.is_empty()) {
             let reason = match name.as_str() {
                 "ssl-mode" if self.ssl_mode().is_none() => {
-                    "has an unknown value; there are: DISABLED, PREFERRED, REQUIRED, VERIFY_CA and VERIFY_IDENTITY"
+                    "has an invalid value; use DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY"
                 }
                 name if SWITCHES.contains(&name) && self.switch(name).is_none() => {
-                    "has an unknown value; there are: ON and OFF"
+                    "has an invalid value; use ON or OFF"
                 }
                 "ssl-mode" | "tls-version" | SERVER_KEY => continue,
                 name if FILES.contains(&name) || SWITCHES.contains(&name) => continue,
                 "ssl-fips-mode" if value.eq_ignore_ascii_case("OFF") => continue,
                 "ssl-cipher" | "tls-ciphersuites" => {
-                    "is not supported; limit the ciphers at the server, and leave it out"
+                    "is not supported; remove it, and restrict the ciphers on the server"
                 }
-                _ => "is not supported; leave it out, or give it an empty value in the address",
+                _ => "is not supported; remove it, or give it an empty value in the address",
             };
             return Err(self.refused(name, reason));
         }
@@ -142,7 +142,7 @@ impl TlsOptions {
             || self.ssl_mode() == Some("VERIFY_CA") && roots.is_empty();
         let verifies = checks_name || !roots.is_empty();
         if let Some(list) = ["ssl-crl", "ssl-crlpath"].iter().find(|list| !verifies && self.get(list).is_some()) {
-            return Err(self.refused(list, "needs a root certificate; name its file in ssl-ca"));
+            return Err(self.refused(list, "needs a root certificate; set ssl-ca"));
         }
         let verification = verifies.then_some(Verification { roots, revocation_lists, checks_name });
         // One file may hold both.
@@ -180,7 +180,7 @@ impl TlsOptions {
             (true, true) => Ok(None),
             (true, false) => Ok(Some(TlsVersion::V1_2)),
             (false, true) => Ok(Some(TlsVersion::V1_3)),
-            (false, false) => Err(self.refused("tls-version", "has to allow TLSv1.2 or TLSv1.3")),
+            (false, false) => Err(self.refused("tls-version", "must allow TLSv1.2 or TLSv1.3")),
         }
     }
 

@@ -90,7 +90,7 @@ impl Greeted {
         let local = listener.local_addr()?;
         // Every process of this machine can connect to the port. Only the driver knows this prefix of the user's name.
         let mut random = [0; 16];
-        provider().secure_random.fill(&mut random).map_err(|_| io::Error::other("the system gives no random bytes"))?;
+        provider().secure_random.fill(&mut random).map_err(|_| io::Error::other("the system's random number generator failed"))?;
         let token = format!("{:032x}", u128::from_le_bytes(random));
         let user = format!("{token}{}", opts.user().unwrap_or_default());
         let to_relay = OptsBuilder::from_opts(opts.clone()).user(Some(user)).tcp_keepalive(None::<Duration>);
@@ -189,7 +189,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Packets<S> {
         let [low, middle, high, number] = self.stream.read_u32_le().await.map_err(closed)?.to_le_bytes();
         let length = u32::from_le_bytes([low, middle, high, 0]) as usize;
         if length > LOGIN_PACKET_MAX {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "it does not answer as MariaDB or MySQL does"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the server does not use the MariaDB or MySQL protocol"));
         }
         self.number = number.wrapping_add(1);
         let mut packet = vec![0; length];

@@ -31,16 +31,19 @@ fn share(path: &str, database: &Metadata) -> Option<Finding> {
     {
         return Some(Finding::noted(
             format!(
-                "{path} cannot get the database's group {group} ({error}), so that group cannot open the database meanwhile"
+                "cannot assign {path} to the database's group {group} ({error}), so that group cannot open the \
+                 database while the file exists"
             ),
-            "give the directory that group, run chmod g+s on it, and restart the server",
+            "assign the directory to that group, run chmod g+s on it, and restart the server",
         ));
     }
     let is_locked_out = file.uid() != owner && owner != 0 && !(group_writes && may_be_in_group(owner, group));
     is_locked_out.then(|| {
         Finding::noted(
-            format!("{path} belongs to user {}, so the database's owner {owner} cannot open the database meanwhile", file.uid()),
-            "put the owner and the server's user into the database's group, run chmod g+w on the database, and restart both",
+            format!("{path} belongs to user {}, so the database's owner {owner} cannot open the database while the file \
+                 exists", file.uid()),
+            "add the owner and the server's user to the database's group, run chmod g+w on the database, and restart \
+             both",
         )
     })
 }

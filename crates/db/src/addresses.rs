@@ -48,14 +48,14 @@ where
     E: From<io::Error>,
     F: Future<Output = Result<T, E>>,
 {
-    let mut failure = io::Error::new(io::ErrorKind::NotFound, "the name has no address").into();
+    let mut failure = io::Error::new(io::ErrorKind::NotFound, "the host name does not resolve to any address").into();
     for (at, address) in addresses.iter().enumerate() {
         let (began, end) = (Instant::now(), share(end, addresses.len() - at));
         match timeout_at(end, open(*address, addresses.len() == 1)).await {
             Ok(Ok(opened)) => return Ok(opened),
             Ok(Err(error)) => failure = error,
             Err(_) => {
-                let silent = format!("{address} did not answer within {:?}", end - began);
+                let silent = format!("{address} did not respond within {:?}", end - began);
                 failure = io::Error::new(io::ErrorKind::TimedOut, silent).into();
             }
         }
@@ -98,9 +98,9 @@ mod tests {
         assert_eq!(began.elapsed(), Duration::from_secs(2));
         assert_eq!(first_of(&[answers]).await.unwrap(), (answers, true));
         let error = first_of(&[refuses, silent]).await.unwrap_err();
-        assert_eq!(error.to_string(), "127.0.0.1:1 did not answer within 6s");
+        assert_eq!(error.to_string(), "127.0.0.1:1 did not respond within 6s");
         assert_eq!(first_of(&[silent, refuses]).await.unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
-        assert_eq!(first_of(&[]).await.unwrap_err().to_string(), "the name has no address");
+        assert_eq!(first_of(&[]).await.unwrap_err().to_string(), "the host name does not resolve to any address");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use tokio::sync::oneshot;
 /// Gives the connection back. Until then only the transaction uses it, so that nothing comes between its marker row and its
 /// commit.
 #[derive(Debug)]
-#[must_use = "the connection comes back here"]
+#[must_use = "`Lent::back` returns the connection"]
 pub struct Lent<T> {
     back: oneshot::Receiver<T>,
 }

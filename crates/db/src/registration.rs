@@ -33,7 +33,8 @@ pub enum InstallError {
     #[error("resource {name} cannot be added: {}", unfit(findings))]
     Unfit { name: ResourceName, findings: Vec<Finding> },
     #[error(
-        "resource {name} cannot be added: table {table} is there already and is not one of Handfast's; rename it, or give the user another schema"
+        "resource {name} cannot be added: table {table} already exists and is not a Handfast table; rename it, or \
+         give the user a different schema"
     )]
     ForeignTable { name: ResourceName, table: &'static str },
     #[error("resource {name} cannot be added: {cause}")]
@@ -49,13 +50,14 @@ impl InstallError {
 /// For a database whose row is ahead.
 pub fn adopt_note(name: &ResourceName) -> String {
     format!(
-        "another incarnation or a later epoch of this server used this database last; if no other server uses it any more, say: handfast resource adopt {name}"
+        "this database was last used by another incarnation or a later epoch of this server; if no other server uses \
+         it any more, run: handfast resource adopt {name}"
     )
 }
 
 /// For a database in which some or all of Handfast's tables were missing.
 pub fn tables_note(made: &[impl Borrow<str>]) -> String {
-    format!("it has new tables, which Handfast needs: {}", made.join(", "))
+    format!("created the Handfast tables: {}", made.join(", "))
 }
 
 fn unfit(findings: &[Finding]) -> String {

@@ -23,10 +23,10 @@ pub enum RollbackCause {
     #[error("{resource} could not commit: {error}")]
     Database { resource: ResourceName, error: String },
     /// Recovery wrote the opposite marker row before this commit came (P12, P21).
-    #[error("recovery ended it before {resource} had committed")]
+    #[error("recovery rolled back the transaction before {resource} committed")]
     Fenced { resource: ResourceName },
     /// A call was dropped before it was answered. Nobody knows what it did, so the transaction cannot commit.
-    #[error("{call} was cancelled before it was answered")]
+    #[error("{call} was cancelled before it completed")]
     Cancelled { call: &'static str },
     /// This client could not begin its work at the database.
     #[error("{resource} could not be used: {error}")]

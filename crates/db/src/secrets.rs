@@ -115,11 +115,11 @@ pub struct PasswordFileIgnored {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum IgnoredBecause {
-    #[error("others may read it; run: chmod 600")]
+    #[error("other users can access it; run: chmod 600")]
     OthersMayRead,
-    #[error("it is not a plain file")]
+    #[error("it is not a regular file")]
     NotAFile,
-    #[error("it has {bytes} bytes, more than any password file")]
+    #[error("it is too large for a password file ({bytes} bytes)")]
     TooLarge { bytes: u64 },
     #[error("it is not UTF-8 text")]
     NotText,
@@ -130,7 +130,7 @@ pub enum IgnoredBecause {
 /// There is a password without an address, and the database is on another machine (S13).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the password in {variable} is for databases on this machine; put the one for {host} into the password file{}",
+    "the password in {variable} is only sent to local databases; add the password for {host} to the password file{}",
     in_parentheses(ignored.as_ref())
 )]
 pub struct PasswordElsewhere {

@@ -94,7 +94,7 @@ mod tests {
         let here = service_key(&secrets, &north, "http://127.0.0.1:1801").await;
         assert_eq!(here, Ok(Some(Password::new("hfk_1".to_owned()))));
         let elsewhere = service_key(&secrets, &north, "https://north.example:1801").await.unwrap_err();
-        assert!(elsewhere.to_string().contains("put the one for north.example into the password file"), "{elsewhere}");
+        assert!(elsewhere.to_string().contains("add the password for north.example to the password file"), "{elsewhere}");
         let south = ResourceName::new("south").unwrap();
         assert_eq!(service_key(&secrets, &south, "https://south.example:1801").await, Ok(None));
     }

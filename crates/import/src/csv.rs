@@ -117,7 +117,7 @@ impl<R: BufRead> CsvRows<R> {
         let decimal = if self.decimal_comma == Some(true) { "; decimal commas" } else { "" };
         let (columns, delimiter, header) = (self.keys.len(), self.dialect.delimiter, self.header);
         format!(
-            "{}; {columns} columns, separated by {delimiter}; their names are in line {header}{decimal}",
+            "{}; {columns} columns, separated by {delimiter}; header in line {header}{decimal}",
             self.encoding
         )
     }
@@ -281,7 +281,7 @@ mod tests {
             (b"", "the input is empty"),
             (b"a,,c\n", "column 2 of the header has no name"),
             (b"a,b,a\n", "columns 1 and 3 of the header are both named \"a\""),
-            (b"a,line\n", "the header has a column \"line\" already"),
+            (b"a,line\n", "the header already has a column \"line\""),
             (b"a,\xff\n", "line 1, column 2 is not UTF-8"),
             (b"a,b\n1,2\n1\n", "line 3 has 1 fields, and the header has 2"),
             (b"a,b\n1,2,3\n", "line 2 has 3 fields, and the header has 2"),

@@ -34,7 +34,7 @@ impl Delimiter {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} separates no columns; write one character, such as ';', or tab")]
+#[error("{0:?} is not a valid delimiter; use one punctuation character, such as ';', or tab")]
 pub struct DelimiterError(String);
 
 impl FromStr for Delimiter {

@@ -12,44 +12,48 @@ use super::messages::SENT_MEMBERS;
 #[non_exhaustive]
 pub enum ImportError {
     #[error(
-        "its first {records} records are not those that were sent before under this producer's name, to this queue; choose another --producer"
+        "the first {records} records differ from those that this producer already sent to this queue; choose another \
+         --producer"
     )]
     OtherInput { records: u64 },
     #[error(
-        "some of the {records} records that were sent before under this producer's name were refused then, because their queue had been deleted: they are not there; choose another --producer"
+        "some of the {records} records that this producer sent earlier were refused because their queue had been \
+         deleted, and were not stored; choose another --producer"
     )]
     RefusedBefore { records: u64 },
     #[error("the input is {format}; {remedy}")]
     BinaryFormat { format: &'static str, remedy: &'static str },
     #[error("the input cannot be read: {0}")]
     Read(io::Error),
-    #[error("line {line} is longer than {RECORD_BYTES_MAX} bytes, the most that a message may have")]
+    #[error("line {line} is longer than {RECORD_BYTES_MAX} bytes, the maximum size of a message")]
     LineTooLong { line: u64 },
     #[error("line {line} is not JSON: {}", json_text(cause))]
     NotJson { line: u64, cause: serde_json::Error },
     #[error(
-        "line {line} has carriage returns alone, which end no line of JSON; write line feeds, for example with tr '\\r' '\\n'"
+        "line {line} has carriage returns without line feeds, which JSON input does not support; convert them, for \
+         example with tr '\\r' '\\n'"
     )]
     ReturnsInJson { line: u64 },
-    #[error("line {line} belongs to an array that never ends")]
+    #[error("line {line} belongs to an array that is never closed")]
     OpenArray { line: u64 },
-    #[error("line {line} has text behind the array that the input is; write one array, or one value a line")]
+    #[error("line {line} has text after the top-level array; use either one array or one value per line")]
     BehindArray { line: u64 },
-    #[error("line {line} is no message as receive --output json writes it: {}", json_text(cause))]
+    #[error("line {line} is not a message in the format of receive --output json: {}", json_text(cause))]
     NotMessage { line: u64, cause: serde_json::Error },
-    #[error("line {line}: a message has no member {name:?}; those that are sent are {}", SENT_MEMBERS.join(", "))]
+    #[error("line {line}: unknown message field {name:?}; the supported fields are {}", SENT_MEMBERS.join(", "))]
     UnknownMember { line: u64, name: String },
     #[error("line {line}: {cause}")]
     Message { line: u64, cause: MessageInvalid },
-    #[error("the input is empty: CSV begins with a line of column names")]
+    #[error("the input is empty: CSV must start with a header line")]
     NoHeader,
     #[error(
-        "column {column} of the header has no name; give it one, or, if the names of the columns are further down, skip the lines above them with --skip LINES"
+        "column {column} of the header has no name; name it, or, if the header is further down, skip the lines above \
+         it with --skip LINES"
     )]
     UnnamedColumn { column: usize },
     #[error("columns {first} and {second} of the header are both named {name:?}; rename one of them")]
     RepeatedColumn { first: usize, second: usize, name: String },
-    #[error("the header has a column {name:?} already; choose another --line-key")]
+    #[error("the header already has a column {name:?}; choose another --line-key")]
     LineKeyTaken { name: String },
     #[error(
         "line {line} has {found} fields{}, and the header has {expected}{}",
@@ -58,37 +62,41 @@ pub enum ImportError {
     )]
     FieldCount { line: u64, found: usize, expected: usize, delimiter: Delimiter },
     #[error(
-        "line {line} has a value in column {column}, which has no name; name it in the header, or, if the names of the columns are in line {line}, skip what is above it with --skip {above}"
+        "line {line} has a value in column {column}, which has no name; name it in the header, or, if line {line} is \
+         the header, skip the lines above it with --skip {above}"
     )]
     ColumnBelowNoName { column: usize, line: u64, above: u64 },
     #[error(
-        "line {line} has {found} fields, and from line {header} on all have {expected}; if line {line} is a title, skip it with --skip {}{}",
+        "line {line} has {found} fields, but all rows from line {header} on have {expected}; if line {line} is a \
+         title, skip it with --skip {}{}",
         header - 1,
         one_column(found)
     )]
     Title { line: u64, found: usize, header: u64, expected: usize },
     #[error(
-        "its columns may be separated by {} ({} columns) or by {} ({} columns); say which, with --delimiter",
+        "the columns may be separated by {} ({} columns) or by {} ({} columns); choose one with --delimiter",
         first.0, first.1, second.0, second.1
     )]
     TwoDelimiters { first: (Delimiter, usize), second: (Delimiter, usize) },
     #[error(
-        "line {line}, column {column}: {text} may be a number with a decimal comma, as {delimiter} separate the columns; say --decimal-comma if it is, or --decimal-comma=no to keep it as text"
+        "line {line}, column {column}: {text} may be a number with a decimal comma, as {delimiter} separate the \
+         columns; pass --decimal-comma if it is, or --decimal-comma=no to keep it as text"
     )]
     DecimalComma { line: u64, column: usize, text: String, delimiter: Delimiter },
     #[error(
-        "line {line}, column {column}: the point in {text} may group thousands; say --decimal-comma if it does, or --decimal-comma=no if it is a decimal point"
+        "line {line}, column {column}: the point in {text} may be a thousands separator; pass --decimal-comma if it \
+         is, or --decimal-comma=no if it is a decimal point"
     )]
     GroupedDigits { line: u64, column: usize, text: String },
-    #[error("line {line} has a quotation mark inside a field without quotes; write \"...\" around it and double it")]
+    #[error("line {line} has a quotation mark inside an unquoted field; enclose the field in \"...\" and double the mark")]
     StrayQuote { line: u64 },
-    #[error("line {line} has text behind a closing quotation mark; double the marks inside a field")]
+    #[error("line {line} has text after a closing quotation mark; double the marks inside a field")]
     TextBehindQuote { line: u64 },
-    #[error("line {line} has a carriage return outside quotes that ends no line")]
+    #[error("line {line} has a carriage return outside quotes that is not part of a line ending")]
     StrayReturn { line: u64 },
     #[error("line {line} opens a quotation mark that is never closed")]
     UnclosedQuote { line: u64 },
-    #[error("the row of line {line} is longer than {RECORD_BYTES_MAX} bytes; is a quotation mark open?")]
+    #[error("the row in line {line} is longer than {RECORD_BYTES_MAX} bytes; check for an unclosed quotation mark")]
     RowTooLong { line: u64 },
     #[error("line {line}, column {column} is not UTF-8 text; convert the file, for example with iconv")]
     NotText { line: u64, column: usize },
@@ -96,7 +104,7 @@ pub enum ImportError {
 
 /// A line without a delimiter may be the name of the only column.
 fn one_column(found: &usize) -> &'static str {
-    if *found == 1 { "; if each line is one value, say --delimiter ," } else { "" }
+    if *found == 1 { "; if each line is one value, pass --delimiter ," } else { "" }
 }
 
 /// Commas are not mentioned.
@@ -109,7 +117,7 @@ fn names_below(line: &u64, found: &usize, expected: &usize) -> String {
     if found <= expected || *line > TITLE_LINES_MAX {
         return String::new();
     }
-    format!("; if the names of the columns are in line {line}, skip what is above it with --skip {}", line - 1)
+    format!("; if line {line} is the header, skip the lines above it with --skip {}", line - 1)
 }
 
 /// The most lines that a report is expected to have above its columns.

@@ -117,7 +117,7 @@ fn message(text: &[u8]) -> Result<(Bytes, Properties, Option<Timestamp>), serde_
     let headers = record.headers.into_iter();
     let headers = headers.map(|header| Ok((header.name, bytes(header.value, header.value_encoding.as_deref())?)));
     let priority = record.priority.map(|value| {
-        Priority::new(value).ok_or_else(|| serde_json::Error::custom(format!("priority {value} is not 0 to 7")))
+        Priority::new(value).ok_or_else(|| serde_json::Error::custom(format!("priority {value} is not between 0 and 7")))
     });
     let properties = Properties {
         label: record.label,
@@ -173,9 +173,9 @@ mod tests {
     #[test]
     fn what_is_no_message_is_refused() {
         for (input, refusal) in [
-            ("{\"id\":1}", "line 1 is no message as receive --output json writes it: missing field `body`"),
-            ("{\"body\":\"\"}\n{\"body\":\"\",\"priority\":8}", "line 2 is no message"),
-            ("{\"body\":\"?\",\"body_encoding\":\"base64\"}", "line 1 is no message"),
+            ("{\"id\":1}", "line 1 is not a message in the format of receive --output json: missing field `body`"),
+            ("{\"body\":\"\"}\n{\"body\":\"\",\"priority\":8}", "line 2 is not a message"),
+            ("{\"body\":\"?\",\"body_encoding\":\"base64\"}", "line 1 is not a message"),
         ] {
             let refused = read(input).unwrap_err();
             assert!(refused.starts_with(refusal), "{refused}");

@@ -67,8 +67,8 @@ fn spaces_and_rows_without_values_count_in_the_first_edition_alone() {
 #[test]
 fn what_is_malformed_is_refused_with_its_line() {
     let table = [
-        ("a\nb\"c\n", 1, "line 2 has a quotation mark inside a field"),
-        ("a\n\"b\"c\n", 1, "line 2 has text behind a closing quotation mark"),
+        ("a\nb\"c\n", 1, "line 2 has a quotation mark inside an unquoted field"),
+        ("a\n\"b\"c\n", 1, "line 2 has text after a closing quotation mark"),
         ("a\n\"b\n\nc", 1, "line 2 opens a quotation mark that is never closed"),
         ("a\nb\rc\n", 1, "line 2 has a carriage return"),
         ("a\nb\r", 1, "line 2 has a carriage return"),
@@ -88,5 +88,5 @@ fn an_open_quotation_mark_does_not_swallow_the_file_into_memory() {
     let endless = std::io::BufReader::new(std::io::repeat(b'x'));
     let (found, refused) = read(Edition::Second, b"a\n\"".as_slice().chain(endless));
     assert_eq!(found.len(), 1);
-    assert!(refused.unwrap().starts_with("the row of line 2 is longer than"));
+    assert!(refused.unwrap().starts_with("the row in line 2 is longer than"));
 }

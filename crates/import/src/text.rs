@@ -115,7 +115,7 @@ impl<R: BufRead> Text<R> {
 }
 
 fn half_a_character() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "it is UTF-16, and has half a character")
+    io::Error::new(io::ErrorKind::InvalidData, "the UTF-16 text contains an incomplete character")
 }
 
 impl<R: BufRead> Read for Text<R> {
@@ -184,7 +184,7 @@ mod tests {
     fn half_a_character_is_refused() {
         for broken in [&b"\xFF\xFEa"[..], b"\xFF\xFEa\0\0\xD8", b"\xFF\xFE\0\xDCa\0"] {
             let refused = read(broken).unwrap_err().to_string();
-            assert_eq!(refused, "the input cannot be read: it is UTF-16, and has half a character");
+            assert_eq!(refused, "the input cannot be read: the UTF-16 text contains an incomplete character");
         }
     }
 

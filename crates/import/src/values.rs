@@ -187,12 +187,12 @@ mod tests {
             ("{\"a\": 1}\nbad\n", 1, "line 2 is not JSON: expected value at column 1"),
             ("{\"a\":1}\n{\"a\":\n", 1, "line 2 is not JSON: EOF"),
             ("{}\n{}{}\n", 1, "line 2 is not JSON: trailing characters"),
-            ("{}\r{}\r", 0, "line 1 has carriage returns alone"),
+            ("{}\r{}\r", 0, "line 1 has carriage returns without line feeds"),
             ("[\n{},\n\nbad]", 1, "line 4 is not JSON"),
             ("[\n{},\n]", 1, "line 3 is not JSON"),
             ("[\n1 2]", 0, "line 2 is not JSON"),
-            ("[\n{}\n", 0, "line 2 belongs to an array that never ends"),
-            ("[\n{}\n]\n{}\n", 1, "line 4 has text behind the array"),
+            ("[\n{}\n", 0, "line 2 belongs to an array that is never closed"),
+            ("[\n{}\n]\n{}\n", 1, "line 4 has text after the top-level array"),
         ];
         for (text, count, refusal) in table {
             let (found, refused) = read(text);

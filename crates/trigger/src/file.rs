@@ -59,7 +59,7 @@ pub enum TriggerFileError {
     #[error("{}:{line}: {cause}", path.display())]
     Statement { path: PathBuf, line: usize, cause: StatementError },
     /// The database's words: a table, a column or a right is missing, or the SQL is wrong.
-    #[error("{}:{line}: {resource} refuses this statement, whatever the message: {error}", path.display())]
+    #[error("{}:{line}: {resource} refuses this statement for every message: {error}", path.display())]
     Refused { path: PathBuf, line: usize, resource: ResourceName, error: String },
 }
 
@@ -161,9 +161,9 @@ impl TriggerFile {
 
 fn check_target(target: &QueueName, source: &QueueName) -> Result<(), String> {
     if *target == QueueName::dead_letter() {
-        Err("nothing is sent to the dead-letter queue; choose another queue".to_owned())
+        Err("a trigger cannot send to the dead-letter queue; choose another queue".to_owned())
     } else if target == source {
-        Err(format!("the trigger reads {source} itself: each message would go round for ever; choose another queue"))
+        Err(format!("the trigger reads from {source}, so each message would loop forever; choose another queue"))
     } else {
         Ok(())
     }
@@ -254,11 +254,11 @@ mod tests {
             ("queue = 'a'\nqueue = 'b'", "a.toml:2: duplicate key"),
             (
                 "queue = 'a'\n[send]\nqueue = 'Dead-Letter'",
-                "a.toml:3: nothing is sent to the dead-letter queue; choose another queue",
+                "a.toml:3: a trigger cannot send to the dead-letter queue; choose another queue",
             ),
             (
                 "queue = 'orders'\n[send]\nqueue = 'Orders'",
-                "a.toml:3: the trigger reads orders itself: each message would go round for ever",
+                "a.toml:3: the trigger reads from orders, so each message would loop forever",
             ),
             ("queue = 'a'\ntimeout = '10'", "a.toml:2: \"10\" is not a span of time such as 200ms, 5s, 2m or 1h"),
             ("queue = 'a'\ntimeout = '24h'", "a.toml:2: \"24h\" is not between 1ms and 23h"),

@@ -25,11 +25,11 @@ pub struct Parameters<'a> {
 pub enum ParameterError {
     #[error("the body is not JSON: {0}")]
     NotJson(#[from] serde_json::Error),
-    #[error("the body is UTF-16 or UTF-32, and JSON has to be UTF-8; change the encoding at its sender")]
+    #[error("the body is UTF-16 or UTF-32, but JSON must be UTF-8; change the encoding in the sender")]
     Utf16,
     #[error("the body is {found}; statements take their parameters from a JSON object")]
     NotObject { found: &'static str },
-    #[error("the body has no {}, which a statement asks for; if it may be missing, add {} to the trigger's file", .0, optional(.0))]
+    #[error("the body has no {}, which a statement requires; if the field is optional, add {} to the trigger file", .0, optional(.0))]
     Missing(Parameter),
 }
 
@@ -133,8 +133,8 @@ mod tests {
         };
         let missing = |name: &str| {
             let setting = format!("optional = [{:?}]", &name[1..]);
-            let remedy = format!("if it may be missing, add {setting} to the trigger's file");
-            Err(format!("the body has no {name}, which a statement asks for; {remedy}"))
+            let remedy = format!("if the field is optional, add {setting} to the trigger file");
+            Err(format!("the body has no {name}, which a statement requires; {remedy}"))
         };
         assert_eq!(found(":customer.city"), Ok("Ulm".to_owned()));
         assert_eq!(found(":customer.\"Zip Code\""), Ok("1".to_owned()));

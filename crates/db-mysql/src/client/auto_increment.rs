@@ -35,7 +35,7 @@ pub async fn exhausted(conn: &mut Conn, bound: &Bound<'_>, error: &Error) -> Opt
         let used = conn.query_first::<Option<u64>, _>(format!("SELECT MAX({column}) FROM {schema}.{table}")).await;
         if used.is_err() || used.is_ok_and(|used| used.flatten() == Some(number)) {
             return Some(format!(
-                "the AUTO_INCREMENT column {table}.{column} has no number left; give it a larger type"
+                "the AUTO_INCREMENT column {table}.{column} is exhausted; change it to a larger type"
             ));
         }
     }

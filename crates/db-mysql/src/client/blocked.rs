@@ -71,8 +71,8 @@ impl RowWaits {
         static TOLD: Once = Once::new();
         TOLD.call_once(|| {
             tracing::warn!(
-                "this user cannot see which session of MySQL waits for a row, so a message that is too slow holds up its queue \
-                 while others wait; grant SELECT on performance_schema.data_lock_waits"
+                "this user cannot see which MySQL session waits for a row lock, so a slow message can block its queue \
+                 while other sessions wait for locks; grant SELECT on performance_schema.data_lock_waits"
             );
         });
         Ok(RowWaits::Counted { begun, last_began: None })

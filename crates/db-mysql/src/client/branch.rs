@@ -40,7 +40,7 @@ pub enum MysqlStatementError {
     #[error("{resource}: {}", mysql_text(cause))]
     Database { resource: ResourceName, cause: Error },
     /// A statement ended the transaction, such as by a COMMIT in a procedure. All work before that is kept.
-    #[error("{resource}: the statement has ended the transaction, and what was done until then stays")]
+    #[error("{resource}: the statement has ended the transaction, and the work done before it was not rolled back")]
     Ended { resource: ResourceName },
 }
 

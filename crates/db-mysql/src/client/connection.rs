@@ -191,7 +191,7 @@ impl MysqlConnection {
             Ok(Ok(())) => {
                 if self.conn.get_warnings() > 0 {
                     let resource = &self.resource.name;
-                    tracing::warn!(%resource, "a rollback has left rows behind: a table there knows no transactions");
+                    tracing::warn!(%resource, "the rollback was incomplete because a table is not transactional");
                 }
                 self.end().await
             }
@@ -246,7 +246,8 @@ const NO_TABLE: u16 = 1146;
 /// The server does not flush each commit (P49).
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "it can lose commits when the power fails: innodb_flush_log_at_trx_commit is {flush}, sync_binlog is {sync_binlog}; set both to 1"
+    "a power failure can lose commits: innodb_flush_log_at_trx_commit is {flush}, sync_binlog is {sync_binlog}; set \
+     both to 1"
 )]
 struct NotFlushed {
     flush: u64,

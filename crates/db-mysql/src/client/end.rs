@@ -61,7 +61,7 @@ impl DoneBranch {
                 }
                 mysql_text(&error)
             }
-            Err(_) => format!("no answer within {DATABASE_COMMIT_WITHIN:?}"),
+            Err(_) => format!("no response within {DATABASE_COMMIT_WITHIN:?}"),
         };
         Err(BranchFailure::blameless(RollbackCause::Database { resource: resource.name.clone(), error }))
     }
@@ -110,7 +110,7 @@ impl DoneBranch {
 /// Its transaction ended before, and nobody knows what of it stays. To do the same again may double that.
 fn of_ended(resource: &Arc<Resource>, error: &Error) -> BranchFailure {
     let text =
-        format!("a statement has ended the transaction, and what was done until then may stay: {}", mysql_text(error));
+        format!("a statement has ended the transaction, and the work done before it may have been committed: {}", mysql_text(error));
     BranchFailure::of_statement(resource, text, Fault::Statement, Blame::None)
 }
 

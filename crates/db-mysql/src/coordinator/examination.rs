@@ -18,12 +18,12 @@ pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
     let looked = timeout(CALL_TIMEOUT, look(target, secrets, &mut findings)).await;
     if let Err(failure) = looked.unwrap_or(Err(Failure::TimedOut)) {
         let remedy = match &failure {
-            Failure::Address(_) => "name another address",
+            Failure::Address(_) => "use a different address",
             Failure::NotConnected(ConnectError::Address(_) | ConnectError::Tls(_)) => "then try again",
             _ if findings.is_empty() => {
-                "check that the server runs, that it listens at this host and port, and that this user may log in"
+                "check that the server is running and listens on this host and port, and that this user may log in"
             }
-            _ => "look again; if it stays, see the server's log",
+            _ => "try again; if the error persists, see the server's log",
         };
         findings.push(Finding::bad(failure.to_string(), remedy));
     }
@@ -43,13 +43,14 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
     if session.conn.server_version() < oldest {
         let (major, minor, patch) = oldest;
         let what = format!("this {product} is older than {major}.{minor}.{patch}");
-        findings.push(Finding::bad(what, "use a later one"));
+        findings.push(Finding::bad(what, "upgrade the database server"));
     }
     if let Some(version) = status(&mut session, "Ssl_version").await?.filter(|version| !version.is_empty()) {
         findings.push(Finding::good(format!("the connection is encrypted with {version}")));
     } else if let Some(elsewhere) = is_elsewhere(&address).await {
         findings.push(Finding::noted(
-            format!("{elsewhere} is another machine, and the connection is not encrypted: others on the way can read the rows"),
+            format!("{elsewhere} is a remote host, and the connection is not encrypted: anyone on the network path can \
+                 read the rows"),
             "give the server a certificate, and use ssl-mode=VERIFY_IDENTITY",
         ));
     }
@@ -69,9 +70,9 @@ async fn settings(session: &mut Session, findings: &mut Vec<Finding>) -> Result<
     let (takes_writes, is_flushed, flush, sync_binlog) = found.unwrap_or_default();
     findings.push(Finding::when(
         takes_writes,
-        "it accepts writes",
-        "read_only is on: the server only reads",
-        "give the address of the primary",
+        "the database accepts writes",
+        "read_only is on: the server does not accept writes",
+        "use the address of the primary",
     ));
     if status(session, "Innodb_redo_log_enabled").await?.as_deref() == Some("OFF") {
         let what = "the redo log is disabled: a crash can lose commits and damage the whole server";
@@ -86,7 +87,7 @@ async fn settings(session: &mut Session, findings: &mut Vec<Finding>) -> Result<
         is_flushed,
         "each commit is flushed",
         format!(
-            "it can lose commits when the power fails: innodb_flush_log_at_trx_commit is {flush}, sync_binlog is {sync_binlog}"
+            "a power failure can lose commits: innodb_flush_log_at_trx_commit is {flush}, sync_binlog is {sync_binlog}"
         ),
         remedy,
     ));
@@ -104,7 +105,8 @@ async fn lock_waits(session: &mut Session, findings: &mut Vec<Finding>) -> Resul
     if session.conn.query_drop("SELECT 1 FROM performance_schema.data_lock_waits LIMIT 0").await.is_err() {
         let user = account(session).await?;
         findings.push(Finding::noted(
-            format!("user {user} cannot see which session waits for a row: on a busy server a message that is too slow can hold up its trigger"),
+            format!("user {user} cannot see which session waits for a row lock: on a busy server, a slow message can \
+                 block its trigger"),
             format!("run GRANT SELECT ON performance_schema.data_lock_waits TO {user}"),
         ));
     }
@@ -169,7 +171,7 @@ async fn tables(
             is_whole = false;
             let (user, rights) = (account(session).await?, refused.join(", "));
             findings.push(Finding::bad(
-                format!("user {user} may not {rights} table {table}"),
+                format!("user {user} needs {rights} on table {table}"),
                 format!("run GRANT {rights} ON {schema}.{table} TO {user}"),
             ));
         }
@@ -179,9 +181,9 @@ async fn tables(
             let found = session.resource_id(&tables).await?;
             findings.push(Finding::when(
                 found == Some(resource.id),
-                "it is the database that was added",
-                "it is another database than was added, or a fresh copy of it",
-                "give the resource's own database back its address, or remove the resource and add it again",
+                "the database is the registered one",
+                "the database is not the registered one, or is a fresh copy of it",
+                "make the original database available at this address, or remove the resource and add it again",
             ));
         }
         _ => {}

@@ -12,10 +12,10 @@ use crate::fault::is_of_connection;
 /// A call, an examination or an installation that failed. Its text holds no secret.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    #[error("no answer in time")]
+    #[error("the request timed out")]
     TimedOut,
     /// `found` is `None` if the id row, or its table, is missing.
-    #[error("the database is another one than was registered (its id is {found:?})")]
+    #[error("the database is not the registered one (its id is {found:?})")]
     WrongResource { found: Option<Uuid> },
     #[error(transparent)]
     Address(#[from] AddressRefused),
@@ -23,17 +23,18 @@ pub enum Failure {
     NotConnected(#[from] ConnectError),
     #[error("{}", mysql_text(.0))]
     Mysql(#[from] Error),
-    #[error("the server only reads, or does not flush each commit; see: handfast resource test")]
+    #[error("the server is read-only or does not flush each commit; see: handfast resource test")]
     Unfit,
-    #[error("table {table} has the engine {engine}, which knows no transactions; make it with ENGINE = InnoDB")]
+    #[error("table {table} uses the non-transactional engine {engine}; create it with ENGINE = InnoDB")]
     Engine { table: &'static str, engine: String },
     #[error(
-        "another server with the id of this one is connected to the database; if that one runs on a copy of this data directory, stop it"
+        "another server with the same id is connected to the database; if it runs on a copy of this data directory, \
+         stop it"
     )]
     OtherServer,
-    #[error("row of {table} cannot be read: {found}; somebody changed it")]
+    #[error("a row of {table} is invalid: {found}; it was modified outside Handfast")]
     RowUnreadable { table: &'static str, found: String },
-    #[error("a {kind} resource takes no part in: {ask}")]
+    #[error("a {kind} resource does not support this request: {ask}")]
     NotItsPart { kind: ResourceKind, ask: &'static str },
 }
 

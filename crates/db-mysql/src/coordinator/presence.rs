@@ -124,7 +124,7 @@ async fn keep(mut session: Session, name: String, resource: Resource, secrets: S
             continue;
         };
         if was_taken && !is_taken {
-            warn!(resource = %resource.name, "another session holds the lock by which this server keeps copies of itself away");
+            warn!(resource = %resource.name, "another session holds the lock that prevents copies of this server from using the database");
         }
         was_taken = is_taken;
     }

@@ -20,14 +20,15 @@ use crate::limits::{DECIMAL_DIGITS_MAX, DECIMALS_MAX, PACKET_MAX, VALUE_SHOWN_MA
 #[derive(Debug, thiserror::Error)]
 pub enum Unfit {
     #[error(
-        "{0} has more digits than a DECIMAL keeps ({DECIMAL_DIGITS_MAX}, of them {DECIMALS_MAX} decimals); send it as text"
+        "{0} has more digits than a DECIMAL can hold ({DECIMAL_DIGITS_MAX} in total, {DECIMALS_MAX} after the point); \
+         send it as text"
     )]
     TooLong(String),
-    #[error("its values have {size} bytes, and the database takes {most} at once (max_allowed_packet)")]
+    #[error("the statement's values need {size} bytes, but the database limit is {most} (max_allowed_packet)")]
     TooLarge { size: usize, most: usize },
     #[error("a list cannot be read: {0}")]
     List(#[from] serde_json::Error),
-    #[error("{shown:?} is compared with a {kind} column, and is no {kind}")]
+    #[error("{shown:?} is compared with a {kind} column, but is not a valid {kind}")]
     NotComparable { shown: String, kind: &'static str },
 }
 

@@ -62,5 +62,5 @@ async fn a_database_is_added_once_and_a_foreign_table_is_left_alone() {
         identity: IDENTITY,
     };
     let refused = Mysql.install(registration, &secrets()).await.unwrap_err().to_string();
-    assert!(refused.contains("table handfast_outcome is there already"), "{refused}");
+    assert!(refused.contains("table handfast_outcome already exists"), "{refused}");
 }

@@ -45,11 +45,11 @@ pub enum PostgresStatementError {
     #[error("the transaction can only be rolled back: {0}")]
     RollbackOnly(RollbackCause),
     /// It was carried out, but gave another number of rows.
-    #[error("the statement gave {found} rows; {expected} expected")]
+    #[error("the statement returned {found} rows; {expected} expected")]
     Rows { found: usize, expected: &'static str },
     #[error("the statement has {expected} parameters, {given} were given")]
     Parameters { expected: usize, given: usize },
-    #[error("parameter {number} cannot be written as {expected}: {cause}")]
+    #[error("parameter {number} cannot be encoded as {expected}: {cause}")]
     Parameter { number: usize, expected: Type, cause: Box<dyn std::error::Error + Send + Sync> },
     #[error("{resource}: {}", postgres_text(cause))]
     Database { resource: ResourceName, cause: tokio_postgres::Error },

@@ -66,7 +66,7 @@ impl DoneBranch {
                 Err(failure)
             }
             Err(_) => {
-                let failure = not_to_commit(resource, format!("no answer within {DATABASE_COMMIT_WITHIN:?}"));
+                let failure = not_to_commit(resource, format!("no response within {DATABASE_COMMIT_WITHIN:?}"));
                 connection.abort();
                 Err(failure)
             }
@@ -119,8 +119,8 @@ impl DoneBranch {
             Ok(Err(EndFailure::Failed(error))) => {
                 BranchFailure::of_commit(&resource, postgres_text(&error), fault_of(&error))
             }
-            Ok(Err(EndFailure::Odd)) => not_to_commit(&resource.name, "it did not prepare".to_owned()),
-            Err(_) => not_to_commit(&resource.name, format!("no answer within {DATABASE_COMMIT_WITHIN:?}")),
+            Ok(Err(EndFailure::Odd)) => not_to_commit(&resource.name, "unexpected response to PREPARE TRANSACTION".to_owned()),
+            Err(_) => not_to_commit(&resource.name, format!("no response within {DATABASE_COMMIT_WITHIN:?}")),
         };
         self.connection.abort();
         // A failure that a message is to blame for says nothing about the database.
@@ -193,7 +193,7 @@ async fn examine(connection: &mut PostgresConnection) -> Result<(), BranchFailur
     let run = connection.run(&format!("{}; {}; {look}", RECIPE.transaction.deferred, connection.own_user())).await;
     match (run.result, run.row) {
         (Ok(()), Some(row)) if row.get(0) != Some("t") => {
-            Err(not_to_commit(&resource.name, "its transaction was ended by a statement".to_owned()))
+            Err(not_to_commit(&resource.name, "a statement ended the database transaction".to_owned()))
         }
         (Ok(()), Some(row)) if row.get(1) != Some("t") => {
             Err(not_to_commit(&resource.name, format!("there is no table {table}")))
@@ -204,7 +204,7 @@ async fn examine(connection: &mut PostgresConnection) -> Result<(), BranchFailur
             }
             Ok(())
         }
-        (Ok(()), None) => Err(not_to_commit(&resource.name, "it did not answer".to_owned())),
+        (Ok(()), None) => Err(not_to_commit(&resource.name, "the pre-commit check returned no row".to_owned())),
         (Err(error), _) if run.rows.is_empty() => {
             Err(BranchFailure::of_commit(&resource, postgres_text(&error), fault_of(&error)))
         }

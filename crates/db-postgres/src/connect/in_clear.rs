@@ -39,7 +39,8 @@ impl<S> NeverInClear<S> {
         }
         Err(io::Error::new(
             io::ErrorKind::PermissionDenied,
-            "it asks for the password in clear, which is sent to this machine only; let it ask for scram-sha-256 (pg_hba.conf), or use sslmode=verify-full",
+            "the server requests a cleartext password, which is only sent to local servers; configure scram-sha-256 \
+             in pg_hba.conf, or use sslmode=verify-full",
         ))
     }
 }
@@ -107,7 +108,7 @@ mod tests {
     async fn s13_a_false_server_that_asks_for_the_password_in_clear_hears_nothing() {
         let (answer, cause) = answer_to(&ASKS_IN_CLEAR).await;
         assert_eq!(answer, b"");
-        assert!(cause.starts_with("it asks for the password in clear"), "{cause}");
+        assert!(cause.starts_with("the server requests a cleartext password"), "{cause}");
         // AuthenticationMD5Password with its salt: the client answers with a hash, and not with the password.
         let (answer, _) = answer_to(b"R\0\0\0\x0c\0\0\0\x05salt").await;
         assert_eq!(answer[0], b'p');

@@ -73,11 +73,11 @@ pub enum ConnectError {
     Trust(#[from] TlsSettingError),
     #[error(transparent)]
     PasswordElsewhere(#[from] PasswordElsewhere),
-    #[error("{server} did not answer within {within:?}")]
+    #[error("{server} did not respond within {within:?}")]
     TimedOut { server: String, within: Duration },
     #[error("{cause}{}", in_parentheses(ignored.as_ref()))]
     Postgres { cause: Error, ignored: Option<PasswordFileIgnored> },
-    #[error("the address names no server")]
+    #[error("the address has no host")]
     NoServer,
 }
 
@@ -306,7 +306,7 @@ fn prepare(stream: &TcpStream, config: &Config) {
         results.push(socket.set_tcp_keepalive(&keepalive));
     }
     for error in results.into_iter().filter_map(Result::err) {
-        debug!(%error, "a socket refused a setting");
+        debug!(%error, "cannot set a socket option");
     }
 }
 

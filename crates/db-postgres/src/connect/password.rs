@@ -84,8 +84,8 @@ mod tests {
     async fn s13_a_password_without_an_address_is_sent_to_this_machine_alone() {
         assert_eq!(sent(true, true).await, "of the variable");
         assert_eq!(sent(false, true).await, "of the file");
-        let refused = "the password in PGPASSWORD is for databases on this machine; put the one for db.example into the \
-                       password file";
+        let refused = "the password in PGPASSWORD is only sent to local databases; add the password for db.example to the \
+             password file";
         assert_eq!(sent(false, false).await, refused);
     }
 }

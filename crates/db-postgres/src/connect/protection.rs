@@ -40,15 +40,15 @@ const VALUES: [(&str, &[&str], &str); 8] = [
     (
         "sslmode",
         &["disable", "allow", "prefer", "require", "verify-ca", "verify-full"],
-        "is unknown; there are: disable, allow, prefer, require, verify-ca and verify-full",
+        "is not valid; use disable, allow, prefer, require, verify-ca or verify-full",
     ),
-    ("requiressl", &["0", "1"], "is unknown; use sslmode"),
-    ("sslsni", &["0", "1"], "is unknown; there are: 0 and 1"),
-    ("channel_binding", &["disable", "prefer", "require"], "is unknown; there are: disable, prefer and require"),
-    ("gssencmode", &["disable", "prefer"], "is not supported; use sslmode=verify-full in its place"),
-    ("require_auth", &[], "is not supported; channel_binding=require in its place allows SCRAM alone"),
-    ("sslcertmode", &["disable", "allow"], "is not supported; leave it out, and set clientcert in pg_hba.conf"),
-    ("sslnegotiation", &["postgres"], "is not supported; leave it out, and keep sslmode"),
+    ("requiressl", &["0", "1"], "is not valid; use sslmode"),
+    ("sslsni", &["0", "1"], "is not valid; use 0 or 1"),
+    ("channel_binding", &["disable", "prefer", "require"], "is not valid; use disable, prefer or require"),
+    ("gssencmode", &["disable", "prefer"], "is not supported; use sslmode=verify-full instead"),
+    ("require_auth", &[], "is not supported; use channel_binding=require to allow only SCRAM"),
+    ("sslcertmode", &["disable", "allow"], "is not supported; remove it, and set clientcert in pg_hba.conf"),
+    ("sslnegotiation", &["postgres"], "is not supported; remove it, and keep sslmode"),
 ];
 
 /// Refuses a parameter of `address` that no environment can make usable.
@@ -73,13 +73,13 @@ impl Protection {
         check_values(settings)?;
         if let Some(peer) = settings.get("requirepeer").filter(|_| is_unix_socket) {
             return Err(
-                peer.refused("is not supported; leave it out, and let only the server write the socket's directory")
+                peer.refused("is not supported; remove it, and make the socket directory writable only by the server")
             );
         }
         let mode = if is_unix_socket { Mode::Disable } else { mode(settings) };
         let channel_binding = match settings.get("channel_binding") {
             Some(setting) if setting.value == "require" && mode == Mode::Disable => {
-                return Err(setting.refused("needs TLS, which a Unix socket and sslmode=disable do not have"));
+                return Err(setting.refused("requires TLS, which is not available on a Unix socket or with sslmode=disable"));
             }
             Some(setting) if setting.value == "require" => ChannelBinding::Require,
             Some(setting) if setting.value == "disable" => ChannelBinding::Disable,
@@ -129,7 +129,7 @@ fn verification(settings: &Settings, mode: Mode) -> Result<Option<Verification>,
         let needs_roots = settings.get("sslmode").filter(|mode| mode.value == "verify-ca").or(lists.first().copied());
         return match needs_roots {
             Some(setting) => Err(setting.refused(
-                "needs a root certificate; name its file in sslrootcert or PGSSLROOTCERT, or use sslmode=verify-full",
+                "needs a root certificate; set sslrootcert or PGSSLROOTCERT, or use sslmode=verify-full",
             )),
             None => Ok(None),
         };
@@ -146,7 +146,7 @@ fn identity(settings: &Settings) -> Result<Option<ClientIdentity>, Unprotected> 
     let Some(certificate) = certificate else { return Ok(None) };
     let key = settings.file("sslkey", "postgresql.key").ok_or_else(|| Unprotected {
         setting: format!("sslcert={}", certificate.display()),
-        reason: "needs a key; name its file in sslkey or PGSSLKEY",
+        reason: "needs a private key; set sslkey or PGSSLKEY",
     })?;
     Ok(Some(ClientIdentity { certificate, key }))
 }
@@ -155,7 +155,7 @@ fn only_version(settings: &Settings) -> Result<Option<TlsVersion>, Unprotected> 
     const VERSIONS: [&str; 4] = ["TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"];
     let minor = |setting: &Setting| {
         let minor = VERSIONS.iter().position(|version| version.eq_ignore_ascii_case(&setting.value));
-        minor.ok_or_else(|| setting.refused("is unknown; there are: TLSv1.2 and TLSv1.3"))
+        minor.ok_or_else(|| setting.refused("is not valid; use TLSv1.2 or TLSv1.3"))
     };
     let least = settings.get("ssl_min_protocol_version").map(minor).transpose()?.unwrap_or(2).max(2);
     match settings.get("ssl_max_protocol_version") {

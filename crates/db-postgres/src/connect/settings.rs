@@ -131,7 +131,7 @@ fn of_service(service: &str, secrets: &Secrets) -> Result<Vec<(&'static str, Set
         if !path.is_file() {
             continue;
         }
-        let bytes = std::fs::read(&path).map_err(|_| refused("is in a service file that this user may not read"))?;
+        let bytes = std::fs::read(&path).map_err(|_| refused("cannot be resolved because a service file is not readable"))?;
         let text = String::from_utf8_lossy(&bytes);
         let header = format!("[{service}]");
         let mut lines = text.lines().map(str::trim).skip_while(|line| !line.starts_with(&header));
@@ -150,5 +150,5 @@ fn of_service(service: &str, secrets: &Secrets) -> Result<Vec<(&'static str, Set
         }
         return Ok(settings);
     }
-    Err(refused("is in no service file; set PGSERVICEFILE, or unset PGSERVICE"))
+    Err(refused("is not defined in any service file; set PGSERVICEFILE, or unset PGSERVICE"))
 }

@@ -20,14 +20,15 @@ pub enum AddressRefused {
     #[error("the address is not a URL of the form postgres://USER@HOST:PORT/DATABASE")]
     NotAUrl,
     #[error(
-        "the address holds a password, which would be stored and shown; leave it out and set HANDFAST_PASSWORD_<NAME>, PGPASSWORD or a password file"
+        "the address contains a password, which would be stored and displayed; remove it and use \
+         HANDFAST_PASSWORD_<NAME>, PGPASSWORD or a password file"
     )]
     Password,
-    #[error("the address cannot be read: {reason}; it has the form postgres://USER@HOST:PORT/DATABASE")]
+    #[error("the address is invalid: {reason}; expected postgres://USER@HOST:PORT/DATABASE")]
     Unreadable { reason: String },
-    #[error("the address names no user; it has the form postgres://USER@HOST:PORT/DATABASE")]
+    #[error("the address has no user; expected postgres://USER@HOST:PORT/DATABASE")]
     NoUser,
-    #[error("the address names no host; it has the form postgres://USER@HOST:PORT/DATABASE")]
+    #[error("the address has no host; expected postgres://USER@HOST:PORT/DATABASE")]
     NoHost,
     #[error(transparent)]
     Unprotected(#[from] Unprotected),

@@ -28,10 +28,10 @@ pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
                 format!("then run: {again}")
             }
             _ if findings.is_empty() => {
-                "check that the server runs, that it listens at this host and port, and that this database exists"
+                "check that the server is running and listens on this host and port, and that the database exists"
                     .to_owned()
             }
-            _ => format!("run again: {again}; if it stays, see the server's log"),
+            _ => format!("run again: {again}; if the error persists, see the server's log"),
         };
         let what = match &failure {
             Failure::Address(refused) => refused.to_string(),
@@ -64,20 +64,21 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
     }
     if let Some(failure) = &session.tls_failure {
         let what = format!("the connection is not encrypted, because TLS failed: {failure}");
-        findings.push(Finding::noted(what, "with sslmode=require such a connection is refused"));
+        findings.push(Finding::noted(what, "set sslmode=require to refuse unencrypted connections"));
     }
     if !session.is_encrypted
         && let Some(elsewhere) = is_elsewhere(address.config()).await
     {
         findings.push(Finding::noted(
-            format!("{elsewhere} is another machine, and the connection is not encrypted: others on the way can read the rows"),
-            "turn on ssl at the server, and use sslmode=verify-full",
+            format!("{elsewhere} is a remote host, and the connection is not encrypted: anyone on the network path can \
+                 read the rows"),
+            "enable ssl on the server, and use sslmode=verify-full",
         ));
     }
     if is_shared(&session, &address, target, secrets).await? {
         findings.push(Finding::bad(
-            "a pooler in between gives one session to several clients in turn, who would find each other's settings",
-            "connect to the server itself, or through PgBouncer with pool_mode = session",
+            "a connection pooler shares each session among several clients, which would see each other's settings",
+            "connect directly to the server, or through PgBouncer with pool_mode = session",
         ));
     }
     settings(&row, target.kind(), findings)?;
@@ -115,19 +116,19 @@ const SETTINGS: &str = "SELECT current_setting('server_version') AS version, \
 fn settings(row: &Row, kind: ResourceKind, findings: &mut Vec<Finding>) -> Result<(), Failure> {
     let is_on = |name: &str| row.try_get::<_, &str>(name).map(|value| value == "on");
     if row.try_get::<_, i32>("version_number")? < VERSION_MIN {
-        findings.push(Finding::bad("this PostgreSQL is older than 13", "use a later one"));
+        findings.push(Finding::bad("this PostgreSQL is older than 13", "upgrade the database server"));
     }
     let standby: bool = row.try_get("standby")?;
     findings.push(Finding::when(
         !standby,
-        "it is a primary",
-        "it is a standby, which cannot write",
-        "give the address of the primary",
+        "the server is a primary",
+        "the server is a read-only standby",
+        "use the address of the primary",
     ));
     if !standby {
         findings.push(Finding::when(
             !is_on("read_only")?,
-            "it accepts writes",
+            "the database accepts writes",
             "transactions of this user are read-only",
             "set default_transaction_read_only = off for this user and database",
         ));
@@ -135,25 +136,26 @@ fn settings(row: &Row, kind: ResourceKind, findings: &mut Vec<Finding>) -> Resul
     findings.push(Finding::when(
         is_on("fsync")?,
         "fsync is on",
-        "fsync is off: a power loss destroys what was answered committed",
+        "fsync is off: a power failure can lose committed transactions",
         "run ALTER SYSTEM SET fsync = on; then SELECT pg_reload_conf()",
     ));
     findings.push(match is_on("full_page_writes")? {
         true => Finding::good("full_page_writes is on"),
         false => Finding::noted(
-            "full_page_writes is off: that is safe only on a file system that never writes a part of a page, such as ZFS",
-            "on any other run ALTER SYSTEM SET full_page_writes = on; then SELECT pg_reload_conf()",
+            "full_page_writes is off, which is safe only on a file system that prevents partial page writes, such as \
+             ZFS",
+            "otherwise run ALTER SYSTEM SET full_page_writes = on; then SELECT pg_reload_conf()",
         ),
     });
     let synchronous_commit: &str = row.try_get("synchronous_commit")?;
     findings.push(Finding::good(match synchronous_commit {
-        "off" => "synchronous_commit is off by default; Handfast sets it for the commits that decide".to_owned(),
+        "off" => "synchronous_commit is off by default; Handfast enables it for the commits that decide a transaction".to_owned(),
         other => format!("synchronous_commit is {other}"),
     }));
     if let Some(publications) = row.try_get::<_, Option<&str>>("publications")? {
         findings.push(Finding::noted(
-            format!("publication {publications} is FOR ALL TABLES, and so copies those of Handfast"),
-            "if a subscriber is a registered resource, too, name the application's tables or schemas in place of ALL",
+            format!("publication {publications} is FOR ALL TABLES, so it also replicates the Handfast tables"),
+            "if a subscriber is also a registered resource, publish only the application's tables or schemas",
         ));
     }
     if kind == ResourceKind::PostgresTwoPhase {
@@ -192,9 +194,10 @@ async fn registered(session: &Session, resource: &Resource, findings: &mut Vec<F
     };
     findings.push(Finding::when(
         found == Some(resource.id),
-        "it is the database that was added",
-        "it is another database than was added, or a fresh copy of it: its branches stay in doubt",
-        "give the resource's own database back its address, or resolve what is in doubt, remove the resource and add it again",
+        "the database is the registered one",
+        "the database is not the registered one, or is a fresh copy of it: its branches stay in doubt",
+        "make the original database available at this address, or resolve the in-doubt transactions, remove the \
+         resource and add it again",
     ));
     Ok(())
 }
@@ -227,8 +230,8 @@ async fn privilege(
     let listed = needed.join(", ");
     Ok(Finding::when(
         held,
-        format!("table {table} is there"),
-        format!("user {user} may not {listed} table {qualified}"),
+        format!("table {table} exists"),
+        format!("user {user} needs {listed} on table {qualified}"),
         format!("run GRANT {listed} ON {qualified} TO {user}"),
     ))
 }
@@ -257,8 +260,8 @@ async fn candidate(
         let user = address.user();
         findings.push(Finding::when(
             may_create,
-            format!("the marker tables can be made in schema {schema}"),
-            format!("user {user} may not make the marker tables in schema {schema}"),
+            format!("the marker tables can be created in schema {schema}"),
+            format!("user {user} cannot create the marker tables in schema {schema}"),
             format!(
                 "run GRANT CREATE ON SCHEMA {schema} TO {user}, or give the user a schema of its own in its search_path"
             ),

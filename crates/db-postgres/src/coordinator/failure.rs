@@ -13,10 +13,10 @@ use crate::connect::ConnectError;
 /// A call, a look or an installation that failed. Its text holds no secret.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    #[error("no answer in time")]
+    #[error("the request timed out")]
     TimedOut,
     /// The id row, or its table, is missing when `found` is `None`.
-    #[error("the database is another one than was registered (its id is {found:?})")]
+    #[error("the database is not the registered one (its id is {found:?})")]
     WrongResource { found: Option<Uuid> },
     #[error(transparent)]
     Address(#[from] AddressRefused),
@@ -38,25 +38,26 @@ pub enum Failure {
     NotConnected(ConnectError),
     #[error("{}", postgres_words(.0))]
     Postgres(#[from] tokio_postgres::Error),
-    #[error("the server is a standby or the database is read-only; give the address of the primary")]
+    #[error("the server is a standby or the database is read-only; use the address of the primary")]
     ReadOnly,
-    #[error("the database would not set {name} to {wanted}: it is {found}")]
+    #[error("cannot set {name} to {wanted}: its value is {found}")]
     Setting { name: &'static str, wanted: &'static str, found: String },
     #[error(
         "max_prepared_transactions is 0: PostgreSQL refuses PREPARE TRANSACTION; run ALTER SYSTEM SET max_prepared_transactions = 64, restart it, or add the resource without --two-phase"
     )]
     NoPreparedTransactions,
     #[error(
-        "another server with the id of this one is connected to the database; if that one runs on a copy of this data directory, stop it"
+        "another server with the same id is connected to the database; if it runs on a copy of this data directory, \
+         stop it"
     )]
     OtherServer,
-    #[error("the search path names no schema that exists; set one for this user: ALTER ROLE ... SET search_path = ...")]
+    #[error("no schema in the search path exists; set one for this user: ALTER ROLE ... SET search_path = ...")]
     NoSchema,
-    #[error("row of {table} cannot be read: {found}; somebody changed it")]
+    #[error("a row of {table} is invalid: {found}; it was modified outside Handfast")]
     RowUnreadable { table: &'static str, found: String },
-    #[error("branch {xid} is not one of Handfast's")]
+    #[error("branch {xid} is not a Handfast branch")]
     ForeignBranch { xid: Xid },
-    #[error("a {kind} resource takes no part in: {ask}")]
+    #[error("a {kind} resource does not support this request: {ask}")]
     NotItsPart { kind: ResourceKind, ask: &'static str },
 }
 

@@ -157,7 +157,7 @@ async fn keep(mut lock: Lock, secrets: Secrets) {
             continue;
         };
         if was_taken && !taken {
-            warn!(resource = %lock.resource.name, "another session holds the lock by which this server keeps copies of itself away");
+            warn!(resource = %lock.resource.name, "another session holds the lock that prevents copies of this server from using the database");
         }
         was_taken = taken;
     }

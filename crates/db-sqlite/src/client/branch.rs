@@ -27,11 +27,11 @@ pub enum SqliteStatementError {
     #[error("the transaction can only be rolled back: {0}")]
     RollbackOnly(RollbackCause),
     /// It was carried out, but gave another number of rows.
-    #[error("the statement gave {found} rows; {expected} expected")]
+    #[error("the statement returned {found} rows; {expected} expected")]
     Rows { found: usize, expected: &'static str },
     #[error("{resource}: {cause}")]
     Database { resource: ResourceName, cause: rusqlite::Error },
-    #[error("the connection to {resource} broke")]
+    #[error("the connection to {resource} was lost")]
     Broken { resource: ResourceName },
 }
 

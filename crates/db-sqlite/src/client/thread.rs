@@ -62,9 +62,9 @@ impl fmt::Debug for Interrupt {
 
 #[derive(Debug, thiserror::Error)]
 pub enum CheckFailed {
-    #[error("its transaction was ended by a statement")]
+    #[error("a statement ended the database transaction")]
     Ended,
-    #[error("it would not be flushed: synchronous is {found}, {expected} expected")]
+    #[error("the commit would not be durable: synchronous is {found}, {expected} expected")]
     NotDurable { expected: i64, found: i64 },
     #[error(transparent)]
     Sqlite(#[from] rusqlite::Error),

@@ -29,10 +29,10 @@ fn look(path: &Path, registered: Option<&Resource>) -> Vec<Finding> {
     let shown = path.display();
     if !path.is_absolute() {
         let what = format!("{shown} is not an absolute path");
-        return vec![Finding::bad(what, "give the path from the root: the server has another working directory")];
+        return vec![Finding::bad(what, "use an absolute path, because the server has a different working directory")];
     }
     match std::fs::metadata(path) {
-        Ok(metadata) if metadata.is_file() => findings.push(Finding::good(format!("{shown} is there"))),
+        Ok(metadata) if metadata.is_file() => findings.push(Finding::good(format!("{shown} exists"))),
         Ok(_) => {
             return vec![Finding::bad(format!("{shown} is not a file"), "give the path of the database file itself")];
         }
@@ -40,16 +40,16 @@ fn look(path: &Path, registered: Option<&Resource>) -> Vec<Finding> {
             return vec![missing(path, registered)];
         }
         Err(error) => {
-            let what = format!("{shown} cannot be looked at: {error}");
+            let what = format!("cannot access {shown}: {error}");
             return vec![Finding::bad(
                 what,
-                format!("let the server's user reach the file{}", hidden_by_systemd(path)),
+                format!("give the server's user access to the file{}", hidden_by_systemd(path)),
             )];
         }
     }
     if let Err(failure) = look_inside(path, registered, &mut findings) {
         let remedy = match failure {
-            Failure::FileReadOnly { .. } => "SQLite keeps its log beside the file: both must be writable",
+            Failure::FileReadOnly { .. } => "SQLite keeps its log next to the file, so the file and its directory must be writable",
             _ => {
                 "check that the file is a SQLite database, and that the server's user may read and write it and its directory"
             }
@@ -64,7 +64,8 @@ fn missing(path: &Path, registered: Option<&Resource>) -> Finding {
     let shown = path.display();
     if let Some(resource) = registered {
         let remedy = format!(
-            "put the file back; if it is gone for good, resolve what is in doubt and run: handfast resource remove {}",
+            "restore the file; if it is permanently lost, resolve the in-doubt transactions and run: handfast \
+             resource remove {}",
             resource.name
         );
         return Finding::bad(format!("{shown} is missing"), remedy);
@@ -72,16 +73,16 @@ fn missing(path: &Path, registered: Option<&Resource>) -> Finding {
     let directory = path.parent().filter(|directory| directory.is_dir());
     Finding::when(
         directory.is_some(),
-        format!("{shown} is not there and can be created"),
-        format!("{shown} is not there, nor is its directory"),
-        format!("make the directory, or give the path of a database that is there{}", hidden_by_systemd(path)),
+        format!("{shown} does not exist and can be created"),
+        format!("{shown} does not exist, nor does its directory"),
+        format!("create the directory, or give the path of an existing database{}", hidden_by_systemd(path)),
     )
 }
 
 /// The unit of the package has `ProtectHome=yes`, which `ReadWritePaths=` does not lift.
 fn hidden_by_systemd(path: &Path) -> &'static str {
     match ["/home", "/root", "/run/user"].iter().any(|home| path.starts_with(home)) {
-        true => "; handfast.service sees a home directory only with ProtectHome=tmpfs and BindPaths=DIRECTORY",
+        true => "; handfast.service can access a home directory only with ProtectHome=tmpfs and BindPaths=DIRECTORY",
         false => "",
     }
 }
@@ -90,8 +91,8 @@ fn look_inside(path: &Path, registered: Option<&Resource>, findings: &mut Vec<Fi
     let file = DatabaseFile::open(path)?;
     let journal: String = file.connection.query_row("PRAGMA journal_mode", [], |row| row.get(0))?;
     findings.push(Finding::good(match journal.to_ascii_lowercase().as_str() {
-        "wal" => "it is a SQLite database in WAL mode".to_owned(),
-        mode => format!("it is a SQLite database in {mode} mode; Handfast sets WAL where the file system allows it"),
+        "wal" => "the file is a SQLite database in WAL mode".to_owned(),
+        mode => format!("the file is a SQLite database in {mode} mode; Handfast enables WAL if the file system supports it"),
     }));
     findings.extend(network_finding(path));
     // The installation reports this for a file that is to be added.
@@ -119,8 +120,8 @@ fn table_finding(connection: &Connection, table: &str, probe: &str, remedy: &str
     let there: bool = connection.query_row(TABLE_EXISTS, [table], |row| row.get(0))?;
     let finding = match (there, connection.prepare(probe)) {
         (false, _) => Finding::bad(format!("table {table} is missing"), remedy),
-        (true, Err(error)) => Finding::bad(format!("table {table} is not one of Handfast's: {error}"), remedy),
-        (true, Ok(_)) => Finding::good(format!("table {table} is there")),
+        (true, Err(error)) => Finding::bad(format!("table {table} is not a Handfast table: {error}"), remedy),
+        (true, Ok(_)) => Finding::good(format!("table {table} exists")),
     };
     Ok(finding)
 }
@@ -128,8 +129,8 @@ fn table_finding(connection: &Connection, table: &str, probe: &str, remedy: &str
 fn same_database(found: Option<Uuid>, resource: &Resource) -> Finding {
     Finding::when(
         found == Some(resource.id),
-        "it is the database that was added",
-        "it is another database than was added: what is in doubt there stays in doubt",
-        "put the resource's own file back, or resolve what is in doubt, remove the resource and add it again",
+        "the database is the registered one",
+        "the database is not the registered one: its in-doubt transactions stay in doubt",
+        "restore the original file, or resolve the in-doubt transactions, remove the resource and add it again",
     )
 }

@@ -10,26 +10,26 @@ use uuid::Uuid;
 /// A call, a look or an installation that failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    #[error("no answer in time")]
+    #[error("the request timed out")]
     TimedOut,
     /// The id row, or its table, is missing when `found` is `None`.
-    #[error("the database is another one than was registered (its id is {found:?})")]
+    #[error("the database is not the registered one (its id is {found:?})")]
     WrongResource { found: Option<Uuid> },
-    #[error("the database would not set {name} to {wanted}: it is {found}")]
+    #[error("cannot set {name} to {wanted}: its value is {found}")]
     Setting { name: &'static str, wanted: &'static str, found: String },
-    #[error("row of {table} cannot be read: {found}; somebody changed it")]
+    #[error("a row of {table} is invalid: {found}; it was modified outside Handfast")]
     RowUnreadable { table: &'static str, found: String },
     #[error("{}", words(.0))]
     Sqlite(#[from] rusqlite::Error),
     #[error("{path}: {cause}", path = path.display())]
     File { path: PathBuf, cause: io::Error },
-    #[error("{path} was replaced by another file meanwhile", path = path.display())]
+    #[error("{path} was replaced by another file while it was open", path = path.display())]
     FileReplaced { path: PathBuf },
-    #[error("{path} can only be read; let the server's user write it and its directory", path = path.display())]
+    #[error("{path} is read-only; give the server's user write access to the file and its directory", path = path.display())]
     FileReadOnly { path: PathBuf },
     #[error("{path} is not an absolute path", path = path.display())]
     PathNotAbsolute { path: PathBuf },
-    #[error("a {kind} resource takes no part in: {ask}")]
+    #[error("a {kind} resource does not support this request: {ask}")]
     NotItsPart { kind: ResourceKind, ask: &'static str },
 }
 

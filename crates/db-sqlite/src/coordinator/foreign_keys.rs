@@ -12,10 +12,10 @@ pub fn foreign_keys_finding(resource: &Resource) -> Option<Finding> {
     Some(match foreign_keys {
         true => Finding::noted(
             "foreign keys are enforced: a statement may change rows of other tables by ON DELETE CASCADE",
-            format!("if that is not wanted, run: handfast resource remove {name} && {add}"),
+            format!("to disable them, run: handfast resource remove {name} && {add}"),
         ),
         false => Finding::noted(
-            "foreign keys are not enforced, as in SQLite's own program",
+            "foreign keys are not enforced, as in the sqlite3 shell",
             format!("if statements rely on them, run: {add} --foreign-keys"),
         ),
     })

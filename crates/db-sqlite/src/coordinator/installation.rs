@@ -55,7 +55,7 @@ impl<E: Into<Failure>> From<E> for Stopped {
 fn make_tables(name: &ResourceName, path: &Path, identity: Identity) -> Result<(Uuid, Vec<String>), Stopped> {
     let mut notes = Vec::new();
     if create_file(path).map_err(|cause| Failure::File { path: path.to_owned(), cause })? {
-        notes.push(format!("{} was not there and was created", path.display()));
+        notes.push(format!("{} did not exist and was created", path.display()));
     }
     let mut file = DatabaseFile::open(path)?;
     let was_in_wal = file.is_in_wal()?;
@@ -89,7 +89,8 @@ fn make_tables(name: &ResourceName, path: &Path, identity: Identity) -> Result<(
 fn wal_note(path: &Path) -> String {
     let shown = path.display();
     format!(
-        "{shown} is in WAL mode from now on: {shown}-wal is a part of the database, and a copy without it lacks rows; copy it with: sqlite3 {shown} \"vacuum into 'copy.db'\""
+        "{shown} is now in WAL mode: {shown}-wal is part of the database, and a copy without it may lack rows; copy \
+         the database with: sqlite3 {shown} \"vacuum into 'copy.db'\""
     )
 }
 

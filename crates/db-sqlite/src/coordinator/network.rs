@@ -9,8 +9,8 @@ use handfast_db::Finding;
 pub fn network_finding(path: &Path) -> Option<Finding> {
     let name = file_system(path).and_then(network_name)?;
     Some(Finding::noted(
-        format!("it lies on {name}, where other machines may open it, too"),
-        "let only this machine use it, or move it to a disk of this machine: two machines would damage it",
+        format!("the file is on {name}, where other hosts may also open it"),
+        "use the file from this host only, or move it to a local disk: access from two hosts would corrupt it",
     ))
 }
 

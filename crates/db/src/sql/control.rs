@@ -31,10 +31,11 @@ pub struct TransactionControl {
 
 fn reason(words: &str) -> &'static str {
     match words {
-        "TRUNCATE" => "commits by itself at MariaDB and MySQL; use DELETE",
-        _ if COMMITS_MYSQL.contains(&words) => "commits by itself at MariaDB and MySQL; do it outside of transactions",
+        "TRUNCATE" => "causes an implicit commit in MariaDB and MySQL; use DELETE",
+        _ if COMMITS_MYSQL.contains(&words) => "causes an implicit commit in MariaDB and MySQL; run it outside a transaction",
         _ => {
-            "is transaction control, which Handfast does itself; leave it out, and end the transaction with commit or rollback"
+            "is transaction control, which Handfast manages; remove it, and end the transaction with commit or \
+             rollback"
         }
     }
 }

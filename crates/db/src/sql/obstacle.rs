@@ -8,16 +8,16 @@ use super::statement::Statement;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Obstacle {
     #[error(
-        "it streams rows from or to the client, and a trigger has no such stream; use INSERT with the message's values"
+        "it streams rows from or to the client, which triggers do not support; use INSERT with the message's values"
     )]
     Stream,
-    #[error("the transaction could not commit after it; leave it out")]
+    #[error("it would prevent the transaction from committing; remove it")]
     NoCommit,
-    #[error("it cannot run inside a transaction; leave it out")]
+    #[error("it cannot run inside a transaction; remove it")]
     NoTransaction,
     /// It only concerns a database that commits in two phases.
     #[error(
-        "PostgreSQL cannot PREPARE a transaction with {0}; leave that out, or add the resource without --two-phase"
+        "PostgreSQL cannot PREPARE a transaction with {0}; remove that, or add the resource without --two-phase"
     )]
     NoPrepare(&'static str),
 }

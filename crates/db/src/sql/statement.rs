@@ -52,11 +52,11 @@ pub enum StatementError {
     Control(#[from] TransactionControl),
     #[error("the statement is empty")]
     Empty,
-    #[error("these are several statements; give each a string of its own in the list")]
+    #[error("the string contains several statements; make each statement a separate list entry")]
     Several,
     #[error("the {what} that begins with {begin:?} is never closed")]
     Unclosed { what: &'static str, begin: String },
-    #[error("{text} has no name; write :name, for the value of that name in the message's JSON body")]
+    #[error("parameter {text} has no name; write :name to use that field of the message's JSON body")]
     Nameless { text: String },
     #[error("the statement has more than {PARAMETERS_MAX} parameters")]
     TooManyParameters,

@@ -116,25 +116,25 @@ pub fn resource_id(reply: &AttachReply) -> Result<Uuid, Failure> {
 /// the server's authority. Returns the URL without it.
 fn check_address(address: &str) -> Result<(String, Option<Trust>), Failure> {
     let refused = |reason| Failure::ServiceAddress { reason };
-    let url = Url::parse(address).map_err(|_| refused("it is no URL"))?;
+    let url = Url::parse(address).map_err(|_| refused("it is not a URL"))?;
     let trust = match (url.scheme(), url.fragment()) {
         ("http", None) => None,
         ("https", None) => Some(Trust::Authorities),
         ("https", Some(pin)) => {
-            let fingerprint = pin.parse::<Fingerprint>().map_err(|_| refused("no fingerprint stands behind its #"))?;
+            let fingerprint = pin.parse::<Fingerprint>().map_err(|_| refused("the text after # is not a fingerprint"))?;
             Some(Trust::Pinned(fingerprint))
         }
-        ("http", Some(_)) => return Err(refused("only https has a fingerprint")),
-        _ => return Err(refused("its scheme is another")),
+        ("http", Some(_)) => return Err(refused("a fingerprint requires https")),
+        _ => return Err(refused("the scheme must be http or https")),
     };
     if url.password().is_some() || !url.username().is_empty() {
-        return Err(refused("it names a user or a password, which would be stored and shown"));
+        return Err(refused("it contains a user name or password, which would be stored and displayed"));
     }
     if url.host().is_none() || url.port().is_none() {
         return Err(refused("host or port is missing"));
     }
     if !matches!(url.path(), "" | "/") || url.query().is_some() {
-        return Err(refused("something follows the port"));
+        return Err(refused("a path or query follows the port"));
     }
     Ok((address.split('#').next().unwrap_or_default().to_owned(), trust))
 }

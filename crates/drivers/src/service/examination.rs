@@ -14,9 +14,9 @@ pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
     let looked = timeout(CALL_TIMEOUT, look(target, secrets, &mut findings)).await;
     if let Err(failure) = looked.unwrap_or(Err(Failure::TimedOut)) {
         let (what, remedy) = match findings.is_empty() {
-            true => (format!("cannot connect: {failure}"), "check that the service runs and listens at this address"),
+            true => (format!("cannot connect: {failure}"), "check that the service is running and listens at this address"),
             false => {
-                let what = format!("it does not answer as a resource manager: {failure}");
+                let what = format!("the service does not respond as a resource manager: {failure}");
                 (what, "give the address of a service that implements handfast.v1.ResourceManager")
             }
         };
@@ -29,7 +29,7 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
     let mut client = connect(target.name(), target.address(), secrets).await?;
     findings.push(Finding::good(format!("connected to {}", target.address())));
     ask_about_nobody(&mut client).await?;
-    findings.push(Finding::good("it answers as a resource manager"));
+    findings.push(Finding::good("the service responds as a resource manager"));
     Ok(())
 }
 

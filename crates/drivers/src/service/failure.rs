@@ -10,15 +10,15 @@ use uuid::Uuid;
 /// A call, a look or an introduction that failed. Its text holds no secret.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    #[error("no answer in time")]
+    #[error("the request timed out")]
     TimedOut,
-    #[error("the service is another one than was registered (its id is {found})")]
+    #[error("this is not the registered service (its id is {found})")]
     WrongResource { found: Uuid },
     #[error("the address is not of the form http://HOST:PORT: {reason}")]
     ServiceAddress { reason: &'static str },
     #[error(transparent)]
     Key(#[from] PasswordElsewhere),
-    #[error("it cannot be reached over TLS: {0}")]
+    #[error("cannot connect over TLS: {0}")]
     Protection(String),
     /// There is no connection.
     #[error(transparent)]
@@ -27,13 +27,13 @@ pub enum Failure {
     Transport(#[from] tonic::transport::Error),
     #[error("{:?}: {}", .0.code(), .0.message())]
     Status(Box<tonic::Status>),
-    #[error("it answers what cannot be understood: {0}")]
+    #[error("the service sent a malformed response: {0}")]
     Malformed(#[from] Malformed),
-    #[error("it answers {value}, which this version does not know; update the older of the two")]
+    #[error("the service responded with the unknown value {value}; upgrade the service or Handfast, whichever is older")]
     UnknownAnswer { value: i32 },
-    #[error("it has not let this coordinator in since the connection was made; attach comes first")]
+    #[error("the service has not accepted this coordinator on the current connection; the coordinator must attach first")]
     NotAttached,
-    #[error("a {kind} resource takes no part in: {ask}")]
+    #[error("a {kind} resource does not support this request: {ask}")]
     NotItsPart { kind: ResourceKind, ask: &'static str },
 }
 

@@ -87,7 +87,8 @@ async fn a_password_without_an_address_is_not_for_a_database_elsewhere() {
     for variable in ["PGPASSWORD", "HANDFAST_PASSWORD_LEDGER"] {
         let refused = outcome("postgres://app@192.0.2.1/shop", secrets(&[(variable, "s3cret")])).await.unwrap_err();
         let words = format!(
-            "the password in {variable} is for databases on this machine; put the one for 192.0.2.1 into the password file"
+            "the password in {variable} is only sent to local databases; add the password for 192.0.2.1 to the \
+             password file"
         );
         assert!(refused.contains(&words), "{refused}");
     }
@@ -105,7 +106,7 @@ async fn a_login_that_fails_says_what_to_set_and_never_what_was_tried() {
         (vec![], String::new()),
         (
             vec![("PGPASSFILE", open_to_all.as_str())],
-            format!(" (password file {open_to_all} was ignored: others may read it"),
+            format!(" (password file {open_to_all} was ignored: other users can access it"),
         ),
     ] {
         let text = outcome(&address, secrets(&variables)).await.unwrap_err();
@@ -123,7 +124,7 @@ async fn an_address_with_a_password_is_refused_unread() {
         .test(Target::Candidate { name: &ledger(), kind: ResourceKind::PostgresMarker, address, passwords_bound: true })
         .await;
     let shown = format!("{error} {error:?} {findings:?}");
-    assert!(shown.contains("the address holds a password") && shown.contains("HANDFAST_PASSWORD_<NAME>"), "{shown}");
+    assert!(shown.contains("the address contains a password") && shown.contains("HANDFAST_PASSWORD_<NAME>"), "{shown}");
     assert!(!shown.contains("s3cret"), "{shown}");
 }
 

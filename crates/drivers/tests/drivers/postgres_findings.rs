@@ -31,24 +31,24 @@ fn connected(findings: &[Finding]) -> &[Finding] {
 async fn a_sound_database_before_and_after_it_is_added() {
     let server = postgres(&[]);
     let settings = [
-        "ok it is a primary",
-        "ok it accepts writes",
+        "ok the server is a primary",
+        "ok the database accepts writes",
         "ok fsync is on",
         "ok full_page_writes is on",
         "ok synchronous_commit is on",
         "ok max_prepared_transactions is 64",
     ];
     let before = candidate(TWO_PHASE, &server.url()).await;
-    let may_create = ["ok the marker tables can be made in schema public"];
+    let may_create = ["ok the marker tables can be created in schema public"];
     assert_eq!(words(connected(&before)), [&settings[..], &may_create].concat());
 
     let resource = add(&drivers(), TWO_PHASE, &server.url()).await;
     let tables = [
-        "ok table handfast_outcome is there",
-        "ok table handfast_resource is there",
-        "ok table handfast_coordinator is there",
+        "ok table handfast_outcome exists",
+        "ok table handfast_resource exists",
+        "ok table handfast_coordinator exists",
     ];
-    let same = ["ok it is the database that was added"];
+    let same = ["ok the database is the registered one"];
     let after = drivers().test(Target::Registered(&resource)).await;
     assert_eq!(words(connected(&after)), [&settings[..], &tables, &same].concat());
     let again = candidate(MARKER, &server.url()).await;
@@ -62,13 +62,13 @@ async fn settings_that_lose_data_or_prevent_two_phase_are_named_with_the_remedy(
     let server = PostgresServer::start(Options { max_prepared_transactions: 0, extra }).unwrap();
     let findings = candidate(TWO_PHASE, &server.url()).await;
     let expected = [
-        "fsync is off: a power loss destroys what was answered committed; run ALTER SYSTEM SET fsync = on; then SELECT \
+        "fsync is off: a power failure can lose committed transactions; run ALTER SYSTEM SET fsync = on; then SELECT \
          pg_reload_conf()",
         "max_prepared_transactions is 0: PostgreSQL refuses PREPARE TRANSACTION; run ALTER SYSTEM SET \
          max_prepared_transactions = 64, restart PostgreSQL, or add the resource without --two-phase",
     ];
     assert_eq!(bad(&findings), expected);
-    let noted = "ok synchronous_commit is off by default; Handfast sets it for the commits that decide";
+    let noted = "ok synchronous_commit is off by default; Handfast enables it for the commits that decide a transaction";
     assert!(words(&findings).contains(&noted.to_owned()), "{findings:?}");
     assert_eq!(bad(&candidate(MARKER, &server.url()).await), expected[..1], "a marker needs no slots");
 
@@ -82,8 +82,7 @@ async fn settings_that_lose_data_or_prevent_two_phase_are_named_with_the_remedy(
 async fn the_tables_that_a_database_gets_are_told_once() {
     let server = postgres(&[]);
     let notes = async || drivers().install(MARKER, ledger(), &server.url(), IDENTITY).await.unwrap().notes;
-    let tables = "it has new tables, which Handfast needs: \
-                  public.handfast_outcome, public.handfast_resource, public.handfast_coordinator";
+    let tables = "created the Handfast tables: public.handfast_outcome, public.handfast_resource, public.handfast_coordinator";
     assert_eq!(notes().await, [tables]);
     assert_eq!(notes().await, Vec::<String>::new());
 }
@@ -94,10 +93,10 @@ async fn what_can_be_right_is_noted_and_no_obstacle() {
     let server = postgres(&[("full_page_writes", "off")]);
     server.psql("CREATE PUBLICATION everything FOR ALL TABLES").unwrap();
     let installed = drivers().install(MARKER, ledger(), &server.url(), IDENTITY).await.unwrap();
-    let note = "full_page_writes is off: that is safe only on a file system that never writes a part of a page, such as ZFS; \
-                on any other run ALTER SYSTEM SET full_page_writes = on; then SELECT pg_reload_conf()";
-    let publication = "publication everything is FOR ALL TABLES, and so copies those of Handfast; if a subscriber is a \
-                       registered resource, too, name the application's tables or schemas in place of ALL";
+    let note = "full_page_writes is off, which is safe only on a file system that prevents partial page writes, such as ZFS; \
+         otherwise run ALTER SYSTEM SET full_page_writes = on; then SELECT pg_reload_conf()";
+    let publication = "publication everything is FOR ALL TABLES, so it also replicates the Handfast tables; if a subscriber is also \
+         a registered resource, publish only the application's tables or schemas";
     assert_eq!(installed.notes[1..], [note, publication]);
     let findings = drivers().test(Target::Registered(&installed.resource)).await;
     assert!(words(&findings).contains(&format!("ok {note}")), "{findings:?}");
@@ -108,8 +107,8 @@ async fn what_can_be_right_is_noted_and_no_obstacle() {
 async fn a_session_that_is_shared_with_other_clients_is_refused() {
     let server = postgres(&[]);
     server.psql("ALTER ROLE handfast SET handfast.examined = 'yes'").unwrap();
-    let shared = "a pooler in between gives one session to several clients in turn, who would find each other's settings; \
-                  connect to the server itself, or through PgBouncer with pool_mode = session";
+    let shared = "a connection pooler shares each session among several clients, which would see each other's settings; \
+         connect directly to the server, or through PgBouncer with pool_mode = session";
     assert_eq!(bad(&candidate(MARKER, &server.url()).await), [shared]);
 }
 
@@ -118,18 +117,18 @@ async fn a_user_without_rights_is_told_which_to_grant() {
     let server = postgres(&[]);
     server.psql("CREATE ROLE app LOGIN").unwrap();
     let address = server.url().replace("handfast@", "app@");
-    let may_not = "user app may not make the marker tables in schema public; run GRANT CREATE ON SCHEMA public TO app, or give \
-                   the user a schema of its own in its search_path";
+    let may_not = "user app cannot create the marker tables in schema public; run GRANT CREATE ON SCHEMA public TO app, or give \
+         the user a schema of its own in its search_path";
     assert_eq!(bad(&candidate(MARKER, &address).await), [may_not]);
 
     let resource = add(&drivers(), MARKER, &server.url()).await;
     let resource = Resource { address: address.clone(), ..resource };
     let rights = [
-        "user app may not SELECT, INSERT, UPDATE, DELETE table public.handfast_outcome; run GRANT SELECT, INSERT, UPDATE, \
-         DELETE ON public.handfast_outcome TO app",
-        "user app may not SELECT table public.handfast_resource; run GRANT SELECT ON public.handfast_resource TO app",
-        "user app may not SELECT, INSERT, UPDATE table public.handfast_coordinator; run GRANT SELECT, INSERT, UPDATE ON \
-         public.handfast_coordinator TO app",
+        "user app needs SELECT, INSERT, UPDATE, DELETE on table public.handfast_outcome; run GRANT SELECT, INSERT, \
+         UPDATE, DELETE ON public.handfast_outcome TO app",
+        "user app needs SELECT on table public.handfast_resource; run GRANT SELECT ON public.handfast_resource TO app",
+        "user app needs SELECT, INSERT, UPDATE on table public.handfast_coordinator; run GRANT SELECT, INSERT, UPDATE \
+         ON public.handfast_coordinator TO app",
     ];
     assert_eq!(bad(&drivers().test(Target::Registered(&resource)).await), rights);
     for finding in rights {
@@ -142,7 +141,7 @@ async fn a_user_without_rights_is_told_which_to_grant() {
 
     server.psql("ALTER ROLE app SET search_path = nowhere").unwrap();
     let no_schema =
-        "the search path names no schema that exists; set one for this user: ALTER ROLE ... SET search_path = ...";
+        "no schema in the search path exists; set one for this user: ALTER ROLE ... SET search_path = ...";
     assert!(bad(&candidate(MARKER, &address).await)[0].starts_with(no_schema));
 }
 
@@ -151,8 +150,9 @@ async fn what_was_added_and_is_gone_or_another_is_told() {
     let mut server = postgres(&[]);
     let resource = add(&drivers(), MARKER, &server.url()).await;
     server.psql("UPDATE handfast_resource SET resource_id = '00000000-0000-0000-0000-000000000000'").unwrap();
-    let other = "it is another database than was added, or a fresh copy of it: its branches stay in doubt; give the \
-                 resource's own database back its address, or resolve what is in doubt, remove the resource and add it again";
+    let other = "the database is not the registered one, or is a fresh copy of it: its branches stay in doubt; make the \
+         original database available at this address, or resolve the in-doubt transactions, remove the resource and \
+         add it again";
     assert_eq!(bad(&drivers().test(Target::Registered(&resource)).await), [other]);
     server.psql("DROP TABLE handfast_outcome").unwrap();
     let missing = "table public.handfast_outcome is missing; restore it, or remove the resource and add it again: handfast \
@@ -182,8 +182,8 @@ async fn a_table_of_the_name_that_is_not_ours_is_left_alone() {
     let error = drivers().install(MARKER, ledger(), &server.url(), IDENTITY).await.unwrap_err();
     assert_eq!(
         error.to_string(),
-        "resource ledger cannot be added: table handfast_outcome is there already and is not one of Handfast's; rename it, \
-         or give the user another schema"
+        "resource ledger cannot be added: table handfast_outcome already exists and is not a Handfast table; rename \
+         it, or give the user a different schema"
     );
     let made = "SELECT to_regclass('handfast_resource') IS NULL";
     assert_eq!(server.psql(made).unwrap(), "t", "all or nothing");

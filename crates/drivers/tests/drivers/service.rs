@@ -152,7 +152,7 @@ async fn what_is_no_service_is_told_in_plain_words() {
     let name = ledger();
     let words = |findings: Vec<Finding>| findings.iter().map(ToString::to_string).collect::<Vec<_>>();
     let target = Target::Candidate { name: &name, kind: SERVICE, address: &address, passwords_bound: true };
-    let sound = [format!("connected to {address}"), "it answers as a resource manager".to_owned()];
+    let sound = [format!("connected to {address}"), "the service responds as a resource manager".to_owned()];
     assert_eq!(words(drivers().test(target).await), sound);
     assert_eq!(double.memory().attaches, 0, "a look changes nothing");
     running.stop().await;

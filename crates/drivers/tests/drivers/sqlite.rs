@@ -40,7 +40,7 @@ async fn last_resource() {
     let dir = TempDir::new().unwrap();
     let address = path(&dir, "ledger.db");
     let added = drivers().install(SQLITE, ledger(), &address, IDENTITY).await.unwrap();
-    assert_eq!(added.notes[0], format!("{address} was not there and was created"));
+    assert_eq!(added.notes[0], format!("{address} did not exist and was created"));
     let client = SqliteClient::of(&added.resource);
     let driver = driver(&added.resource, &secrets(&[]));
     for case in conformance::marker(IDENTITY, &ledger(), SQLITE) {
@@ -54,9 +54,9 @@ async fn every_lasting_change_to_a_database_is_told_once() {
     let address = path(&dir, "ledger.db");
     rusqlite::Connection::open(&address).unwrap().execute_batch("CREATE TABLE orders (id int)").unwrap();
     let added = drivers().install(SQLITE, ledger(), &address, IDENTITY).await.unwrap();
-    let wal = format!("{address} is in WAL mode from now on: {address}-wal is a part of the database");
+    let wal = format!("{address} is now in WAL mode: {address}-wal is part of the database");
     assert!(added.notes[0].starts_with(&wal), "{:?}", added.notes);
-    let tables = "it has new tables, which Handfast needs: handfast_outcome, handfast_resource, handfast_coordinator";
+    let tables = "created the Handfast tables: handfast_outcome, handfast_resource, handfast_coordinator";
     assert_eq!(added.notes[1..], [tables]);
     assert_eq!(drivers().install(SQLITE, ledger(), &address, IDENTITY).await.unwrap().notes, Vec::<String>::new());
 }
@@ -156,13 +156,15 @@ async fn p15_add_wants_an_absolute_path_in_a_directory_that_is_there() {
     let table = [
         (
             "ledger.db".to_owned(),
-            "ledger.db is not an absolute path; give the path from the root: the server has another working directory"
+            "ledger.db is not an absolute path; use an absolute path, because the server has a different working \
+             directory"
                 .to_owned(),
         ),
         (
             nowhere.clone(),
             format!(
-                "{nowhere} is not there, nor is its directory; make the directory, or give the path of a database that is there"
+                "{nowhere} does not exist, nor does its directory; create the directory, or give the path of an \
+                 existing database"
             ),
         ),
         (path(&dir, ""), format!("{} is not a file; give the path of the database file itself", path(&dir, ""))),
@@ -190,26 +192,26 @@ async fn what_was_added_and_is_gone_or_another_is_told() {
     let target = Target::Registered(&resource);
     let all: Vec<String> = drivers().test(target).await.iter().map(ToString::to_string).collect();
     let sound = [
-        format!("{address} is there"),
-        "it is a SQLite database in WAL mode".to_owned(),
-        "table handfast_outcome is there".to_owned(),
-        "table handfast_resource is there".to_owned(),
-        "table handfast_coordinator is there".to_owned(),
-        "it is the database that was added".to_owned(),
+        format!("{address} exists"),
+        "the file is a SQLite database in WAL mode".to_owned(),
+        "table handfast_outcome exists".to_owned(),
+        "table handfast_resource exists".to_owned(),
+        "table handfast_coordinator exists".to_owned(),
+        "the database is the registered one".to_owned(),
     ];
     assert_eq!(all[..6], sound);
     assert!(all[6].starts_with("foreign keys are not enforced"), "{all:?}");
     let client = SqliteClient::of(&resource);
     client.run("UPDATE handfast_resource SET resource_id = 'x'");
-    assert!(bad(target).await[0].starts_with("it is another database than was added"));
+    assert!(bad(target).await[0].starts_with("the database is not the registered one"));
     client.run("DROP TABLE handfast_outcome; CREATE TABLE handfast_outcome (id int); DROP TABLE handfast_coordinator");
     let broken = bad(target).await;
-    assert!(broken[0].starts_with("table handfast_outcome is not one of Handfast's: no such column"), "{broken:?}");
+    assert!(broken[0].starts_with("table handfast_outcome is not a Handfast table: no such column"), "{broken:?}");
     assert!(broken[1].starts_with("table handfast_coordinator is missing; restore it"), "{broken:?}");
     fs::remove_file(&address).unwrap();
     let gone = format!(
-        "{address} is missing; put the file back; if it is gone for good, resolve what is in doubt and run: handfast \
-         resource remove ledger"
+        "{address} is missing; restore the file; if it is permanently lost, resolve the in-doubt transactions and \
+         run: handfast resource remove ledger"
     );
     assert_eq!(bad(target).await, [gone]);
 }
@@ -225,8 +227,8 @@ async fn p3_adding_a_database_that_is_ahead_notes_it_and_leaves_the_row() {
     assert_eq!(attached, Ok(Told::Attached { slots: None }));
     let again = drivers().install(SQLITE, ledger(), &resource.address, IDENTITY).await.unwrap();
     assert_eq!(again.resource, resource);
-    let note = "another incarnation or a later epoch of this server used this database last; if no other server uses it \
-                any more, say: handfast resource adopt ledger";
+    let note = "this database was last used by another incarnation or a later epoch of this server; if no other server uses \
+         it any more, run: handfast resource adopt ledger";
     assert_eq!(again.notes, [note]);
     assert_eq!(driver.call(ATTACH).await, Ok(Told::Ahead { found: later }));
 }
@@ -251,5 +253,5 @@ async fn the_files_beside_a_database_get_its_group_or_the_remedy_is_named() {
     chown(&address, Some(NOBODY), None).unwrap();
     fs::set_permissions(&address, fs::Permissions::from_mode(0o660)).unwrap();
     let findings = drivers().test(Target::Registered(&resource)).await;
-    assert!(findings.iter().any(|finding| finding.to_string().contains("put the owner and")), "{findings:?}");
+    assert!(findings.iter().any(|finding| finding.to_string().contains("add the owner and")), "{findings:?}");
 }

@@ -48,7 +48,7 @@ pub fn postgres(settings: &[(&str, &str)]) -> PostgresServer {
 /// Adds the address as `ledger`. The only note may be about Handfast's tables.
 pub async fn add(drivers: &Drivers, kind: ResourceKind, address: &str) -> Resource {
     let Installed { resource, notes } = drivers.install(kind, ledger(), address, IDENTITY).await.unwrap();
-    assert!(notes.iter().all(|note| note.starts_with("it has new tables, ")), "{notes:?}");
+    assert!(notes.iter().all(|note| note.starts_with("created the Handfast tables: ")), "{notes:?}");
     resource
 }
 

@@ -18,7 +18,7 @@ pub struct Condition {
 impl Condition {
     pub fn troubled(&self, at: TroubleAt, what: &str) {
         if self.change(Some(at)) != Some(at) {
-            tracing::warn!("{what}; trying again until it works");
+            tracing::warn!("{what}; retrying");
         }
     }
 

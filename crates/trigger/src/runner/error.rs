@@ -17,10 +17,10 @@ pub enum TriggerError {
     Enlist(#[from] EnlistError),
     #[error("there is no resource {name}; add it with: handfast resource add {name} --sqlite FILE | --database URL")]
     NoResource { name: ResourceName },
-    #[error("resource {name} is a service, which runs no SQL; name a database")]
+    #[error("resource {name} is a service and cannot run SQL; use a database resource")]
     NotDatabase { name: ResourceName },
-    #[error("signals cannot be waited for: {0}")]
+    #[error("cannot install the signal handlers: {0}")]
     Signal(io::Error),
-    #[error("a worker ended without a word")]
+    #[error("a worker exited unexpectedly")]
     WorkerLost,
 }

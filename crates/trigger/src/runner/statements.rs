@@ -82,7 +82,7 @@ impl Statements {
         // The limit begins here, so it does not include the wait for a connection or for a turn at a SQLite file.
         let time = Time { until: Instant::now() + limit.span, is_careful: limit.is_careful };
         let Ok(done) = timeout_at(time.until, branch.run(&bound, time)).await else {
-            let error = format!("the statements were not done within {:?}, the timeout of the trigger", limit.span);
+            let error = format!("the statements did not finish within the trigger's timeout of {:?}", limit.span);
             return Err(FailureKind::Cut { error });
         };
         let marks = usize::from(mark.is_some());

@@ -102,8 +102,8 @@ impl Summary {
         for (count, what) in [
             (self.failed_attempts, "failed attempts"),
             (self.rolled_back, "rolled back"),
-            (self.heuristic, "ended otherwise than decided (see handfast transaction list)"),
-            (self.unknown, "of unknown outcome"),
+            (self.heuristic, "with a heuristic outcome (see handfast transaction list)"),
+            (self.unknown, "with an unknown outcome"),
         ] {
             if count > 0 {
                 text.push_str(&format!(", {count} {what}"));

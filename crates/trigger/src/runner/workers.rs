@@ -152,7 +152,7 @@ impl Runner {
                 // The queue has counted the attempt, and delays the next one itself.
                 Err(FailureKind::Message { .. } | FailureKind::Unusable { .. }) => pause = PAUSE_MIN,
                 Err(FailureKind::Cut { error }) => {
-                    tracing::warn!("a message was cut off, and is tried again before that counts: {error}");
+                    tracing::warn!("processing of a message was interrupted; retrying without counting a failed attempt: {error}");
                     pause = PAUSE_MIN;
                 }
                 Err(FailureKind::Fatal(error)) => return Err(error),
@@ -239,7 +239,7 @@ impl Runner {
                 Err(self.give_back(transaction, &message, failure, reporter).await)
             }
             Err(_) => {
-                let what = format!("message {} was not done within {left:?}", message.id);
+                let what = format!("message {} was not processed within {left:?}", message.id);
                 let failure = FailureKind::Away { at: TroubleAt::Database, what };
                 Err(self.give_back(transaction, &message, failure, reporter).await)
             }
@@ -321,7 +321,7 @@ impl Runner {
         count(&self.tally.failed_attempts);
         if attempt >= allowed {
             count(&self.tally.dead_lettered);
-            tracing::warn!("message {} is a dead letter after {attempt} attempts: {error}", message.id);
+            tracing::warn!("message {} was dead-lettered after {attempt} attempts: {error}", message.id);
         } else {
             tracing::info!("message {} failed, attempt {attempt} of {allowed}: {error}", message.id);
         }
