@@ -145,7 +145,7 @@ impl Tables {
     }
 }
 
-/// A name for SQL.
+/// Quotes an SQL identifier.
 pub fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }

@@ -1,5 +1,5 @@
-//! A name may have several addresses. They are tried in turn, and each has its share of the time: one that is dead does not keep
-//! the others from being tried.
+//! Connects to a host name that resolves to several addresses. Each address gets an equal share of the timeout, so an
+//! unresponsive address cannot prevent attempts on the others.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::net::lookup_host;
 use tokio::time::{Instant, timeout_at};
 
-/// The deadline of the first of `left` addresses. Each of them has the same share of the time until `end`.
+/// Returns the deadline for the next of `left` addresses, dividing the time until `end` equally among them.
 pub fn share(end: Instant, left: usize) -> Instant {
     let now = Instant::now();
     now + end.saturating_duration_since(now) / u32::try_from(left).unwrap_or(u32::MAX)
@@ -34,11 +34,11 @@ where
     open_first_of(&found?.collect::<Vec<_>>(), end, open).await
 }
 
-/// The same for addresses that were looked up before.
+/// Like [`open_first`], for addresses that are already resolved.
 ///
 /// # Errors
 ///
-/// As above.
+/// See [`open_first`].
 pub async fn open_first_of<T, E, F>(
     addresses: &[SocketAddr],
     end: Instant,
@@ -63,12 +63,12 @@ where
     Err(failure)
 }
 
-/// Whether this is an address of this machine: a loopback address.
+/// Whether `address` is a loopback address.
 pub fn is_here(address: &SocketAddr) -> bool {
     address.ip().to_canonical().is_loopback()
 }
 
-/// The same for the host of a URL, with or without brackets.
+/// Whether the host of a URL, with or without brackets, is `localhost` or a loopback address.
 pub fn is_host_here(host: &str) -> bool {
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
     host == "localhost" || address.is_ok_and(|address| address.to_canonical().is_loopback())

@@ -2,31 +2,31 @@
 
 use handfast_protocol::{Identity, Incarnation, Told};
 
-/// The row that a coordinator left in a database when it attached last.
+/// The row that a coordinator wrote to a database when it last attached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LastVisit {
     pub incarnation: Incarnation,
     pub epoch: u64,
 }
 
-/// The verdict on that row.
+/// The result of comparing the stored [`AttachmentRecord`] with this coordinator's identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Judgement {
-    /// The row is written with our identity; the database may be used.
+    /// The coordinator may use the database, and updates the row with its identity.
     Advance,
-    /// A later incarnation or epoch of this coordinator was here.
+    /// Another incarnation or a later epoch of this coordinator has attached.
     Ahead(Identity),
-    /// This coordinator was never here.
+    /// This coordinator has never attached.
     Unknown,
 }
 
 impl Judgement {
-    /// `adopt`: the operator accepts any row, or none.
+    /// With `adopt`, the operator has chosen to accept any row, or a missing one.
     pub fn of(found: Option<LastVisit>, ours: Identity, adopt: bool) -> Judgement {
         match found {
             _ if adopt => Judgement::Advance,
             None => Judgement::Unknown,
-            // Incarnations are random, so nobody can tell which of two is the later one. Any other incarnation counts as ahead.
+            // Incarnations are random and have no order, so any other incarnation counts as ahead.
             Some(visit) if visit.incarnation != ours.incarnation || visit.epoch > ours.epoch => {
                 Judgement::Ahead(Identity {
                     coordinator: ours.coordinator,

@@ -1,9 +1,10 @@
-//! A transaction's work at a database, the same for every database: it joins, runs statements, and ends.
+//! The traits for a branch, which is the part of a transaction that runs in one database. A transaction joins the
+//! database, runs statements, and finishes the branch.
 //!
 //! ```text
-//! Database::site --> Site --join--> DatabaseBranch --finish--> Finished::Last(LastResource) --commit--> Decision
-//!                     ^                |                        Finished::Prepared
-//!                     `---- idle connections come back here
+//! ConnectionPool --join--> DatabaseBranch --finish--> Finished::Last(LastResource) --commit--> Decision
+//!       ^                        |                    Finished::Prepared
+//!       `--- idle connections ---'
 //! ```
 
 use std::any::Any;
@@ -22,7 +23,7 @@ use crate::rollback::BranchFailure;
 use crate::sql::Statement;
 use crate::value::Value;
 
-/// A registered database, as the transactions of one process use it. It keeps the idle connections.
+/// The connections of one process to a registered database.
 #[async_trait]
 pub trait Site: Debug + Send + Sync {
     /// Begins a branch. It may return before the database has begun the branch: see [`DatabaseBranch::begun`].
@@ -36,15 +37,15 @@ pub trait Site: Debug + Send + Sync {
 #[derive(Debug)]
 pub struct Joining<'a> {
     pub resource: &'a Arc<Resource>,
-    /// The application's own connection, in the form that the database's crate gives it.
+    /// The application's own connection, wrapped in a type that the database's crate defines.
     pub lent: Option<Box<dyn Any + Send>>,
-    /// The end of the transaction's time.
+    /// The transaction's deadline.
     pub until: Instant,
-    /// A branch that is dropped rolls back here.
+    /// The runtime on which a dropped branch rolls back.
     pub runtime: &'a Handle,
 }
 
-/// A database that joined a transaction. If it is dropped, it rolls back.
+/// The part of a transaction that runs in one database. Dropping the branch rolls it back.
 #[async_trait]
 pub trait DatabaseBranch: Any + Debug + Send + Sync {
     fn resource(&self) -> &Arc<Resource>;
@@ -52,16 +53,16 @@ pub trait DatabaseBranch: Any + Debug + Send + Sync {
     /// Whether [`Self::begun`] has nothing left to wait for.
     fn has_begun(&self) -> bool;
 
-    /// Waits until the database has begun the branch. Before that, and after a failure, callers run no statement.
+    /// Waits until the database has begun the branch. Callers must not run statements before this succeeds.
     async fn begun(&mut self) -> Result<(), JoinError>;
 
-    /// The first thing that went wrong. After it the branch can only roll back (P6).
+    /// The first failure in this branch. After a failure the branch can only roll back (P6).
     fn failure(&self) -> Option<BranchFailure>;
 
-    /// Runs the statements in their order, for their effects. Their values act like literals.
+    /// Runs the statements in order and discards any rows. Parameter values behave like SQL literals.
     async fn run(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped>;
 
-    /// Ends the work. `is_early`: the caller wants to know of a failure now, and not with the commit.
+    /// Ends the work of the branch. With `is_early`, foreseeable failures are reported now instead of at commit.
     async fn finish(self: Box<Self>, id: GlobalId, is_early: bool) -> Result<Finished, BranchFailure>;
 
     async fn roll_back(self: Box<Self>);
@@ -70,7 +71,7 @@ pub trait DatabaseBranch: Any + Debug + Send + Sync {
 /// A branch whose work is done.
 #[derive(Debug)]
 pub enum Finished {
-    /// It can commit or roll back from here on, whatever happens. The coordinator tells it which.
+    /// The branch is prepared, and survives any crash until the coordinator commits it or rolls it back.
     Prepared,
     Last(Box<dyn LastResource>),
 }
@@ -86,16 +87,16 @@ pub trait LastResource: Debug + Send + Sync {
     async fn roll_back(self: Box<Self>);
 }
 
-/// The answer of a database to the deciding commit, or the lack of one.
+/// The result of the last resource's commit, which decides the transaction.
 #[derive(Debug)]
 pub enum Decision {
-    /// The row and the work are durable.
+    /// The marker row and the work are durable.
     Committed,
-    /// The opposite row stands there: rolled back for ever (P12, P21).
+    /// Recovery has already written a `rolled_back` marker row, so the transaction can never commit (P12, P21).
     Fenced,
-    /// The commit was not carried out and never will be. There is no row.
+    /// The commit did not happen and never will. There is no marker row.
     RolledBack(BranchFailure),
-    /// Only the row can tell the outcome now (P11). `error` has the database's words, if there were any.
+    /// Only the marker row can reveal the outcome (P11). `error` is the database's error message, if it sent one.
     Uncertain { error: Option<String> },
 }
 
@@ -106,12 +107,12 @@ pub struct Bound<'a> {
     pub values: Vec<Value<'a>>,
 }
 
-/// The time that statements have. The caller cuts them off at its end.
+/// The deadline for a list of statements. The caller cancels them when it expires.
 #[derive(Debug, Clone, Copy)]
 pub struct Time {
     pub until: Instant,
-    /// The statements ran out of time in the last attempt. This attempt has to show the reason. So a wait for a lock fails before
-    /// the time is up, and work that is deferred to the commit is done at once.
+    /// The previous attempt timed out, and this attempt must reveal why. Lock waits fail before the deadline, and
+    /// checks that are normally deferred to the commit run immediately.
     pub is_careful: bool,
 }
 
@@ -121,24 +122,24 @@ impl Time {
     }
 }
 
-/// A statement of [`DatabaseBranch::run`] that was not carried out.
+/// The failure of a statement in [`DatabaseBranch::run`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stopped {
-    /// Its place in the list; `None` for the work that was left to the commit.
+    /// The index of the statement; `None` if the failure belongs to no single statement, as with deferred checks.
     pub index: Option<usize>,
     pub fault: Fault,
-    /// The database's own words, as a dead letter has them.
+    /// The database's error message, as recorded in a dead letter.
     pub error: String,
 }
 
-/// A database that cannot join a transaction.
+/// Why a database cannot join a transaction.
 #[derive(Debug)]
 pub enum JoinError {
-    /// The address cannot be read.
+    /// The address cannot be parsed.
     Address(Box<dyn std::error::Error + Send + Sync>),
     /// The error of the database or of its driver.
     Database(Box<dyn std::error::Error + Send + Sync>),
-    /// A setting asks for a protected connection, or the password is not for this address (S13).
+    /// A TLS setting cannot be honoured, or the password must not be sent to this address (S13).
     Withheld {
         reason: String,
     },
@@ -146,7 +147,7 @@ pub enum JoinError {
         within: Duration,
     },
     NoFile,
-    /// The database is not the registered one, so nothing is done in it (P3).
+    /// The database is not the registered one, and is left untouched (P3).
     Wrong {
         expected: Uuid,
         found: Option<String>,

@@ -1,9 +1,9 @@
-//! The answers that every driver of a database must give, as a table. It lists steps of a client and questions of the
-//! coordinator, each with the whole answer that is expected. Any [`Driver`] runs it, over a real database or a simulated one,
-//! given a [`Client`] that does to the database what an application does.
+//! The conformance suite for database drivers. Each case lists client actions and coordinator requests with their
+//! expected responses. It runs against any [`Driver`], over a real or simulated database, with a [`Client`] that plays
+//! the application.
 //!
-//! Each question is asked twice and must get the same answer, because recovery repeats its questions. Cases that do not fit into
-//! a table (a server that stays away, a wrong database) are not here.
+//! Each request is sent twice and must get the same response, because recovery repeats requests. Scenarios that do not
+//! fit a table, such as a long outage or a wrong database, are tested elsewhere.
 
 mod cases;
 
@@ -28,27 +28,28 @@ pub trait Client: Send + Sync {
     /// Runs a statement that fails in the open transaction. The application goes on as if nothing had happened (P6).
     async fn fail(&self);
 
-    /// Ends the transaction that [`Client::write`] left open. No database answers with an error, even if the outcome is another
-    /// one.
+    /// Ends the transaction that [`Client::write`] left open. No database reports an error, even if the actual outcome
+    /// differs.
     async fn end(&self, outcome: Outcome);
 
-    /// As [`Client::write`], and commits without waiting for the flush: the row can be seen and is not durable (P12).
+    /// Like [`Client::write`], but commits without waiting for the flush, so the row is visible and not yet durable
+    /// (P12).
     async fn write_unflushed(&self, id: GlobalId);
 
-    /// The application disappears, and with it its open transaction.
+    /// Disconnects the application, which discards its open transaction.
     async fn leave(&self);
 
-    /// Returns once the driver's question waits for the open transaction. If nobody can see that, it returns at once: then the
-    /// driver must give the same answer before and after the transaction ends.
+    /// Returns once the driver's request is blocked by the open transaction. If that is not observable, returns
+    /// immediately; the driver must then respond the same way before and after the transaction ends.
     async fn awaited(&self);
 
     /// Begins, inserts the row, and prepares. Only called for a two-phase resource.
     async fn prepare(&self, xid: &Xid);
 
-    /// Prepares the open transaction under this name. Returns whether the database answered without an error.
+    /// Prepares the open transaction under this name. Returns whether the database reported success.
     async fn prepare_open(&self, xid: &Xid) -> bool;
 
-    /// As [`Client::prepare`], but the application disappears before the answer. Returns once the branch is prepared.
+    /// Like [`Client::prepare`], but disconnects before the response. Returns once the branch is prepared.
     async fn prepare_and_leave(&self, xid: &Xid);
 
     /// Prepares a branch under a name that is not one of Handfast's.
@@ -61,7 +62,7 @@ pub trait Client: Send + Sync {
     /// Every marker row, in the order of its gtrid.
     async fn rows(&self) -> Vec<(GlobalId, Outcome)>;
 
-    /// The database is killed, and starts again.
+    /// Kills and restarts the database.
     async fn restart(&self);
 }
 
@@ -69,13 +70,13 @@ pub trait Client: Send + Sync {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Written {
     Done,
-    /// The opposite row is there: the transaction is rolled back (P21).
+    /// A `rolled_back` row already exists, so the transaction is rolled back (P21).
     Conflict,
-    /// An earlier statement of the transaction has failed: it takes no other (P6).
+    /// An earlier statement failed, so the transaction accepts no more statements (P6).
     Failed,
 }
 
-/// One story. It begins with no outcome in the database, and with the coordinators' rows that the case before it left.
+/// One scenario. It starts with an empty outcome table, and with the coordinator rows that the previous case left.
 #[derive(Debug, Clone)]
 pub struct Case {
     pub name: &'static str,
@@ -84,15 +85,16 @@ pub struct Case {
 
 #[derive(Debug, Clone)]
 pub enum Step {
-    /// The coordinator asks, twice.
+    /// The coordinator sends the request twice.
     Ask(Ask, Told),
-    /// The coordinator asks while a client's transaction is open; the client ends it, then the answer must come.
+    /// The coordinator sends the request while a client's transaction is open. The response must arrive once the client
+    /// ends the transaction.
     AskMeanwhile {
         ask: Ask,
         client: Outcome,
         told: Told,
     },
-    /// The driver refuses this question, which this kind of resource takes no part in. Its words are not compared.
+    /// The driver refuses a request that this kind of resource does not support. The error text is not compared.
     Refused(Ask),
     Write(GlobalId, Written),
     Mark(GlobalId, Written),
@@ -101,22 +103,23 @@ pub enum Step {
     WriteUnflushed(GlobalId),
     Leave,
     Prepare(Xid),
-    /// Whether it was answered without an error.
+    /// The flag says whether the database reports success.
     PrepareOpen(Xid, bool),
     PrepareAndLeave(Xid),
     PrepareForeign(&'static str),
-    /// The branch of somebody else is still prepared.
+    /// Another application's branch is still prepared.
     Untouched(&'static str),
     EndByHand(Xid, Outcome),
     Rows(Vec<(GlobalId, Outcome)>),
-    /// The database is killed and starts again. The driver notices it by the question `then`. If that fails, it is asked again.
+    /// The database is killed and restarted, and then gets the request `then`, which is retried once if the database is
+    /// unreachable.
     Restart {
         then: Ask,
         told: Told,
     },
 }
 
-/// A step that went otherwise than the table says.
+/// A step whose result differs from the expected one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{case}, step {step}: expected {expected}, found {found}")]
 pub struct Deviation {
@@ -192,7 +195,7 @@ async fn take(step: &Step, driver: &dyn Driver, client: &dyn Client) -> Result<(
     }
 }
 
-/// Takes a step of the application that has no answer to compare.
+/// Runs an application step that has no result to compare.
 async fn act(step: &Step, client: &dyn Client) {
     match step {
         Step::Fail => client.fail().await,

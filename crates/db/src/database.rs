@@ -1,4 +1,4 @@
-//! A kind of database.
+//! The [`Database`] trait, which each supported database implements.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -16,7 +16,8 @@ use crate::secrets::Secrets;
 use crate::sighting::Sighting;
 use crate::sql::Dialect;
 
-/// PostgreSQL, SQLite, or another one. Everything else about a database is reached from here.
+/// A supported database product, such as PostgreSQL or SQLite. This trait is the entry point to everything that is
+/// specific to the product.
 #[async_trait]
 pub trait Database: Debug + Send + Sync {
     /// The name of its functions in a client: `postgres`, `sqlite`.
@@ -33,42 +34,43 @@ pub trait Database: Debug + Send + Sync {
         address.to_owned()
     }
 
-    /// The address is the path of a file, which `resource add` makes if it is not there.
+    /// Whether addresses are file paths. `resource add` creates a missing file.
     fn is_file(&self) -> bool {
         false
     }
 
-    /// The kind of a resource that takes part with a marker row, or that prepares. `None`: this one cannot prepare.
+    /// The resource kind for the given commit mode; `None` if the database does not support two-phase commit.
     fn kind(&self, is_two_phase: bool) -> Option<ResourceKind>;
 
-    /// A registered database, for the transactions of one process.
+    /// Creates the connection pool that a client process uses for one registered database.
     fn site(&self) -> Arc<dyn Site>;
 
-    /// A registered database, for the coordinator. It connects when it is first called.
+    /// Creates the coordinator's driver for a registered database. The driver connects on its first call.
     fn driver(&self, of: &Resource, secrets: &Secrets) -> Arc<dyn Driver>;
 
-    /// A connection beside all transactions. If the server does not answer yet, this tries again for up to `within`.
+    /// Opens a connection outside any Handfast transaction, retrying for up to `within` while the server is
+    /// unreachable.
     async fn look_on(&self, address: &str, within: Duration) -> Result<Box<dyn Onlooker>, LookError>;
 
     fn columns(&self) -> Columns;
 
-    /// A name for SQL.
+    /// Quotes an SQL identifier.
     fn quoted(&self, name: &str) -> String {
         format!("\"{}\"", name.replace('"', "\"\""))
     }
 
-    /// `resource test`. It changes nothing, and stops at a failure that makes further checks impossible.
+    /// Runs the read-only checks of `resource test`. Stops at a failure that makes further checks impossible.
     async fn examine(&self, target: Target<'_>, secrets: &Secrets) -> Vec<Finding>;
 
-    /// `resource add`, after the address was found fit: makes the tables, reads or draws the resource's id, and writes the row of
-    /// this coordinator, so that the database accepts its next attach (P3). A row that is ahead of us stays, and the notes say
-    /// so.
+    /// Sets up a database for `resource add` after the checks have passed. Creates the tables, reads or generates the
+    /// resource id, and writes this coordinator's row so that its next attach succeeds (P3). A row that is ahead is
+    /// left unchanged and reported in the notes.
     async fn install(&self, registration: Registration<'_>, secrets: &Secrets) -> Result<Installed, InstallError>;
 
-    /// The traces of a transaction there now. Changes nothing.
+    /// Reads the current status of a transaction in the database, without changing anything.
     async fn sight(&self, resource: &Resource, id: GlobalId, secrets: &Secrets) -> Result<Sighting, CallFailed>;
 
-    /// A setting that may make the resource behave otherwise than its owner expects.
+    /// Reports a setting of the resource that may surprise its owner.
     fn setting(&self, _of: &Resource) -> Option<Finding> {
         None
     }

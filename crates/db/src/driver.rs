@@ -1,4 +1,5 @@
-//! The coordinator's side of a resource: one question, one answer.
+//! The [`Driver`] trait, through which the coordinator sends requests to a resource, and the classification of driver
+//! errors.
 
 use std::error::Error;
 
@@ -7,28 +8,28 @@ use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
 use handfast_protocol::{Ask, CallFailed, Resource, Told};
 use uuid::Uuid;
 
-/// One resource, as the coordinator talks to it. It keeps connections and nothing else: it decides nothing, remembers no
-/// transaction, and may be dropped at any moment.
+/// The coordinator's interface to one resource. A driver holds only connections: it makes no decisions, keeps no
+/// transaction state, and may be dropped at any time.
 #[async_trait]
 pub trait Driver: Send + Sync {
-    /// Puts one question. It ends within [`crate::limits::CALL_TIMEOUT`]. After a failure, or when the future is dropped, the question
-    /// may or may not have had its effect, and may be put again.
+    /// Sends one request and returns within [`crate::limits::CALL_TIMEOUT`]. If the call fails or the future is
+    /// dropped, the request may or may not have taken effect, and is safe to repeat.
     async fn call(&self, ask: Ask) -> Result<Told, CallFailed>;
 }
 
-/// The kinds of failure that the core tells apart when a question got no answer.
+/// The classes of failed calls that the coordinator distinguishes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Class {
     Unreachable,
     TimedOut,
-    /// Another database stands at the address, or an empty one.
+    /// The address leads to a different or empty database.
     Other {
         found: Option<Uuid>,
     },
     Refused,
 }
 
-/// A driver's own error. Its text holds no secret.
+/// A driver-specific error. Its text never contains a secret.
 pub trait Unanswered: Error + Sized {
     fn class(&self) -> Class;
 
@@ -37,7 +38,7 @@ pub trait Unanswered: Error + Sized {
         matches!(self.class(), Class::Unreachable | Class::Other { .. })
     }
 
-    /// The failure of a call to this resource.
+    /// Converts the error into the failure of a call to `resource`.
     fn at(self, resource: &Resource) -> CallFailed {
         let name = resource.name.clone();
         match self.class() {

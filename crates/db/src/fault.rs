@@ -1,26 +1,27 @@
-//! The party at fault when a database refuses work (P22). Each database has its own list of refusals, and maps them to these
-//! faults.
+//! Classifies database errors by their cause, which decides whether a failure counts against the message (P22). Each
+//! database maps its own error codes to [`Fault`].
 
 use handfast_protocol::Blame;
 
-/// The fault behind a database's refusal.
+/// The cause of a database error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fault {
-    /// A connection, a lock, a full disk: the same work may succeed later.
+    /// A problem in the environment, such as a lost connection, a lock conflict or a full disk. A retry may succeed.
     World,
-    /// The statement fails for every message: a table, a column or a right is missing, or its SQL is wrong.
+    /// The statement fails for every message: its SQL is invalid, or a table, column or permission is missing.
     Statement,
-    /// The database cut the work off, or cannot end such a transaction. Once may be chance; twice in a row is not.
+    /// The database cancelled the work, or cannot commit such a transaction. This counts against the message only from
+    /// the second consecutive time on.
     Cut,
-    /// The values of the message caused the refusal.
+    /// The message's values caused the error.
     Message,
-    /// The refusal is on no list. It is the message's fault if the database works otherwise.
+    /// The error code is not classified. It counts against the message if the database is otherwise healthy.
     Unlisted,
 }
 
 impl Fault {
-    /// The blame that follows from it. `error`: the database's words.
+    /// Returns whether this fault counts against the message. `error` supplies the database's error message.
     pub fn blame(self, error: impl FnOnce() -> String) -> Blame {
         match self {
             Fault::World | Fault::Cut => Blame::None,

@@ -1,15 +1,15 @@
-//! The findings of `resource add` and `resource test` at an address, in plain words.
+//! The results of the checks that `resource add` and `resource test` run against an address.
 
 use std::fmt;
 
 use handfast_protocol::{Resource, ResourceKind, ResourceName};
 
-/// One fact about a resource, good or bad.
+/// The result of one check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     pub ok: bool,
     pub what: String,
-    /// The advice to the owner. A finding that is not `ok` always has one. If it is `ok`, the advice says in which case it holds.
+    /// Advice for the operator. Always present if the check failed. On a passed check, it says when action is needed.
     pub remedy: Option<String>,
 }
 
@@ -18,7 +18,7 @@ impl Finding {
         Finding { ok: true, what: what.into(), remedy: None }
     }
 
-    /// No obstacle, but its owner should know.
+    /// A passed check with a warning.
     pub fn noted(what: impl Into<String>, advice: impl Into<String>) -> Finding {
         Finding { ok: true, what: what.into(), remedy: Some(advice.into()) }
     }
@@ -76,7 +76,7 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// Whether a password goes only to the address that it was given for (S13).
+    /// Whether passwords are sent only to the address that they were configured for (S13).
     pub fn passwords_bound(&self) -> bool {
         match self {
             Target::Registered(resource) => resource.passwords_bound,

@@ -1,4 +1,4 @@
-//! The idle connections of one process to a registered database, for its next transactions.
+//! The idle connections that a client process keeps to one registered database, for reuse by later transactions.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -7,20 +7,20 @@ use tokio::time::Instant;
 
 use crate::limits::{EXAMINED_AFTER_FAILURE, IDLE_CONNECTIONS_MAX};
 
-/// A connection whose last transaction has ended for certain (P21).
+/// A connection whose last transaction has definitely ended (P21).
 pub trait Idle {
-    /// Whether another transaction may begin on it, at this resource as it is registered now.
+    /// Whether a new transaction can use this connection, given the resource's current registration.
     fn fits(&self, resource: &Resource) -> bool;
 }
 
-// Locked for a look or a push, never over an await.
+// A bounded stack of idle connections. The mutex is never held across an await.
 #[derive(Debug)]
 pub struct IdleConnections<C>(Mutex<Inner<C>>);
 
 #[derive(Debug)]
 struct Inner<C> {
     idle: Vec<C>,
-    /// The last time that the database did not carry out a deciding commit or a prepare.
+    /// When a deciding commit or a prepare last failed at this database.
     failed: Option<Instant>,
 }
 
@@ -31,7 +31,7 @@ impl<C> Default for IdleConnections<C> {
 }
 
 impl<C: Idle> IdleConnections<C> {
-    /// Takes the connection that was used last, so that the others grow old and are closed.
+    /// Takes the most recently used connection, so that surplus connections age and get closed.
     pub fn take(&self, resource: &Resource) -> Option<C> {
         let idle = &mut self.inner().idle;
         idle.retain(|connection| connection.fits(resource));
@@ -51,23 +51,23 @@ impl<C: Idle> IdleConnections<C> {
         }
     }
 
-    /// For use after a connection broke. The idle ones may have broken unseen, and each would cost a transaction.
+    /// Call this after losing a connection. The idle connections may be broken too, and each would fail a transaction.
     pub fn close_idle(&self) {
         self.inner().idle.clear();
     }
 
-    /// Notes that the database did not carry out a deciding commit or a prepare, and no message was to blame.
+    /// Records that a deciding commit or a prepare failed for a reason unrelated to any message.
     pub fn has_failed(&self) {
         self.inner().failed = Some(Instant::now());
     }
 
-    /// Whether branches are examined before they end, because one has failed lately.
+    /// Whether branches get a pre-commit check because of a recent failure.
     pub fn is_examined(&self) -> bool {
         self.inner().failed.is_some_and(|failed| failed.elapsed() < EXAMINED_AFTER_FAILURE)
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner<C>> {
-        // Nothing is done under the lock that could leave it half done.
+        // No operation under the lock can leave the state inconsistent, so poisoning is ignored.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,9 +1,9 @@
-//! A connection that the application lent to a transaction, and gets back when the transaction has ended.
+//! Returns a connection to the application that lent it to a transaction.
 
 use tokio::sync::oneshot;
 
-/// Gives the connection back. Until then only the transaction uses it, so that nothing comes between its marker row and its
-/// commit.
+/// A handle that returns a lent connection when its transaction ends. Until then the transaction has exclusive use of
+/// the connection, so that no other statement can run between the marker row and the commit.
 #[derive(Debug)]
 #[must_use = "`Lent::back` returns the connection"]
 pub struct Lent<T> {
@@ -16,8 +16,8 @@ impl<T> Lent<T> {
         (give, Lent { back })
     }
 
-    /// Waits for the end of the transaction. `None` if the connection was closed: it broke, or the outcome of its commit is
-    /// uncertain (P21).
+    /// Waits for the transaction to end. Returns `None` if the connection was closed because it broke or because the
+    /// outcome of its commit is unknown.
     pub async fn back(self) -> Option<T> {
         self.back.await.ok()
     }

@@ -1,30 +1,32 @@
-//! The interface that every database implements, and the code that databases share. Clients work at a database through its
-//! [`DatabaseBranch`], the coordinator through its [`Driver`].
+//! The traits that every supported database implements, and the code that the implementations share. Clients run their
+//! part of a transaction through a [`DatabaseBranch`]. The coordinator completes and recovers transactions through a
+//! [`Driver`].
 //!
 //! ```text
-//! database      a kind of database: where everything begins
-//! branch        a client's work at it, from its join to its end
-//! rollback      why such work was, or can only be, rolled back
-//! fault         whose fault a refusal was (P22)
-//! lock_waits    whether work that took too long waited for locks
-//! kept          the idle connections of a client
-//! lent          a connection that the application lends
-//! onlooker      a connection beside all transactions, for crash tests and the demo
-//! sql, value    statements with named parameters, and the values of a message
+//! database          the entry point for one database product
 //!
-//! driver        the coordinator's questions to it
-//! sessions      the connections on which it asks them
-//! panics        a panic of a driver as an error
-//! attachment    which coordinator may use it (P3)
-//! registration  `resource add`
-//! findings      `resource test`
-//! sighting      a look at one transaction, which changes nothing
-//! conformance   the table of answers that every driver has to give
+//! branch            the part of a transaction that runs in one database
+//! rollback          why a transaction was or must be rolled back
+//! fault             whether an error counts against the message (P22)
+//! lock_waits        whether work that timed out was blocked by locks
+//! idle              a client's idle connections
+//! lent              connections that the application lends to a transaction
+//! admin             plain connections for crash tests and the demo
+//! sql, value        statements with named parameters, and their values
 //!
-//! recipe        the statements of a client as data, for clients in every language
-//! secrets       passwords (S13)
-//! service_key   the key for another queue manager, from the same places
-//! addresses     tries those of one name in turn
+//! driver            the coordinator's requests to a resource
+//! sessions          the coordinator's connection pool
+//! panics            converts driver panics into errors
+//! attachment        which coordinator may use a database (P3)
+//! registration      `resource add`
+//! findings          `resource test`
+//! branch_status     read-only inspection of one transaction
+//! conformance       the test suite that every driver must pass
+//!
+//! recipe            SQL templates shared by the clients in all languages
+//! secrets           password lookup (S13)
+//! service_key       API key lookup for other queue managers
+//! addresses         connects to a host name with several addresses
 //! ```
 
 mod addresses;

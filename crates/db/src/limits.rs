@@ -1,22 +1,22 @@
-//! The limits of the use of a database, each with its reason.
+//! Timeouts and limits that apply to all databases, each with its reason.
 
 use std::time::Duration;
 
-// The coordinator's calls.
+// Limits for the coordinator.
 
-/// The longest that one [`crate::Driver::call`] takes. The core asks again.
+/// The timeout of one [`crate::Driver::call`]. The coordinator retries afterwards.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time limit for reaching a database and logging in. It is below [`CALL_TIMEOUT`], so that an address that swallows packets
-/// is told apart from a database that is slow.
+/// The timeout for connecting and logging in. It is below [`CALL_TIMEOUT`] so that an address that drops packets can be
+/// distinguished from a slow database.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time limit of a statement in the database. The database has to give up before we do. Else a fence that nobody waits for
-/// any more would go on there.
+/// The statement timeout set in the database. It must expire before the call does, or an abandoned fence would keep
+/// running there.
 pub const STATEMENT_TIMEOUT: Duration = Duration::from_secs(9);
 
-/// The time limit of a wait for a lock in the database, for the same reason. A fence waits for a commit in flight (P12), and
-/// SQLite waits for another writer before it says BUSY (P15).
+/// The lock timeout set in the database, for the same reason. A fence waits for a commit in flight (P12), and SQLite
+/// waits for another writer before it returns BUSY (P15).
 pub const LOCK_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Branches that one scan reports, oldest first; later ones are reported once these have ended. PostgreSQL holds at most
@@ -30,33 +30,34 @@ pub const CLEAR_ROWS: u32 = 1_000;
 /// a lock holds one for up to [`LOCK_TIMEOUT`].
 pub const SESSIONS_PER_RESOURCE: usize = 16;
 
-/// A connection of the coordinator that nobody used for so long is closed: a busy hour must not hold the database's connections for
-/// ever.
+/// The coordinator closes a connection after this idle time, so that a load peak does not hold database connections
+/// forever.
 pub const SESSION_IDLE: Duration = Duration::from_secs(60);
 
-// A client's work.
+// Limits for clients.
 
 /// The time limit for connecting to a database.
 pub const DATABASE_CONNECT_WITHIN: Duration = Duration::from_secs(5);
 
-/// The time limit of a deciding COMMIT or a PREPARE. If a client does not report within 30 s, the coordinator fences its
-/// transaction.
+/// The timeout of a deciding COMMIT or a PREPARE. If a client does not report the result within 30 s, the coordinator
+/// fences its transaction.
 pub const DATABASE_COMMIT_WITHIN: Duration = Duration::from_secs(20);
 
-/// Prepared statements kept for each connection: an application has a handful of statements for a queue.
+/// The size of each connection's prepared statement cache. An application typically has a few statements per queue.
 pub const STATEMENTS_KEPT_MAX: usize = 64;
 
-/// Different parameters of one statement: SQLite allows 32,766, PostgreSQL a few more.
+/// The maximum number of distinct parameters in a statement. SQLite allows 32,766, and PostgreSQL allows more.
 pub const PARAMETERS_MAX: usize = 32_766;
 
-/// If a database did not carry out a commit or a prepare, its branches are examined before they end, for this long.
+/// After a commit or prepare fails at a database, its branches get an extra pre-commit check for this long.
 pub const EXAMINED_AFTER_FAILURE: Duration = Duration::from_secs(600);
 
-/// If a database answered within this time, its commit is expected to succeed, and the branch is not examined.
+/// The pre-commit check is skipped if the database has responded within this time.
 pub const DATABASE_HEARD_WITHIN: Duration = Duration::from_millis(100);
 
-/// A client's idle connections to one resource: as many as PostgreSQL accepts by default. There are never more than transactions
-/// that ran at the same time. If fewer were kept, the others would be made anew for each transaction.
+/// The maximum number of idle connections from a client to one resource; equal to PostgreSQL's default connection
+/// limit. The pool never exceeds the peak number of concurrent transactions, and a lower limit would force the surplus
+/// transactions to reconnect every time.
 pub const IDLE_CONNECTIONS_MAX: usize = 100;
 
 /// A larger file is not read as a password file.

@@ -1,11 +1,12 @@
-//! A connection beside all transactions: crash tests and the demo make their tables by it, and look at the result.
+//! Plain database connections outside any Handfast transaction. Crash tests and the demo use them to create tables and
+//! verify results.
 
 use std::error::Error;
 use std::time::Duration;
 
 use async_trait::async_trait;
 
-/// A connection like that of the database's own program.
+/// A plain connection, like that of `psql` or `sqlite3`.
 #[async_trait]
 pub trait Onlooker: Send {
     /// Runs statements, with semicolons between them.
@@ -17,7 +18,7 @@ pub trait Onlooker: Send {
     /// The names of all prepared branches, whoever prepared them.
     async fn prepared(&mut self) -> Result<Vec<String>, LookError>;
 
-    /// Names in words the transactions that can still write to `table` or lock others out. Waits up to `within` for them to end.
+    /// Waits up to `within` for transactions that can still write to or lock `table`, and describes those that remain.
     async fn writers(&mut self, table: &str, within: Duration) -> Result<Vec<String>, LookError>;
 }
 
@@ -26,11 +27,11 @@ pub trait Onlooker: Send {
 #[error("{0}")]
 pub struct LookError(pub Box<dyn Error + Send + Sync>);
 
-/// The words of a database for columns that each of them has.
+/// The database-specific SQL for two column types.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Columns {
-    /// A number that counts the rows as they are written.
+    /// An auto-incrementing row number.
     pub position: &'static str,
-    /// A number that keeps each digit.
+    /// A number that is stored without rounding.
     pub exact: &'static str,
 }

@@ -1,5 +1,5 @@
-//! Turns a panic of a driver into an error. The libraries of databases panic at some answers that they do not expect, and that must
-//! cost one resource, not the process.
+//! Converts a panic in a driver into an error. Database libraries panic on some unexpected responses, and that must
+//! affect only one resource, not the whole process.
 
 use std::any::Any;
 use std::future::poll_fn;
@@ -22,7 +22,7 @@ impl DriverPanic {
     }
 }
 
-/// Never `Unreachable`: the database may be well, so an operator may not decide without it (P16).
+/// Never `Unreachable`: the database may be healthy, so an operator must not decide the outcome without it (P16).
 impl Unanswered for DriverPanic {
     fn class(&self) -> Class {
         Class::Refused

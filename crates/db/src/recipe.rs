@@ -1,17 +1,16 @@
-//! Recipes: the statements of a client as data. Each database's folder has them in `recipe.toml`, and clients in every language read
-//! that file.
+//! Loads recipes. A recipe is the `recipe.toml` file of a database crate, which holds the SQL templates and error code
+//! lists that the clients in all languages share.
 
 use serde::de::DeserializeOwned;
 
-/// Reads a recipe that is part of the program.
+/// Parses a recipe that is embedded in the binary.
 ///
-/// # Panics
-/// If the file is no recipe. A test of each database reads it.
+/// # Panics If the text is not a valid recipe. Each database has a test that parses its recipe.
 pub fn recipe<T: DeserializeOwned>(text: &str) -> T {
     toml::from_str(text).unwrap_or_else(|error| panic!("a recipe cannot be read: {error}"))
 }
 
-/// Puts a value in the place of each `{name}`. Braces within a value mean nothing.
+/// Replaces each `{name}` with its value. Braces inside values are not expanded.
 pub fn fill(text: &str, values: &[(&str, &str)]) -> String {
     let (mut filled, mut rest) = (String::with_capacity(2 * text.len()), text);
     while let Some(begin) = rest.find('{') {

@@ -1,4 +1,5 @@
-//! `resource add`: makes an address fit to be registered. The registration itself is a command of the core.
+//! The inputs and results of setting up a database for `resource add`. The coordinator's state machine records the
+//! registration afterwards.
 
 use std::borrow::Borrow;
 use std::error::Error;
@@ -13,9 +14,9 @@ pub struct Registration<'a> {
     pub kind: ResourceKind,
     pub name: ResourceName,
     pub address: &'a str,
-    /// A password goes only to the address that it was given for (S13).
+    /// Whether passwords are sent only to the address that they were configured for (S13).
     pub passwords_bound: bool,
-    /// The coordinator that may use it from then on.
+    /// The coordinator that may use the resource from now on.
     pub identity: Identity,
 }
 
@@ -26,7 +27,7 @@ pub struct Installed {
     pub notes: Vec<String>,
 }
 
-/// Nothing was registered. Tables that were made stay; making them again does no harm.
+/// Why the setup failed. Nothing was registered. Tables that were already created remain, and a retry is safe.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum InstallError {
@@ -47,7 +48,7 @@ impl InstallError {
     }
 }
 
-/// For a database whose row is ahead.
+/// The note for a database whose coordinator row is ahead.
 pub fn adopt_note(name: &ResourceName) -> String {
     format!(
         "this database was last used by another incarnation or a later epoch of this server; if no other server uses \
@@ -55,7 +56,7 @@ pub fn adopt_note(name: &ResourceName) -> String {
     )
 }
 
-/// For a database in which some or all of Handfast's tables were missing.
+/// The note that lists the Handfast tables that were created.
 pub fn tables_note(made: &[impl Borrow<str>]) -> String {
     format!("created the Handfast tables: {}", made.join(", "))
 }

@@ -1,4 +1,4 @@
-//! The reason why a transaction was rolled back, or can only be rolled back, as far as this client knows.
+//! The reasons why a transaction was rolled back or can no longer commit, as known to the client.
 
 use std::sync::Arc;
 
@@ -9,11 +9,11 @@ use crate::fault::Fault;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RollbackCause {
-    /// The server rolled it back, in its own words.
+    /// The server rolled back the transaction for the given reason.
     #[error("{reason}")]
     Server { reason: String },
-    /// A statement failed, so nothing more can be done in its transaction (P6). `blame` is what the queues were told about the
-    /// messages (P22).
+    /// A statement failed, which aborts the transaction. `blame` says whether the failure counts against the received
+    /// messages.
     #[error("a statement failed at {resource}: {error}")]
     Statement { resource: ResourceName, error: String, blame: Blame },
     /// A message that was to be sent with the commit could not be sent.
@@ -22,10 +22,10 @@ pub enum RollbackCause {
     /// The database could not prepare or commit.
     #[error("{resource} could not commit: {error}")]
     Database { resource: ResourceName, error: String },
-    /// Recovery wrote the opposite marker row before this commit came (P12, P21).
+    /// Recovery marked the transaction as rolled back before this commit reached the database.
     #[error("recovery rolled back the transaction before {resource} committed")]
     Fenced { resource: ResourceName },
-    /// A call was dropped before it was answered. Nobody knows what it did, so the transaction cannot commit.
+    /// A call was dropped before it completed. Its effect is unknown, so the transaction cannot commit.
     #[error("{call} was cancelled before it completed")]
     Cancelled { call: &'static str },
     /// This client could not begin its work at the database.
@@ -34,8 +34,8 @@ pub enum RollbackCause {
 }
 
 impl RollbackCause {
-    /// Whether the same work may succeed when it is done again. A failed statement fails again if the message was to blame.
-    /// Otherwise the database was away, or other transactions were in the way.
+    /// Whether retrying the same work may succeed. A failed statement is retryable if the cause was an unavailable
+    /// database or a conflict with other transactions, and not the message.
     pub fn is_retryable(&self) -> bool {
         match self {
             RollbackCause::Statement { blame, .. } => *blame == Blame::None,
@@ -49,16 +49,16 @@ impl RollbackCause {
     }
 }
 
-/// The first thing that went wrong in a transaction: it cannot commit any more.
+/// The first failure in a transaction, after which it cannot commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BranchFailure {
     pub cause: RollbackCause,
-    /// It is not final while there is a [`Self::doubt`].
+    /// Provisional while [`Self::pending_refusal`] returns a value.
     pub blame: Blame,
     pub refused: Option<DatabaseRefusal>,
 }
 
-/// A database that refused or was cut off.
+/// A database error or cancellation, with its classification.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatabaseRefusal {
     pub by: Arc<Resource>,
@@ -66,15 +66,15 @@ pub struct DatabaseRefusal {
 }
 
 impl BranchFailure {
-    /// `blame` follows from the error alone. [`Fault::World`] cancels it.
+    /// `blame` is derived from the error alone, and is cleared if `fault` is [`Fault::World`].
     pub fn of_statement(by: &Arc<Resource>, error: String, fault: Fault, blame: Blame) -> BranchFailure {
         let blame = if fault == Fault::World { Blame::None } else { blame };
         let cause = RollbackCause::Statement { resource: by.name.clone(), error, blame: blame.clone() };
         BranchFailure { cause, blame, refused: Some(DatabaseRefusal { by: Arc::clone(by), fault }) }
     }
 
-    /// A failure at the end of the work: a deferred constraint, or the database itself. If the database cannot end such a
-    /// transaction ([`Fault::Cut`]), that counts as a refusal of the work in it.
+    /// A failure at commit or prepare, caused by a deferred constraint or by the database itself. If the database
+    /// cannot commit such a transaction ([`Fault::Cut`]), the failure is attributed to the transaction's work.
     pub fn of_commit(by: &Arc<Resource>, error: String, fault: Fault) -> BranchFailure {
         if fault == Fault::World {
             return BranchFailure::blameless(RollbackCause::Database { resource: by.name.clone(), error });
@@ -83,13 +83,14 @@ impl BranchFailure {
         BranchFailure::of_statement(by, error, fault, blame)
     }
 
-    /// For a statement that nobody waits for any more: [`Fault::Cut`], or [`Fault::World`] if it waited for a lock.
+    /// The failure of a statement that the caller abandoned. `fault` is [`Fault::Cut`], or [`Fault::World`] if the
+    /// statement was waiting for a lock.
     pub fn cancelled(by: &Arc<Resource>, fault: Fault) -> BranchFailure {
         let refused = Some(DatabaseRefusal { by: Arc::clone(by), fault });
         BranchFailure { refused, ..BranchFailure::blameless(RollbackCause::Cancelled { call: "a statement" }) }
     }
 
-    /// A failure that says nothing about the messages.
+    /// A failure that does not count against any message.
     pub fn blameless(cause: RollbackCause) -> BranchFailure {
         BranchFailure { cause, blame: Blame::None, refused: None }
     }
@@ -99,18 +100,18 @@ impl BranchFailure {
         matches!(self.cause, RollbackCause::Cancelled { .. })
     }
 
-    /// Whether a cancelled call waited for a lock. Then no message is to blame, whatever its consumer says.
+    /// Whether a cancelled call was waiting for a lock. If so, no message is to blame, whatever the consumer reports.
     pub fn has_waited(&self) -> bool {
         self.is_cancelled() && self.refused.as_ref().is_some_and(|refused| refused.fault == Fault::World)
     }
 
-    /// The refusal, if it is still open whether the messages are to blame. That depends on whether the database works otherwise
+    /// Returns the refusal if its blame is still undecided and depends on whether the database is otherwise healthy
     /// (P22).
     pub fn doubt(&self) -> Option<&DatabaseRefusal> {
         self.refused.as_ref().filter(|refused| matches!(refused.fault, Fault::Cut | Fault::Unlisted))
     }
 
-    /// The same failure after the doubt was resolved.
+    /// Returns the failure with its blame decided.
     pub fn judged(self, is_to_blame: bool) -> BranchFailure {
         let RollbackCause::Statement { resource, error, .. } = self.cause else { return self };
         let blame = match self.blame {

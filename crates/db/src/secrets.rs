@@ -1,8 +1,9 @@
-//! Passwords: never in an address, never in a log, looked up again for each connection.
+//! Looks up database passwords. Passwords never appear in an address or a log, and are looked up again for each
+//! connection.
 //!
-//! `HANDFAST_PASSWORD_<NAME>` has the password of one resource (its name in capitals, `-` as `_`). Each database also looks in
-//! the places where its own programs look. The variables name no address, so their passwords are sent only to databases on this
-//! machine (S13).
+//! `HANDFAST_PASSWORD_<NAME>` holds the password of one resource (its name in upper case, with `_` for `-`). Each
+//! database also checks the sources that its standard client uses. Environment variables are not tied to an address, so
+//! their passwords are sent only to local databases (S13).
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -17,13 +18,13 @@ use crate::limits::PASSWORD_FILE_BYTES;
 
 const OURS: &str = "HANDFAST_PASSWORD_";
 
-/// The variables of the databases' own programs begin with one of these.
+/// The prefixes of the environment variables that the standard database clients read.
 const THEIRS: [&str; 2] = ["PG", "MYSQL_"];
 
 /// The directory of a user's own settings.
 const HOME: &str = if cfg!(windows) { "APPDATA" } else { "HOME" };
 
-/// The variables of the environment that name or hold a password, or ask for a protected connection. Its Debug shows names only.
+/// The environment variables that hold or locate passwords, or that configure TLS. `Debug` prints only their names.
 #[derive(Clone)]
 pub struct Secrets {
     variables: Arc<BTreeMap<String, OsString>>,
@@ -61,7 +62,8 @@ impl Secrets {
         self.variables.get(name).map(|value| Password(value.clone().into_encoded_bytes()))
     }
 
-    /// The password in a variable, and the variable's name: that of this resource, else that of the database's own programs.
+    /// Returns a password and the name of its variable. The resource's own variable takes precedence over
+    /// `standard_variable`.
     pub fn password_for(&self, resource: &ResourceName, of_programs: &str) -> Option<(Password, String)> {
         let variables = [Secrets::variable_of(resource), of_programs.to_owned()];
         variables.into_iter().find_map(|name| Some((self.password_in(&name)?, name)))
@@ -72,7 +74,7 @@ impl Secrets {
         self.variables.get(name).map(PathBuf::from)
     }
 
-    /// The user's own settings.
+    /// The directory of the user's configuration files.
     pub fn home(&self) -> Option<PathBuf> {
         self.path_in(HOME).or_else(|| self.home.clone())
     }
@@ -84,7 +86,7 @@ impl fmt::Debug for Secrets {
     }
 }
 
-/// A password on its way to a database.
+/// A password. `Debug` does not print it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Password(Vec<u8>);
 
@@ -104,7 +106,7 @@ impl fmt::Debug for Password {
     }
 }
 
-/// A password file that is there and was not used.
+/// A password file that exists but was ignored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("password file {path} was ignored: {reason}", path = path.display())]
 pub struct PasswordFileIgnored {
@@ -127,7 +129,7 @@ pub enum IgnoredBecause {
     Io(io::ErrorKind),
 }
 
-/// There is a password without an address, and the database is on another machine (S13).
+/// The only available password is not tied to an address, and the database is on a remote host (S13).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the password in {variable} is only sent to local databases; add the password for {host} to the password file{}",
@@ -157,8 +159,8 @@ impl From<io::Error> for Unreadable {
     }
 }
 
-/// The text of a file with passwords, if there is one. As the databases' own programs do, this ignores one that others may read; we
-/// say so when the database then refuses.
+/// Reads a password file, if it exists. Like the standard database clients, this ignores a file that other users can
+/// access. Callers report that if the login then fails.
 pub async fn read_password_file(path: PathBuf) -> Result<Option<String>, PasswordFileIgnored> {
     match read_private(&path).await {
         Ok(text) => Ok(Some(text)),
@@ -190,7 +192,7 @@ fn others_may_read(metadata: &std::fs::Metadata) -> bool {
     metadata.permissions().mode() & GROUP_AND_OTHERS != 0
 }
 
-/// As in PostgreSQL's own programs: elsewhere the profile's directory is private by default.
+/// Like libpq, this assumes that the profile directory is private on other platforms.
 #[cfg(not(unix))]
 fn others_may_read(_: &std::fs::Metadata) -> bool {
     false

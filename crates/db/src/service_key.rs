@@ -1,5 +1,5 @@
-//! The key with which a coordinator, or a client under one, enters another queue manager. It comes from the same places as the
-//! passwords of databases, so there is one kind of secret.
+//! Looks up the API key with which a coordinator, or one of its clients, authenticates to another queue manager. Keys
+//! come from the same sources as database passwords, so operators manage only one kind of secret.
 
 use std::path::PathBuf;
 
@@ -8,15 +8,15 @@ use handfast_protocol::{ResourceName, pgpass};
 use crate::addresses::is_host_here;
 use crate::secrets::{Password, PasswordElsewhere, Secrets, read_password_file};
 
-/// The file that PostgreSQL's own programs read if `PGPASSFILE` is not set.
+/// The file that libpq reads if `PGPASSFILE` is not set.
 const PASSWORD_FILE: &str = ".pgpass";
 
 /// The third and the fourth field of a line in the password file, which may also be `*`.
 const DATABASE: &str = "handfast";
 const USER: &str = "handfast";
 
-/// `HANDFAST_PASSWORD_<NAME>` for a server on this machine, else the line of the password file with the server's address (S13).
-/// `None` if there is no key: the server may not ask for one.
+/// Returns `HANDFAST_PASSWORD_<NAME>` for a local server, and otherwise the password file entry for the server's
+/// address (S13). `None` is not an error, because the server may not require a key.
 pub async fn service_key(
     secrets: &Secrets,
     resource: &ResourceName,
@@ -41,7 +41,7 @@ pub async fn service_key(
 }
 
 impl Secrets {
-    /// Explains why [`crate::service_key`] found no key, for a server that has asked for one.
+    /// Explains why [`crate::service_key`] found no key, for a server that requires one.
     pub async fn missing_key_text(&self, address: &str) -> String {
         let (host, port) = host_and_port(address);
         let file = password_file(self).unwrap_or_else(|| PathBuf::from("~").join(PASSWORD_FILE));

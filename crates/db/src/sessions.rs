@@ -1,4 +1,5 @@
-//! The coordinator's connections to one resource: opened as they are needed, a bounded number, reused while nothing went wrong.
+//! The coordinator's connection pool for one resource. Connections are opened on demand, limited in number, and reused
+//! only after successful calls.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -11,7 +12,7 @@ use crate::driver::Unanswered;
 use crate::limits::{CALL_TIMEOUT, LOGIN_CHECKED_EVERY, SESSION_IDLE, SESSIONS_PER_RESOURCE};
 use crate::secrets::Secrets;
 
-/// A connection that is set and checked for the coordinator's work.
+/// A connection that has been configured and verified for use by the coordinator.
 #[async_trait]
 pub trait Session: Sized + Send {
     type Failure: Unanswered;
@@ -26,8 +27,7 @@ pub struct Sessions<S> {
     resource: Resource,
     secrets: Secrets,
     room: Semaphore,
-    /// The session that was used last is on top, so that in a quiet hour the others grow old and are closed. Locked for a push or
-    /// a pop, never over an await.
+    /// A stack, so that surplus sessions age and get closed under low load. Never locked across an await.
     idle: Mutex<Vec<Waiting<S>>>,
     /// The time of the last successful [`Sessions::check_login`]. Never locked over an await.
     login_checked: Mutex<Instant>,
@@ -39,7 +39,7 @@ struct Waiting<S> {
     since: Instant,
 }
 
-/// A session in one caller's hands. It is closed when this is dropped, unless [`Lease::give_back`] says that it is sound.
+/// A session that is checked out of the pool. Dropping the lease closes the session; [`Lease::give_back`] keeps it.
 #[derive(Debug)]
 pub struct Lease<'a, S> {
     pub session: S,
@@ -70,8 +70,8 @@ impl<S: Session> Sessions<S> {
         Ok(Lease { session, home: self, _room: room })
     }
 
-    /// Opens one more session and closes it, unless that has succeeded lately. An open session goes on working when the database
-    /// refuses new logins, or starts them read-only.
+    /// Verifies that new logins work, unless that was verified recently. Open sessions keep working when the database
+    /// starts refusing new logins or making them read-only.
     ///
     /// # Errors
     /// Those of a new session.
@@ -84,10 +84,12 @@ impl<S: Session> Sessions<S> {
         Ok(())
     }
 
-    /// Runs one call within its time. A session that failed or ran out of time was dropped by then, hence closed.
+    /// Runs one call with [`CALL_TIMEOUT`]. A session whose call failed or timed out has been dropped, and is therefore
+    /// closed.
     ///
     /// # Errors
-    /// Those of the call. If the server was lost or exchanged, the idle sessions lead to one that is no longer there.
+    ///
+    /// Those of the call. If the server was lost or replaced, the idle sessions are closed too.
     pub async fn within_time(
         &self,
         answer: impl Future<Output = Result<Told, S::Failure>>,
@@ -118,7 +120,7 @@ impl<S> Sessions<S> {
 }
 
 impl<S> Lease<'_, S> {
-    /// For a session whose work succeeded. The next caller may have it.
+    /// Returns the session to the pool after a successful call.
     pub fn give_back(self) {
         self.home.lock().push(Waiting { session: self.session, since: Instant::now() });
     }

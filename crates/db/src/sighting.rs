@@ -1,4 +1,5 @@
-//! A look at one transaction in a database. It changes nothing there, unlike a fence (P12), so people can look as often as they like.
+//! Reads the status of one transaction in a database, for display to operators. Unlike a fence (P12), this changes
+//! nothing, so it is safe to repeat.
 
 use std::time::Duration;
 
@@ -8,10 +9,11 @@ use tokio::time::timeout;
 
 use crate::driver::Unanswered;
 
-/// People wait for the answer.
+/// Short, because an operator is waiting for the response.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The traces of a transaction in a database, as they are now. Without any, it has not committed there yet.
+/// The current state of a transaction in a database. With no marker row and no prepared branch, it has not committed
+/// there yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Sighting {
     /// The outcome in the marker row.
@@ -32,7 +34,7 @@ impl Sighting {
     }
 }
 
-/// Waits for a look at this resource, though not for long.
+/// Runs a status query with a short timeout.
 pub async fn look_within_time<F: Unanswered>(
     resource: &Resource,
     look: impl Future<Output = Result<Sighting, F>>,

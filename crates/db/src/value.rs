@@ -1,4 +1,4 @@
-//! A value that a message's body gives to a statement. It keeps its source text, so no digit is lost.
+//! A parameter value taken from a message's JSON body. The source text is preserved, so numbers lose no digits.
 
 use std::borrow::Cow;
 
@@ -47,7 +47,7 @@ impl<'a> Value<'a> {
         Ok(Value { kind, source: Cow::Borrowed(source), string })
     }
 
-    /// A string that comes from no body.
+    /// Creates a string value that does not come from a message body.
     pub fn string(text: &str) -> Value<'static> {
         let source = serde_json::Value::from(text).to_string();
         Value { kind: ValueKind::String, source: Cow::Owned(source), string: Some(text.to_owned()) }
@@ -57,7 +57,7 @@ impl<'a> Value<'a> {
         self.kind
     }
 
-    /// As it stands in the body.
+    /// The JSON text of the value, exactly as in the body.
     pub fn source(&self) -> &str {
         &self.source
     }

@@ -1,4 +1,4 @@
-//! The list of databases. A new one is a folder beside this one, and a line in each function here.
+//! The list of supported databases. To add one, create a `db-NAME` crate and extend the functions here.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use handfast_db_postgres::Postgres;
 use handfast_db_sqlite::Sqlite;
 use handfast_protocol::ResourceKind;
 
-/// The database behind a kind of resource; `None` for a service, which is none.
+/// Returns the database for a resource kind; `None` for a gRPC service.
 pub fn of(kind: ResourceKind) -> Option<&'static dyn Database> {
     match kind {
         ResourceKind::PostgresMarker | ResourceKind::PostgresTwoPhase => Some(&Postgres),
@@ -18,11 +18,11 @@ pub fn of(kind: ResourceKind) -> Option<&'static dyn Database> {
     }
 }
 
-/// A database as its user names it.
+/// A database product and an address, as given by the user.
 #[derive(Debug, Clone)]
 pub struct Named {
     pub database: &'static dyn Database,
-    /// As it is registered.
+    /// The address in the form that is registered.
     pub address: String,
 }
 
@@ -41,15 +41,15 @@ impl Named {
         Named { database: &Sqlite, address: path }
     }
 
-    /// Reads back as the same: see [`Self::by_url`].
+    /// The inverse of [`Self::by_url`].
     pub fn url(&self) -> String {
         self.database.url(&self.address)
     }
 
-    /// A connection beside all transactions. If the server does not answer yet, this tries again for up to `within`.
+    /// Opens a connection outside any Handfast transaction, retrying for up to `within` while the server is
+    /// unreachable.
     ///
-    /// # Errors
-    /// Those of the database.
+    /// # Errors Those of the database.
     pub async fn look_on(&self, within: Duration) -> Result<Box<dyn Onlooker>, LookError> {
         self.database.look_on(&self.address, within).await
     }

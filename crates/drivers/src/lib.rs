@@ -1,12 +1,13 @@
-//! Drivers: the shell's side of [`Ask`](handfast_protocol::Ask) and [`Told`](handfast_protocol::Told). Each database brings its
-//! own ([`handfast_drivers::databases`]); the one for gRPC services is here.
+//! Executes the coordinator's requests at resources. [`Drivers`] holds one [`Driver`] per registered resource,
+//! [`databases`] lists the supported databases, each of which supplies its own driver, and the driver for gRPC services
+//! is implemented here.
 //!
-//! A driver keeps connections and nothing else. It decides nothing, remembers no transaction and may be dropped at any
-//! moment: every question may be asked again, and is until it is answered.
+//! A driver holds only connections. It makes no decisions, keeps no transaction state and may be dropped at any time,
+//! because the coordinator repeats every request until it gets a response.
 //!
 //! ```text
-//! core --Call{resource, ask}--> Drivers --> Driver (by name) --> database or service
-//!      <--Called{told}---------         <--
+//! coordinator --request--> Drivers --> Driver (by resource name) --> database or service
+//!             <-response--         <--
 //! ```
 
 pub mod databases;

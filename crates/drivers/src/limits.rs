@@ -1,8 +1,8 @@
 //! The limits of the drivers.
 
-/// Resources whose drivers are kept ready. The core allows fewer resources at a time; the rest is room for those that were
-/// removed and are not yet forgotten. Beyond it the one that was called longest ago is dropped.
+/// The maximum number of cached drivers. This exceeds the coordinator's resource limit, to leave space for removed
+/// resources whose drivers are still cached. The least recently used driver is evicted.
 pub const DRIVERS: usize = 1_200;
 
-/// Branches asked of a service at a time while it is scanned.
+/// The page size for scanning a service's prepared branches.
 pub const SCAN_PAGE: u32 = 1_000;

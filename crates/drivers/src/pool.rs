@@ -1,4 +1,4 @@
-//! The drivers of all resources, by name.
+//! Caches one driver per resource, and routes the coordinator's calls to it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,8 +14,8 @@ use super::driver;
 use super::limits::DRIVERS;
 use super::registration::{examine, install};
 
-/// The shell calls resources through this. It opens a driver when a resource is first called, and keeps it. A panic of a driver
-/// fails the call that met it, and no other.
+/// The server's entry point for calling resources. A driver is created on first use and cached. A panic in a driver
+/// fails only the affected call.
 pub struct Drivers {
     secrets: Secrets,
     /// Locked to look a driver up, never over an await.
@@ -23,7 +23,7 @@ pub struct Drivers {
 }
 
 struct Ready {
-    /// As it was registered when the driver was opened; another registration of the name gets another driver.
+    /// The registration that the driver was created for. If the name is registered anew, it gets a new driver.
     resource: Resource,
     driver: Arc<dyn Driver>,
     called_at: Instant,
@@ -34,14 +34,14 @@ impl Drivers {
         Drivers { secrets, ready: Mutex::new(BTreeMap::new()) }
     }
 
-    /// Puts one question to one resource. It ends within [`handfast_db::limits::CALL_TIMEOUT`].
+    /// Sends one request to a resource, and returns within [`handfast_db::limits::CALL_TIMEOUT`].
     pub async fn call(&self, resource: &Resource, ask: Ask) -> Result<Told, CallFailed> {
-        // The driver stays after a panic: it may hold the lock that keeps copies of this server away (P3).
+        // The driver is kept after a panic, because it may hold the lock that excludes copies of this server (P3).
         let called = catch_panic(async { self.ready(resource).call(ask).await }).await;
         called.unwrap_or_else(|panic| Err(panic.at(resource)))
     }
 
-    /// Makes an address fit to be registered.
+    /// Checks and sets up an address for registration.
     pub async fn install(
         &self,
         kind: ResourceKind,
@@ -52,7 +52,8 @@ impl Drivers {
         install(Registration { kind, name, address, passwords_bound: true, identity }, &self.secrets).await
     }
 
-    /// The same for an address that is registered by this name already: its passwords are sent as before (S13).
+    /// Like [`Self::install`] for an address that is already registered under this name. Keeps its password policy
+    /// (S13).
     pub async fn install_again(
         &self,
         kind: ResourceKind,
@@ -64,7 +65,7 @@ impl Drivers {
         install(Registration { kind, name, address, passwords_bound, identity }, &self.secrets).await
     }
 
-    /// The traces of a transaction at a database now. `None` for a service, which has a list of its own.
+    /// Reads the status of a transaction in a database. `None` for a service, which tracks its own transactions.
     pub async fn sight(&self, resource: &Resource, id: GlobalId) -> Option<Result<Sighting, CallFailed>> {
         let sighted = catch_panic(crate::databases::of(resource.kind)?.sight(resource, id, &self.secrets)).await;
         Some(sighted.unwrap_or_else(|panic| Err(panic.at(resource))))
@@ -83,7 +84,7 @@ impl Drivers {
         Some(called.unwrap_or_else(|panic| Err(panic.at(resource))).map(drop))
     }
 
-    /// The resource was removed: its connections are closed when its last call ends.
+    /// Drops the driver of a removed resource. Its connections close when its last call ends.
     pub fn forget(&self, name: &ResourceName) {
         self.lock().remove(name);
     }

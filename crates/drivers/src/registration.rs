@@ -1,11 +1,12 @@
-//! `resource add` and `resource test`. The registration itself is a command of the core.
+//! Dispatches `resource add` and `resource test` to the right database or to the service driver. The coordinator's
+//! state machine records the registration afterwards.
 
 use handfast_db::{Finding, InstallError, Installed, Registration, Secrets, Target, catch_panic};
 use handfast_protocol::Resource;
 
 use super::service;
 
-/// Checks the address as `resource test` does, and makes it fit to be registered.
+/// Runs the checks of `resource test`, and then sets up the resource for registration.
 pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Result<Installed, InstallError> {
     let Registration { kind, name, address, passwords_bound, .. } = &registration;
     let target = Target::Candidate { name, kind: *kind, address, passwords_bound: *passwords_bound };
@@ -24,7 +25,7 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
     Ok(installed)
 }
 
-/// Looks and changes nothing.
+/// Runs the read-only checks of `resource test`.
 pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
     let examined = match crate::databases::of(target.kind()) {
         Some(database) => catch_panic(database.examine(target, secrets)).await,
@@ -34,7 +35,7 @@ pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
     examined.unwrap_or_else(|panic| vec![Finding::bad(panic.to_string(), remedy)])
 }
 
-/// A setting that may make the resource behave otherwise than its owner expects.
+/// Reports a setting of the resource that may surprise its owner.
 pub fn setting(resource: &Resource) -> Option<Finding> {
     crate::databases::of(resource.kind)?.setting(resource)
 }

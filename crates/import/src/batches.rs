@@ -1,4 +1,5 @@
-//! Groups records into batches. Each batch is sent in one transaction.
+//! Groups records into batches, and skips the records that a resumed import has already sent. Each batch is sent in one
+//! transaction.
 
 use bytes::Bytes;
 use handfast_protocol::{MARK_OF_REFUSED, Properties, Timestamp};
@@ -42,7 +43,8 @@ pub struct Resume {
     pub mark: u64,
 }
 
-/// Groups records. If a record is refused, the batches before its own still come out. Nothing of its own batch is sent.
+/// An iterator over batches. If a record is invalid, all earlier batches are still returned, but nothing of the batch
+/// that contains it.
 #[derive(Debug)]
 pub struct Batches<I> {
     records: I,
@@ -66,7 +68,7 @@ impl<I: Iterator<Item = Result<Record, ImportError>>> Batches<I> {
         self.read
     }
 
-    /// Fails if the records that were sent before are not those that were read now.
+    /// Fails if the skipped records differ from the records that were sent earlier.
     fn check_resumed(&self) -> Result<(), ImportError> {
         let Resume { first, mark } = self.resume;
         if mark == MARK_OF_REFUSED {

@@ -1,4 +1,4 @@
-//! A JSON value without the spaces between its parts.
+//! Reads a JSON value and strips the whitespace between its tokens.
 
 use std::io::BufRead;
 
@@ -13,7 +13,7 @@ pub struct Compact {
     depth: usize,
     is_in_string: bool,
     is_escaped: bool,
-    /// Spaces have followed the last byte.
+    /// Whitespace was skipped since the last byte.
     has_gap: bool,
 }
 

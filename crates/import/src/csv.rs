@@ -1,7 +1,7 @@
-//! One JSON object a row of CSV, with the header's names as keys.
+//! Converts each CSV row into a JSON object whose keys are the column names, in header order.
 //!
-//! A field that is a JSON number by its grammar stays a number, in its own digits; an empty one is null; every other is a
-//! string. The keys have the header's order.
+//! A field that is a valid JSON number becomes a number with its digits unchanged. An empty field becomes null, and any
+//! other field becomes a string.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Chain, Cursor, Read};
@@ -15,7 +15,7 @@ use super::rows::{Dialect, Row, Rows};
 use super::text::{Encoding, Text};
 use super::{Edition, ImportError, Record, is_json_number};
 
-/// How a CSV file is read. The rest is found out from the file.
+/// Options for reading CSV. Anything not set here is detected from the input.
 #[derive(Debug, Clone)]
 pub struct CsvOptions {
     /// Each object begins with the number of its line under this key.
@@ -45,7 +45,7 @@ pub struct CsvRows<R> {
     header: u64,
     /// Fields of the header: more than it has names where the last ones are empty.
     header_fields: usize,
-    /// The text before a row's line number, such as `{"line":`; empty if nobody asked for the number.
+    /// The JSON prefix for the line number, such as `{"line":`; empty without a line key.
     line_key: Vec<u8>,
     /// `"name":` for each column, with what comes before it.
     keys: Vec<Vec<u8>>,
@@ -112,7 +112,7 @@ impl<R: BufRead> CsvRows<R> {
         })
     }
 
-    /// Describes for people what was recognised.
+    /// Describes the detected format for display.
     pub fn recognised(&self) -> String {
         let decimal = if self.decimal_comma == Some(true) { "; decimal commas" } else { "" };
         let (columns, delimiter, header) = (self.keys.len(), self.dialect.delimiter, self.header);
@@ -164,8 +164,8 @@ impl<R: BufRead> CsvRows<R> {
         Err(ImportError::FieldCount { line, found, expected, delimiter: self.dialect.delimiter })
     }
 
-    /// Whether nobody has said how numbers are written, and the delimiter does not tell. If commas separate the columns, a field with a
-    /// comma stands in quotes, and is text.
+    /// Whether neither an option nor the delimiter settles the number format. In comma-separated input, a field with a
+    /// comma is quoted and treated as text.
     fn may_have_decimal_commas(&self) -> bool {
         self.decimal_comma.is_none() && self.dialect.delimiter != Delimiter::COMMA
     }

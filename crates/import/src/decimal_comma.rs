@@ -1,4 +1,4 @@
-//! Numbers with a decimal comma, as most of Europe and South America write them.
+//! Parses numbers with a decimal comma, as written in most of Europe and South America.
 
 /// The meaning of a field if commas are decimal.
 #[derive(Debug, PartialEq, Eq)]

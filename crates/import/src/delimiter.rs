@@ -1,7 +1,7 @@
-//! Finds out what separates the columns of a CSV file, from its first rows.
+//! Detects the delimiter of a CSV file from its first rows.
 //!
-//! If commas give every row the header's columns, that reading stands. Otherwise the only delimiter that does is taken.
-//! The header and one row are enough for nearly every file, so that rows which come slowly are sent as they come.
+//! The comma is chosen if it gives every row the same columns as the header. Otherwise the only delimiter that does so
+//! is chosen. The header and one row nearly always suffice, so slowly arriving rows are not delayed.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -133,11 +133,11 @@ impl Shape {
     }
 }
 
-/// The rows as one delimiter gives them.
+/// The result of parsing the sample with one candidate delimiter.
 struct Reading {
     delimiter: Delimiter,
     rows: Vec<Shape>,
-    /// These bytes are no rows with this delimiter.
+    /// The sample is not valid CSV with this delimiter.
     has_failed: bool,
 }
 
@@ -150,7 +150,7 @@ impl Reading {
             match reader.read(&mut row) {
                 Ok(true) if rows.len() < rows_max => rows.push(Shape::of(&row)),
                 Ok(_) => break false,
-                // A field may end behind the sample.
+                // A quoted field may continue beyond the sample.
                 Err(ImportError::UnclosedQuote { .. }) => break sample.is_whole,
                 Err(_) => break true,
             }
@@ -158,7 +158,7 @@ impl Reading {
         Reading { delimiter, rows, has_failed }
     }
 
-    /// There are rows behind this one, and all of them have its columns.
+    /// Whether at least one row follows row `first`, and all following rows have its columns.
     fn is_even_from(&self, first: usize) -> bool {
         match self.rows.get(first..) {
             Some([header, rows @ ..]) => !rows.is_empty() && rows.iter().all(|row| row.has_columns_of(*header)),
@@ -195,7 +195,7 @@ pub fn find(input: &mut impl BufRead, sample: &mut Sample) -> Result<Delimiter, 
     at_second_sight(&CANDIDATES.map(|delimiter| Reading::of(sample, delimiter, usize::MAX)))
 }
 
-/// `None`: the header and the first row leave it open.
+/// Returns `None` if the header and the first row are ambiguous.
 fn at_first_sight(readings: &[Reading]) -> Option<Delimiter> {
     let mut even = readings.iter().filter(|reading| !reading.has_failed && reading.is_even_from(0));
     match (even.next(), even.next()) {
@@ -235,7 +235,7 @@ fn at_second_sight(readings: &[Reading]) -> Result<Delimiter, ImportError> {
     Ok(readings.iter().rev().max_by_key(fitting).map_or(CANDIDATES[0], |reading| reading.delimiter))
 }
 
-/// The first row is a title if a later row has more columns, and all rows behind that one have the same. Returns the title and the
+/// The first row is a title if a later row has more columns and all rows after it match. Returns the title and the
 /// header.
 fn below_a_title(reading: &Reading) -> Option<(Shape, Shape)> {
     let title = *reading.rows.first()?;
@@ -297,7 +297,7 @@ mod tests {
         }
     }
 
-    /// Rows may come slowly, from a program that writes them as they happen.
+    /// Rows may arrive slowly from a process that writes them in real time.
     #[test]
     fn it_reads_no_further_than_it_must() {
         let mut input = &b"id,name\n1,Ada\n2,Eve\n"[..];

@@ -1,4 +1,5 @@
-//! A digest of what an import has sent so far, which shows when another input comes under the same producer's name.
+//! A running checksum of the records that an import has sent. It detects an attempt to resume with different input
+//! under the same producer name.
 
 use handfast_protocol::{MARK_OF_REFUSED, QueueName};
 

@@ -1,13 +1,13 @@
-//! The rules by which an input is read. They have changed twice. An import that resumes keeps the rules that it began
-//! with.
+//! Versions of the parsing rules. A resumed import keeps the version that it started with, so that it produces the same
+//! records.
 
-/// Each import says in its producer's mark by which edition it reads ([`super::Digest`]).
+/// A version of the parsing rules. Each import stores it in its producer's mark ([`super::Digest`]).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Edition {
     /// CSV by RFC 4180: only commas separate columns, spaces are kept, and a row of empty fields is a message. Lines are
     /// kept as they are, with a byte order mark. If JSON is asked for, each line is a whole value.
     First,
-    /// Files as spreadsheets, offices and databases save them.
+    /// Also accepts the formats that spreadsheets, office software and databases export.
     Second,
     /// Also refuses binary formats, numbers whose point may group digits, and unknown members of whole messages.
     Third,

@@ -1,4 +1,4 @@
-//! Why an input cannot be understood.
+//! The errors of an import. Most name the line and suggest a remedy.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! Recognises files that are not text by their first bytes, so that the refusal can name the format and its remedy.
+//! Recognises binary formats by their magic bytes, so that the error can name the format and a remedy.
 
 use std::io::{BufRead, Chain, Cursor, Read};
 

@@ -1,4 +1,4 @@
-//! Finds the beginning of a CSV file's header: behind the lines that are skipped, and behind `sep=;`, which many programs write for
+//! Finds the header of a CSV file, after any skipped lines and after the `sep=;` line that many applications write for
 //! spreadsheets.
 
 use std::io::BufRead;

@@ -1,5 +1,5 @@
-//! Whether a text is a number by JSON's grammar (RFC 8259, section 6). Such a text can stand in JSON as it is: nobody has to
-//! turn it into a float and back, so that `0.10` and twenty digits stay what they are.
+//! Checks whether a text is a valid JSON number (RFC 8259, section 6). Such a text is copied into JSON verbatim, with
+//! no conversion to floating point, so `0.10` and 20-digit numbers are preserved.
 
 /// `-? (0 | [1-9][0-9]*) (. [0-9]+)? ([eE] [+-]? [0-9]+)?`
 pub fn is_json_number(text: &[u8]) -> bool {
@@ -28,7 +28,7 @@ fn behind_integer(text: &[u8]) -> Option<&[u8]> {
     }
 }
 
-/// The text behind the leading digits; `None` if there is no digit.
+/// Returns the text after the leading digits; `None` if there is no digit.
 fn behind_digits(text: &[u8]) -> Option<&[u8]> {
     let digits = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
     (digits > 0).then(|| &text[digits..])

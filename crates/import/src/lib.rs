@@ -1,10 +1,8 @@
-//! Turns files into messages: one for each line, row of CSV or JSON value. Files are read as people's programs save
-//! them, piece by piece, whatever their size. Anything that cannot be understood is refused with its line, never
-//! guessed.
+//! Converts files into messages: one per line, CSV row or JSON value. Input is streamed, so files may have any size.
+//! Ambiguous or malformed input is rejected with its line number instead of being guessed at.
 //!
-//! A browser's form becomes a message here too, by the rules of CSV.
-//!
-//! Nothing is sent here. The command line sends the batches.
+//! Submitted HTML forms are converted here too, with the same value rules as CSV. This crate only parses; the CLI sends
+//! the batches.
 
 mod batches;
 mod compact;

@@ -1,12 +1,12 @@
-//! The bounds of an import, each with its reason.
+//! The limits of an import, each with its reason.
 
 use handfast_protocol::limits::BODY_BYTES_MAX;
 
-/// Messages of one transaction, if nothing else is asked for: enough that the disk's flush is shared, few enough that
-/// several batches are under way within a producer's window.
+/// The default number of messages per transaction: large enough to amortise the fsync, and small enough for several
+/// batches to be in flight within a producer's window.
 pub const BATCH_MESSAGES_DEFAULT: usize = 100;
 
-/// Messages of one transaction: what a server takes in one send.
+/// The maximum number of messages per transaction, which is the server's limit for one send.
 pub const BATCH_MESSAGES_MAX: usize = 1_000;
 
 /// A batch is closed once its bodies have this many bytes together: a server keeps smaller ones inline, and one request

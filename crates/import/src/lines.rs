@@ -1,4 +1,4 @@
-//! One message a line.
+//! Converts each line of the input into one message.
 
 use std::io::{BufRead, Read};
 
@@ -40,7 +40,7 @@ impl<R: BufRead> Lines<R> {
         self.line += 1;
         let line = self.line;
         let mut body = Vec::new();
-        // Room for the end of the longest line.
+        // Allows for a CRLF after a line of maximum length.
         let mut limited = (&mut self.input).take(RECORD_BYTES_MAX as u64 + 2);
         let read = limited.read_until(b'\n', &mut body).map_err(ImportError::Read)?;
         if read == 0 {

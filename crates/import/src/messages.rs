@@ -1,4 +1,4 @@
-//! Whole messages, as `receive --output json` writes them (docs/json.md).
+//! Reads complete messages, with their properties, in the format of `receive --output json` (docs/reference/json.md).
 
 use std::collections::BTreeMap;
 use std::io::BufRead;
@@ -28,7 +28,7 @@ pub(super) const SENT_MEMBERS: [&str; 11] = [
     "deliver_at",
 ];
 
-/// The members that describe a message's stay in its old queue. They are accepted, and not sent.
+/// The fields that describe a message's history in its previous queue. They are accepted and ignored.
 const HISTORY_MEMBERS: [&str; 14] = [
     "id",
     "attempts",

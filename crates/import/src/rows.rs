@@ -1,12 +1,12 @@
-//! The rows of CSV: fields between delimiters, with quotation marks around those that hold a delimiter or a line end. A quotation
-//! mark in the wrong place is refused and not guessed at, since a guess could swallow the rows behind it.
+//! Splits CSV input into rows and fields. Fields that contain a delimiter or a line ending must be quoted. A misplaced
+//! quotation mark is an error, because guessing could swallow the following rows.
 
 use std::io::BufRead;
 
 use super::limits::RECORD_BYTES_MAX;
 use super::{Delimiter, Edition, ImportError};
 
-/// How a file writes its rows.
+/// The CSV syntax of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Dialect {
     pub delimiter: Delimiter,
@@ -14,7 +14,7 @@ pub struct Dialect {
     pub edition: Edition,
 }
 
-/// One row. It is filled again and again, so that a row costs no allocation.
+/// One row. The buffer is reused, so reading a row does not allocate.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Row {
     bytes: Vec<u8>,
@@ -72,11 +72,11 @@ enum RowState {
     FieldStart,
     Plain,
     Quoted,
-    /// Behind a quotation mark inside quotes: it is doubled, or it closes the field.
+    /// After a quotation mark inside quotes, which either is doubled or closes the field.
     MarkInQuotes,
-    /// Behind spaces that follow the closing quotation mark.
+    /// After spaces that follow the closing quotation mark.
     Closed,
-    /// Behind a carriage return outside quotes. The field has ended.
+    /// After a carriage return outside quotes. The field has ended.
     Return,
 }
 

@@ -1,4 +1,4 @@
-//! Text that can be put back, with the line and the offset of its next byte.
+//! A text reader with pushback, which tracks the line number and offset of the next byte.
 
 use std::io::{BufRead, Read};
 
@@ -56,7 +56,7 @@ impl<R: BufRead> Source<R> {
     /// The next line with its end. A line that is too long for a message is cut. Empty at the end of the input.
     fn read_line(&mut self) -> Result<Vec<u8>, ImportError> {
         let mut line = Vec::new();
-        // Room for the end of the longest line.
+        // Allows for a CRLF after a line of maximum length.
         let longest = RECORD_BYTES_MAX + 2;
         if self.taken < self.back.len() {
             let rest = &self.back[self.taken..];

@@ -1,5 +1,5 @@
-//! Text as programs save it: UTF-8 with or without a byte order mark, and UTF-16. All of it is converted to UTF-8
-//! without a mark.
+//! Detects the input encoding (UTF-8 with or without a byte order mark, or UTF-16), and converts it to UTF-8 without a
+//! mark.
 
 use std::fmt;
 use std::io::{self, BufRead, Chain, Cursor, Read};

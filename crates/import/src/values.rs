@@ -1,4 +1,5 @@
-//! JSON values to messages: one a line, one over many lines, or the elements of an array.
+//! Converts JSON values into messages. The input may have one value per line, values that span several lines, or one
+//! top-level array.
 
 use std::io::BufRead;
 
@@ -10,7 +11,7 @@ use super::limits::RECORD_BYTES_MAX;
 use super::source::Source;
 use super::{ImportError, Record, check_json};
 
-/// A value that is a line of its own keeps its text. Any other loses the spaces between its parts, which laid it out for people.
+/// A value on a single line is kept verbatim. Any other value is stripped of its formatting whitespace.
 #[derive(Debug)]
 pub struct Values<R> {
     source: Source<R>,
@@ -21,7 +22,7 @@ pub struct Values<R> {
 enum ValuesState {
     Begin,
     Between,
-    /// Within the array that the input is.
+    /// Inside the top-level array.
     FirstElement,
     NextElement,
     BehindArray,
@@ -32,7 +33,7 @@ enum LineRole {
     Value,
     /// The beginning of a value that goes on in the next line.
     Begin,
-    /// The beginning of the array that the input is.
+    /// The start of the top-level array.
     Array,
 }
 

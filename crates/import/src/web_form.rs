@@ -1,4 +1,4 @@
-//! The fields of a browser's form (`application/x-www-form-urlencoded`) as a JSON object.
+//! Converts a submitted HTML form (`application/x-www-form-urlencoded`) into a JSON object.
 
 use handfast_protocol::settings::FormValues;
 use percent_encoding::percent_decode;
@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use super::csv::push_string;
 use super::is_json_number;
 
-/// The hidden field that makes a double click one message.
+/// The hidden field with the idempotency key, which deduplicates double clicks.
 const ONCE: &str = "_once";
 
 /// A form that a browser has submitted.

@@ -1,9 +1,10 @@
-//! A file gives the same messages in every form in which programs save it, or a refusal that names the cause.
+//! Property tests: a table yields the same messages in every format that applications export, or an error that names
+//! the cause.
 
 use handfast_import::{CsvOptions, CsvRows, ImportError, Record, Values};
 use proptest::prelude::*;
 
-/// How a program saves a table.
+/// The format in which an application saves a table.
 #[derive(Debug, Clone)]
 struct Form {
     delimiter: char,

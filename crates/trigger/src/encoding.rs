@@ -1,4 +1,4 @@
-//! The encodings that editors and libraries on Windows write.
+//! Decodes trigger files and detects UTF-16, which Windows editors and libraries often write.
 
 /// The byte order mark of UTF-8.
 pub const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";

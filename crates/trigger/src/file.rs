@@ -1,7 +1,8 @@
-//! The trigger file: which queue, which statements at which database, and where each message goes next.
+//! Parses trigger files. A trigger file names the source queue, the SQL statements and their database, and the queue
+//! that each message goes to next.
 //!
-//! The file does not say which kind of database its resource is. The server tells that before the first message, and
-//! then the statements are parsed as SQL ([`Statement::parse`]).
+//! The file does not state the database type. The runner gets it from the server at startup, and only then parses the
+//! statements ([`Statement::parse`]).
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -16,14 +17,14 @@ use toml::Spanned;
 use super::encoding::decode;
 use super::limits::{FILE_BYTES_MAX, STATEMENTS_MAX, TIMEOUT_DEFAULT, TIMEOUT_MAX};
 
-/// A trigger's work on each message.
+/// A parsed trigger file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TriggerFile {
     pub queue: QueueName,
     /// The time limit for the statements of one message.
     pub timeout: Duration,
     pub database: Option<Database>,
-    /// The queue that the message is sent on to, as a new message.
+    /// The queue that receives a copy of the message, as a new message.
     pub send: Option<QueueName>,
     /// The queue that the message itself moves to.
     pub move_to: Option<QueueName>,
@@ -34,7 +35,7 @@ pub struct TriggerFile {
 pub struct Database {
     pub resource: ResourceName,
     statements: Vec<Text>,
-    /// Members of the body that may be missing, as the statements name them behind the colon.
+    /// Body fields that may be missing, written as in the statements but without the colon.
     pub optional: Vec<String>,
     path: PathBuf,
 }
@@ -53,12 +54,12 @@ pub enum TriggerFileError {
     Read { path: PathBuf, cause: io::Error },
     #[error("{} is larger than {FILE_BYTES_MAX} bytes; is it a trigger file?", path.display())]
     TooLarge { path: PathBuf },
-    /// The file is no such TOML. For an unknown key, `what` lists the keys that are allowed.
+    /// The file is not valid TOML or has invalid settings. For an unknown key, `what` lists the allowed keys.
     #[error("{}:{line}: {what}", path.display())]
     Content { path: PathBuf, line: usize, what: String },
     #[error("{}:{line}: {cause}", path.display())]
     Statement { path: PathBuf, line: usize, cause: StatementError },
-    /// The database's words: a table, a column or a right is missing, or the SQL is wrong.
+    /// The database rejects the statement itself: its SQL is invalid, or a table, column or permission is missing.
     #[error("{}:{line}: {resource} refuses this statement for every message: {error}", path.display())]
     Refused { path: PathBuf, line: usize, resource: ResourceName, error: String },
 }
@@ -91,7 +92,7 @@ struct SendContent {
 
 impl TriggerFile {
     pub fn read(path: &Path) -> Result<TriggerFile, TriggerFileError> {
-        // A pipe does not tell its length.
+        // The file may be a pipe, whose length is unknown.
         let mut bytes = Vec::new();
         let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes));
         read.map_err(|cause| TriggerFileError::Read { path: path.to_owned(), cause })?;
@@ -190,7 +191,7 @@ impl Database {
         self.statements.iter().map(statement).collect()
     }
 
-    /// The error for the statement at `index`, which the database refuses whatever the message.
+    /// Returns the error for the statement at `index`, which the database rejects for every message.
     pub fn refused(&self, index: usize, error: String) -> TriggerFileError {
         let line = self.statements.get(index).map_or(0, |text| text.line);
         TriggerFileError::Refused { path: self.path.clone(), line, resource: self.resource.clone(), error }

@@ -1,7 +1,8 @@
-//! Reads what users write for a trigger: the file, the statements in it, and the values that a message's body gives to
-//! them.
+//! Triggers: consumers that are configured in a TOML file instead of being written as code. For each message, a trigger
+//! runs SQL statements and forwards the message, all in one transaction.
 //!
-//! Nothing is run here. `trigger/runner` runs the statements.
+//! [`TriggerFile`] parses the file, [`Parameters`] extracts statement parameters from a message's JSON body, and
+//! [`runner`] runs the trigger.
 
 mod encoding;
 mod file;

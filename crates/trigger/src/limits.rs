@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// People write trigger files by hand, so a larger file is something else.
+/// Trigger files are written by hand, so a larger file is almost certainly not one.
 pub const FILE_BYTES_MAX: usize = 1 << 20;
 
 /// Statements of one trigger: each is a round trip while a message is locked.
@@ -11,6 +11,6 @@ pub const STATEMENTS_MAX: usize = 256;
 /// The time limit for the statements of one message, if the file sets none.
 pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
-/// The longest that a file may ask for. A server ends a transaction after 24 hours; the hour between is for receiving
-/// the message and giving it back.
+/// The maximum timeout in a trigger file. The server ends transactions after 24 hours, which leaves one hour for
+/// receiving and releasing the message.
 pub const TIMEOUT_MAX: Duration = Duration::from_secs(23 * 60 * 60);

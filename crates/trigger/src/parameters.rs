@@ -1,4 +1,4 @@
-//! The values of a statement's parameters, taken from a message's JSON body. Each database binds them in its own way.
+//! Extracts the values of a statement's named parameters from a message's JSON body.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -12,11 +12,11 @@ use crate::encoding::{UTF8_MARK, is_utf16};
 /// The members of an object, each as its source text.
 type Members<'a> = BTreeMap<String, &'a RawValue>;
 
-/// A body that statements can use.
+/// A message body, parsed as a JSON object.
 #[derive(Debug, Clone)]
 pub struct Parameters<'a> {
     members: Members<'a>,
-    /// Names that may be missing, written as in a statement behind the colon. A missing one is null.
+    /// The fields that default to null if missing, written as in a statement but without the colon.
     optional: &'a [String],
 }
 
@@ -75,7 +75,7 @@ impl<'a> Parameters<'a> {
         wanted.iter().map(value).collect()
     }
 
-    /// As with a member, capitals do not count.
+    /// Case-insensitive, like field lookup.
     fn may_be_missing(&self, name: &str) -> bool {
         let name = name.to_lowercase();
         self.optional.iter().any(|optional| optional.to_lowercase() == name)
@@ -101,7 +101,7 @@ impl<'a> Parameters<'a> {
     }
 }
 
-/// The member of this name. If there is none, the only one that differs in capitals alone: people's headers say `ID` and `Id`.
+/// Returns the field with this exact name, or else the only case-insensitive match. CSV headers often use `ID` or `Id`.
 fn member<'a>(members: &Members<'a>, name: &str) -> Option<&'a RawValue> {
     if let Some(found) = members.get(name) {
         return Some(found);

@@ -45,7 +45,7 @@ pub enum MysqlStatementError {
 }
 
 impl MysqlStatementError {
-    /// The database's own words, as a dead letter has them.
+    /// Returns the database's error message, as recorded in a dead letter.
     pub fn words(&self) -> String {
         match self {
             MysqlStatementError::Database { cause, .. } => mysql_text(cause),

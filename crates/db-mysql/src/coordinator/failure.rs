@@ -9,7 +9,7 @@ use crate::address::AddressRefused;
 use crate::connect::{ConnectError, mysql_text};
 use crate::fault::is_of_connection;
 
-/// A call, an examination or an installation that failed. Its text holds no secret.
+/// The error of a call, a check or a setup. Its text never contains a secret.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
     #[error("the request timed out")]

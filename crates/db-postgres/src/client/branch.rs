@@ -56,7 +56,7 @@ pub enum PostgresStatementError {
 }
 
 impl PostgresStatementError {
-    /// The database's own words, as a dead letter has them.
+    /// Returns the database's error message, as recorded in a dead letter.
     pub fn words(&self) -> String {
         match self {
             PostgresStatementError::Database { cause, .. } => postgres_text(cause),

@@ -4,7 +4,7 @@
 use handfast_db::{Password, PasswordElsewhere, PasswordFileIgnored, Secrets, read_password_file};
 use handfast_protocol::{ResourceName, pgpass};
 
-/// The file that PostgreSQL's own programs read if `PGPASSFILE` is not set.
+/// The file that libpq reads if `PGPASSFILE` is not set.
 const PASSWORD_FILE: &str = if cfg!(windows) { "postgresql/pgpass.conf" } else { ".pgpass" };
 
 /// Finds the password to connect with. If there is none, that is no error: a database may not ask for one.

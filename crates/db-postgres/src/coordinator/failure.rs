@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::address::AddressRefused;
 use crate::connect::ConnectError;
 
-/// A call, a look or an installation that failed. Its text holds no secret.
+/// The error of a call, a check or a setup. Its text never contains a secret.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
     #[error("the request timed out")]

@@ -36,7 +36,7 @@ pub enum SqliteStatementError {
 }
 
 impl SqliteStatementError {
-    /// The database's own words, as a dead letter has them.
+    /// Returns the database's error message, as recorded in a dead letter.
     pub fn words(&self) -> String {
         match self {
             SqliteStatementError::Database { cause, .. } => cause.to_string(),
@@ -80,7 +80,7 @@ impl SqliteRow {
     }
 }
 
-/// A database that joined a transaction. If it is dropped, the database rolls back.
+/// The part of a transaction that runs in one database. Dropping the branch rolls it back.
 #[derive(Debug)]
 pub struct SqliteBranch {
     connection: SqliteConnection,

@@ -7,7 +7,7 @@ use handfast_db::{Class, Unanswered};
 use handfast_protocol::ResourceKind;
 use uuid::Uuid;
 
-/// A call, a look or an installation that failed.
+/// The error of a call, a check or a setup.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
     #[error("the request timed out")]

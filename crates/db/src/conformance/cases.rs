@@ -1,4 +1,4 @@
-//! The tables themselves: one for last resources, one for databases that prepare.
+//! The conformance cases: one list for last resources, and one for two-phase databases.
 
 use handfast_protocol::{
     Ask, CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, Outcome, ResourceKind, ResourceName, Told, Xid,
@@ -81,7 +81,7 @@ impl World<'_> {
         let stranger = Identity { coordinator: CoordinatorId(Uuid::max()), ..self.ours };
         vec![
             Case {
-                name: "P3: each start advances the row, and an older copy of the directory is told so",
+                name: "P3: each start advances the row, and an older copy of the data directory is detected",
                 steps: vec![
                     Step::Ask(attach(at(0, 1), false), attached.clone()),
                     Step::Ask(attach(at(0, 3), false), attached.clone()),
@@ -90,7 +90,7 @@ impl World<'_> {
                 ],
             },
             Case {
-                name: "P3: another incarnation is told who was here, until the operator adopts",
+                name: "P3: another incarnation is reported as ahead until the operator adopts the resource",
                 steps: vec![
                     Step::Ask(attach(at(1, 0), false), Told::Ahead { found: at(0, 3) }),
                     Step::Ask(attach(at(1, 0), true), attached.clone()),
@@ -100,7 +100,7 @@ impl World<'_> {
                 ],
             },
             Case {
-                name: "P3: a coordinator that was never here is unknown, until the operator adopts",
+                name: "P3: a coordinator that never attached is unknown until the operator adopts the resource",
                 steps: vec![
                     Step::Ask(attach(stranger, false), Told::UnknownCoordinator),
                     Step::Ask(attach(stranger, true), attached.clone()),
@@ -117,9 +117,9 @@ impl World<'_> {
         after_commit.push(Step::Ask(self.fence(1), Told::Fenced(Committed)));
         after_commit.push(Step::Rows(vec![(self.id(1), Committed)]));
         vec![
-            Case { name: "P12: a fence after the commit tells committed, however often", steps: after_commit },
+            Case { name: "P12: a fence after the commit always reports committed", steps: after_commit },
             Case {
-                name: "P12: a fence before the commit tells rolled back, and the late row conflicts",
+                name: "P12: a fence before the commit reports rolled back, and the late row conflicts",
                 steps: vec![
                     Step::Ask(self.fence(2), Told::Fenced(RolledBack)),
                     Step::Write(self.id(2), Written::Conflict),
@@ -128,7 +128,7 @@ impl World<'_> {
                 ],
             },
             Case {
-                name: "P12: a fence waits for a commit in flight, then tells committed",
+                name: "P12: a fence waits for a commit in flight, then reports committed",
                 steps: vec![
                     Step::Write(self.id(3), Written::Done),
                     Step::AskMeanwhile { ask: self.fence(3), client: Committed, told: Told::Fenced(Committed) },
@@ -147,7 +147,7 @@ impl World<'_> {
         ]
     }
 
-    /// If a statement fails, PostgreSQL rolls back the whole block. Its COMMIT is answered without an error all the same.
+    /// A failed statement makes PostgreSQL roll back the whole block, although COMMIT reports no error.
     fn failed_block(&self) -> Case {
         Case {
             name: "P6: a failed block takes no further statement, and its COMMIT is no error and rolls it back",
@@ -172,7 +172,7 @@ impl World<'_> {
         let told = Told::Fenced(Committed);
         vec![
             Case {
-                name: "P21: what a client has open goes with it",
+                name: "P21: a disconnect rolls back the client's open transaction",
                 steps: vec![
                     Step::Write(self.id(7), Written::Done),
                     Step::Leave,
@@ -180,7 +180,7 @@ impl World<'_> {
                 ],
             },
             Case {
-                name: "P12: a row that was seen and not durable is durable when a fence has told of it",
+                name: "P12: a visible row is durable once a fence has reported it",
                 steps: vec![
                     Step::WriteUnflushed(self.id(8)),
                     Step::Ask(self.fence(8), told.clone()),
@@ -201,7 +201,7 @@ impl World<'_> {
         let clear = Ask::ClearMarkers { from: self.id(11), through: self.id(12) };
         steps.push(Step::Ask(clear, Told::Done));
         steps.push(Step::Rows(vec![(self.id(10), Committed), (self.id(13), Committed)]));
-        Case { name: "P14: committed rows go in closed ranges and no others go along", steps }
+        Case { name: "P14: only committed rows within the closed range are deleted", steps }
     }
 
     fn not_a_participant(&self) -> Case {
@@ -221,7 +221,7 @@ impl World<'_> {
         let scan = Ask::Scan { coordinator: self.ours.coordinator };
         vec![
             Case {
-                name: "P7: a commit is done once, and done again when it is asked again",
+                name: "P7: a repeated commit succeeds again",
                 steps: vec![
                     Step::Prepare(self.xid(1)),
                     Step::Ask(scan.clone(), Told::Scanned(vec![self.xid(1)])),
@@ -247,7 +247,7 @@ impl World<'_> {
     fn ended_by_hand(&self) -> Vec<Case> {
         vec![
             Case {
-                name: "P7: a branch that somebody rolled back by hand is a hazard when it was to commit",
+                name: "P7: committing a branch that was rolled back manually reports a hazard",
                 steps: vec![
                     Step::Prepare(self.xid(4)),
                     Step::EndByHand(self.xid(4), RolledBack),
@@ -256,7 +256,7 @@ impl World<'_> {
                 ],
             },
             Case {
-                name: "P7: a branch that somebody committed by hand is told when it was to roll back",
+                name: "P7: rolling back a branch that was committed manually reports a heuristic commit",
                 steps: vec![
                     Step::Prepare(self.xid(5)),
                     Step::EndByHand(self.xid(5), Committed),
@@ -303,7 +303,7 @@ impl World<'_> {
         let scanned = |sequence| Told::Scanned(vec![self.xid(sequence)]);
         vec![
             Case {
-                name: "P8: a backend prepares what it was told to, though its client is gone",
+                name: "P8: a backend completes PREPARE after its client has disconnected",
                 steps: vec![
                     Step::PrepareAndLeave(self.xid(33)),
                     Step::Ask(scan.clone(), scanned(33)),
@@ -333,7 +333,7 @@ impl World<'_> {
         let stranger = stranger.branch(self.resource.bqual());
         let scan = |coordinator| Ask::Scan { coordinator };
         Case {
-            name: "D9: a scan tells our branches of any epoch and incarnation, and touches no others",
+            name: "D9: a scan reports our branches of any epoch and incarnation, and touches no others",
             steps: vec![
                 Step::PrepareForeign("of another application"),
                 Step::PrepareForeign("handfast:not-a-gtrid:ledger"),
@@ -362,7 +362,7 @@ impl World<'_> {
             Ask::Rollback { xid: foreign },
         ];
         Case {
-            name: "what is never asked of a database that prepares is refused",
+            name: "a two-phase database refuses unsupported requests",
             steps: never.map(Step::Refused).to_vec(),
         }
     }

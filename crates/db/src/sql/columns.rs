@@ -10,8 +10,8 @@ pub struct TypeContext {
     pub column: Option<(ColumnUse, ColumnSource)>,
     /// It is the pattern of `LIKE`.
     pub is_pattern: bool,
-    /// It is one of several possible results, as in `COALESCE`, `CASE` or `UNION`, and is not compared with the others, as in
-    /// `GREATEST`.
+    /// The parameter is one of several possible results, as in `COALESCE`, `CASE` or `UNION`. False if the results are
+    /// compared with each other, as in `GREATEST`.
     pub is_alternative: bool,
 }
 

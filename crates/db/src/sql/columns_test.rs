@@ -1,4 +1,4 @@
-//! The columns that parameters meet in statements as people write them.
+//! Tests of column lookup for parameters in typical statements.
 
 use proptest::prelude::*;
 

@@ -1,12 +1,13 @@
-//! Comments in SQL. They nest in PostgreSQL. MariaDB and MySQL carry out those that begin with `/*!` or `/*M!`, so these are none here.
+//! Recognises SQL comments. Block comments nest in PostgreSQL. MariaDB and MySQL execute comments that start with `/*!`
+//! or `/*M!`, so those are treated as SQL.
 
 use super::control::Dialect;
 
-/// The begin of a text.
+/// Whether a text starts with a comment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Comment {
     None,
-    /// The length of the comment. The line end behind a `--` is not part of it.
+    /// The length of the comment, excluding the line ending after `--`.
     Closed(usize),
     Unclosed,
 }
@@ -44,7 +45,7 @@ pub fn comment(dialect: Dialect, text: &str) -> Comment {
     Comment::Closed(at)
 }
 
-/// The SQL within `/*!50100 ... */`, from behind the version on.
+/// Returns the SQL inside an executable comment (`/*!50100 ... */`), starting after the version number.
 pub fn carried_out(dialect: Dialect, text: &str) -> Option<&str> {
     let inner = ["/*!", "/*M!"].iter().find_map(|begin| text.strip_prefix(begin));
     inner.filter(|_| dialect == Dialect::Mysql).map(|inner| inner.trim_start_matches(|c: char| c.is_ascii_digit()))

@@ -1,9 +1,9 @@
-//! Refuses transaction control in a user's statement (P6). It looks only at the first words, and leaves everything else to the
-//! database.
+//! Rejects transaction control statements in user SQL (P6). Only the first keywords are inspected; the database
+//! validates the rest.
 
 use super::comment::{Comment, carried_out, comment};
 
-/// The database whose SQL is read.
+/// The SQL dialect of a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
     Postgres,
@@ -15,9 +15,9 @@ pub enum Dialect {
 /// The effect of a statement on its connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Nature {
-    /// Reads or writes rows: it leaves nothing behind in its session.
+    /// Only reads or writes rows, and leaves no session state.
     Rows,
-    /// Anything else, such as SET or LISTEN: the connection is not shared with another transaction afterwards.
+    /// May change session state, like SET or LISTEN. The connection is not reused by another transaction.
     Session,
 }
 
@@ -25,7 +25,7 @@ pub enum Nature {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{words} {}", reason(words))]
 pub struct TransactionControl {
-    /// The words that gave it away, in capitals.
+    /// The offending keywords, in upper case.
     pub words: String,
 }
 
@@ -67,11 +67,11 @@ const COMMITS_MYSQL: [&str; 20] = [
     "UNINSTALL",
     "UNLOCK",
 ];
-/// Two words that are control together and harmless apart.
+/// Keyword pairs that are transaction control only in combination.
 const CONTROL_PAIRS: [(&str, &str); 2] = [("PREPARE", "TRANSACTION"), ("SET", "TRANSACTION")];
 const ROWS: [&str; 9] = ["SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "WITH", "VALUES", "REPLACE", "TABLE"];
 
-/// Refuses transaction control, and tells the nature of any other statement.
+/// Rejects transaction control statements, and returns the [`Nature`] of any other statement.
 pub fn check(dialect: Dialect, sql: &str) -> Result<Nature, TransactionControl> {
     let mut words = WordReader { rest: sql, dialect };
     let first = words.next_word();
@@ -87,7 +87,7 @@ pub fn check(dialect: Dialect, sql: &str) -> Result<Nature, TransactionControl> 
     }
     if CONTROL_PAIRS.iter().any(|(one, _)| *one == first) {
         let mut second = words.next_word();
-        // The same by another name. The transaction could not end, because its marker row is a write.
+        // Equivalent to SET TRANSACTION READ ONLY, which would prevent writing the marker row.
         let is_setting = dialect == Dialect::Postgres && first == "SET" && {
             if matches!(second.as_str(), "LOCAL" | "SESSION") {
                 second = words.next_word();
@@ -98,7 +98,7 @@ pub fn check(dialect: Dialect, sql: &str) -> Result<Nature, TransactionControl> 
             return Err(TransactionControl { words: format!("{first} {second}") });
         }
     }
-    // A variable or a lock of the session outlives the transaction there.
+    // In MySQL, user variables and named locks outlive the transaction.
     let leaves_traces =
         dialect == Dialect::Mysql && (sql.contains('@') || sql.to_ascii_lowercase().contains("get_lock"));
     Ok(if ROWS.contains(&first.as_str()) && !leaves_traces { Nature::Rows } else { Nature::Session })

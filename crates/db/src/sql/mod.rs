@@ -1,4 +1,5 @@
-//! Statements as users write them: one statement, with named parameters, that neither begins nor ends a transaction.
+//! Lightweight analysis of user SQL. Finds named parameters and the columns they refer to, and rejects text that is not
+//! a single statement or that would end the transaction.
 
 mod columns;
 mod comment;

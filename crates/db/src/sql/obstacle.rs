@@ -1,10 +1,11 @@
-//! Finds statements that can never be part of a trigger's transaction (P22). The database's answer does not give them away: it looks like
-//! a broken connection or a lock, or it comes only with the commit. So their words have to tell. In doubt a statement passes.
+//! Detects statements that can never succeed in a trigger's transaction (P22). Their errors look like a lost connection
+//! or a lock conflict, or appear only at commit, so they must be recognised from the SQL text. Uncertain cases are
+//! allowed.
 
 use super::control::Dialect;
 use super::statement::Statement;
 
-/// The reason why no message can pass a statement.
+/// Why a statement fails for every message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Obstacle {
     #[error(
@@ -15,7 +16,7 @@ pub enum Obstacle {
     NoCommit,
     #[error("it cannot run inside a transaction; remove it")]
     NoTransaction,
-    /// It only concerns a database that commits in two phases.
+    /// Applies only to two-phase resources.
     #[error(
         "PostgreSQL cannot PREPARE a transaction with {0}; remove that, or add the resource without --two-phase"
     )]
@@ -36,7 +37,7 @@ fn find(dialect: Dialect, statement: &Statement, later: &[Statement]) -> Option<
         |name| words.has(name) && ["1", "ON", "TRUE", "'ON'", "'TRUE'"].iter().any(|word| words.has(word));
     match (dialect, words.first()) {
         (Dialect::Postgres, "COPY") if has(["FROM", "STDIN"]) || has(["TO", "STDOUT"]) => Some(Obstacle::Stream),
-        // It also resets the setting by which the commit knows its transaction (P6).
+        // RESET ALL also clears the setting that identifies the transaction at commit (P6).
         (Dialect::Postgres, "RESET") if words.has("ALL") => Some(Obstacle::NoCommit),
         (Dialect::Postgres, "DECLARE") if has(["WITH", "HOLD"]) && !follows("CLOSE") => {
             Some(Obstacle::NoPrepare("a cursor WITH HOLD"))

@@ -1,5 +1,5 @@
-//! The parentheses, lists and clauses of a statement. This is no parser: any sequence of tokens has an outline, and a question that
-//! makes no sense for it has no answer.
+//! Navigates the parentheses, lists and clauses of a tokenized statement. This is not a parser: it accepts any token
+//! sequence, and lookups that do not apply return nothing.
 
 use std::ops::Range;
 

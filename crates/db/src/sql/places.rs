@@ -1,5 +1,6 @@
-//! The place of a parameter in its statement. If the value goes straight into a column, the column converts it. In an expression it
-//! acts like the literal that somebody would type there, unless it is compared with a column ([`TypeContext`]).
+//! Finds the role of each parameter in a statement. A value that is stored directly in a column is converted by that
+//! column. In an expression, a value behaves like the equivalent SQL literal, unless it is compared with a column
+//! ([`TypeContext`]).
 
 use std::ops::Range;
 
@@ -19,7 +20,7 @@ pub struct StatementParameter {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ParameterRole {
-    /// Alone in `values (...)`, or alone behind `set column =`.
+    /// A whole item of `values (...)`, or the whole right side of `set column =`.
     Column,
     Expression,
     /// Alone in `in (...)`, or in `not in (...)`.
@@ -62,7 +63,7 @@ struct Level {
     is_row: bool,
     /// The last parentheses within it were such a row: another may follow a comma.
     had_row: bool,
-    /// Behind `set`, before `from`, `where` or `returning`.
+    /// After `set`, and before `from`, `where` or `returning`.
     is_in_set: bool,
 }
 
@@ -138,7 +139,7 @@ impl Reader<'_> {
     }
 }
 
-/// The words behind the last `column = value`.
+/// The keywords that end a `set` clause.
 const ENDS_OF_SET: [&str; 3] = ["FROM", "WHERE", "RETURNING"];
 
 /// `[not] in (:ids)`, from its first word to its last parenthesis.

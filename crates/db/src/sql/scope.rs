@@ -1,4 +1,4 @@
-//! The tables that the names in a statement refer to.
+//! Finds the tables that are in scope at each position of a statement, so that the database can resolve a column name.
 
 use super::outline::{Outline, Span};
 

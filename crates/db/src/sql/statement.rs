@@ -1,10 +1,11 @@
-//! A statement of a trigger: SQL with named parameters, turned into what its database takes.
+//! Parses a trigger statement, and rewrites its named parameters into the database's positional form.
 //!
-//! - `:name` is the member `name` of the message's JSON object, `:customer.city` a member of a member, and `:"Order No."` any
-//!   name. The colon stands directly before its name: an array slice is written `a[1 : n]`.
-//! - String literals, quoted names and comments are left alone, and so are `::type` and `:=`.
+//! - `:name` refers to the field `name` of the message's JSON object, `:customer.city` to a nested field, and `:"Order
+//!   No."` to a field with any name. No space may follow the colon, so an array slice is written `a[1 : n]`.
+//! - String literals, quoted identifiers, comments, `::type` and `:=` are left unchanged.
 //!
-//! This is no SQL parser. It finds the parameters, and refuses text that cannot be one statement of a transaction.
+//! This is not a full SQL parser. It only finds parameters, and rejects text that cannot be a single statement in a
+//! transaction.
 
 use std::fmt;
 
@@ -14,7 +15,7 @@ use super::places::{self, StatementParameter, Token, TokenKind};
 use super::words::Words;
 use crate::limits::PARAMETERS_MAX;
 
-/// The names on the way from the body to a value.
+/// A named parameter: the path of field names from the root of the body to a value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parameter {
     pub path: Vec<String>,
@@ -35,8 +36,7 @@ impl fmt::Display for Parameter {
     }
 }
 
-/// A statement as the database takes it, with `$1` or `?1` for its first parameter. A name that comes again has the same
-/// number.
+/// A statement in the database's syntax, with `$1` or `?1` for the first parameter. A repeated name keeps its number.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Statement {
     pub sql: String,
@@ -99,7 +99,7 @@ impl Statement {
     }
 }
 
-/// The position of the scanner: before, inside or behind the one statement.
+/// The position of the scanner relative to the single allowed statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ScanPosition {
     Before,
@@ -201,7 +201,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Copies quoted text, which begins behind `before` bytes. A doubled mark is part of it.
+    /// Copies quoted text that starts after `before` bytes. A doubled quotation mark does not end it.
     fn copy_quoted(&mut self, before: usize, mark: char, what: &'static str) -> Result<(), StatementError> {
         let rest = self.rest();
         let backslash_escapes = self.dialect == Dialect::Mysql && mark != '`';
@@ -210,8 +210,8 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
-    /// Copies a name, a keyword or a number. Behind PostgreSQL's `E` it also copies the string, in which a backslash escapes the
-    /// mark.
+    /// Copies a name, keyword or number. After PostgreSQL's `E` prefix, also copies the string, which allows backslash
+    /// escapes.
     fn copy_word(&mut self) -> Result<(), StatementError> {
         let rest = self.rest();
         let is_word = |c: char| is_name(c) || c == '$';
@@ -260,7 +260,7 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
-    /// Names with dots between them. A dot without a name behind it belongs to the SQL.
+    /// Reads a dotted path. A dot that is not followed by a name belongs to the SQL.
     fn path(&mut self) -> Result<Vec<String>, StatementError> {
         let mut path = Vec::new();
         loop {
@@ -319,7 +319,7 @@ fn is_path_start(c: char) -> bool {
     is_name_start(c) || c == '"'
 }
 
-/// Behind a colon SQLite takes these characters for the name of a parameter. Nobody would give that parameter a value.
+/// After a colon, SQLite would parse these characters as a parameter name, and that parameter would never be bound.
 fn is_sqlite_name(c: char) -> bool {
     is_name(c) || c == '$' || !c.is_ascii()
 }

@@ -1,4 +1,4 @@
-//! Statements as people write them, and what becomes of them.
+//! Tests of parameter rewriting and of rejected statements.
 
 use proptest::prelude::*;
 

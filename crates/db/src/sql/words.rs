@@ -1,4 +1,4 @@
-//! A statement as a list of words, for simple questions about what it does.
+//! A statement as a list of tokens, for simple keyword checks.
 
 use super::places::Token;
 

@@ -1,5 +1,5 @@
-//! One HTTP/2 connection to a service. It never reconnects by itself. After every connect we check which service answers (P3),
-//! and nobody would check a connection that the library made on its own.
+//! An HTTP/2 connection to a gRPC service. Automatic reconnection is disabled, because the service's identity must be
+//! verified after every connect (P3).
 
 use std::future::{Ready, ready};
 use std::io;
@@ -28,7 +28,7 @@ use super::failure::Failure;
 
 pub type Client = ResourceManagerClient<InterceptedService<Channel, Mark>>;
 
-/// Marks each request as one of ours, and brings the key along.
+/// Adds the API key, and the header that marks a request as not coming from a web page.
 #[derive(Debug, Clone)]
 pub struct Mark {
     key: Option<MetadataValue<Ascii>>,
@@ -44,7 +44,7 @@ impl Interceptor for Mark {
     }
 }
 
-/// Connects, and changes nothing there. A key is sent over TLS, or to this machine (S4).
+/// Connects without attaching. The key is sent only over TLS or to a loopback address (S4).
 pub async fn connect(name: &ResourceName, address: &str, secrets: &Secrets) -> Result<Client, Failure> {
     let (url, trust) = check_address(address)?;
     let endpoint = Endpoint::from_shared(url)?.timeout(STATEMENT_TIMEOUT);
@@ -69,7 +69,7 @@ pub async fn connect(name: &ResourceName, address: &str, secrets: &Secrets) -> R
         };
         let mark = Mark { key: key.clone().filter(|_| tls.is_some() || is_here(&place)) };
         let mut client = ResourceManagerClient::with_interceptor(channel, mark);
-        // A port may take connections for a service that is gone. Then another address is to be tried.
+        // A port may still accept connections for a dead service. In that case the next address is tried.
         if !is_only {
             ask_about_nobody(&mut client).await?;
         }
@@ -78,14 +78,14 @@ pub async fn connect(name: &ResourceName, address: &str, secrets: &Secrets) -> R
     .await
 }
 
-/// A question that changes nothing and shows that the service understands.
+/// Sends a read-only request to verify that the peer implements the service.
 pub async fn ask_about_nobody(client: &mut Client) -> Result<(), Failure> {
     let nobody = Uuid::nil().as_bytes().to_vec().into();
     client.recover(RecoverRequest { coordinator: nobody, after: None, limit: 1 }).await?;
     Ok(())
 }
 
-/// How a coordinator presents itself to a service.
+/// The mode in which a coordinator attaches to a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Approach {
     /// The resource is being added.
@@ -112,8 +112,8 @@ pub fn resource_id(reply: &AttachReply) -> Result<Uuid, Failure> {
     Ok(id)
 }
 
-/// `http://HOST:PORT` or `https://HOST:PORT`, and nothing that would be ignored. Behind the second may stand the fingerprint of
-/// the server's authority. Returns the URL without it.
+/// Accepts only `http://HOST:PORT`, or `https://HOST:PORT` with an optional `#FINGERPRINT` of the server's CA. Returns
+/// the URL without the fingerprint.
 fn check_address(address: &str) -> Result<(String, Option<Trust>), Failure> {
     let refused = |reason| Failure::ServiceAddress { reason };
     let url = Url::parse(address).map_err(|_| refused("it is not a URL"))?;
@@ -139,7 +139,7 @@ fn check_address(address: &str) -> Result<(String, Option<Trust>), Failure> {
     Ok((address.split('#').next().unwrap_or_default().to_owned(), trust))
 }
 
-/// Gives its connection once. The channel's own reconnecting meets an error.
+/// A connector that yields its connection once, so that the channel's automatic reconnection fails.
 struct OneConnection<S>(Option<S>);
 
 impl<S: AsyncRead + AsyncWrite> Service<Uri> for OneConnection<S> {

@@ -1,4 +1,4 @@
-//! The driver of a service: one connection that all calls share.
+//! The driver for a gRPC service. All calls share one connection.
 
 use async_trait::async_trait;
 use handfast_db::limits::{CALL_TIMEOUT, SCAN_BRANCHES};
@@ -19,7 +19,7 @@ use crate::limits::SCAN_PAGE;
 #[derive(Debug)]
 pub struct Service {
     resource: Resource,
-    /// They have the key for it.
+    /// The source of the service's API key.
     secrets: Secrets,
     /// Held while connecting, so that calls which find no connection wait for one instead of each making its own. Never held
     /// during a call.
@@ -59,8 +59,8 @@ impl Service {
         }
     }
 
-    /// Asks over a connection that was checked. If it breaks or falls silent, it is not used again. A peer that is gone without a
-    /// word would keep it open for a quarter of an hour.
+    /// Sends a request over a verified connection, and discards the connection if it fails or times out. Otherwise a
+    /// peer that vanished would keep it open for about 15 minutes.
     async fn over<A>(&self, ask: impl FnOnce(Client) -> A) -> Result<Told, Failure>
     where
         A: Future<Output = Result<Told, Failure>>,
@@ -74,7 +74,7 @@ impl Service {
         told
     }
 
-    /// Attaches for the core (P3). It uses a fresh connection, because the operator may have exchanged the service.
+    /// Attaches the coordinator (P3). Uses a new connection, because the operator may have replaced the service.
     async fn attach(&self, identity: Identity, adopt: bool) -> Result<Told, Failure> {
         let mut link = self.link.lock().await;
         *link = Link { made: link.made + 1, ..Link::default() };

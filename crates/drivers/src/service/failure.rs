@@ -1,4 +1,4 @@
-//! The reasons why a service gave no answer.
+//! The errors of the service driver.
 
 use std::io;
 
@@ -7,7 +7,7 @@ use handfast_protocol::ResourceKind;
 use handfast_wire::Malformed;
 use uuid::Uuid;
 
-/// A call, a look or an introduction that failed. Its text holds no secret.
+/// The error of a call, a check or a setup. Its text never contains a secret.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
     #[error("the request timed out")]
@@ -59,7 +59,7 @@ fn class(status: &tonic::Status) -> Class {
     match status.code() {
         tonic::Code::Unavailable => Class::Unreachable,
         tonic::Code::DeadlineExceeded | tonic::Code::Cancelled | tonic::Code::Aborted => Class::TimedOut,
-        // An operator may have exchanged the key. A new connection takes the present one.
+        // An operator may have rotated the key. A new connection reads the current key.
         tonic::Code::Unauthenticated | tonic::Code::PermissionDenied => Class::TimedOut,
         _ => Class::Refused,
     }

@@ -1,5 +1,5 @@
-//! A program takes part in transactions if it implements the gRPC service ResourceManager (design D7). The coordinator also asks
-//! it to prepare, because no client does that for it.
+//! The driver for applications that join transactions by implementing the gRPC service `ResourceManager` (D7). Unlike
+//! with databases, the coordinator also sends the prepare request, because no client does so.
 
 mod connection;
 mod driver;

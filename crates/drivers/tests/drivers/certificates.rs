@@ -1,4 +1,4 @@
-//! Certificates and revocation lists as `openssl` makes them.
+//! Generates test certificates and revocation lists with `openssl`.
 
 use std::fs;
 use std::process::Command;

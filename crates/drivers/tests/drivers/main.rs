@@ -1,4 +1,5 @@
-//! The drivers against what they drive: a private PostgreSQL and MariaDB, SQLite files, and a gRPC service in this process.
+//! Integration tests of the drivers against temporary PostgreSQL and MariaDB servers, SQLite files, and an in-process
+//! gRPC service.
 
 #![allow(clippy::unwrap_used, reason = "in a test")]
 

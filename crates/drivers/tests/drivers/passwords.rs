@@ -1,4 +1,4 @@
-//! The sources of passwords, and the places where they never appear.
+//! Tests where passwords are looked up, and that they never appear in output.
 
 use std::fs;
 use std::io::Write;
@@ -14,7 +14,7 @@ use crate::world::{ATTACH, IDENTITY, ledger, postgres, secrets};
 const PASSWORD: &str = "s3cret:\\ word";
 const IN_PASSWORD_FILE: &str = "127.0.0.1:*:shop:app:s3cret\\:\\\\ word\n";
 
-/// A server with a user `app` whose password is asked for.
+/// Starts a server that requires a password for the user `app`.
 fn server_that_asks() -> (PostgresServer, String) {
     let server = postgres(&[]);
     server.psql(&format!("CREATE ROLE app LOGIN PASSWORD '{PASSWORD}'")).unwrap();
@@ -81,7 +81,7 @@ async fn a_server_behind_a_socket_goes_by_its_directory() {
     assert_eq!(outcome(&address, secrets(&[("PGPASSFILE", &file)])).await.unwrap().address, address);
 }
 
-/// S13. Nobody connects to that address: it is refused before.
+/// S13. The address is refused before any connection is attempted.
 #[tokio::test]
 async fn a_password_without_an_address_is_not_for_a_database_elsewhere() {
     for variable in ["PGPASSWORD", "HANDFAST_PASSWORD_LEDGER"] {

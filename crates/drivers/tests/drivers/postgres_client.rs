@@ -1,4 +1,4 @@
-//! An application on its own connection to PostgreSQL.
+//! A conformance client that plays an application with its own PostgreSQL connection.
 
 use async_trait::async_trait;
 use handfast_drivers::conformance::{Client, Written};
@@ -146,7 +146,7 @@ impl Client for PostgresClient {
         self.links.read().await.work.client.batch_execute(&prepare).await.is_ok()
     }
 
-    /// Its backend waits for a row that somebody else has put in, and goes on when its client is gone.
+    /// The backend blocks on a row that another session inserted, and continues after its client has disconnected.
     async fn prepare_and_leave(&self, xid: &Xid) {
         let (insert, name) = (self.insert_text(xid.try_into().unwrap()), prepared_name(xid));
         self.look(&format!("BEGIN; {insert}")).await;

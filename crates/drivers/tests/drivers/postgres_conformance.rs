@@ -1,4 +1,4 @@
-//! Both PostgreSQL drivers run the conformance tables, on a server whose defaults are against them.
+//! Runs the conformance suite for both PostgreSQL drivers, on a server with unfavourable defaults.
 
 use handfast_drivers::{conformance, driver};
 use handfast_protocol::{Ask, ResourceKind, Told};

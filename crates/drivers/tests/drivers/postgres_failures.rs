@@ -1,4 +1,4 @@
-//! The drivers of a PostgreSQL server that goes away, comes back, forgets, is another one, or refuses.
+//! Tests the PostgreSQL drivers with a server that crashes, restarts, loses data, is replaced or refuses requests.
 
 use handfast_drivers::conformance::{Client, Written};
 use handfast_drivers::driver;
@@ -125,7 +125,7 @@ async fn p12_a_fence_that_waits_too_long_is_asked_again() {
     assert_eq!(driver.call(fence(1)).await, Ok(Told::Fenced(Outcome::Committed)));
 }
 
-/// A call that is dropped in the middle leaves no session behind that somebody else might get.
+/// A cancelled call must not return its session to the pool.
 #[tokio::test]
 async fn a_cancelled_call_closes_its_connection() {
     let server = postgres(&[]);

@@ -1,4 +1,4 @@
-//! The exact words of `resource test` and `resource add` about a PostgreSQL database.
+//! Tests the exact findings of `resource test` and `resource add` for PostgreSQL.
 
 use handfast_drivers::{Finding, InstallError, Target};
 use handfast_protocol::{Resource, ResourceKind};

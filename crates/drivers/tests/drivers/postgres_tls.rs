@@ -147,7 +147,7 @@ async fn certificates_are_accepted_and_refused_as_by_psql() {
     }
 }
 
-/// Linux leads 0.0.0.0 to the test's server on loopback, and Handfast counts that address as another machine.
+/// Linux routes 0.0.0.0 to the test's loopback server, while Handfast treats that address as a remote host.
 #[tokio::test]
 async fn s13_tls_that_is_only_preferred_carries_no_password_in_clear_to_another_machine() {
     let files = Certificates::new();

@@ -1,4 +1,4 @@
-//! The driver of a gRPC service.
+//! Tests the driver for gRPC services.
 
 use handfast_drivers::limits::SCAN_PAGE;
 use handfast_drivers::{Finding, Target, driver};
@@ -68,7 +68,7 @@ async fn answers_that_this_version_does_not_know_are_refused_and_not_taken_for_d
     }
 }
 
-/// The service itself compares the coordinator with its last visit (P3). Its answers arrive whole.
+/// The service compares the coordinator with its own attachment record (P3), and the driver passes on the result.
 #[tokio::test]
 async fn p3_a_service_that_is_ahead_or_does_not_know_us_is_told() {
     let double = Double::with_id(7);

@@ -15,7 +15,7 @@ use tonic::transport::Server;
 use tonic::{Request, Response, Status};
 use uuid::Uuid;
 
-/// The knowledge of the service, and its next answers.
+/// The state of the service, and its scripted responses.
 #[derive(Default)]
 pub struct Memory {
     pub id: Uuid,

@@ -1,4 +1,4 @@
-//! The SQLite driver: its table, and what a file can do to it.
+//! Tests the SQLite driver: the conformance suite, and files that are missing, replaced or locked.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! An application on its own connection to a SQLite file.
+//! A conformance client that plays an application with its own SQLite connection.
 
 use std::sync::Mutex;
 
@@ -83,7 +83,7 @@ impl Client for SqliteClient {
         *self.connection.lock().unwrap() = open(&self.address);
     }
 
-    /// SQLite's waiters poll; nobody can see them.
+    /// SQLite polls for locks, so waiters are not observable.
     async fn awaited(&self) {}
 
     async fn prepare(&self, _: &Xid) {

@@ -1,4 +1,4 @@
-//! The coordinator and the transactions of the tests.
+//! Shared fixtures: the coordinator's identity, transaction ids and helpers.
 
 use std::ffi::OsString;
 

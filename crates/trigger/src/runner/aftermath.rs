@@ -1,16 +1,17 @@
-//! Finds transactions that are in doubt at a trigger's database when its queue is empty. This run began them, or an
-//! earlier one that was killed. Their rows and messages may still wait for the commit. Transactions that others begin
-//! later are ignored.
+//! Finds transactions that are still in doubt at a trigger's database once its queue is empty. They come from this run
+//! or from an earlier run that was killed, and their rows and messages may still be waiting for the commit.
+//! Transactions that start later are ignored.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use handfast_client::{Handfast, RequestError, TransactionFilter};
 use handfast_protocol::{GlobalId, ResourceName};
 
-/// Transactions of one page, as many as a server gives.
+/// The largest page size that the server returns.
 const PAGE: u32 = 1_000;
 
-/// In this state no commit is pending. The outcome is heuristic, and is kept until an operator has seen it.
+/// The state of a transaction with a heuristic outcome. No commit is pending; the record remains until an operator has
+/// seen it.
 const FORCED: &str = "forced";
 
 #[derive(Debug, Default)]
@@ -22,7 +23,7 @@ pub struct Aftermath {
 struct Known {
     /// The last transaction that this run began.
     begun: Option<GlobalId>,
-    /// The same, when the queue was first found empty. Later transactions are ignored.
+    /// The value of `begun` when the queue was first found empty. Later transactions are ignored.
     bound: Option<GlobalId>,
 }
 

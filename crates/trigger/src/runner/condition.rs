@@ -1,8 +1,8 @@
-//! Logs once when a trigger gets into trouble, and once when it works again, instead of at every try.
+//! Logs once when the server or the database becomes unavailable, and once on recovery, instead of on every retry.
 
 use std::sync::{Mutex, PoisonError};
 
-/// The part that a trigger needs and that does not work.
+/// A service that the trigger depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TroubleAt {
     Server,
@@ -29,7 +29,7 @@ impl Condition {
         }
     }
 
-    /// To be called when the server has answered.
+    /// Call this when the server has responded.
     pub fn reached(&self) {
         if *self.trouble.lock().unwrap_or_else(PoisonError::into_inner) == Some(TroubleAt::Server) {
             self.well();

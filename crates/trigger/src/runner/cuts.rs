@@ -1,5 +1,5 @@
-//! Remembers messages whose work was cut off at the database the last time. Such work is tried again. It counts as an
-//! attempt from the second time in a row on (P22).
+//! Remembers the messages whose last processing was interrupted at the database. The first interruption is retried for
+//! free; from the second consecutive one on, each counts as a failed attempt (P22).
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,7 +11,7 @@ use crate::runner::limits::CUTS_KEPT_MAX;
 /// How the work of a message ended the last time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Last {
-    /// It was cut off: by the database, or by the trigger's own time limit.
+    /// The database or the trigger's timeout cancelled the work.
     Cut,
     /// Its commit took too long.
     SlowCommit,

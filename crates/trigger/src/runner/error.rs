@@ -1,4 +1,4 @@
-//! The reasons for which a trigger cannot go on.
+//! The errors that stop a trigger.
 
 use std::io;
 

@@ -1,11 +1,8 @@
-//! Runs triggers. For each message of a queue, a trigger runs SQL statements with values of the message's body, and sends
-//! the message on, all in one transaction.
+//! Runs triggers. For each message in a queue, a trigger runs SQL statements with values from the message body and
+//! forwards the message, all in one transaction.
 //!
-//! - [`crate::TriggerFile`] is the file that the user writes.
-//! - [`Runner`] runs it. `work` handles one message inside its transaction, `statements` runs the SQL, `cuts` remembers
-//!   work that was cut off, `aftermath` finds transactions that are in doubt at the end, and `condition` and `tally`
-//!   report on the run.
-//! - [`Observer`] gets each step, if a program wants to watch the run.
+//! [`Runner`] runs a [`crate::TriggerFile`] and returns a [`Summary`]. An optional [`Observer`] is notified of each
+//! step.
 
 mod aftermath;
 mod condition;

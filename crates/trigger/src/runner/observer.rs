@@ -1,4 +1,4 @@
-//! The steps of a run, for a program that watches it. A crash test writes them into its history.
+//! Hooks for observing a running trigger. The crash test uses them to record its history.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,9 +6,9 @@ use std::sync::Arc;
 use handfast_client::{CommitOutcome, Message, Received};
 use handfast_protocol::{GlobalId, QueueName, ResourceName};
 
-/// Gets each step of every worker. It may also leave marks, by which it later finds the worker's messages and rows.
+/// Is notified of every worker step. An observer can also tag rows and messages, to identify them later.
 pub trait Observer: fmt::Debug + Send + Sync {
-    /// The worker goes on when this returns. Workers are numbered from 1.
+    /// Called for each step; the worker blocks until this returns. Workers are numbered from 1.
     fn step(&self, worker: u16, transaction: GlobalId, step: WorkerStep<'_>);
 
     /// A statement that runs before those of the trigger file, in the same transaction.
@@ -16,12 +16,12 @@ pub trait Observer: fmt::Debug + Send + Sync {
         None
     }
 
-    /// Returns the message that is sent on, perhaps with another header.
+    /// Returns the message to forward, possibly with modified headers.
     fn mark_message(&self, _transaction: GlobalId, message: Message) -> Message {
         message
     }
 
-    /// The queue that this message moves to, in place of being sent on.
+    /// Returns a queue to move this message to instead of forwarding it.
     fn move_message(&self, _message: &Received) -> Option<QueueName> {
         None
     }
@@ -34,7 +34,7 @@ pub enum WorkerStep<'s> {
     Receives {
         queue: &'s QueueName,
     },
-    /// `answer` is `None` if nobody knows whether there was a message.
+    /// `answer` is `None` if the result of the receive is unknown.
     Received {
         queue: &'s QueueName,
         answer: Option<Option<&'s Received>>,
@@ -73,7 +73,7 @@ pub struct MarkStatement {
     pub values: Vec<String>,
 }
 
-/// Tells the observer of one worker's steps, if there is an observer.
+/// Reports one worker's steps to the observer, if there is one.
 #[derive(Debug, Clone)]
 pub struct Reporter {
     pub observer: Option<Arc<dyn Observer>>,

@@ -1,4 +1,4 @@
-//! Runs the statements of a trigger for one message at its database, and judges their failures (P22).
+//! Runs a trigger's SQL statements for one message, and classifies their failures (P22).
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ pub struct Statements {
 #[derive(Debug, Clone, Copy)]
 pub struct Limit {
     span: Duration,
-    /// The statements did not finish the last time, so this run finds out why.
+    /// The previous attempt did not finish, so this attempt diagnoses the cause.
     is_careful: bool,
 }
 
@@ -89,7 +89,7 @@ impl Statements {
         done.map_err(|stopped| self.failure(stopped, marks))
     }
 
-    /// Refuses a statement that no message can pass at such a resource. Its kind may change while the trigger runs.
+    /// Rejects a statement that can never succeed on this kind of resource. The kind can change while the trigger runs.
     fn check(&self, kind: ResourceKind) -> Result<(), FailureKind> {
         self.obstacles.iter().try_for_each(|(index, obstacle)| match obstacle {
             Obstacle::NoPrepare(_) if kind.is_last_resource() => Ok(()),

@@ -1,4 +1,4 @@
-//! Counts the work of a trigger's workers, and shows it during the run and at the end.
+//! Counts processed messages, and prints the progress and the final summary.
 
 use std::io::IsTerminal;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,7 +23,7 @@ pub fn count(counter: &AtomicU64) {
     counter.fetch_add(1, Ordering::Relaxed);
 }
 
-/// The work of one run.
+/// The statistics of one trigger run.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Summary {
     pub committed: u64,
@@ -32,7 +32,7 @@ pub struct Summary {
     pub failed_attempts: u64,
     /// Commits that were rolled back, and tried again.
     pub rolled_back: u64,
-    /// Transactions that an operator has to look at.
+    /// Transactions with a heuristic outcome, which an operator must review.
     pub heuristic: u64,
     /// Transactions whose outcome this run did not learn.
     pub unknown: u64,

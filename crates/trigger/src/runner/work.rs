@@ -1,4 +1,4 @@
-//! The work of a trigger on one message inside a transaction, and the kinds of failure.
+//! Processes one message inside its transaction, and classifies failures.
 
 use crate::ParameterError;
 use handfast_client::{
@@ -21,23 +21,23 @@ pub struct Work {
     pub move_to: Option<QueueName>,
 }
 
-/// The reason for which a message was not done.
+/// Why processing a message failed.
 #[derive(Debug)]
 pub enum FailureKind {
     /// The message's own fault. It counts as an attempt (P22).
     Message { error: String },
-    /// The message can never succeed, so it becomes a dead letter at once.
+    /// The message can never succeed, and is dead-lettered immediately.
     Unusable { error: String },
-    /// The work was cut off. The first time is no attempt yet, because it may be chance (P22).
+    /// The work was interrupted. The first interruption may be transient, and does not count as an attempt (P22).
     Cut { error: String },
-    /// Not the message's fault, and it may work later. It counts as no attempt.
+    /// The server or the database is temporarily unavailable. This does not count as an attempt.
     Away { at: TroubleAt, what: String },
-    /// It cannot work until a person changes something.
+    /// The trigger cannot continue without operator action.
     Fatal(TriggerError),
 }
 
 impl Work {
-    /// Does everything for one message but the commit.
+    /// Performs all the work for one message except the commit.
     pub async fn carry_out(
         &self,
         transaction: &mut Transaction,
@@ -68,8 +68,8 @@ impl Work {
     }
 }
 
-/// The message that is sent on. By custom its correlation id is the id of the first message of the chain. It has no
-/// time limit, because that of the received message was meant for the queue that it came from.
+/// Builds the message to forward. By convention its correlation id is the id of the first message in the chain. The
+/// time limit is dropped, because it applied to the source queue.
 fn sent_on(message: &Received) -> Message {
     let properties = &message.properties;
     let correlation_id = if properties.correlation_id.is_empty() {

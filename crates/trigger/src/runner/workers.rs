@@ -1,9 +1,10 @@
-//! Runs a trigger: its workers take one message after the other, each in a transaction, until they are told to stop or
-//! nothing is left.
+//! The trigger's worker loop. Each worker processes one message per transaction until it is stopped or, optionally, the
+//! queue is empty.
 //!
-//! - A single worker is the queue's exclusive reader. It takes the next message when the outcome of the last one is
-//!   known, and nobody else takes any (P23). Several workers receive side by side, without a common order.
-//! - If the server or the database is away, the trigger waits for it. That counts as no attempt (P22).
+//! - A single worker opens the queue as its exclusive reader, and takes the next message only when the previous outcome
+//!   is known (P23). Multiple workers receive concurrently, with no common order.
+//! - While the server or the database is unavailable, the trigger waits and retries. This does not count as a failed
+//!   attempt (P22).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -33,7 +34,8 @@ use crate::runner::work::{FailureKind, Work};
 /// How a trigger is run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Settings {
-    /// End when the queue has no message, locked ones and those in doubt included, and nothing is in doubt at the database.
+    /// Stop when the queue is empty, counting locked and in-doubt messages, and no transaction is in doubt at the
+    /// database.
     pub until_empty: bool,
     pub workers: u16,
 }
@@ -54,7 +56,7 @@ pub struct Runner {
     observer: Option<Arc<dyn Observer>>,
 }
 
-/// The result of a turn.
+/// The result of one iteration of the worker loop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Turn {
     Done,
@@ -62,7 +64,7 @@ enum Turn {
 }
 
 impl Runner {
-    /// Checks everything that the file names, so that a mistake is reported before the first message.
+    /// Verifies the queues, resource and statements in the file, so that errors are reported before the first message.
     pub async fn new(
         handfast: Handfast,
         file: TriggerFile,
@@ -101,8 +103,8 @@ impl Runner {
         })
     }
 
-    /// Runs until the queue is empty (if the settings ask for that), `stopped` ends, or a worker cannot go on. Messages
-    /// in hand are finished.
+    /// Runs until `stopped` completes, a worker fails, or the queue is empty (with [`Settings::until_empty`]). Messages
+    /// in progress are finished first.
     pub async fn run(self, stopped: impl Future<Output = ()>) -> Result<Summary, TriggerError> {
         let began = Instant::now();
         let runner = Arc::new(self);
@@ -117,7 +119,7 @@ impl Runner {
             while let Some(ended) = workers.join_next().await {
                 let ended = ended.unwrap_or(Err(TriggerError::WorkerLost));
                 if let Err(error) = ended {
-                    // The first error is reported. The other workers finish their messages in hand.
+                    // The first error is reported. The other workers finish their current messages.
                     runner.stop.send_replace(true);
                     result = result.and(Err(error));
                 }
@@ -201,13 +203,13 @@ impl Runner {
             Some(Ok(Some(message))) => message,
             Some(Err(error)) => {
                 if is_sharing_violation(&error) {
-                    // This process stood still for longer than its lease, so it opens the queue again (P23).
+                    // This process was paused for longer than its lease, so it must reopen the queue (P23).
                     *reader = None;
                 }
                 return Err(error.into());
             }
             Some(Ok(None)) | None => {
-                // This does not wait long, because a server that is away rolls back by itself.
+                // A short timeout is enough, because an unreachable server rolls back on its own.
                 reporter.tell(id, WorkerStep::RollsBack);
                 let rolled_back = timeout(PAUSE_MAX, transaction.rollback(Blame::None)).await;
                 reporter.tell(id, WorkerStep::RolledBack { is_certain: matches!(rolled_back, Ok(Ok(_))) });
@@ -246,8 +248,8 @@ impl Runner {
         }
     }
 
-    /// If the database file is missing, but this run has worked on it before, the database counts as away. A file that
-    /// was never found is a mistake, which ends the trigger.
+    /// Treats a missing database file as a temporary outage if this run has already committed to it. A file that was
+    /// never found is a configuration error, which stops the trigger.
     fn unless_known(&self, failure: FailureKind) -> FailureKind {
         match failure {
             FailureKind::Fatal(TriggerError::Enlist(error @ EnlistError::NoFile { .. }))
@@ -259,14 +261,14 @@ impl Runner {
         }
     }
 
-    /// If the work was also cut off the last time, the message is at fault.
+    /// Counts an interruption against the message if its previous attempt was interrupted too.
     fn weigh(&self, message: &Received, last: Option<Last>, failure: FailureKind) -> FailureKind {
         let FailureKind::Cut { error } = failure else { return failure };
         self.cuts.remember(message.id, Last::Cut);
         if last == Some(Last::Cut) { FailureKind::Message { error } } else { FailureKind::Cut { error } }
     }
 
-    /// Makes sure that this worker is the exclusive reader. Returns `false` if it was told to stop before that.
+    /// Ensures that this worker is the exclusive reader. Returns `false` if it was stopped first.
     async fn hold(&self, reader: &mut Option<ExclusiveReader>) -> Result<bool, FailureKind> {
         if reader.as_ref().is_none_or(|reader| !reader.is_held()) {
             *reader = None;
@@ -355,7 +357,7 @@ impl Runner {
                 self.attempt_counted(message, &error, self.max_attempts);
                 Err(FailureKind::Message { error })
             }
-            // The database cannot end such a transaction, or it cut off the work that was left for the commit.
+            // The database cannot commit such a transaction, or it cancelled the work that was deferred to the commit.
             CommitOutcome::RolledBack { why: RollbackCause::Statement { error, .. } } => {
                 self.cuts.remember(message.id, Last::Cut);
                 Err(FailureKind::Cut { error })
@@ -384,7 +386,7 @@ impl Runner {
         }
     }
 
-    /// Asks until the outcome is known, or the trigger is told to stop.
+    /// Polls until the outcome is known or the trigger is stopped.
     async fn learn(&self, in_doubt: InDoubt) -> CommitOutcome {
         while !self.is_stopping() {
             match in_doubt.ask_again().await {
@@ -411,7 +413,7 @@ impl Runner {
         *self.stop.borrow()
     }
 
-    /// `None` when it was told to stop before `future` ended.
+    /// Returns `None` if the trigger is stopped before `future` completes.
     async fn unless_stopped<T>(&self, future: impl Future<Output = T>) -> Option<T> {
         let mut stop = self.stop.subscribe();
         tokio::select! {
