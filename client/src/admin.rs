@@ -1,4 +1,4 @@
-//! An operator's requests to a server: queues, dead letters, resources, transactions.
+//! Administrative requests and their results, one module per feature.
 
 use handfast_protocol::{GlobalId, MessageId, Outcome, ResourceKind, Settings, SettingsInForce, Timestamp, Xid};
 use handfast_wire::v1::BackedUp;
@@ -16,32 +16,32 @@ use crate::view::{
     BackupView, BranchView, DeadLetterGroups, Finding, GaugeView, QueueView, ResourceView, ServerView, TransactionView,
 };
 
-/// The settings of a new queue. `None` stands for the server's default.
+/// The basic settings of a new queue. `None` selects the server's default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct QueueSettings {
-    /// A message that has caused so many failures becomes a dead letter (P22).
+    /// The number of failed attempts after which a message is dead-lettered.
     pub max_attempts: Option<u32>,
-    /// A message becomes a dead letter when so many consumers have vanished while they had it.
+    /// The number of abandoned deliveries after which a message is dead-lettered.
     pub max_abandoned: Option<u32>,
 }
 
-/// The fate of the messages in a queue that is deleted or purged.
+/// What happens to the messages of a queue that is deleted or purged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
     Discard,
     DeadLetter,
 }
 
-/// The result of a move from queue to queue.
+/// The result of moving messages between queues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QueueMoved {
     pub moved: u64,
-    /// Messages that stayed, mostly because a transaction holds them.
+    /// The number of messages that were not moved, usually because a transaction has locked them.
     pub held: u64,
 }
 
-/// The error for a request that an older server may not know. It reads such a request as an empty one.
+/// Replaces the error text if the server is too old for the request. Such a server decodes the request as empty.
 pub(crate) fn or_older(error: RequestError, older: &str) -> RequestError {
     match error {
         RequestError::Refused(refused) if refused.text == Malformed::Missing("ask").to_string() => {
@@ -54,20 +54,20 @@ pub(crate) fn or_older(error: RequestError, older: &str) -> RequestError {
 /// Which transactions to list.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TransactionFilter {
-    /// Only those that wait for a resource or an operator.
+    /// List only transactions that are waiting for a resource or an operator.
     pub in_doubt: bool,
-    /// Only those after this one, in the order of the list.
+    /// Start the page after this transaction.
     pub after: Option<GlobalId>,
-    /// The largest number of transactions to list. 0 means as many as the server gives at once.
+    /// The maximum number of transactions to list. Zero selects the server's largest page.
     pub limit: u32,
 }
 
-/// An operator's decision (P16).
+/// Whether an operator may resolve a transaction without its database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Force {
-    /// The server asks the database first, and the database's answer stands.
+    /// The server checks the database first, and the outcome recorded there takes precedence.
     No,
-    /// The database is gone for good, so the operator decides alone. The outcome is remembered as heuristic.
+    /// The database is permanently lost, so the operator's decision applies. The outcome is recorded as heuristic.
     ResourceIsGone,
 }
 
@@ -83,44 +83,44 @@ impl Resolution {
         &self.outcome
     }
 
-    /// Branches that have not been told of the decision, because their resource does not answer or was given up.
+    /// Returns the branches that have not received the decision, because their resource is unreachable or was given up.
     pub fn untold(&self) -> &[BranchView] {
         &self.untold
     }
 }
 
-pub(crate) const OLDER_THAN_MOVES: &str = "this server is older than moves of messages; start a newer version";
+pub(crate) const OLDER_THAN_MOVES: &str = "this server is too old to move messages; upgrade the server";
 
-const OLDER_THAN_GROUPS: &str = "this server is older than groups of dead letters; start a newer version";
+const OLDER_THAN_GROUPS: &str = "this server is too old for dead-letter groups; upgrade the server";
 
 impl Handfast {
-    /// The server's id. A client on the same machine also learns its data directory and process id.
+    /// Returns the server's id and, to a client on the same host, its data directory and process id.
     pub async fn server(&self) -> Result<ServerView, RequestError> {
         let answer = self.session.ask(Ask::ShowServer(v1::ShowServer {})).await?;
         let server = expect_answer!(self.session, answer, Server, "show server")?;
         ServerView::try_from(server).map_err(|malformed| self.session.unreadable(malformed))
     }
 
-    /// The server's use of memory and disk with the limits, and figures about the recovery at its start.
+    /// Returns the server's memory and disk usage with the limits, and statistics of its recovery at startup.
     pub async fn status(&self) -> Result<Vec<GaugeView>, RequestError> {
         let answer = self.session.ask(Ask::ShowStatus(v1::ShowStatus {})).await?;
         let status = expect_answer!(self.session, answer, Status, "show status")?;
         Ok(status.gauges.into_iter().map(GaugeView::from).collect())
     }
 
-    /// Copies the server's data to a new or empty directory on its machine, while it works. The path is absolute.
+    /// Takes an online backup. `directory` is the absolute path of a new or empty directory on the server's host.
     pub async fn back_up(&self, directory: &str) -> Result<BackupView, RequestError> {
-        let older = "this server is older than the command, and cannot be backed up while it runs; \
-                     stop it and copy its data directory, or start a newer version";
+        let older =
+            "this server is too old for online backups; stop it and copy its data directory, or upgrade the server";
         let answer = self.session.ask(Ask::BackUp(v1::BackUp { directory: directory.to_owned() })).await;
         let answer = answer.map_err(|error| or_older(error, older))?;
         let BackedUp { bytes, up_to_ms } = expect_answer!(self.session, answer, BackedUp, "back up")?;
         Ok(BackupView { bytes, up_to: Timestamp(up_to_ms) })
     }
 
-    /// An address that lets a browser into the server's console as this client's user, once and within ten minutes.
+    /// Returns a login URL for the web console as this client's user. The URL works once and expires after ten minutes.
     pub async fn console(&self) -> Result<String, RequestError> {
-        let older = "this server is older than the console; start a newer version";
+        let older = "this server is too old for the console; upgrade the server";
         let answer = self.session.ask(Ask::OpenConsole(v1::OpenConsole {})).await;
         let answer = answer.map_err(|error| or_older(error, older))?;
         expect_answer!(self.session, answer, ConsoleOpened, "open the console").map(|opened| opened.url)
@@ -131,7 +131,7 @@ impl Handfast {
         self.done(Ask::CreateQueue(v1::CreateQueue { name: name.to_owned(), settings: Some(settings) })).await
     }
 
-    /// Creates a queue. A setting that is not named has its default.
+    /// Creates a queue. Settings that are not given take their defaults.
     pub async fn create_queue_with(&self, name: &str, settings: Settings) -> Result<(), RequestError> {
         if let Ok(all) = SettingsInForce::default().changed(&settings)
             && all == SettingsInForce::allowing(all.max_attempts, all.max_abandoned)
@@ -143,14 +143,14 @@ impl Handfast {
         self.change_queue(name, &settings, true).await
     }
 
-    /// Changes the settings that are named. The others stay as they are.
+    /// Changes the given settings of a queue and leaves the others unchanged.
     pub async fn set_queue(&self, name: &str, settings: Settings) -> Result<(), RequestError> {
         self.change_queue(name, &settings, false).await
     }
 
     async fn change_queue(&self, name: &str, settings: &Settings, create: bool) -> Result<(), RequestError> {
         let ask = v1::SetQueue { name: name.to_owned(), settings: v1::Setting::all(settings), create };
-        let older = "this server is older than these settings; start a newer version, or leave them out";
+        let older = "this server is too old for these settings; upgrade the server, or omit them";
         self.done(Ask::SetQueue(ask)).await.map_err(|error| or_older(error, older))
     }
 
@@ -158,14 +158,14 @@ impl Handfast {
         self.delete_queue_and_journal(name, fate, false).await
     }
 
-    /// The same. With `journal`, the messages that were received from the queue are lost too. Otherwise a queue whose journal has
-    /// messages stays.
+    /// Deletes a queue and, if `journal` is true, the messages in its journal. Otherwise the request fails unless the
+    /// journal is empty.
     pub async fn delete_queue_and_journal(&self, name: &str, fate: Fate, journal: bool) -> Result<(), RequestError> {
         let ask = v1::DeleteQueue { name: name.to_owned(), discard: fate == Fate::Discard, journal };
         self.done(Ask::DeleteQueue(ask)).await
     }
 
-    /// Removes the messages that are in the queue now, and returns their number.
+    /// Removes the messages that are currently in the queue, and returns how many were removed.
     pub async fn purge_queue(&self, name: &str, fate: Fate) -> Result<u64, RequestError> {
         let ask = v1::PurgeQueue { name: name.to_owned(), to_dead_letter: fate == Fate::DeadLetter };
         let answer = self.session.ask(Ask::PurgeQueue(ask)).await?;
@@ -181,7 +181,7 @@ impl Handfast {
         self.only(views, "queues")
     }
 
-    /// A dead letter, with its body.
+    /// Returns a dead letter, including its body.
     pub async fn dead_letter(&self, id: MessageId) -> Result<Received, RequestError> {
         let answer = self.session.ask(Ask::ShowDeadLetter(v1::ShowDeadLetter { id: id.to_string() })).await?;
         let (body, length, mut wire) = match answer {
@@ -198,14 +198,14 @@ impl Handfast {
         received(wire).map_err(|malformed| self.session.unreadable(malformed))
     }
 
-    /// Sends dead letters back, all or none: each to the queue it came from, or all of them to `to`.
+    /// Atomically returns dead letters to their original queues, or to the queue `to` if it is given.
     pub async fn return_dead_letters(&self, ids: &[MessageId], to: Option<&str>) -> Result<(), RequestError> {
         let ids = ids.iter().map(MessageId::to_string).collect();
         let ask = v1::ReturnDeadLetters { ids, to: to.map(str::to_owned) };
         self.done(Ask::ReturnDeadLetters(ask)).await
     }
 
-    /// The dead letters in groups: those of one queue that died for the same reason, with the same error but for its numbers.
+    /// Lists the dead letters, grouped by original queue, reason and error text. Numbers in the error text are ignored.
     pub async fn dead_letter_groups(&self) -> Result<DeadLetterGroups, RequestError> {
         let ask = Ask::ListDeadLetterGroups(v1::ListDeadLetterGroups {});
         let answer = self.session.ask(ask).await.map_err(|error| or_older(error, OLDER_THAN_GROUPS))?;
@@ -213,14 +213,14 @@ impl Handfast {
         found.try_into().map_err(|malformed| self.session.unreadable(malformed))
     }
 
-    /// Sends all dead letters of a group back, each to the queue it came from, or all of them to `to`. After a failure you can call
-    /// this again: the rest of the group is still there.
+    /// Returns all dead letters of a group to their original queue, or to the queue `to` if it is given. After a
+    /// failure, call this again to return the rest of the group.
     pub async fn return_dead_letter_group(&self, group: &str, to: Option<&str>) -> Result<QueueMoved, RequestError> {
         self.end_group(v1::EndDeadLetterGroup { group: group.to_owned(), to: to.map(str::to_owned), discard: false })
             .await
     }
 
-    /// Removes all dead letters of a group for good.
+    /// Permanently deletes all dead letters of a group.
     pub async fn discard_dead_letter_group(&self, group: &str) -> Result<QueueMoved, RequestError> {
         self.end_group(v1::EndDeadLetterGroup { group: group.to_owned(), to: None, discard: true }).await
     }
@@ -237,7 +237,7 @@ impl Handfast {
         self.register_resource(name, kind, address).await.map(drop)
     }
 
-    /// The same. Returns notes for the owner of the resource, in plain words.
+    /// Like [`Self::add_resource`], but also returns human-readable notes for the resource's owner.
     pub async fn register_resource(
         &self,
         name: &str,
@@ -247,7 +247,7 @@ impl Handfast {
         self.add_resource_with(NewResource::new(name, kind, address)).await
     }
 
-    /// The same with settings.
+    /// Like [`Self::register_resource`], with additional settings.
     pub async fn add_resource_with(&self, resource: NewResource) -> Result<Vec<String>, RequestError> {
         let answer = self.session.ask(Ask::AddResource(resource.into())).await?;
         expect_answer!(self.session, answer, Done, "add resource").map(|done| done.notes)
@@ -264,14 +264,15 @@ impl Handfast {
         views.map_err(|malformed| self.session.unreadable(malformed))
     }
 
-    /// Checks a resource. Says in plain words what is right and what is missing there.
+    /// Checks a resource's configuration and returns one finding per check.
     pub async fn test_resource(&self, name: &str) -> Result<Vec<Finding>, RequestError> {
         let answer = self.session.ask(Ask::TestResource(v1::TestResource { name: name.to_owned() })).await?;
         let found = expect_answer!(self.session, answer, Findings, "test resource")?;
         Ok(found.findings.into_iter().map(Finding::from).collect())
     }
 
-    /// The operator confirms that no other server uses the resource under the name of this one. Recovery may then work there (P3).
+    /// Confirms that no other server uses the resource under this server's identity, which allows recovery to run
+    /// there.
     pub async fn adopt_resource(&self, name: &str) -> Result<(), RequestError> {
         self.done(Ask::AdoptResource(v1::AdoptResource { name: name.to_owned() })).await
     }
@@ -282,7 +283,8 @@ impl Handfast {
         self.transaction_views(Ask::ListTransactions(ask)).await
     }
 
-    /// A page of the branches that are prepared here for other coordinators. `after`: the last branch of the previous page.
+    /// Lists one page of the branches prepared on this server for other coordinators. `after` is the last branch of the
+    /// previous page.
     pub async fn foreign_transactions(
         &self,
         after: Option<&Xid>,
@@ -298,7 +300,7 @@ impl Handfast {
         self.only(views, "transactions")
     }
 
-    /// Ends a transaction by an operator's decision (P16). Returns how it ended.
+    /// Commits or rolls back a transaction manually, and returns its actual outcome.
     pub async fn resolve_transaction(
         &self,
         id: GlobalId,
@@ -308,7 +310,7 @@ impl Handfast {
         self.resolve(id, outcome, force).await.map(|resolution| resolution.outcome)
     }
 
-    /// The same. Also returns the branches that have not been told of the decision.
+    /// Like [`Self::resolve_transaction`], but also returns the branches that have not received the decision.
     pub async fn resolve(&self, id: GlobalId, outcome: Outcome, force: Force) -> Result<Resolution, RequestError> {
         let ask = v1::ResolveTransaction {
             gtrid: id.to_string(),
@@ -332,7 +334,7 @@ impl Handfast {
         }
     }
 
-    /// Tells the server that somebody has seen the heuristic outcome, so that it need not be kept.
+    /// Acknowledges a heuristic outcome, so that the server can discard its record.
     pub async fn forget_transaction(&self, id: GlobalId) -> Result<(), RequestError> {
         self.done(Ask::ForgetTransaction(v1::ForgetTransaction { gtrid: id.to_string() })).await
     }
@@ -355,7 +357,7 @@ impl Handfast {
         views.map_err(|malformed| self.session.unreadable(malformed))
     }
 
-    /// The one thing that was asked for.
+    /// Extracts the single item of a response.
     fn only<T>(&self, found: Vec<T>, field: &'static str) -> Result<T, RequestError> {
         let missing = || self.session.unreadable(handfast_wire::Malformed::Missing(field));
         found.into_iter().next().ok_or_else(missing)

@@ -1,5 +1,5 @@
-//! Bodies above 256 KiB travel in parts between the other requests (D11). The client stages them before the send that names them,
-//! and reads them after the receive that announced them.
+//! Transfers bodies larger than 256 KiB in chunks, interleaved with other requests. The client uploads (stages) such a
+//! body before the send that refers to it, and downloads it after the receive.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,8 +12,8 @@ use crate::error::{Cause, RequestError, Unreadable};
 use crate::limits::READ_WINDOW;
 use crate::session::{Answer, Ask, Connection, Pending, Session, expect_answer};
 
-/// Sends a body part by part. At most the server's window of parts may be unanswered. Returns the body's id, which only a send on
-/// the same connection can name.
+/// Uploads a body in chunks, with at most the server's staging window in flight. Returns the body's id, which is valid
+/// only for a send on the same connection.
 pub async fn stage(session: &Session, connection: &Connection, mut body: Bytes) -> Result<u64, RequestError> {
     let first = body.split_to(body.len().min(CHUNK_BYTES_MAX));
     let id = {
@@ -65,8 +65,8 @@ fn staged(session: &Session, answer: Result<Answer, RequestError>) -> Result<u64
     expect_answer!(session, answer?, Staged, "stage body").map(|staged| staged.body)
 }
 
-/// Reads the whole of a body that the server keeps apart, and asks for several parts ahead. The server announces the length. It
-/// is checked against the limit before any memory is reserved.
+/// Downloads a separately stored body, prefetching several chunks. The length announced by the server is checked
+/// against the limit before any memory is allocated.
 pub async fn read(session: &Session, body: u64, length: u64) -> Result<Bytes, RequestError> {
     let announced = usize::try_from(length).ok().filter(|length| *length <= BODY_BYTES_MAX);
     let Some(announced) = announced else {

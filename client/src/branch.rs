@@ -1,4 +1,4 @@
-//! A transaction's work beyond its coordinator's own queues.
+//! A transaction's branches: its work at databases and at other queue managers.
 
 use futures_util::future::join_all;
 use handfast_db::{BranchFailure, DatabaseBranch};
@@ -35,7 +35,7 @@ pub async fn roll_back_branches(mut branches: Vec<(ResourceName, Branch)>, blame
     .await;
 }
 
-/// Leaves the branches at other queue managers in the list. They are told later whose fault it was.
+/// Rolls back the database branches. Branches at other queue managers stay in the list until the blame is known.
 pub async fn roll_back_databases(branches: &mut Vec<(ResourceName, Branch)>) {
     let is_queues = |(_, branch): &(ResourceName, Branch)| matches!(branch, Branch::Queues(_));
     let (queues, databases) = std::mem::take(branches).into_iter().partition(is_queues);

@@ -1,15 +1,16 @@
-//! The end of a transaction. It runs in a task of its own, which owns the connections. So a caller that is cancelled cannot stop
-//! it half way (P21).
+//! Commits or rolls back a transaction. This runs in its own task, which owns the connections, so cancelling the caller
+//! cannot interrupt it (P21).
 //!
-//! 1. The client makes all branches ready. Two-phase databases prepare. The last resource is asked whether its branch is sound if
-//!    there are signs of a failure. Branches at other queue managers are ended, and the coordinator prepares them. A failure
-//!    rolls everything back.
-//! 2. The client asks the coordinator to commit and names the prepared branches. Without a last resource the answer is the
-//!    outcome. If the transaction was delegated, this request went out before the work at the database.
-//! 3. With a last resource the coordinator answers `go`, once it is durable that the last resource decides (P11). The client
-//!    writes the marker row (at SQLite while it waits for `go`) and commits. That commit is the decision.
-//! 4. The client reports the result, and the coordinator answers with the outcome. If the client is not certain of the result, it
-//!    says so. The coordinator then asks the database itself (P12).
+//! 1. The client finishes every branch. Two-phase databases prepare. The last resource is checked if there are signs of
+//! a failure. Branches at other queue managers are ended, and the coordinator prepares them. Any failure rolls
+//! everything back.
+//! 2. The client sends the commit request with the names of the prepared branches. Without a last resource, the
+//! response is the outcome. A delegated transaction sent this request before its database work.
+//! 3. With a last resource, the coordinator durably records that the last resource decides, and responds `go` (P11).
+//! The client writes the marker row (for SQLite, while it waits for `go`) and commits the database transaction, which
+//! decides the outcome.
+//! 4. The client reports the result and receives the outcome. If the client is unsure of the result, the coordinator
+//! queries the database (P12).
 
 mod judgement;
 mod ready;
@@ -36,7 +37,7 @@ use crate::pool::Pool;
 use crate::send::SendError;
 use crate::session::{Answer, Ask, Session};
 
-/// All that the end of a transaction needs.
+/// The state needed to commit or roll back a transaction.
 #[derive(Debug)]
 pub(crate) struct Ending {
     pub session: Session,
@@ -48,7 +49,7 @@ pub(crate) struct Ending {
     /// Messages that go out with the request to commit.
     pub sends: Vec<(String, Message)>,
     pub failure: Option<BranchFailure>,
-    /// The database has cut off the same work before. If it does so again, the messages are to blame (P22).
+    /// The database already cancelled this work once. A second cancellation is blamed on the messages (P22).
     pub counts_cuts: bool,
     /// The request to commit, if it has gone out already.
     pub request: Option<CommitRequest>,
@@ -132,7 +133,7 @@ impl Ending {
         };
         match outcome {
             CommitOutcome::Committed if has_last => {
-                tracing::error!(%id, "the coordinator has committed without the last resource");
+                tracing::error!(%id, "the coordinator committed without the last resource");
                 CommitOutcome::Heuristic { heuristic: Heuristic::Mixed, transaction: in_doubt }
             }
             outcome => outcome,
@@ -151,7 +152,7 @@ impl Ending {
         self.tell_rollback(blame.clone().into()).await.map(|()| blame)
     }
 
-    /// The same for a failure of unknown cause (P103).
+    /// Rolls back after a failure of unknown cause (P103).
     pub async fn abandon(mut self, blame: v1::Blame) -> Result<(), RequestError> {
         roll_back_branches(std::mem::take(&mut self.branches), blame.clone()).await;
         self.settle_request().await;
@@ -179,8 +180,8 @@ impl Ending {
         had_none
     }
 
-    /// The reason why no message is to blame, if the work was done at a database that is not, or no longer, the registered one.
-    /// `None` also if the coordinator cannot be asked: then it does not hear the blame either.
+    /// Returns why the messages cannot be blamed if the work ran on a database other than the registered one. Also
+    /// returns `None` if the coordinator is unreachable, since the blame cannot be reported then either.
     async fn elsewhere(&self) -> Option<RollbackCause> {
         let known = self.joining.as_ref()?;
         let resource = known.name.clone();
@@ -245,7 +246,7 @@ impl Ending {
         let outcome = self.report(is_committed, decided).await;
         match (decision, outcome) {
             (Decision::Committed, CommitOutcome::RolledBack { .. }) => {
-                tracing::error!(id = %self.id, %resource, "the database has committed what the coordinator rolled back");
+                tracing::error!(id = %self.id, %resource, "the database committed a transaction that the coordinator rolled back");
                 CommitOutcome::Heuristic { heuristic: Heuristic::Mixed, transaction: self.in_doubt() }
             }
             (Decision::Uncertain { error: Some(error) }, CommitOutcome::RolledBack { .. }) => {
@@ -255,9 +256,9 @@ impl Ending {
         }
     }
 
-    /// Reports the result of the commit, again and again until the coordinator has heard it. Returns the coordinator's outcome:
-    /// committed only when every queue manager has applied it (P19). `decided` is woken as soon as the report is queued, so the
-    /// report leaves before any later request of the client.
+    /// Reports the result of the database commit, retrying until the coordinator responds. Returns the coordinator's
+    /// outcome, which is committed only once every queue manager has applied it (P19). `decided` fires as soon as the
+    /// report is queued, so the report precedes the client's later requests.
     async fn report(&self, committed: bool, mut decided: Option<oneshot::Sender<()>>) -> CommitOutcome {
         let deadline = Instant::now() + OUTCOME_ASKED_FOR;
         let ahead = decided.is_some();

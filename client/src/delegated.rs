@@ -1,4 +1,4 @@
-//! A transaction that is done with the queues: only work at one database is left.
+//! Delegated transactions, whose only remaining work is at one database.
 
 use handfast_db_mysql::MysqlBranch;
 use handfast_db_postgres::PostgresBranch;
@@ -11,8 +11,9 @@ use crate::outcome::{CommitOutcome, NotCommitted};
 use crate::phase_two::PhaseTwo;
 use crate::transaction::Transaction;
 
-/// A transaction after [`Transaction::delegate`]: only work at one database is left. End it like any other transaction. If you
-/// drop it, it rolls back (P21).
+/// A transaction whose queue work is complete, returned by [`Transaction::delegate`].
+///
+/// Finish the database work, then commit or roll back as usual. Dropping the value rolls the transaction back.
 #[derive(Debug)]
 #[must_use = "a transaction that is dropped rolls back"]
 pub struct Delegated {
@@ -29,17 +30,17 @@ impl Delegated {
         self.transaction.id()
     }
 
-    /// The work at the database, if it is a PostgreSQL.
+    /// Returns the branch at the database, which must be PostgreSQL.
     pub async fn postgres(&mut self) -> Result<&mut PostgresBranch, EnlistError> {
         self.transaction.postgres(self.database.as_str()).await
     }
 
-    /// The work at the database, if it is a SQLite database.
+    /// Returns the branch at the database, which must be SQLite.
     pub async fn sqlite(&mut self) -> Result<&mut SqliteBranch, EnlistError> {
         self.transaction.sqlite(self.database.as_str()).await
     }
 
-    /// The same for a MariaDB or MySQL database.
+    /// Returns the branch at the database, which must be MariaDB or MySQL.
     pub async fn mysql(&mut self) -> Result<&mut MysqlBranch, EnlistError> {
         self.transaction.mysql(self.database.as_str()).await
     }

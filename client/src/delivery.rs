@@ -1,4 +1,5 @@
-//! The connection by which a queue manager delivers messages to another one. Applications send with [`crate::Handfast`].
+//! The connection that a queue manager uses to forward messages to a remote. Applications use [`crate::Handfast`]
+//! instead.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use crate::body;
 use crate::error::{ConnectError, RequestError};
 use crate::session::{Ask, Connection, EntryKey, Session, expect_answer};
 
-/// One connection. If it is lost, a new [`DeliverySession`] has to attach.
+/// A forwarding session bound to one connection. If the connection is lost, create and attach a new session.
 #[derive(Debug, Clone)]
 pub struct DeliverySession {
     session: Session,
@@ -27,7 +28,7 @@ impl DeliverySession {
         Ok(DeliverySession { session, connection })
     }
 
-    /// The id of the queue manager at the other end.
+    /// Returns the id of the destination queue manager.
     pub fn manager_id(&self) -> Uuid {
         Uuid::from_slice(&self.connection.manager_id).unwrap_or_default()
     }
@@ -37,12 +38,12 @@ impl DeliverySession {
         Ok(expect_answer!(self.session, answer, SourceAttached, "attach")?.result())
     }
 
-    /// Sends a large body ahead. A delivery over this connection names it by the id that this returns.
+    /// Uploads a large body, and returns the id by which a delivery on this connection refers to it.
     pub async fn stage(&self, body: Bytes) -> Result<u64, RequestError> {
         body::stage(&self.session, &self.connection, body).await
     }
 
-    /// Sends messages, and returns their future answer. Answers come in the order of the deliveries.
+    /// Sends a batch of messages and returns a future for the response. Responses arrive in the order of the calls.
     pub async fn deliver(
         &self,
         deliver: v1::Deliver,

@@ -1,4 +1,4 @@
-//! The messages whose transactions an application has dropped lately.
+//! Remembers the messages of recently dropped transactions, so that repeated drops count against a message.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Mutex, PoisonError};

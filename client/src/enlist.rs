@@ -1,4 +1,4 @@
-//! The request that lets a resource join a transaction, and the reasons why one cannot join.
+//! Enlisting a resource in a transaction: the request and its errors.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::error::{ConnectError, RequestError};
 use crate::limits::BRANCHES_MAX;
 use crate::session::{Ask, Session, expect_answer};
 
-/// The coordinator's answer: the resource with its address, and the xid under which it takes part.
+/// The coordinator's response: the resource and the xid of its branch.
 pub(crate) struct Enlisted {
     pub resource: Arc<Resource>,
     pub xid: Xid,
@@ -38,7 +38,7 @@ impl TryFrom<v1::Enlisted> for Enlisted {
     }
 }
 
-/// The reason why a resource could not join a transaction.
+/// An error from enlisting a resource in a transaction.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum EnlistError {
@@ -46,16 +46,16 @@ pub enum EnlistError {
     Request(#[from] RequestError),
     #[error("the transaction can only be rolled back: {0}")]
     RollbackOnly(RollbackCause),
-    #[error("{resource} is registered as {kind}, which {asked} is not for")]
+    #[error("{resource} is registered as {kind} and cannot be used with {asked}")]
     Kind { resource: ResourceName, kind: ResourceKind, asked: &'static str },
-    #[error("{resource} has joined the transaction already, with another connection")]
+    #[error("{resource} is already enlisted in the transaction with another connection")]
     Joined { resource: ResourceName },
-    #[error("a transaction joins at most {BRANCHES_MAX} databases")]
+    #[error("a transaction can enlist at most {BRANCHES_MAX} databases")]
     TooManyBranches,
-    /// The text leaves the address out, since somebody may have written a password into it.
+    /// The address is invalid. The error text omits it because it may contain a password.
     #[error("the address of {resource} cannot be used: {cause}")]
     Address { resource: ResourceName, cause: tokio_postgres::Error },
-    /// No longer returned: databases are reached over TLS if their address asks for it.
+    /// No longer returned: the client uses TLS whenever the address requires it.
     #[error("{resource} asks for TLS (sslmode={mode})")]
     Tls { resource: ResourceName, mode: &'static str },
     #[error(
@@ -64,50 +64,52 @@ pub enum EnlistError {
         Secrets::variable_of(resource)
     )]
     Postgres { resource: ResourceName, cause: tokio_postgres::Error },
-    /// The address asks for a protected connection, which this one is not, or the password may not be sent to it (S13).
-    #[error("there is no connection to {resource}: {reason}")]
+    /// The connection does not meet the address's TLS requirements, or the password may not be sent to this address.
+    #[error("cannot connect to {resource}: {reason}")]
     Withheld { resource: ResourceName, reason: String },
-    #[error("{resource} did not answer within {within:?}")]
+    #[error("{resource} did not respond within {within:?}")]
     TimedOut { resource: ResourceName, within: Duration },
     #[error("{resource} cannot be opened: {cause}")]
     Sqlite { resource: ResourceName, cause: rusqlite::Error },
     #[error("{resource} cannot be used: {cause}")]
     Database { resource: ResourceName, cause: Box<dyn std::error::Error + Send + Sync> },
-    /// The file of a SQLite resource is on the server's host, so that recovery can open it (P15).
-    #[error("{path} of {resource} is not here: a SQLite resource is used on the server's host, by its absolute path")]
-    NoFile { resource: ResourceName, path: String },
-    /// Nothing is done in a database that is not the registered one (P3).
+    /// The SQLite file does not exist on this host. It must be on the server's host, so that recovery can open it.
     #[error(
-        "{resource} is another database than the registered one: its id is {}, expected {expected}; add it anew with: handfast resource add {resource} ...",
+        "file {path} of {resource} was not found: a SQLite resource must be used on the server's host, by its absolute path"
+    )]
+    NoFile { resource: ResourceName, path: String },
+    /// The database at the address is not the registered database. No work was done there.
+    #[error(
+        "{resource} is not the registered database: its id is {}, expected {expected}; register it again with: handfast resource add {resource} ...",
         found.as_deref().unwrap_or("missing")
     )]
     WrongDatabase { resource: ResourceName, expected: Uuid, found: Option<String> },
     #[error("queue manager {resource} cannot be reached: {cause}")]
     QueueManager { resource: ResourceName, cause: ConnectError },
-    /// The work was done at the resource that had this name before.
-    #[error("{resource} was registered anew meanwhile; do the work again")]
+    /// The work ran on a resource that has since been replaced under the same name.
+    #[error("{resource} was re-registered during the transaction; retry the transaction")]
     OtherResource { resource: ResourceName },
-    /// Nothing is done at a queue manager that is not the registered one (P3).
+    /// The queue manager at the address is not the registered queue manager. No work was done there.
     #[error(
-        "{resource} is another queue manager than the registered one: its id is {}, expected {expected}; add it anew with: handfast resource add {resource} --service URL",
+        "{resource} is not the registered queue manager: its id is {}, expected {expected}; register it again with: handfast resource add {resource} --service URL",
         found.map_or_else(|| "missing".to_owned(), |id| id.to_string())
     )]
     WrongQueueManager { resource: ResourceName, expected: Uuid, found: Option<Uuid> },
-    #[error("{resource} is a standby or read-only; name its primary")]
+    #[error("{resource} is a standby or read-only; use its primary")]
     ReadOnly { resource: ResourceName },
-    #[error("the connection given for {resource} is inside a transaction already; end that first")]
+    #[error("the connection given for {resource} is already in a transaction; end that transaction first")]
     TransactionOpen { resource: ResourceName },
     /// PostgreSQL lets only the user that prepared a branch commit it.
     #[error(
-        "the connection given for {resource} works as user {user}, whose branches the server cannot commit; connect as the registered user, or run: GRANT {user} TO that user"
+        "the connection given for {resource} uses the role {user}, whose branches the server cannot commit; connect as the registered user, or run: GRANT {user} TO that user"
     )]
     OtherUser { resource: ResourceName, user: String },
-    /// A commit over several files in WAL mode is not atomic.
+    /// Another database is attached to the SQLite connection. In WAL mode, a commit across files is not atomic.
     #[error("the connection given for {resource} has {schema} attached; a commit over several files is not atomic")]
     Attached { resource: ResourceName, schema: String },
     #[error("{resource} does not write durably: {setting} is {found}")]
     NotDurable { resource: ResourceName, setting: &'static str, found: String },
-    #[error("no thread for {resource}: {cause}")]
+    #[error("cannot start a thread for {resource}: {cause}")]
     Thread { resource: ResourceName, cause: std::io::Error },
     #[error("the connection to {resource} broke")]
     Broken { resource: ResourceName },
@@ -148,7 +150,7 @@ impl EnlistError {
         }
     }
 
-    /// Whether the same work may succeed when it is done again later, with nothing changed by a person.
+    /// Returns whether retrying the transaction later may succeed without operator action.
     pub fn is_retryable(&self) -> bool {
         match self {
             EnlistError::Request(error) => error.is_retryable(),

@@ -1,4 +1,5 @@
-//! Errors of requests, and whether a retry may help. Errors of a single operation stand beside that operation.
+//! Request and connection errors, and their retry classification. Errors specific to one operation are defined with
+//! that operation.
 
 use std::error::Error;
 use std::fmt;
@@ -8,24 +9,24 @@ use handfast_wire::{Malformed, VERSION, v1};
 
 pub use handfast_wire::v1::refusal::Code as RefusalCode;
 
-/// The reason why a request got no usable answer.
+/// An error from a request to the server.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
     /// The request was not sent.
     #[error("{server} cannot be reached: {cause}{}", advice(cause))]
     Unreachable { server: Arc<str>, cause: Cause },
-    /// The request was sent, and the connection was lost before the answer came. The request may or may not have taken effect.
-    #[error("the connection to {server} was lost before the answer came: {cause}")]
+    /// The connection was lost after the request was sent. The request may or may not have taken effect.
+    #[error("the connection to {server} was lost before the response arrived: {cause}")]
     Lost { server: Arc<str>, cause: Cause },
     #[error(transparent)]
     Refused(#[from] Refused),
-    /// The other side is no Handfast server, or one of another version.
-    #[error("{server} answered what this client cannot read: {what}")]
+    /// The response was invalid: the peer is not a Handfast server, or its version is incompatible.
+    #[error("{server} sent an invalid response: {what}")]
     Unreadable { server: Arc<str>, what: Unreadable },
 }
 
-/// A refusal by the server. Its text names the thing, the reason and the remedy.
+/// The server refused the request. The text says what was refused, why, and how to fix it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct Refused {
@@ -35,23 +36,23 @@ pub struct Refused {
     pub expected: u64,
 }
 
-/// The way in which an answer does not fit its request.
+/// Why a response was invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Unreadable {
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    #[error("{asked} was answered with something else")]
+    #[error("unexpected response to {asked}")]
     OtherAnswer { asked: &'static str },
     #[error("{field} {value} is unknown to this version")]
     UnknownValue { field: &'static str, value: i32 },
-    #[error("a body of {announced} bytes came as {found}")]
+    #[error("expected a body of {announced} bytes, received {found}")]
     BodyLength { announced: u64, found: u64 },
-    #[error("it speaks version {0} of the protocol; this client speaks versions 1 to {VERSION}")]
+    #[error("the server uses protocol version {0}; this client supports versions 1 to {VERSION}")]
     Version(u32),
 }
 
-/// The reason why there is no connection. Clones are cheap, since many requests fail for one reason.
+/// Why a connection failed or was lost. Cloning is cheap, because one cause often fails many requests.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum Cause {
@@ -59,14 +60,14 @@ pub enum Cause {
     Status(Arc<tonic::Status>),
     Refused(Refused),
     TimedOut,
-    /// The server ended the session without a reason.
+    /// The server closed the session without giving a reason.
     Ended,
     /// The transaction or reader belongs to an earlier connection.
     Replaced,
     /// The tokio runtime in which the client connected has shut down.
     RuntimeEnded,
-    /// The connection was lost, for this cause, during a send outside a transaction and without an id. To repeat that send may
-    /// duplicate it.
+    /// The connection was lost, for the inner cause, during a send with no transaction or idempotency key. Retrying
+    /// that send may create duplicates.
     Unconfirmed(Arc<Cause>),
 }
 
@@ -78,8 +79,8 @@ impl fmt::Display for Cause {
             Cause::Status(status) if status.message().is_empty() => write!(f, "{}", status.code()),
             Cause::Status(status) => f.write_str(status.message()),
             Cause::Refused(refused) => refused.fmt(f),
-            Cause::TimedOut => f.write_str("no answer in time"),
-            Cause::Ended => f.write_str("the server ended it"),
+            Cause::TimedOut => f.write_str("timed out"),
+            Cause::Ended => f.write_str("the server closed the session"),
             Cause::Replaced => f.write_str("it belonged to an earlier connection"),
             Cause::RuntimeEnded => {
                 f.write_str("the tokio runtime in which this client connected has shut down; connect again")
@@ -104,8 +105,10 @@ fn write_chain(f: &mut fmt::Formatter<'_>, error: &dyn Error) -> fmt::Result {
 }
 
 impl RequestError {
-    /// Whether the same work may succeed if you repeat it later, from its beginning. That is so if the server is away, restarts,
-    /// or lacks room for now. It is not so if the repetition could send a message twice.
+    /// Returns whether retrying the work from the start may succeed later.
+    ///
+    /// This is true if the server is unreachable, restarting or temporarily out of capacity. It is false if a retry
+    /// could send a message twice.
     pub fn is_retryable(&self) -> bool {
         match self {
             RequestError::Unreachable { cause: Cause::RuntimeEnded, .. }
@@ -116,7 +119,7 @@ impl RequestError {
         }
     }
 
-    /// The server did not say what became of the request, or could not be asked.
+    /// Returns whether the server was unreachable or gave no definite result.
     pub(crate) fn is_indefinite(&self) -> bool {
         match self {
             RequestError::Unreachable { cause: Cause::RuntimeEnded, .. }
@@ -129,7 +132,7 @@ impl RequestError {
         }
     }
 
-    /// Whether the request may have taken effect.
+    /// Returns whether the request may have taken effect despite the error.
     pub fn may_have_happened(&self) -> bool {
         match self {
             RequestError::Lost { .. } | RequestError::Unreadable { .. } => true,
@@ -138,7 +141,7 @@ impl RequestError {
         }
     }
 
-    /// The server's code, if it refused the request.
+    /// Returns the refusal code, if the server refused the request.
     pub fn code(&self) -> Option<RefusalCode> {
         match self {
             RequestError::Refused(refused) => Some(refused.code),
@@ -190,20 +193,20 @@ impl From<v1::Refusal> for Refused {
     }
 }
 
-/// The reason why a first connection could not be made.
+/// An error from establishing the initial connection.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConnectError {
-    #[error("{url} is not the URL of a server; it looks like http://127.0.0.1:1801")]
+    #[error("{url} is not a valid server URL; expected a URL such as http://127.0.0.1:1801")]
     Url { url: String, cause: tonic::transport::Error },
-    /// No longer returned: servers speak TLS.
+    /// No longer returned: servers support TLS.
     #[error("{url} asks for TLS")]
     Tls { url: String },
-    /// The server could not be checked, or its fingerprint is none.
+    /// TLS verification could not be set up, or the fingerprint in the URL is invalid.
     #[error("{url} cannot be used with TLS: {reason}")]
     Protection { url: String, reason: String },
     #[error(
-        "HANDFAST_KEY holds no key of a server; a key is hfk_ and 64 hexadecimal digits, and is made with: handfast user add NAME"
+        "HANDFAST_KEY is not a valid key; a key is hfk_ followed by 64 hexadecimal digits; create one with: handfast user add NAME"
     )]
     Key,
     #[error(transparent)]

@@ -1,4 +1,4 @@
-//! An exclusive reader: strict order for those who need it (P23).
+//! Exclusive readers, for consumers that need strict ordering.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,8 +9,10 @@ use crate::error::{Cause, RequestError};
 use crate::receive::millis;
 use crate::session::{Ask, Session, expect_answer};
 
-/// While this reader is open, no other client receives from its queue. The right is a lease that belongs to the connection. If
-/// the connection is lost, the lease ends and the transaction that was active there rolls back.
+/// A lease that prevents other clients from receiving from a queue. Dropping the reader releases the lease.
+///
+/// The lease is tied to the connection. If the connection is lost, the lease expires and the transaction that was
+/// active on it rolls back.
 #[derive(Debug)]
 pub struct ExclusiveReader {
     session: Session,
@@ -41,7 +43,7 @@ impl ExclusiveReader {
         self.session.generation() == self.generation
     }
 
-    /// An error if the lease is lost, for callers that go on only while it is held.
+    /// Returns an error if the lease has been lost.
     pub fn check(&self) -> Result<(), RequestError> {
         if self.is_held() {
             return Ok(());

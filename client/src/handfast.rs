@@ -1,4 +1,4 @@
-//! The application's handle to a server. It begins transactions, and it can send and receive without one.
+//! The client handle, which begins transactions and also sends and receives outside them.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,11 +17,13 @@ use crate::sender::Sender;
 use crate::session::{EntryKey, InProcess, Session};
 use crate::transaction::Transaction;
 
-/// A client of one server. Clones share its connections to databases and its session, which carries many requests and
-/// transactions at once. It survives a restart of the server: the next request connects again.
+/// A client for one Handfast server.
 ///
-/// Any thread and any tokio runtime may use it while the runtime in which it connected is running. Like tokio itself, it does not
-/// survive a `fork` without an `exec`.
+/// Clones share one session, which multiplexes requests and transactions, and one pool of database connections. After a
+/// server restart, the next request reconnects automatically.
+///
+/// The client can be used from any thread or tokio runtime as long as the runtime in which it connected is running.
+/// Like tokio, it cannot be used after a `fork` without an `exec`.
 #[derive(Debug, Clone)]
 pub struct Handfast {
     pub(crate) session: Session,
@@ -29,42 +31,44 @@ pub struct Handfast {
 }
 
 impl Handfast {
-    /// Connects to the server at `url`, such as `http://127.0.0.1:1801`. Call it inside a tokio runtime: the session runs there
-    /// from then on.
+    /// Connects to the server at `url`, such as `http://127.0.0.1:1801`. The session runs on the current tokio runtime.
     ///
-    /// A server on another machine has an `https` URL. Behind its `#` may stand the fingerprint of the server's authority; then
-    /// no other server is believed. If the server has users, this program enters with the key in the variable `HANDFAST_KEY`.
+    /// Use an `https` URL for a server on another host. To pin the server's CA, append `#` and its fingerprint; no
+    /// other CA is then trusted. If the server has users, the client authenticates with the key in the environment
+    /// variable `HANDFAST_KEY`.
     pub async fn connect(url: &str) -> Result<Handfast, ConnectError> {
         let key = EntryKey::from_environment().map_err(|_| ConnectError::Key)?;
         Ok(Handfast { session: Session::connect(url, key).await?, pool: Arc::default() })
     }
 
-    /// The same with a key that is not in the environment.
+    /// Like [`Self::connect`], but authenticates with `key` instead of `HANDFAST_KEY`.
     pub async fn connect_with_key(url: &str, key: &str) -> Result<Handfast, ConnectError> {
         let key = EntryKey::new(key).ok_or(ConnectError::Key)?;
         Ok(Handfast { session: Session::connect(url, Some(key)).await?, pool: Arc::default() })
     }
 
-    /// Connects to a server in this process, without a network. Errors call the server `name`.
+    /// Connects to a server in the same process, bypassing the network. `name` identifies the server in errors.
     pub async fn in_process(server: Arc<dyn InProcess>, name: &str) -> Result<Handfast, RequestError> {
         Ok(Handfast { session: Session::in_process(server, name).await?, pool: Arc::default() })
     }
 
-    /// Begins a transaction that may last 60 s.
+    /// Begins a transaction with the default timeout of 60 seconds.
     pub async fn begin(&self) -> Result<Transaction, RequestError> {
         self.begin_within(TRANSACTION_TIMEOUT_DEFAULT).await
     }
 
-    /// Begins a transaction. The server rolls it back after `timeout`, unless you have asked for its commit by then (D6).
+    /// Begins a transaction that the server rolls back unless its commit is requested within `timeout`.
     pub async fn begin_within(&self, timeout: Duration) -> Result<Transaction, RequestError> {
         Transaction::begin(self.session.clone(), Arc::clone(&self.pool), timeout).await
     }
 
-    /// Begins a transaction and receives the next message of `queue`, in one round trip instead of two. The transaction may last
-    /// 60 s, counted from the message. If no message comes within `wait`, there is no transaction.
+    /// Begins a transaction and receives the next message from `queue` in one round trip.
     ///
-    /// If you drop the future while it waits, the server goes on waiting. A message that still comes within `wait` goes back to
-    /// its place in the queue.
+    /// The transaction's 60-second timeout starts when the message is received. Returns `None`, and begins no
+    /// transaction, if no message arrives within `wait`.
+    ///
+    /// If the future is dropped, the server keeps waiting. A message that then arrives within `wait` is returned to its
+    /// position in the queue.
     pub async fn begin_receive(
         &self,
         queue: &str,
@@ -73,32 +77,33 @@ impl Handfast {
         Transaction::begin_receive(self.session.clone(), Arc::clone(&self.pool), queue, wait).await
     }
 
-    /// Sends one message in a transaction of its own. The message is durable when this returns.
+    /// Sends one message in its own transaction. The message is durable when this returns.
     ///
-    /// If you drop the future, or the error says [`SendError::may_have_happened`], the message may have been sent. Use
-    /// [`Handfast::send_once`] where you need to know: its repetition sends nothing twice, and returns the first id.
+    /// If the future is dropped, or [`SendError::may_have_happened`] is true, the message may have been sent. To retry
+    /// safely, use the idempotent [`Handfast::send_once`].
     pub async fn send(&self, queue: &str, message: Message) -> Result<MessageId, SendError> {
         let messages = Outgoing::of(std::iter::once((queue, message)))?;
         let sent = send::send(&self.session, Envelope::default(), messages).await?;
         send::single(&self.session, &sent.ids)
     }
 
-    /// Sends all of `messages` or none, in a transaction of their own.
+    /// Sends `messages` atomically in their own transaction.
     pub async fn send_batch(&self, queue: &str, messages: Vec<Message>) -> Result<Vec<MessageId>, SendError> {
         let messages = Outgoing::of(messages.into_iter().map(|message| (queue, message)))?;
         Ok(send::send(&self.session, Envelope::default(), messages).await?.ids)
     }
 
-    /// Sends to `queue` without waiting for each answer: see [`Sender`].
+    /// Returns a [`Sender`], which pipelines sends to `queue` for higher throughput.
     pub fn sender(&self, queue: &str) -> Sender {
         Sender::start(self.session.clone(), queue)
     }
 
-    /// Receives one message in a transaction of its own, which commits before this returns.
+    /// Receives one message in its own transaction, which commits before this returns.
     ///
-    /// If you drop the future during that commit, or its outcome cannot be learned, this client and its clones keep the message,
-    /// and their next `receive` from `queue` returns it if it was committed. It is lost if the process ends first. If you must not
-    /// lose it, begin a transaction and commit it when the work is done.
+    /// If the future is dropped during the commit, or the outcome is unknown, the client keeps the message in memory.
+    /// The next `receive` from `queue` on this client or a clone returns it if the commit succeeded. The message is
+    /// lost if the process exits first. To rule out loss, begin a transaction and commit it after processing the
+    /// message.
     pub async fn receive(&self, queue: &str, wait: Duration) -> Result<Option<Received>, RequestError> {
         let begun = Instant::now();
         while let Some(claim) = self.pool.unclaimed.next(queue) {
@@ -107,7 +112,7 @@ impl Handfast {
                 Ok(KnownOutcome::Undecided { .. }) if begun.elapsed() >= wait => return Ok(None),
                 Ok(KnownOutcome::Undecided { .. }) => tokio::time::sleep(RECONNECT_PAUSE_MIN).await,
                 Err(error) if error.is_retryable() => return Err(error),
-                // If nobody can tell any more, the message is rather handed out twice than lost.
+                // If the outcome can no longer be determined, prefer a duplicate to a lost message.
                 Ok(_) | Err(_) => return Ok(claim.settle()),
             }
         }
@@ -126,19 +131,18 @@ impl Handfast {
         }
     }
 
-    /// Opens a producer, whose sends are accepted once, however often it has to repeat them (P24). It goes on where the last
-    /// producer of this name stopped.
+    /// Opens an idempotent [`Producer`], which resumes where the previous producer with this name stopped.
     pub async fn producer(&self, name: &str) -> Result<Producer, ProducerError> {
         Producer::resume(self.session.clone(), ProducerName::new(name)?).await
     }
 
-    /// Becomes the exclusive reader of `queue`: while the reader is open, only this client's transactions receive from that queue
-    /// (P23). If another client has an exclusive reader open, this waits up to `wait` for it to close.
+    /// Opens an exclusive reader on `queue`. While it is open, only this client's transactions can receive from the
+    /// queue. Waits up to `wait` for another client's exclusive reader to close.
     pub async fn open_exclusive(&self, queue: &str, wait: Duration) -> Result<ExclusiveReader, RequestError> {
         ExclusiveReader::open(self.session.clone(), queue, wait).await
     }
 
-    /// Asks how a transaction ended. Waits up to five seconds if it is not decided yet.
+    /// Returns the outcome of a transaction, waiting up to five seconds for a decision.
     pub async fn outcome(&self, id: GlobalId) -> Result<KnownOutcome, RequestError> {
         InDoubt::new(self.session.clone(), id).ask_again().await
     }

@@ -87,8 +87,7 @@ pub use view::{
     ResourceView, ServerView, TransactionView,
 };
 
-// Types of other crates that this crate's functions take and return. A program that names them through this crate always has the
-// version that fits.
+// Re-exports of the types in this crate's API, so that applications always get the matching versions.
 pub use bytes::Bytes;
 pub use handfast_db::sql::{Dialect, Nature, TransactionControl, check as check_statement};
 pub use handfast_db::{Fault, Lent, RollbackCause};

@@ -1,4 +1,4 @@
-//! The limits of a client, each with its reason.
+//! The client's limits and timeouts, with the reason for each.
 
 use std::time::Duration;
 
@@ -11,104 +11,101 @@ pub use handfast_db::limits::{
 pub use handfast_db_postgres::limits::IDLE_CONNECTION_AGE_MAX;
 pub use handfast_db_sqlite::limits::{SQLITE_BUSY_TIMEOUT, SQLITE_COMMANDS_MAX, SQLITE_COMMIT_ATTEMPTS};
 
-/// Requests that wait for the session task. Beyond this number a caller waits for room.
+/// Maximum number of requests queued for the session task. Further callers wait.
 pub const REQUESTS_QUEUED_MAX: usize = 4 << 10;
 
-/// Requests that wait for their answers. Beyond this number nothing more is sent, so a server that stalls also stalls its
-/// callers.
+/// Maximum number of requests in flight. At this limit, a stalled server applies backpressure to the callers.
 pub const REQUESTS_OPEN_MAX: usize = 64 << 10;
 
-/// Frames of one message on the stream. Pending requests travel together, but the first does not wait for the thousandth.
+/// Maximum number of frames in one stream message. Bounds the latency that batching adds to the first request.
 pub const FRAMES_PER_MESSAGE_MAX: usize = 512;
 
-/// Bytes of one message on the stream, approximately. A larger frame travels alone. Many such messages fit into the HTTP/2
+/// Approximate maximum size of one stream message; a larger frame is sent alone. Many such messages fit in the HTTP/2
 /// window.
 pub const MESSAGE_BYTES_MAX: usize = 512 << 10;
 
-/// Bytes of one send, all its messages together, staged bodies left out. Below the 4 MiB that gRPC allows by default.
+/// Maximum total size of one send, excluding staged bodies. Stays below gRPC's default limit of 4 MiB.
 pub const SEND_BYTES_MAX: usize = 3 << 20;
 
-/// Messages that wait for a sender, besides those that it gathers for its next request. Beyond this number a caller waits for
-/// room.
+/// Maximum number of messages queued for a sender, excluding the batch that it is assembling. Further callers wait.
 pub const SENDER_MESSAGES_MAX: usize = 1_000;
 
-/// Requests of a sender under way at a time: one in the log, one on the wire to it, one on the wire from it.
+/// Maximum number of requests in flight per sender: one being logged, and one on the network in each direction.
 pub const SENDER_REQUESTS_MAX: usize = 3;
 
-/// Messages, and bytes of bodies, in one request of a sender, approximately. They fill one log entry.
+/// Approximate maximum number of messages in a sender's batch. A full batch fills one log entry.
 pub const SENDER_REQUEST_MESSAGES: usize = 500;
 pub const SENDER_REQUEST_BYTES: usize = 512 << 10;
 
-/// The most that a message takes in a frame besides its body and its properties.
+/// Upper bound on a message's size in a frame, excluding its body and properties.
 pub const MESSAGE_OVERHEAD_BYTES: usize = 512;
 
-/// The largest message that is accepted from the server: a page of peeked messages is the largest there is.
+/// Maximum size of a response. The largest response is a page of peeked messages.
 pub const ANSWER_BYTES_MAX: usize = 64 << 20;
 
-/// Messages under way to the transport. Meanwhile further requests gather for the next message.
+/// Maximum number of stream messages queued for the transport. Later requests are batched in the meantime.
 pub const MESSAGES_IN_TRANSPORT: usize = 2;
 
-/// Parts of one body that a reader asks for ahead (D11): 2 MiB keep a fast link busy.
+/// Number of body chunks that a reader prefetches. 2 MiB is enough to saturate a fast link.
 pub const READ_WINDOW: usize = 8;
 
-/// Parts of a body that may be unanswered if the server names no window.
+/// Number of body chunks in flight if the server announces no staging window.
 pub const STAGING_WINDOW_MIN: usize = 1;
 
-/// HTTP/2 windows: eight chunks of a stream, so that large bodies do not wait for window updates one by one.
+/// The HTTP/2 stream window: eight chunks, so that a large body does not stall on each window update.
 pub const HTTP2_STREAM_WINDOW_BYTES: u32 = 2 << 20;
 pub const HTTP2_CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 
-/// The largest HTTP/2 frame that the server may send. With the default of 16 KiB one message of the stream comes in dozens of
-/// writes, and each of them wakes the reader.
+/// Maximum size of an HTTP/2 frame from the server. The default of 16 KiB splits one stream message into dozens of
+/// writes, each of which wakes the reader.
 pub const HTTP2_FRAME_BYTES: u32 = 64 << 10;
 
-/// The time for one attempt to reach the server.
+/// Timeout of one connection attempt.
 pub const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 
-/// The time for a server to begin a session without HTTP/2. After that the client tries gRPC: something in between may have
-/// swallowed the request.
+/// Timeout of the HTTP upgrade. The client then falls back to gRPC, because a proxy may have dropped the request.
 pub const UPGRADED_WITHIN: Duration = Duration::from_secs(2);
 
-/// Pauses between attempts to reach a server that is away: doubling from the first to the last.
+/// The initial reconnect delay. It doubles after each failure, up to [`RECONNECT_PAUSE_MAX`].
 pub const RECONNECT_PAUSE_MIN: Duration = Duration::from_millis(50);
 pub const RECONNECT_PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// A server sends heartbeats. If it misses more than this number in a row, the client takes it for gone.
+/// The connection counts as lost when the server misses more than this many consecutive heartbeats.
 pub const HEARTBEATS_MISSED_MAX: u32 = 2;
 
-/// The same for gRPC, which uses HTTP/2 pings.
+/// Interval of the HTTP/2 pings that replace heartbeats over gRPC.
 pub const PING_EVERY: Duration = Duration::from_secs(10);
 pub const PING_ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
-/// The transaction timeout that the server uses when none is given (D6).
+/// The default transaction timeout, equal to the server's.
 pub const TRANSACTION_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
-/// A wait for a database or for capacity ends so long before its transaction times out, which leaves time for the rollback.
+/// Waits for a database or for queue capacity stop this long before the transaction timeout, leaving time to roll back.
 pub const WAITS_END_AHEAD: Duration = Duration::from_secs(1);
 
-/// Messages whose transactions were dropped, which a client remembers: as many as its workers hold at a time, and more.
+/// Number of messages from dropped transactions that a client remembers. Exceeds what its workers hold at one time.
 pub const DROPPED_MESSAGES_MAX: usize = 10_000;
 
-/// After its connection was lost, a commit asks so long for its outcome before it answers Unknown. A server that restarts is back
-/// by then.
+/// How long a commit polls for its outcome after a lost connection before it returns `Unknown`. Covers a server
+/// restart.
 pub const OUTCOME_ASKED_FOR: Duration = Duration::from_secs(15);
 
-/// One question for an outcome waits so long at the server for a decision.
+/// How long one outcome query waits on the server for a decision.
 pub const OUTCOME_WAIT: Duration = Duration::from_secs(5);
 
-/// The time for the answer to the commit itself. After that the commit is Unknown (P19).
+/// Timeout of the commit request, after which the outcome is `Unknown`.
 pub const COMMIT_ANSWERED_WITHIN: Duration = Duration::from_secs(60);
 
-/// Resources whose connections one process keeps. Beyond this number connections are closed after use.
+/// Maximum number of resources with pooled connections. Connections to further resources are closed after use.
 pub const POOLED_RESOURCES_MAX: usize = 64;
 
-/// Queue managers to which one process keeps a session. Beyond this number each transaction makes one of its own.
+/// Maximum number of pooled sessions with other queue managers. Beyond it, each transaction opens its own session.
 pub const POOLED_QUEUE_MANAGERS_MAX: usize = 64;
 
-/// Branches of one transaction at databases, as the coordinator allows.
+/// Maximum number of database branches per transaction, equal to the coordinator's limit.
 pub const BRANCHES_MAX: usize = 16;
 
-/// Pauses of a producer between its tries (P24).
+/// A producer's initial retry delay. It doubles after each failure, up to [`PRODUCER_PAUSE_MAX`].
 pub const PRODUCER_PAUSE_MIN: Duration = Duration::from_millis(20);
 pub const PRODUCER_PAUSE_MAX: Duration = Duration::from_secs(2);
 

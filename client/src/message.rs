@@ -1,4 +1,4 @@
-//! Messages as an application makes them, and as it gets them.
+//! Outgoing and received messages.
 
 use std::ops::Deref;
 use std::time::Duration;
@@ -27,7 +27,7 @@ impl Message {
         Message::bytes(body.into())
     }
 
-    /// Fails only where `value` cannot be JSON, such as a map whose keys are not strings.
+    /// Creates a message with a JSON body. Fails if `value` cannot be serialized, such as a map with non-string keys.
     pub fn json<T: Serialize + ?Sized>(value: &T) -> Result<Message, serde_json::Error> {
         serde_json::to_vec(value).map(Message::bytes)
     }
@@ -38,7 +38,7 @@ impl Message {
         self
     }
 
-    /// By custom the id of the message that this one answers.
+    /// Sets the correlation id. By convention, this is the id of the message being replied to.
     #[must_use]
     pub fn correlation_id(mut self, id: impl Into<Bytes>) -> Message {
         self.properties.correlation_id = id.into();
@@ -57,14 +57,14 @@ impl Message {
         self
     }
 
-    /// If nobody has received the message after this time, it moves to the dead-letter queue.
+    /// Sets the time to be received. A message that is not received within this time is dead-lettered.
     #[must_use]
     pub fn time_to_be_received(mut self, span: Duration) -> Message {
         self.properties.time_to_be_received = Some(span);
         self
     }
 
-    /// When its time to be received is over, the message is dropped and does not move to the dead-letter queue.
+    /// Discards the message when it expires, instead of dead-lettering it.
     #[must_use]
     pub fn drop_expired(mut self) -> Message {
         self.properties.drop_expired = true;
@@ -83,7 +83,7 @@ impl Message {
         self.properties.label.len() + headers + self.body.len()
     }
 
-    /// Checks the limits that hold for every queue manager. A queue manager with smaller limits refuses the message itself.
+    /// Validates the message against the protocol's limits. A server may be configured with lower limits.
     pub fn check(&self) -> Result<(), MessageInvalid> {
         if self.body.len() > BODY_BYTES_MAX {
             return Err(MessageInvalid::BodyTooLong { bytes: self.body.len() });
@@ -92,21 +92,21 @@ impl Message {
     }
 }
 
-/// A message that was received, with its whole body.
+/// A received message, including its complete body.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Received {
     /// The queue it was received from.
     pub queue: QueueName,
-    /// Its place there.
+    /// The message's position in that queue.
     pub place: QueuePosition,
-    /// The time at which it can be received, or could first be. `None`: it could at once.
+    /// The scheduled delivery time, or `None` if the message was available immediately.
     pub deliver_at: Option<Timestamp>,
     pub message: handfast_protocol::Message,
-    /// Only for a message of a journal.
+    /// Set only for a message read from a journal.
     pub journaled: Option<Journaled>,
 }
 
-/// The first receive of a message that is in a journal.
+/// When and by which transaction a journaled message was originally received.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Journaled {
@@ -124,7 +124,7 @@ impl Received {
         std::str::from_utf8(&self.message.body)
     }
 
-    /// The user who sent the message, by the word of the queue manager. `None` if the sender needed no key.
+    /// Returns the authenticated sender, as recorded by the queue manager, or `None` if the sender needed no key.
     pub fn sender(&self) -> Option<&str> {
         let mut headers = self.message.properties.extension.iter();
         let (_, name) = headers.find(|(header, _)| header == SENDER_HEADER)?;

@@ -1,4 +1,4 @@
-//! Moves messages from queue to queue.
+//! Bulk moves of messages between queues.
 
 use handfast_protocol::Timestamp;
 use handfast_wire::v1;
@@ -8,7 +8,7 @@ use crate::error::RequestError;
 use crate::handfast::Handfast;
 use crate::session::{Ask, expect_answer};
 
-/// The messages of a queue that move: all of them, if nothing else is asked for.
+/// Selects the messages to move. The default selects all messages.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct MoveOptions {
     count: Option<u64>,
@@ -21,19 +21,19 @@ impl MoveOptions {
         MoveOptions::default()
     }
 
-    /// Only the first ones.
+    /// Moves only the first `count` messages.
     #[must_use]
     pub fn count(self, count: u64) -> MoveOptions {
         MoveOptions { count: Some(count), ..self }
     }
 
-    /// Only those that came to the queue at this time or later.
+    /// Moves only messages that arrived at or after `since`.
     #[must_use]
     pub fn since(self, since: Timestamp) -> MoveOptions {
         MoveOptions { since: Some(since), ..self }
     }
 
-    /// Only those that came to the queue before this time.
+    /// Moves only messages that arrived before `before`.
     #[must_use]
     pub fn before(self, before: Timestamp) -> MoveOptions {
         MoveOptions { before: Some(before), ..self }
@@ -41,8 +41,8 @@ impl MoveOptions {
 }
 
 impl Handfast {
-    /// Moves the messages that are in `queue` now to the end of `to`. Messages that a transaction holds stay. After a failure each
-    /// message is in one of both queues (Q9), and you can call this again.
+    /// Moves the messages currently in `queue` to the end of `to`, skipping locked messages. After a failure, each
+    /// message is in exactly one of the two queues, and the call can be repeated.
     pub async fn move_queue_with(
         &self,
         queue: &str,
@@ -61,7 +61,7 @@ impl Handfast {
         Ok(QueueMoved { moved, held })
     }
 
-    /// The same for all messages, or for the first `count` of them.
+    /// Like [`Self::move_queue_with`], for all messages or for the first `count`.
     pub async fn move_queue(&self, queue: &str, to: &str, count: Option<u64>) -> Result<QueueMoved, RequestError> {
         self.move_queue_with(queue, to, MoveOptions { count, ..MoveOptions::default() }).await
     }

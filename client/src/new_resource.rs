@@ -1,4 +1,4 @@
-//! A resource that is to be registered, with its settings.
+//! The builder for registering a resource.
 
 use handfast_protocol::ResourceKind;
 use handfast_wire::v1;
@@ -13,12 +13,13 @@ pub struct NewResource {
 }
 
 impl NewResource {
-    /// `address`: a URL without a password, or the absolute path of a SQLite file on the server's host.
+    /// Describes a resource. `address` is a URL without a password, or the absolute path of a SQLite file on the
+    /// server's host.
     pub fn new(name: impl Into<String>, kind: ResourceKind, address: impl Into<String>) -> NewResource {
         NewResource { name: name.into(), kind, address: address.into(), foreign_keys: false }
     }
 
-    /// For SQLite: whether foreign keys are enforced. By default they are not.
+    /// Sets whether SQLite enforces foreign keys. The default is false.
     #[must_use]
     pub fn foreign_keys(self, foreign_keys: bool) -> NewResource {
         NewResource { foreign_keys, ..self }

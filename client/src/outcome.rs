@@ -1,4 +1,4 @@
-//! The outcome of a transaction, and the way to ask for it later.
+//! Transaction outcomes, and querying an outcome that is not yet known.
 
 use handfast_db::RollbackCause;
 use handfast_protocol::{GlobalId, Heuristic};
@@ -12,22 +12,22 @@ use crate::limits::{OUTCOME_WAIT, RECONNECT_PAUSE_MIN};
 use crate::receive::millis;
 use crate::session::{Ask, Session, expect_answer};
 
-/// How a transaction ended, as far as it is known now.
+/// The result of a commit.
 #[derive(Debug)]
 #[must_use = "only the outcome says what happened"]
 pub enum CommitOutcome {
-    /// All of it is done, and durable.
+    /// All of the transaction's work is committed and durable.
     Committed,
-    /// Nothing of it is done.
+    /// None of the transaction's work took effect.
     RolledBack { why: RollbackCause },
-    /// Some part ended differently from the decision. An operator has to look (G6).
+    /// A branch may have ended differently from the decision. An operator must investigate.
     Heuristic { heuristic: Heuristic, transaction: InDoubt },
-    /// The transaction commits or rolls back, but it is not known yet which. Ask again; never assume.
+    /// The outcome is not known yet. Query it with [`InDoubt::ask_again`]; do not assume a rollback.
     Unknown(InDoubt),
 }
 
 impl CommitOutcome {
-    /// Turns every outcome but a commit into an error.
+    /// Converts every outcome except `Committed` into an error.
     pub fn into_result(self) -> Result<(), NotCommitted> {
         match self {
             CommitOutcome::Committed => Ok(()),
@@ -45,20 +45,20 @@ impl CommitOutcome {
 pub enum NotCommitted {
     #[error("rolled back: {why}")]
     RolledBack { why: RollbackCause },
-    #[error("transaction {id} ended as {heuristic}; look at it with: handfast transaction show {id}")]
+    #[error("transaction {id} ended as {heuristic}; inspect it with: handfast transaction show {id}")]
     Heuristic { heuristic: Heuristic, id: GlobalId },
-    #[error("the outcome of transaction {} is not known yet; ask again, or look with: handfast transaction show {}", transaction.id, transaction.id)]
+    #[error("the outcome of transaction {} is not known yet; query it again, or run: handfast transaction show {}", transaction.id, transaction.id)]
     Unknown { transaction: InDoubt },
 }
 
-/// A transaction whose outcome is still to be learned.
+/// A handle for querying a transaction's outcome later.
 #[derive(Debug, Clone)]
 pub struct InDoubt {
     session: Session,
     id: GlobalId,
 }
 
-/// The coordinator's answer to the question how a transaction ended.
+/// A transaction's outcome as reported by the coordinator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum KnownOutcome {
     Committed,
@@ -66,12 +66,12 @@ pub enum KnownOutcome {
         reason: String,
     },
     Heuristic(Heuristic),
-    /// The transaction is active, being prepared, in doubt, or committed but not yet applied by every queue manager (P19).
-    /// `state` is the coordinator's word for it.
+    /// The transaction is active, preparing, in doubt, or committed but not yet applied by every queue manager. `state`
+    /// is the coordinator's name for its state.
     Undecided {
         state: String,
     },
-    /// The transaction ended so long ago that its outcome is no longer kept (P20). It may have committed or rolled back.
+    /// The outcome is no longer retained. The transaction may have committed or rolled back.
     Forgotten,
 }
 
@@ -84,7 +84,7 @@ impl InDoubt {
         self.id
     }
 
-    /// Asks the coordinator once. Waits up to five seconds for a decision.
+    /// Queries the coordinator once, waiting up to five seconds for a decision.
     pub async fn ask_again(&self) -> Result<KnownOutcome, RequestError> {
         let ask = v1::AskOutcome { gtrid: self.id.to_string(), wait_ms: millis(OUTCOME_WAIT) };
         let answer = self.session.ask(Ask::AskOutcome(ask)).await?;

@@ -1,4 +1,4 @@
-//! Looks into a queue. The messages stay there.
+//! Peeking: reading messages without removing or locking them.
 
 use bytes::Bytes;
 use handfast_wire::v1;
@@ -11,10 +11,10 @@ use crate::position::QueuePosition;
 use crate::session::{Ask, expect_answer};
 use crate::view::PeekedMessage;
 
-/// Messages of a page, if nothing else is asked for.
+/// The default page size.
 const PAGE: u32 = 100;
 
-/// The part of a queue that a look shows: from the begin, 100 messages that can be received, without their bodies.
+/// Selects the messages to peek at. The default is the first 100 available messages, without bodies.
 #[derive(Debug, Clone)]
 pub struct PeekOptions {
     after: Option<QueuePosition>,
@@ -35,13 +35,13 @@ impl PeekOptions {
         PeekOptions::default()
     }
 
-    /// The page begins behind this place.
+    /// Starts the page after this position.
     #[must_use]
     pub fn after(self, after: QueuePosition) -> PeekOptions {
         PeekOptions { after: Some(after), before: None, ..self }
     }
 
-    /// The page ends right before this place.
+    /// Ends the page just before this position.
     #[must_use]
     pub fn before(self, before: QueuePosition) -> PeekOptions {
         PeekOptions { before: Some(before), after: None, ..self }
@@ -52,13 +52,13 @@ impl PeekOptions {
         PeekOptions { limit, ..self }
     }
 
-    /// Shows so much of each body.
+    /// Includes up to this many bytes of each body.
     #[must_use]
     pub fn body_bytes(self, body_bytes: u32) -> PeekOptions {
         PeekOptions { body_bytes, ..self }
     }
 
-    /// Shows the messages that transactions hold, too. [`PeekedMessage::held_by`] names the transaction.
+    /// Includes messages locked by transactions. [`PeekedMessage::held_by`] identifies the transaction.
     #[must_use]
     pub fn held(self, held: bool) -> PeekOptions {
         PeekOptions { held, ..self }
@@ -66,7 +66,7 @@ impl PeekOptions {
 }
 
 impl Handfast {
-    /// A page of the messages of a queue, in the order in which they will be received.
+    /// Returns one page of a queue's messages, in delivery order.
     pub async fn peek_with(&self, queue: &str, options: PeekOptions) -> Result<Vec<PeekedMessage>, RequestError> {
         let PeekOptions { after, before, limit, body_bytes, held } = options;
         let (queue, after) = (queue.to_owned(), after.map(|place| place.0));
@@ -74,7 +74,7 @@ impl Handfast {
             None => self.session.ask(Ask::Peek(v1::Peek { queue, after, limit, body_bytes, held })).await?,
             Some(before) => {
                 let ask = v1::PeekBack { queue, before: Some(before.0), limit, body_bytes, held };
-                let older = "this server is older than looks backwards; start a newer version";
+                let older = "this server is too old to peek backwards; upgrade the server";
                 self.session.ask(Ask::PeekBack(ask)).await.map_err(|error| or_older(error, older))?
             }
         };
@@ -83,7 +83,7 @@ impl Handfast {
         messages.map_err(|malformed| self.session.unreadable(malformed))
     }
 
-    /// A page of the messages that nobody has locked, in the order in which they will be received.
+    /// Returns one page of a queue's unlocked messages, in delivery order.
     pub async fn peek(
         &self,
         queue: &str,
@@ -94,7 +94,7 @@ impl Handfast {
         self.peek_with(queue, PeekOptions { after, limit, body_bytes, ..PeekOptions::default() }).await
     }
 
-    /// The messages right before a place that nobody has locked, in their order: at most `limit`.
+    /// Returns up to `limit` unlocked messages immediately before a position, in delivery order.
     pub async fn peek_before(
         &self,
         queue: &str,
@@ -105,8 +105,7 @@ impl Handfast {
         self.peek_with(queue, PeekOptions::new().before(before).limit(limit).body_bytes(body_bytes)).await
     }
 
-    /// The whole body of a peeked message, if the server keeps the body apart. Of any other message it returns the part that was
-    /// peeked.
+    /// Downloads the complete body of a peeked message if it is stored separately. Otherwise returns the peeked bytes.
     pub async fn peeked_body(&self, peeked: &PeekedMessage) -> Result<Bytes, RequestError> {
         if peeked.apart_body == 0 {
             return Ok(peeked.message.body.clone());
@@ -114,7 +113,7 @@ impl Handfast {
         body::read(&self.session, peeked.apart_body, peeked.body_length).await
     }
 
-    /// The begin of a peeked message's body: at least 256 KiB, or all that was peeked. A look at a large body costs no more.
+    /// Like [`Self::peeked_body`], but downloads only the first 256 KiB chunk, so previewing a large body is cheap.
     pub async fn peeked_body_begin(&self, peeked: &PeekedMessage) -> Result<Bytes, RequestError> {
         if peeked.apart_body == 0 {
             return Ok(peeked.message.body.clone());

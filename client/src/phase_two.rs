@@ -1,12 +1,12 @@
-//! The end of a transaction while it is under way.
+//! A handle to a commit that is still completing in the background.
 
 use tokio::task::JoinHandle;
 
 use crate::commit::Ending;
 use crate::outcome::{CommitOutcome, InDoubt, NotCommitted};
 
-/// Phase two of a transaction: the outcome is certain, and the queues follow it. This goes on by itself, even if you drop the
-/// value.
+/// Phase two of a commit: the outcome is decided, and the queues are applying it. It completes even if this value is
+/// dropped.
 #[derive(Debug)]
 pub struct PhaseTwo {
     /// `None` when it is over.
@@ -27,9 +27,9 @@ impl PhaseTwo {
         Ok(PhaseTwo { ending: None, in_doubt })
     }
 
-    /// Waits until every queue manager has applied the commit (P19). From then on the sent messages can be received. The answer
-    /// is `Committed`, with two exceptions: an operator has ended a branch by hand, or the coordinator stays away and cannot say
-    /// yet.
+    /// Waits until every queue manager has applied the commit, after which the sent messages can be received.
+    ///
+    /// Returns `Committed` unless an operator ended a branch manually or the coordinator remains unreachable.
     pub async fn outcome(self) -> CommitOutcome {
         match self.ending {
             None => CommitOutcome::Committed,

@@ -1,5 +1,5 @@
-//! The state that the clones of a client share: the databases that it has used, each with its idle connections, sessions with other
-//! queue managers, and the messages of calls that were given up.
+//! State shared by the clones of a client: database connection pools, sessions with other queue managers, and messages
+//! from cancelled calls.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,7 +16,7 @@ use crate::unclaimed::Unclaimed;
 pub struct Pool {
     // The lock is held for one look-up or insertion, never across an await.
     resources: Mutex<BTreeMap<ResourceName, PooledResource>>,
-    // The same.
+    // Locked as briefly as `resources`.
     queue_managers: Mutex<BTreeMap<String, Session>>,
     pub dropped: DroppedMessages,
     pub unclaimed: Unclaimed,
@@ -24,7 +24,7 @@ pub struct Pool {
 
 #[derive(Debug, Default)]
 struct PooledResource {
-    /// With the name of its kind of database, since another kind may be registered later.
+    /// The connection pool and its database type. The name may later be registered with another type.
     site: Option<(&'static str, Arc<dyn Site>)>,
     /// The resource as the coordinator last described it. A last resource that is known joins with the request to commit.
     known: Option<Arc<Resource>>,
@@ -79,7 +79,7 @@ impl Pool {
     }
 }
 
-/// `None` if there is no room for another resource. Then its connections are closed after use.
+/// Returns `None` if the pool is at capacity. The resource's connections are then closed after use.
 fn pooled<'a>(
     resources: &'a mut BTreeMap<ResourceName, PooledResource>,
     name: &ResourceName,

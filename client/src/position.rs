@@ -1,4 +1,4 @@
-//! The place of a message in its queue.
+//! Message positions within a queue.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,21 +6,22 @@ use std::str::FromStr;
 use handfast_protocol::Priority;
 use handfast_wire::v1;
 
-/// The place of a message in its queue: its priority and its lookup id, such as `3.17`. Pages of a peek begin beside it.
+/// A message's position in its queue: its priority and lookup id, written as `3.17`. Also serves as the cursor for
+/// peeking.
 ///
-/// All messages of the dead-letter queue lie at priority 3.
+/// All messages in the dead-letter queue are positioned at priority 3.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QueuePosition(pub(crate) v1::MessageKey);
 
 impl QueuePosition {
-    /// Whether a message here is received before one there. Both are places of one queue.
+    /// Returns whether this position is delivered before `other`. Both must belong to the same queue.
     pub fn comes_before(&self, other: &QueuePosition) -> bool {
         (self.0.band, self.0.sequence) < (other.0.band, other.0.sequence)
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no place in a queue, such as 3.17; see: handfast peek QUEUE --places")]
+#[error("{0:?} is not a queue position such as 3.17; see: handfast peek QUEUE --places")]
 pub struct QueuePositionError(pub String);
 
 impl fmt::Display for QueuePosition {

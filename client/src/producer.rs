@@ -1,5 +1,5 @@
-//! A producer whose sends take effect once (P24). Each send carries a sequence number. Over lost connections and restarts the
-//! producer repeats it with the same number, until the server has given a definite answer.
+//! Idempotent producers. Each send carries a sequence number, which the server uses for deduplication. The producer
+//! retries with the same number across lost connections and restarts until it gets a definite response.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ pub enum ProducerError {
     Request(#[from] RequestError),
 }
 
-/// Sends messages that take effect once, however often a send has to be repeated (P24). Open one with
+/// An idempotent producer: each send takes effect exactly once, however often it is retried. Open one with
 /// [`Handfast::producer`](crate::Handfast::producer).
 #[derive(Debug)]
 pub struct Producer {
@@ -44,8 +44,8 @@ impl Producer {
         Ok(Producer { session, name, epoch, next, mark })
     }
 
-    /// Fences every other process that sends under this name: the server refuses their sends as soon as this producer has sent.
-    /// Sequence numbers begin at 0 again.
+    /// Starts a new epoch, with sequence numbers from 0. After this producer's first send, the server refuses sends
+    /// from every other process that uses the name.
     #[must_use]
     pub fn take_over(self) -> Producer {
         Producer { epoch: self.epoch + 1, next: 0, mark: 0, ..self }
@@ -64,30 +64,30 @@ impl Producer {
         self.next
     }
 
-    /// The mark of the last send under this name before you opened this producer: see [`Producer::send_as`]. 0 means that there
-    /// is none. [`handfast_protocol::MARK_OF_REFUSED`] means that some sends were refused for good.
+    /// Returns the mark of the last send made before this producer was opened; see [`Producer::send_as`]. Zero means no
+    /// mark. [`handfast_protocol::MARK_OF_REFUSED`] means that some sends were permanently refused.
     pub fn mark(&self) -> u64 {
         self.mark
     }
 
-    /// Sends one message under the next sequence number. If you drop the future before it returns, the next send has the same
-    /// number. You must then send the same message again.
+    /// Sends one message with the next sequence number. If the future is dropped, the next send reuses that number, so
+    /// it must send the same message.
     pub async fn send(&mut self, queue: &str, message: Message) -> Result<Sent, SendError> {
         self.send_batch(queue, vec![message]).await
     }
 
-    /// Sends all of `messages` or none, under the next sequence number.
+    /// Sends `messages` atomically with the next sequence number.
     pub async fn send_batch(&mut self, queue: &str, messages: Vec<Message>) -> Result<Sent, SendError> {
         let sent = self.send_as(self.next, 0, queue, messages).await?;
         self.next += 1;
         Ok(sent)
     }
 
-    /// Sends under a sequence number of your choice, such as the number of a line. If the number was used before, you get the
-    /// result of its first send.
+    /// Sends with an explicit sequence number, such as a line number. Reusing a number returns the result of the
+    /// original send.
     ///
-    /// The server keeps `mark` and tells it to the next producer of this name. Use a digest of all that was sent so far: then the
-    /// next producer can tell whether it goes on with the same stream.
+    /// The server stores `mark` and returns it to the next producer with this name. Pass a digest of everything sent so
+    /// far, so that the next producer can verify that it is resuming the same input.
     pub async fn send_as(
         &self,
         sequence: u64,

@@ -1,4 +1,5 @@
-//! Receives and sends of one transaction at one queue manager: its coordinator's own, or another's ([`crate::QueuesBranch`]).
+//! A transaction's sends and receives at one queue manager. Shared by [`crate::Transaction`] and
+//! [`crate::QueuesBranch`].
 
 use std::time::Duration;
 
@@ -28,7 +29,7 @@ pub(crate) struct QueueWork {
     calling: Option<&'static str>,
     /// The first message that it has received.
     pub received: Option<MessageId>,
-    /// A call has failed for a reason that passes, such as a full queue. That explains a rollback (P103).
+    /// A call failed with a transient error, such as a full queue, which explains a later rollback (P103).
     pub has_met_outage: bool,
 }
 
@@ -103,7 +104,7 @@ impl QueueWork {
         result
     }
 
-    /// The message waits for its time in `queue`. It is gone when the transaction commits.
+    /// Cancels a scheduled message when the transaction commits.
     pub async fn cancel(&mut self, queue: &str, id: MessageId) -> Result<(), SendError> {
         let (transaction, queue, id) = (Some(self.transaction.clone()), queue.to_owned(), id.to_string());
         let ask = Ask::CancelMessage(v1::CancelMessage { transaction, queue, id });
@@ -117,7 +118,7 @@ impl QueueWork {
         self.ask_done("a move", Ask::MoveMessage(ask), OLDER_THAN_MOVES).await
     }
 
-    /// A request that is answered with Done. `older` tells why an older server does not know it.
+    /// Sends a request whose response is `Done`. `older` is the error text for a server that does not support it.
     async fn ask_done(&mut self, call: &'static str, ask: Ask, older: &str) -> Result<(), SendError> {
         self.enter(call).map_err(SendError::RollbackOnly)?;
         let result = match self.session.ask(ask).await {

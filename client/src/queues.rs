@@ -1,7 +1,7 @@
-//! The work of a transaction at the queues of another queue manager, which takes part as a resource.
+//! A transaction's branch at another queue manager, which participates as a resource.
 //!
-//! The client starts the branch there under an xid from the coordinator, works in it, and ends it before the commit. From then on
-//! the coordinator prepares and commits the branch without this client.
+//! The client starts the branch with an xid from the coordinator, works in it, and ends it before the commit. The
+//! coordinator then prepares and commits the branch without the client.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::send::{self, Outgoing, SendError};
 use crate::send_options::SendOptions;
 use crate::session::{Ask, EntryKey, Session, expect_answer};
 
-/// The queues of one registered queue manager, inside a transaction.
+/// A transaction's branch at another registered queue manager.
 #[derive(Debug)]
 pub struct QueuesBranch {
     work: QueueWork,
@@ -68,23 +68,24 @@ impl QueuesBranch {
         Ok(QueuesBranch { work: QueueWork::new(session, transaction, deadline), xid })
     }
 
-    /// Receives the next message of `queue`. Waits for one until the transaction's time is up.
+    /// Receives the next message from `queue`, waiting until the transaction times out.
     pub async fn receive(&mut self, queue: &str) -> Result<Received, ReceiveError> {
         self.work.receive(queue).await
     }
 
-    /// Receives the next message of `queue`, if one comes within `wait`. The message is locked until the transaction ends.
+    /// Receives the next message from `queue`, waiting up to `wait`. The message stays locked until the transaction
+    /// ends.
     pub async fn receive_within(&mut self, queue: &str, wait: Duration) -> Result<Option<Received>, ReceiveError> {
         self.work.receive_within(queue, wait).await
     }
 
-    /// Sends a message to `queue`. It gets its id now, and can be received when the transaction has committed.
+    /// Sends a message to `queue` and returns its id. The message becomes visible when the transaction commits.
     pub async fn send(&mut self, queue: &str, message: Message) -> Result<MessageId, SendError> {
         let sent = self.work.send_all(Outgoing::of(std::iter::once((queue, message)))).await?;
         send::single(&self.work.session, &sent.ids)
     }
 
-    /// [`Self::send`] with options. A message with a time of delivery begins to wait when the transaction has committed.
+    /// Like [`Self::send`], with options. A scheduled message is scheduled only when the transaction commits.
     pub async fn send_with(
         &mut self,
         queue: &str,
@@ -96,32 +97,32 @@ impl QueuesBranch {
         send::single(&self.work.session, &sent.ids)
     }
 
-    /// Takes back a message that waits for its time in `queue`. It is gone when the transaction commits, together with all other work.
-    /// After a rollback it comes as if nothing had happened.
+    /// Cancels a scheduled message in `queue` when the transaction commits. After a rollback, it is delivered as
+    /// scheduled.
     pub async fn cancel(&mut self, queue: &str, id: MessageId) -> Result<(), SendError> {
         self.work.cancel(queue, id).await
     }
 
-    /// Sends several messages with one request, in their order.
+    /// Sends several messages, in order, with one request.
     pub async fn send_batch(&mut self, queue: &str, messages: Vec<Message>) -> Result<Vec<MessageId>, SendError> {
         let sent = self.work.send_all(Outgoing::of(messages.into_iter().map(|message| (queue, message)))).await?;
         Ok(sent.ids)
     }
 
-    /// Receives the message at this place of `queue`, as a peek shows it, and no other. If somebody holds it, the error says at once
-    /// who. The order of the queue does not matter.
+    /// Receives the message at a position returned by a peek, regardless of queue order. If the message is locked,
+    /// fails immediately with an error that identifies the holder.
     pub async fn receive_at(&mut self, queue: &str, place: QueuePosition) -> Result<Received, ReceiveError> {
         self.work.receive_at(queue, place).await
     }
 
-    /// Moves a message that this transaction has received to `queue`, in place of consuming it. It arrives there when the
-    /// transaction commits, as a new message with the same id, body and properties, but without a time to be received.
+    /// Moves a message received in this transaction to `queue` instead of consuming it. On commit, it arrives as a new
+    /// message with the same id, body and properties, but no time to be received.
     pub async fn move_to(&mut self, received: &Received, queue: &str) -> Result<(), SendError> {
         self.work.move_received(received, To::Queue(queue.to_owned())).await
     }
 
-    /// Rejects a message that this transaction has received. It becomes a dead letter when the transaction commits, together with
-    /// all other work. `error` says why, and is kept with the dead letter.
+    /// Dead-letters a message received in this transaction when the transaction commits. `error` is stored with the
+    /// dead letter.
     pub async fn reject(&mut self, received: &Received, error: &str) -> Result<(), SendError> {
         self.work.move_received(received, To::Rejected(error.to_owned())).await
     }
@@ -150,7 +151,7 @@ impl QueuesBranch {
         }
     }
 
-    /// The same for callers that cannot wait.
+    /// Rolls the branch back without waiting for the response.
     pub(crate) fn abandon(&self, blame: v1::Blame) {
         self.work.session.tell(self.rollback_of(blame));
     }

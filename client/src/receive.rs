@@ -1,4 +1,4 @@
-//! Receiving: one message, with its whole body.
+//! Receive requests, including the download of separately stored bodies.
 
 use std::time::Duration;
 
@@ -13,21 +13,21 @@ use crate::message::{Journaled, Received};
 use crate::position::QueuePosition;
 use crate::session::{Answer, Ask, Session, expect_answer};
 
-/// The reason why no message was received.
+/// An error from receiving a message.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReceiveError {
     #[error(transparent)]
     Request(#[from] RequestError),
-    /// No message came before the transaction's time was up.
-    #[error("no message came to queue {queue} within {waited:?}")]
+    /// No message arrived before the transaction timed out.
+    #[error("no message arrived in queue {queue} within {waited:?}")]
     NoMessage { queue: String, waited: Duration },
     #[error("the transaction can only be rolled back: {0}")]
     RollbackOnly(RollbackCause),
 }
 
 impl ReceiveError {
-    /// Whether the same work may succeed when it is done again later.
+    /// Returns whether retrying the transaction later may succeed.
     pub fn is_retryable(&self) -> bool {
         match self {
             ReceiveError::Request(error) => error.is_retryable(),
@@ -60,7 +60,7 @@ pub async fn receive_at(
     place: QueuePosition,
 ) -> Result<Received, RequestError> {
     let ask = v1::ReceiveAt { transaction: Some(transaction), queue: queue.to_owned(), place: Some(place.0) };
-    let older = "this server is older than receives at a place; start a newer version";
+    let older = "this server is too old to receive by position; upgrade the server";
     let answer = session.ask(Ask::ReceiveAt(ask)).await.map_err(|error| or_older(error, older))?;
     whole(session, expect_answer!(session, answer, Received, "receive at")?).await
 }

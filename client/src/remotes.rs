@@ -1,4 +1,4 @@
-//! Remotes: other queue managers to which the server delivers messages.
+//! Administration of remotes: the queue managers to which the server forwards messages.
 
 use std::time::Duration;
 
@@ -10,20 +10,20 @@ use crate::error::RequestError;
 use crate::handfast::Handfast;
 use crate::session::{Ask, expect_answer};
 
-const OLDER: &str = "this server is older than remotes; start a newer version";
+const OLDER: &str = "this server is too old for remotes; upgrade the server";
 
-/// A change of what the server does for a remote.
+/// An administrative action on a remote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RemoteChange {
-    /// Delivers nothing any more. Sends are still taken.
+    /// Stops forwarding. Sends to the remote's queues are still accepted.
     Pause,
     Resume,
-    /// Connects now.
+    /// Reconnects immediately.
     Retry,
-    /// Goes on after a copy of this server, or after a loss at the remote.
+    /// Resumes forwarding after this server was copied or the remote lost data.
     Adopt,
-    /// Pauses it, and takes back the messages that are on their way. They may have arrived.
+    /// Pauses forwarding and reclaims the messages in flight, although they may already have arrived.
     TakeBack,
 }
 
@@ -34,7 +34,7 @@ pub struct RemoteView {
     pub address: String,
     /// `connected`, `connecting`, `away`, `paused` or `stopped`.
     pub state: String,
-    /// Empty if there is none.
+    /// The current error, or an empty string.
     pub problem: String,
     pub last_answer: Option<Timestamp>,
     pub next_try: Option<Timestamp>,
@@ -42,18 +42,18 @@ pub struct RemoteView {
     pub events: Vec<(Timestamp, String)>,
 }
 
-/// The messages for one queue of a remote.
+/// The outgoing messages for one queue of a remote.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RemoteQueueView {
-    /// Its name there.
+    /// The queue's name on the remote.
     pub name: String,
     pub waiting: u64,
-    /// Those of them that may have left.
+    /// How many of the waiting messages may be in flight.
     pub on_the_way: u64,
-    /// The age of the oldest one. `None` without messages, and from a server before wire version 7.
+    /// The age of the oldest message. `None` if there are no messages or the server's wire version is below 7.
     pub oldest: Option<Duration>,
-    /// The reason why they wait. Empty while they are being delivered.
+    /// Why the messages are waiting. Empty while they are being forwarded.
     pub reason: String,
 }
 
@@ -62,7 +62,7 @@ pub struct RemoteQueueView {
 #[non_exhaustive]
 pub struct QueuePurge {
     pub removed: u64,
-    /// Messages that have left for a remote and may arrive.
+    /// The number of messages that are in flight to a remote and may still arrive.
     pub on_their_way: u64,
 }
 
@@ -77,12 +77,12 @@ impl RemoteView {
 }
 
 impl Handfast {
-    /// Names another queue manager. From then on, `QUEUE@NAME` is a queue to send to. If the name is known, its address changes.
+    /// Registers a remote, so that messages can be sent to `QUEUE@NAME`. If the remote exists, updates its address.
     pub async fn add_remote(&self, name: &str, url: &str) -> Result<(), RequestError> {
         self.tell_remote(Ask::AddRemote(v1::AddRemote { name: name.to_owned(), address: url.to_owned() })).await
     }
 
-    /// Refused while messages wait for it.
+    /// Removes a remote. Fails while messages are waiting to be forwarded to it.
     pub async fn remove_remote(&self, name: &str) -> Result<(), RequestError> {
         self.tell_remote(Ask::RemoveRemote(v1::RemoveRemote { name: name.to_owned() })).await
     }
@@ -106,7 +106,7 @@ impl Handfast {
         Ok(found.remotes.into_iter().map(view).collect())
     }
 
-    /// Removes the messages that are in the queue now.
+    /// Like [`Self::purge_queue`], but also reports how many messages are in flight to a remote.
     pub async fn purge(&self, name: &str, fate: Fate) -> Result<QueuePurge, RequestError> {
         let ask = v1::PurgeQueue { name: name.to_owned(), to_dead_letter: fate == Fate::DeadLetter };
         let answer = self.session.ask(Ask::PurgeQueue(ask)).await?;

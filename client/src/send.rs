@@ -1,4 +1,4 @@
-//! From messages to one Send request: bodies inline where they fit, staged where they do not.
+//! Builds and sends `Send` requests. Small bodies are sent inline, and large bodies are staged first.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::limits::SEND_BYTES_MAX;
 use crate::message::Message;
 use crate::session::{Ask, Pending, Session, expect_answer, message_weight};
 
-/// The reason why a send failed.
+/// An error from sending messages.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum SendError {
@@ -32,7 +32,7 @@ pub enum SendError {
 }
 
 impl SendError {
-    /// Whether the same work may succeed when it is done again later, and sends nothing twice.
+    /// Returns whether a later retry may succeed and cannot create duplicates.
     pub fn is_retryable(&self) -> bool {
         match self {
             SendError::Request(error @ RequestError::Refused(_)) => error.is_retryable() && !error.may_have_happened(),
@@ -42,13 +42,13 @@ impl SendError {
         }
     }
 
-    /// Whether the server may have accepted the messages. In a transaction they are rolled back then.
+    /// Returns whether the server may have accepted the messages. If so, an enclosing transaction can only roll back.
     pub fn may_have_happened(&self) -> bool {
         matches!(self, SendError::Request(error) if error.may_have_happened())
     }
 }
 
-/// An error that may not come again counts as the server's.
+/// Transient errors are attributed to the server.
 impl From<SendError> for RollbackCause {
     fn from(error: SendError) -> RollbackCause {
         match error {
@@ -65,20 +65,20 @@ impl From<SendError> for RollbackCause {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sent {
     pub ids: Vec<MessageId>,
-    /// The producer has sent under this sequence number before (P24), or these messages were sent under the same id
-    /// ([`SendOptions::once`](crate::SendOptions::once)). `ids` are those of the first time, or empty if the server no longer
-    /// keeps them.
+    /// True if the server deduplicated the send by its producer sequence number or idempotency key
+    /// ([`SendOptions::once`](crate::SendOptions::once)). `ids` then holds the original ids, or is empty if the server
+    /// no longer retains them.
     pub repeated: bool,
 }
 
-/// The transaction, the producer or the line that a send belongs to.
+/// The transaction, producer or pipeline that a send belongs to.
 #[derive(Debug, Clone, Default)]
 pub struct Envelope {
     pub transaction: Option<v1::Transaction>,
     pub producer: Option<ProducerSequence>,
-    /// Not 0: once a send of this line is refused, all later ones are.
+    /// The pipeline id, or 0. After one send in a pipeline is refused, all later sends are refused.
     pub line: u64,
-    /// Not empty: the sender's own id of this send.
+    /// The idempotency key, or an empty string.
     pub once: String,
 }
 

@@ -1,4 +1,4 @@
-//! The way in which messages are sent. Their content is a [`Message`](crate::Message).
+//! Send options: scheduling, idempotency and backpressure. The content of a send is a [`Message`](crate::Message).
 
 use std::time::Duration;
 
@@ -17,30 +17,30 @@ use crate::receive::millis;
 use crate::send::{self, Envelope, Outgoing, Schedule, SendError, Sent};
 use crate::session::{Ask, Session, expect_answer};
 
-/// The way in which messages are sent: see [`Handfast::send_with`].
+/// Options for [`Handfast::send_with`] and related methods.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SendOptions {
     when_full: WhenFull,
     deliver: Schedule,
-    /// Empty: none.
+    /// The idempotency key, or an empty string.
     once: String,
 }
 
-/// The fate of a send to a queue that has no room for it.
+/// What a send does when the queue is full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum WhenFull {
-    /// The send fails at once, with [`RefusalCode::QueueFull`].
+    /// Fail immediately with [`RefusalCode::QueueFull`].
     #[default]
     Refuse,
-    /// The send waits for room, for at most so long.
+    /// Wait up to this long for capacity.
     Wait(Duration),
 }
 
 pub(crate) const OLDER_THAN_TIMES: &str =
-    "this server is older than times of delivery and sends with an id; start a newer version";
+    "this server is too old for scheduled messages and idempotent sends; upgrade the server";
 
-/// The first version of the protocol that knows them. An older server would ignore them without a word.
+/// The first protocol version with scheduling and idempotency keys. Older servers silently ignore both.
 const TIMES_SINCE: u32 = 6;
 
 impl SendOptions {
@@ -53,30 +53,32 @@ impl SendOptions {
         SendOptions { when_full, ..self }
     }
 
-    /// Nobody can receive the message before so much time has passed, by the server's clock. Until then it waits in the part `+later`
-    /// of its queue, and [`Handfast::cancel`] takes it back. It can wait 400 days at most.
+    /// Delays delivery by this duration, measured by the server's clock. The maximum is 400 days. Until then the
+    /// message is stored in `QUEUE+later` and can be cancelled with [`Handfast::cancel`].
     #[must_use]
     pub fn after(self, span: Duration) -> SendOptions {
         SendOptions { deliver: Schedule::All(Deliver::DeliverAfterMs(millis(span))), ..self }
     }
 
-    /// The same with a point in time.
+    /// Like [`Self::after`], with an absolute time.
     #[must_use]
     pub fn at(self, time: Timestamp) -> SendOptions {
         SendOptions { deliver: Schedule::All(Deliver::DeliverAtMs(time.0)), ..self }
     }
 
-    /// A point in time for each message of a batch, in their order, such as the `deliver_at` of received messages. A message without one
-    /// is delivered at once.
+    /// Sets a delivery time for each message of a batch, in order; for example, the `deliver_at` of received messages.
+    /// Messages without a time are delivered immediately.
     #[must_use]
     pub fn each_at(self, times: &[Option<Timestamp>]) -> SendOptions {
         let deliver = if times.iter().any(Option::is_some) { Schedule::Each(times.to_vec()) } else { Schedule::Now };
         SendOptions { deliver, ..self }
     }
 
-    /// Sends once under an id of your own, however often you repeat it. A repetition gets the first ids, and [`Sent::repeated`] says so.
-    /// Other messages, another queue or another [`Self::at`] under the same id are refused with [`RefusalCode::IdUsed`]. The server remembers an id for 24 hours, and a
-    /// million of them at most. In a transaction there is no such id.
+    /// Makes the send idempotent, with `id` as its idempotency key.
+    ///
+    /// A retry returns the original message ids and sets [`Sent::repeated`]. Reusing the key with different messages,
+    /// another queue or another [`Self::at`] fails with [`RefusalCode::IdUsed`]. The server retains keys for 24 hours,
+    /// up to one million keys. Not allowed in a transaction.
     #[must_use]
     pub fn once(self, id: impl Into<String>) -> SendOptions {
         SendOptions { once: id.into(), ..self }
@@ -100,12 +102,12 @@ impl Handfast {
         Ok(self.send_all(queue, messages, options).await?.ids)
     }
 
-    /// Sends a message once under an id of your own: see [`SendOptions::once`].
+    /// Sends a message idempotently, with `id` as its idempotency key. See [`SendOptions::once`].
     pub async fn send_once(&self, queue: &str, message: Message, id: &str) -> Result<Sent, SendError> {
         self.send_all(queue, vec![message], SendOptions::new().once(id)).await
     }
 
-    /// [`Handfast::send_batch_with`], which also says whether the messages were there already.
+    /// Like [`Handfast::send_batch_with`], but also reports whether the send was deduplicated.
     pub async fn send_all(&self, queue: &str, messages: Vec<Message>, options: SendOptions) -> Result<Sent, SendError> {
         options.judge(&self.session).await?;
         let send = || async {
@@ -116,15 +118,15 @@ impl Handfast {
         options.send(&self.session, queue, &messages, send).await
     }
 
-    /// Takes a message back that waits for its time, in a transaction of its own. The error says if it has arrived.
+    /// Cancels a scheduled message in its own transaction. Fails if the message has already become due.
     pub async fn cancel(&self, queue: &str, id: MessageId) -> Result<(), SendError> {
         let mut transaction = self.begin().await?;
         transaction.cancel(queue, id).await?;
         transaction.commit().await.into_result().map_err(|error| not_cancelled(&error).into())
     }
 
-    /// Waits until the queue has room for the messages, for at most so long. The server then keeps the room for a second, for a
-    /// send over this `Handfast`. So a transaction can wait before its send.
+    /// Waits up to `wait` until the queue has capacity for `messages`. The server then reserves that capacity for this
+    /// client for one second, so a transaction can wait before it sends.
     pub async fn wait_for_room(&self, queue: &str, messages: &[Message], wait: Duration) -> Result<(), RequestError> {
         wait_for_room(&self.session, queue, messages, wait).await
     }
@@ -150,13 +152,13 @@ impl SendOptions {
         }))
     }
 
-    /// The time of the messages. Fails if there is an id too: `who` sends once without one.
+    /// Returns the schedule. Fails if an idempotency key is set, since `who` already sends exactly once.
     pub(crate) async fn without_id(&self, who: &str, session: &Session) -> Result<&Schedule, RequestError> {
         self.judge(session).await?;
         if self.once.is_empty() {
             return Ok(&self.deliver);
         }
-        let text = format!("{who} sends once by itself; send without an id");
+        let text = format!("{who} already sends exactly once; send without an id");
         Err(RequestError::Refused(Refused { code: RefusalCode::Invalid, text, expected: 0 }))
     }
 
@@ -202,7 +204,7 @@ impl SendOptions {
     }
 }
 
-/// The request holds no body, so those who wait take no room from others (Q4).
+/// The request carries no bodies, so waiting senders consume no capacity (Q4).
 async fn wait_for_room(
     session: &Session,
     queue: &str,

@@ -1,5 +1,5 @@
-//! Sends messages to one queue, with many on their way at a time. Messages that come while others are under way are gathered into
-//! one request, with one place in the log and one answer.
+//! Pipelined sends to one queue. Messages submitted while requests are in flight are batched into one request, which
+//! takes one log entry and one response.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -19,11 +19,11 @@ use crate::session::Session;
 
 type Told = Result<MessageId, SendError>;
 
-/// Sends messages to one queue without waiting for each answer, in the order of the calls. Clones share that order. Like
-/// [`Handfast::send`](crate::Handfast::send) it sends each message at most once.
+/// Sends messages to one queue in call order, without waiting for each response. Clones share the same order. Like
+/// [`Handfast::send`](crate::Handfast::send), it sends each message at most once.
 ///
-/// If the server refuses messages, or their answer is lost, the sender ends. All later messages fail with the same error. Those
-/// that were under way may have been sent, the others are not. If each message must be sent exactly once whatever fails, use a
+/// After a refusal or a lost response, the sender stops and every later message fails with the same error. Messages
+/// that were in flight may have been sent; the others were not. For exactly-once sends across failures, use a
 /// [`Producer`](crate::Producer).
 #[derive(Debug, Clone)]
 pub struct Sender {
@@ -38,7 +38,7 @@ struct Placed {
     told: oneshot::Sender<Told>,
 }
 
-/// Resolves to the message's id when the message is durable. If you drop the receipt, the message is sent all the same.
+/// A future that resolves to the message's id once the message is durable. Dropping it does not cancel the send.
 #[derive(Debug)]
 #[must_use = "the message is sent when this says so"]
 pub struct Receipt {
@@ -54,7 +54,7 @@ impl Sender {
         Sender { placed, session }
     }
 
-    /// Queues a message behind the earlier ones. Waits while the sender is full ([`SENDER_MESSAGES_MAX`]).
+    /// Queues a message for sending. Waits while the sender's buffer is full ([`SENDER_MESSAGES_MAX`]).
     pub async fn send(&self, message: Message) -> Result<Receipt, SendError> {
         message.check().map_err(|cause| SendError::Message { index: 0, cause })?;
         let (told, receipt) = oneshot::channel();

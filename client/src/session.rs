@@ -1,5 +1,5 @@
-//! The session with a server. One task owns the connection ([`driver`]). Callers put their orders into its channel, so a request
-//! needs neither a task nor a lock.
+//! A multiplexed session with a server. One task ([`driver`]) owns the connection and takes commands from a channel, so
+//! a request needs neither its own task nor a lock.
 
 mod driver;
 mod entry_key;
@@ -33,12 +33,12 @@ pub use v1::request::Ask;
 
 type Reply = oneshot::Sender<Result<Answer, RequestError>>;
 
-/// An order of a caller to the session task.
+/// A command from a caller to the session task.
 #[derive(Debug)]
 enum Order {
     /// `on`: send it on this connection only, because the request refers to something that an earlier one left there.
     Ask { ask: Ask, on: Option<u64>, reply: Reply },
-    /// Nobody waits for the answer, and no connection is made for it.
+    /// A fire-and-forget request. It does not trigger a reconnect.
     Tell { ask: Ask },
     /// Asks for the current connection, or for a new one if there is none.
     Connection { reply: oneshot::Sender<Result<Arc<Connection>, RequestError>> },
@@ -67,7 +67,7 @@ struct Shared {
     generation: AtomicU64,
     /// The number of open exclusive readers. While there are any, the task sends keep-alive frames (P23).
     exclusive_readers: AtomicUsize,
-    /// The number of lines that have begun: see [`Session::begin_line`].
+    /// The number of pipelines started: see [`Session::begin_line`].
     lines: AtomicU64,
 }
 
@@ -123,13 +123,12 @@ impl Session {
         &self.runtime
     }
 
-    /// Asks and waits for the answer. If the caller gives up before the request was sent, it is not sent. Later the request takes
-    /// effect all the same.
+    /// Sends a request and waits for the response. Cancellation has an effect only until the request is sent.
     pub async fn ask(&self, ask: Ask) -> Result<Answer, RequestError> {
         self.start_ask(ask, None).await?.await
     }
 
-    /// Queues the request behind the earlier ones, and returns its future answer.
+    /// Queues a request and returns a future for its response.
     pub async fn start_ask(&self, ask: Ask, on: Option<u64>) -> Result<Pending, RequestError> {
         let place = self.place().await?;
         let (reply, answer) = oneshot::channel();
@@ -163,8 +162,8 @@ impl Session {
         self.shared.generation.load(Ordering::Acquire)
     }
 
-    /// A new number for sends that leave before the answer to the one before. If the server refuses one of them, it refuses
-    /// all later ones (Q5).
+    /// Allocates an id for a pipeline of sends. After the server refuses one send in a pipeline, it refuses all later
+    /// sends (Q5).
     pub fn begin_line(&self) -> u64 {
         self.shared.lines.fetch_add(1, Ordering::Relaxed) + 1
     }
@@ -186,7 +185,7 @@ impl Session {
         RequestError::Unreadable { server: Arc::clone(&self.shared.server), what: what.into() }
     }
 
-    /// Waits for room for one order. The order itself stays outside of this future, which keeps the future small.
+    /// Reserves a slot in the command channel. Keeping the command out of this future keeps the future small.
     async fn place(&self) -> Result<mpsc::Permit<'_, Order>, RequestError> {
         let ended =
             || RequestError::Unreachable { server: Arc::clone(&self.shared.server), cause: Cause::RuntimeEnded };
@@ -198,7 +197,7 @@ impl Session {
     }
 }
 
-/// An answer that is still to come.
+/// A future for a response.
 #[derive(Debug)]
 #[must_use = "the answer says whether it happened"]
 pub struct Pending {
@@ -218,7 +217,7 @@ impl Future for Pending {
 }
 
 impl Drop for Pending {
-    /// The caller does not hear the answer. If it has come already, its effect is undone here.
+    /// If a response has arrived that the caller will never read, undoes its effect.
     fn drop(&mut self) {
         self.answer.close();
         if let Ok(Ok(answer)) = self.answer.try_recv()
@@ -229,7 +228,7 @@ impl Drop for Pending {
     }
 }
 
-/// The request that undoes an answer which nobody hears: it rolls back the transaction that began with the answer.
+/// Returns the request that rolls back the transaction begun by an unread response, if any.
 fn unheard(answer: &Answer) -> Option<Ask> {
     let begun = match answer {
         Answer::Received(received) => received.begun.as_ref()?,
@@ -239,7 +238,7 @@ fn unheard(answer: &Answer) -> Option<Ask> {
     Some(Ask::Rollback(v1::Rollback { gtrid: begun.gtrid.clone(), blame: Some(Blame::None.into()) }))
 }
 
-/// Takes the one kind of answer that fits the request.
+/// Extracts the expected response variant, or returns an error.
 macro_rules! expect_answer {
     ($session:expr, $answer:expr, $kind:ident, $asked:literal) => {
         match $answer {

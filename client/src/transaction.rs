@@ -1,4 +1,4 @@
-//! The transaction that an application works in.
+//! Transactions: the main API for receiving, sending and database work.
 
 mod abandon;
 mod join;
@@ -37,12 +37,11 @@ use crate::send::{self, Outgoing, SendError};
 use crate::send_options::SendOptions;
 use crate::session::{Ask, Session, expect_answer};
 
-/// A transaction. In it you receive messages, change databases and send messages. End it with [`Transaction::commit`] or
-/// [`Transaction::rollback`].
+/// A transaction that spans queues and databases. End it with [`Transaction::commit`] or [`Transaction::rollback`].
 ///
-/// If you drop it, it rolls back. The first drop counts nothing against a message, since it may be a cancellation. A panic counts
-/// like [`Transaction::abandon`], and so does each further drop with the same message, unless a registered database is down. So a
-/// handler that always leaves by `?` does not block its queue.
+/// Dropping a transaction rolls it back. The first drop does not count against a received message, since it may be a
+/// cancellation. A panic counts like [`Transaction::abandon`], as does each later drop with the same message unless a
+/// registered database is down. A handler that always returns early with `?` therefore cannot block its queue.
 #[derive(Debug)]
 #[must_use = "a transaction that is dropped rolls back"]
 pub struct Transaction {
@@ -106,33 +105,34 @@ impl Transaction {
         Ok(Transaction { own, pool, id, branches, joining, last_sends, commit_request, counts_cuts, is_ended })
     }
 
-    /// The transaction's id. The server's tools show the transaction by this id.
+    /// Returns the transaction's id, as shown by the command line and the console.
     pub fn id(&self) -> GlobalId {
         self.id
     }
 
-    /// The time that is left until the server rolls the transaction back.
+    /// Returns the time remaining until the transaction times out.
     pub fn time_left(&self) -> Duration {
         self.own.time_left()
     }
 
-    /// Receives the next message of `queue`. Waits for one until the transaction's time is up.
+    /// Receives the next message from `queue`, waiting until the transaction times out.
     pub async fn receive(&mut self, queue: &str) -> Result<Received, ReceiveError> {
         self.own.receive(queue).await
     }
 
-    /// Receives the next message of `queue`, if one comes within `wait`. The message is locked until the transaction ends.
+    /// Receives the next message from `queue`, waiting up to `wait`. The message stays locked until the transaction
+    /// ends.
     pub async fn receive_within(&mut self, queue: &str, wait: Duration) -> Result<Option<Received>, ReceiveError> {
         self.own.receive_within(queue, wait).await
     }
 
-    /// Sends a message to `queue`. It gets its id now, and can be received when the transaction has committed.
+    /// Sends a message to `queue` and returns its id. The message becomes visible when the transaction commits.
     pub async fn send(&mut self, queue: &str, message: Message) -> Result<MessageId, SendError> {
         let sent = self.own.send_all(Outgoing::of(std::iter::once((queue, message)))).await?;
         send::single(&self.own.session, &sent.ids)
     }
 
-    /// [`Self::send`] with options. A message with a time of delivery begins to wait when the transaction has committed.
+    /// Like [`Self::send`], with options. A scheduled message is scheduled only when the transaction commits.
     pub async fn send_with(
         &mut self,
         queue: &str,
@@ -144,13 +144,13 @@ impl Transaction {
         send::single(&self.own.session, &sent.ids)
     }
 
-    /// Takes back a message that waits for its time in `queue`. It is gone when the transaction commits, together with all other work.
-    /// After a rollback it comes as if nothing had happened.
+    /// Cancels a scheduled message in `queue` when the transaction commits. After a rollback, it is delivered as
+    /// scheduled.
     pub async fn cancel(&mut self, queue: &str, id: MessageId) -> Result<(), SendError> {
         self.own.cancel(queue, id).await
     }
 
-    /// Sends several messages with one request, in their order.
+    /// Sends several messages, in order, with one request.
     pub async fn send_batch(&mut self, queue: &str, messages: Vec<Message>) -> Result<Vec<MessageId>, SendError> {
         let sent = self.own.send_all(Outgoing::of(messages.into_iter().map(|message| (queue, message)))).await?;
         Ok(sent.ids)
@@ -167,46 +167,46 @@ impl Transaction {
         Ok(self.own.send_all(messages).await?.ids)
     }
 
-    /// Receives the message at this place of `queue`, as a peek shows it, and no other. If somebody holds it, the error says at once
-    /// who. The order of the queue does not matter.
+    /// Receives the message at a position returned by a peek, regardless of queue order. If the message is locked,
+    /// fails immediately with an error that identifies the holder.
     pub async fn receive_at(&mut self, queue: &str, place: QueuePosition) -> Result<Received, ReceiveError> {
         self.own.receive_at(queue, place).await
     }
 
-    /// Moves a message that this transaction has received to `queue`, in place of consuming it. It arrives there when the
-    /// transaction commits, as a new message with the same id, body and properties, but without a time to be received.
+    /// Moves a message received in this transaction to `queue` instead of consuming it. On commit, it arrives as a new
+    /// message with the same id, body and properties, but no time to be received.
     pub async fn move_to(&mut self, received: &Received, queue: &str) -> Result<(), SendError> {
         self.own.move_received(received, To::Queue(queue.to_owned())).await
     }
 
-    /// Rejects a message that this transaction has received. It becomes a dead letter when the transaction commits, together with
-    /// all other work. `error` says why, and is kept with the dead letter.
+    /// Dead-letters a message received in this transaction when the transaction commits. `error` is stored with the
+    /// dead letter.
     pub async fn reject(&mut self, received: &Received, error: &str) -> Result<(), SendError> {
         self.own.move_received(received, To::Rejected(error.to_owned())).await
     }
 
-    /// Sends to `queue` together with the request to commit. That saves the round trip of [`Self::send`]. If the message is
-    /// refused, the transaction rolls back and the commit says why.
+    /// Sends a message as part of the commit request, saving the round trip of [`Self::send`]. If the server refuses
+    /// the message, the transaction rolls back and the commit returns the reason.
     pub fn send_with_commit(&mut self, queue: &str, message: Message) {
         self.last_sends.push((queue.to_owned(), message));
     }
 
-    /// The work of this transaction at a registered PostgreSQL database. The first call joins it to the transaction.
+    /// Returns the branch at a registered PostgreSQL database, enlisting the database on first use.
     pub async fn postgres(&mut self, name: &str) -> Result<&mut PostgresBranch, EnlistError> {
         self.branch_of(name, "postgres").await
     }
 
-    /// The same for a registered SQLite database. Waits while another transaction of this process writes to it.
+    /// Like [`Self::postgres`], for SQLite. Waits while another transaction in this process is writing to the database.
     pub async fn sqlite(&mut self, name: &str) -> Result<&mut SqliteBranch, EnlistError> {
         self.branch_of(name, "sqlite").await
     }
 
-    /// The same for a registered MariaDB or MySQL database.
+    /// Like [`Self::postgres`], for MariaDB or MySQL.
     pub async fn mysql(&mut self, name: &str) -> Result<&mut MysqlBranch, EnlistError> {
         self.branch_of(name, "mysql").await
     }
 
-    /// The same for a database of any kind, with statements that have named parameters. Triggers work with it.
+    /// Like [`Self::postgres`], for any database type, with named statement parameters. Used by triggers.
     #[doc(hidden)]
     pub async fn database(&mut self, name: &str) -> Result<&mut dyn DatabaseBranch, EnlistError> {
         let name = resource_name(&self.own.session, name)?;
@@ -218,8 +218,8 @@ impl Transaction {
         }
     }
 
-    /// The queues of another queue manager, which is registered at this transaction's coordinator as a service. The first call
-    /// joins it to the transaction.
+    /// Returns the branch at another queue manager, enlisting it on first use. The queue manager must be registered as
+    /// a service with this transaction's coordinator.
     pub async fn queues(&mut self, name: &str) -> Result<&mut QueuesBranch, EnlistError> {
         let name = resource_name(&self.own.session, name)?;
         if !self.branches.contains_key(&name) {
@@ -232,9 +232,10 @@ impl Transaction {
         }
     }
 
-    /// Joins the registered database `name` over your own connection. It passes the same checks as the client's connections and
-    /// must not be inside a transaction. Do the work with [`Self::postgres`]. You get the connection back when the transaction
-    /// ends.
+    /// Enlists the registered database `name` using your own connection; then access it with [`Self::postgres`].
+    ///
+    /// The connection must pass the same checks as a pooled connection and must not be in a transaction. The returned
+    /// [`Lent`] gives the connection back when the transaction ends.
     pub async fn enlist_postgres(
         &mut self,
         name: &str,
@@ -249,8 +250,8 @@ impl Transaction {
         Ok(lent)
     }
 
-    /// The same for SQLite. The client sets the connection's busy timeout and `synchronous`. No other database may be attached to
-    /// the connection.
+    /// Like [`Self::enlist_postgres`], for SQLite. Sets the connection's busy timeout and `synchronous` pragma. The
+    /// connection must have no attached databases.
     pub async fn enlist_sqlite(
         &mut self,
         name: &str,
@@ -266,7 +267,8 @@ impl Transaction {
         Ok(lent)
     }
 
-    /// The same for MariaDB and MySQL. Settings of the session that Handfast changes are set back at the end.
+    /// Like [`Self::enlist_postgres`], for MariaDB or MySQL. Session settings that Handfast changes are restored
+    /// afterwards.
     pub async fn enlist_mysql(
         &mut self,
         name: &str,
@@ -281,14 +283,14 @@ impl Transaction {
         Ok(lent)
     }
 
-    /// Says that you are done with the queues and that only work at the database `name` is left. The server then writes the
-    /// queues' part to disk while the database works, so the transaction takes less time.
+    /// Declares that the queue work is complete and only work at the database `name` remains. This lowers latency,
+    /// because the server persists the queue work in parallel with the database work.
     ///
-    /// The work at the database may take 30 s, then it is rolled back. A wait for a SQLite file that others write to counts. If
-    /// the client is lost, its messages stay locked while the database is away or the file is locked (P11).
+    /// The database work is rolled back after 30 seconds, including any wait for a SQLite write lock. If the client
+    /// disconnects, its messages stay locked for as long as the database is unreachable or the file is locked.
     ///
-    /// The server writes the queues' part only at the commit if this is the client's first transaction with the database, if the
-    /// database prepares (two-phase), or if the transaction has another resource.
+    /// The queue work is persisted only at commit if this is the client's first transaction with the database, if the
+    /// database uses two-phase commit, or if the transaction has another resource.
     pub async fn delegate(mut self, name: &str) -> Result<Delegated, EnlistError> {
         let database = resource_name(&self.own.session, name)?;
         if self.pool.known(&database).is_some() {
@@ -314,26 +316,31 @@ impl Transaction {
         Ok(())
     }
 
-    /// Commits the transaction. From the first poll on, the commit runs by itself: if you drop the future, the commit goes on and
-    /// is not rolled back. [`Handfast::outcome`](crate::Handfast::outcome) then tells the result by [`Self::id`].
+    /// Commits the transaction.
+    ///
+    /// Once polled, the commit runs to completion even if the future is dropped. In that case, pass [`Self::id`] to
+    /// [`Handfast::outcome`](crate::Handfast::outcome) to get the result.
     pub async fn commit(self) -> CommitOutcome {
         let (ending, in_doubt) = self.end();
         PhaseTwo::with_phase_one(ending, in_doubt).outcome().await
     }
 
-    /// Commits, and returns as soon as the outcome is certain. With a last resource (PostgreSQL in marker mode, SQLite) that is
-    /// when the database has committed. The queues follow a moment later. Until then nobody can receive the messages that were
-    /// sent, and the received ones stay locked. You can begin the next transaction meanwhile. The server then writes the end of
-    /// this one to disk together with the work of the next.
+    /// Commits the transaction and returns as soon as the outcome is decided, like MSDTC's `SYNC_PHASEONE`.
     ///
-    /// In three cases others would wait for the queues, so this returns only when all is done: if a database has prepared, if
-    /// another queue manager takes part, and while this client reads a queue exclusively.
+    /// With a last resource (such as SQLite, or PostgreSQL in marker mode), this returns when the database has
+    /// committed. The queues apply the commit shortly afterwards; until then, sent messages are invisible and received
+    /// messages stay locked. If you begin the next transaction meanwhile, the server persists the end of this
+    /// transaction together with the work of the next.
     ///
-    /// If the connection is lost in between, messages that you send next may overtake this transaction. Before your program ends,
-    /// wait for [`PhaseTwo::outcome`]. (The Distributed Transaction Coordinator calls this `SYNC_PHASEONE`.)
+    /// This waits for the whole commit when returning early would delay others: if a database has prepared, if another
+    /// queue manager participates, or if this client has an exclusive reader open.
+    ///
+    /// If the connection is lost before phase two completes, later sends may overtake this transaction. Await
+    /// [`PhaseTwo::outcome`] before the process exits.
     ///
     /// # Errors
-    /// The transaction is not committed, or not known to be.
+    ///
+    /// Fails if the transaction did not commit or is not known to have committed.
     pub async fn commit_phase_one(self) -> Result<PhaseTwo, NotCommitted> {
         let (mut ending, in_doubt) = self.end();
         let (decided, is_decided) = oneshot::channel();
@@ -346,10 +353,12 @@ impl Transaction {
         }
     }
 
-    /// Rolls back. `blame` says whether the received messages caused the failure, which counts as a failed attempt (P22). Returns
-    /// the blame that the server was told: none if the database itself was at fault, or is no longer the registered one.
+    /// Rolls the transaction back. `blame` says whether the received messages caused the failure, which counts as a
+    /// failed attempt.
     ///
-    /// After an error the server may not have heard of the rollback, but the transaction is rolled back in any case.
+    /// Returns the blame actually reported, which is [`Blame::None`] if the database was at fault or is no longer the
+    /// registered database. On error, the server may not have received the request, but the transaction still rolls
+    /// back.
     pub async fn rollback(self, blame: Blame) -> Result<Blame, RequestError> {
         let (ending, in_doubt) = self.end();
         match in_doubt.runtime().spawn(ending.roll_back(blame)).await {
@@ -359,13 +368,14 @@ impl Transaction {
         }
     }
 
-    /// Whether the received messages caused the first failure in this transaction (P22). A drop reports this blame.
+    /// Returns whether the received messages caused the transaction's first failure. Dropping the transaction reports
+    /// this blame.
     pub fn blame(&self) -> Blame {
         self.failure().map(|failure| failure.blame).unwrap_or_default()
     }
 
-    /// Says that the database has already cut off the same work once (`statement_timeout`), or did not end such a transaction. If
-    /// that happens again, the received messages are to blame (P22).
+    /// Declares that the database already cancelled this work once (`statement_timeout`) or failed to finish it. A
+    /// second occurrence is blamed on the received messages.
     pub fn count_cuts(&mut self) {
         self.counts_cuts = true;
     }

@@ -1,5 +1,6 @@
-//! Messages of receives outside a transaction whose callers did not learn the outcome of the commit: the future was dropped, or the
-//! server was unreachable. The commit may have consumed such a message, so the next receive from that queue settles it first.
+//! Keeps messages from non-transactional receives whose commit outcome never reached the caller, because the future was
+//! dropped or the server was unreachable. The commit may have consumed such a message, so the next receive from the
+//! queue resolves it first.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -20,7 +21,7 @@ struct Entry {
 #[derive(Debug, Default)]
 pub struct Unclaimed(Mutex<VecDeque<Entry>>);
 
-/// A message on its way to a caller. If this is dropped, the message is kept for the next one.
+/// A message being returned to a caller. If the claim is dropped, the message is kept for the next caller.
 #[derive(Debug)]
 pub struct Claim<'a> {
     unclaimed: &'a Unclaimed,

@@ -1,4 +1,4 @@
-//! An administrator's requests about users, their keys and their rights.
+//! Administration of users, groups, keys and permissions.
 
 use std::time::Duration;
 
@@ -10,23 +10,23 @@ use crate::error::RequestError;
 use crate::handfast::Handfast;
 use crate::session::{Ask, expect_answer};
 
-/// A key that the server is asked to make.
+/// The parameters of a new API key.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NewKey {
-    /// For people: the program or the machine that gets the key.
+    /// A description, such as the application or host that uses the key.
     pub label: String,
-    /// `None`: the key has no end.
+    /// The key's lifetime. `None` means that it never expires.
     pub lives: Option<Duration>,
 }
 
-/// A key that the server has made. Nobody can ask for it again.
+/// A newly created API key. The server cannot return the key again.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MadeKey {
     pub key: String,
-    /// The server's URL for clients on other machines.
+    /// The server's URL for clients on other hosts.
     pub server: String,
-    /// Changes that follow, in plain words.
+    /// Human-readable notes on the consequences of the change.
     pub notes: Vec<String>,
 }
 
@@ -45,7 +45,7 @@ pub struct UserView {
     pub is_group: bool,
     pub groups: Vec<String>,
     pub keys: Vec<UserKeyView>,
-    /// Names in client certificates that stand for this user.
+    /// The client certificate names that authenticate as this user.
     pub certificates: Vec<String>,
 }
 
@@ -58,7 +58,7 @@ pub struct UserKeyView {
     pub ends: Option<Timestamp>,
 }
 
-/// The rights of one user or group on a queue, or on the queue manager.
+/// The permissions of one user or group on a queue or on the queue manager.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RightsView {
@@ -79,7 +79,7 @@ impl From<v1::User> for UserView {
 }
 
 impl Handfast {
-    /// Adds a user with its first key. The groups exist already.
+    /// Creates a user and its first key. The groups must already exist.
     pub async fn add_user(&self, name: &str, groups: &[&str], key: NewKey) -> Result<MadeKey, RequestError> {
         let add = v1::AddUser { name: name.to_owned(), is_group: false, groups: owned(groups), key: Some(key.into()) };
         self.make_key(Change::AddUser(add)).await
@@ -90,18 +90,18 @@ impl Handfast {
         self.change_access(Change::AddUser(add)).await
     }
 
-    /// Makes one more key, so that keys are exchanged without a pause.
+    /// Creates an additional key, which allows key rotation without downtime.
     pub async fn add_key(&self, user: &str, key: NewKey) -> Result<MadeKey, RequestError> {
         self.make_key(Change::AddKey(v1::AddKey { user: user.to_owned(), key: Some(key.into()) })).await
     }
 
-    /// `key`: its id, as [`Self::users`] shows it.
+    /// Revokes a key. `key` is the id that [`Self::users`] returns.
     pub async fn remove_key(&self, user: &str, key: &str) -> Result<(), RequestError> {
         let remove = v1::RemoveKey { user: user.to_owned(), key: key.to_owned() };
         self.change_access(Change::RemoveKey(remove)).await
     }
 
-    /// Removes a user or a group. Its sessions end. Its queues go to the heir, who must be named if there are any.
+    /// Removes a user or group and closes its sessions. If it owns queues, `heir` must name their new owner.
     pub async fn remove_user(&self, name: &str, heir: Option<&str>) -> Result<(), RequestError> {
         let remove = v1::RemoveUser { name: name.to_owned(), heir: heir.map(str::to_owned) };
         self.change_access(Change::RemoveUser(remove)).await
@@ -115,26 +115,26 @@ impl Handfast {
         self.change_access(Change::Leave(v1::Membership { name: name.to_owned(), group: group.to_owned() })).await
     }
 
-    /// A client that shows a certificate with this name enters as `user`; `None`: nobody does any more.
+    /// Maps a client certificate name to `user`, or removes the mapping if `user` is `None`.
     pub async fn bind_certificate(&self, name: &str, user: Option<&str>) -> Result<(), RequestError> {
         let bind = v1::BindCertificate { name: name.to_owned(), user: user.map(str::to_owned) };
         self.change_access(Change::BindCertificate(bind)).await
     }
 
-    /// All users and groups.
+    /// Lists all users and groups.
     pub async fn users(&self) -> Result<Vec<UserView>, RequestError> {
         let answer = self.session.ask(Ask::ListUsers(v1::ListUsers {})).await?;
         let found = expect_answer!(self.session, answer, Users, "list users")?;
         Ok(found.users.into_iter().map(UserView::from).collect())
     }
 
-    /// Adds rights of a user or group, and takes others away. `queue`: `None` for the queue manager.
+    /// Grants the permissions `give` and revokes `take`, on a queue or, if `queue` is `None`, on the queue manager.
     pub async fn grant(&self, queue: Option<&str>, to: &str, give: Rights, take: Rights) -> Result<(), RequestError> {
         let (queue, to) = (queue.map(str::to_owned), to.to_owned());
         self.change_access(Change::Grant(v1::Grant { queue, to, give: give.0, take: take.0 })).await
     }
 
-    /// The rights on a queue, or with `None` on the queue manager. The owner comes first.
+    /// Lists the permissions on a queue or, if `queue` is `None`, on the queue manager. The owner is listed first.
     pub async fn rights(&self, queue: Option<&str>) -> Result<Vec<RightsView>, RequestError> {
         let answer = self.session.ask(Ask::ShowRights(v1::ShowRights { queue: queue.map(str::to_owned) })).await?;
         let found = expect_answer!(self.session, answer, Rights, "show rights")?;

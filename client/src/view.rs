@@ -15,8 +15,8 @@ use crate::receive::received;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerView {
     pub manager_id: Uuid,
-    /// A path on the server's machine. The server tells it, and its process id, only to clients that seem to be on the same
-    /// machine. A client behind a tunnel seems to be there, too.
+    /// The data directory. The server reveals it and the process id only to clients that appear to be on the same host,
+    /// which includes clients behind a tunnel.
     pub data_directory: Option<PathBuf>,
     pub process_id: Option<u32>,
 }
@@ -33,20 +33,20 @@ impl TryFrom<v1::Server> for ServerView {
     }
 }
 
-/// A copy of a server's data.
+/// The result of a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BackupView {
     pub bytes: u64,
-    /// Everything that the server had answered before is in the copy.
+    /// The backup contains everything that the server acknowledged before this time.
     pub up_to: Timestamp,
 }
 
-/// A figure of the server, with its limit.
+/// A server metric and its limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GaugeView {
     pub name: String,
-    /// A description of the figure.
+    /// A description of the metric.
     pub what: String,
     pub value: u64,
     /// The limit of the value, if it has one.
@@ -59,7 +59,7 @@ impl From<v1::Gauge> for GaugeView {
     }
 }
 
-/// A queue and what is in it.
+/// A queue's settings and statistics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueView {
     pub name: String,
@@ -75,19 +75,19 @@ pub struct QueueView {
     pub created_at: Timestamp,
     pub waiting_receives: u64,
     pub has_exclusive_reader: bool,
-    /// All settings. Those that this version does not know are left out.
+    /// The queue's settings, except any that this client version does not know.
     pub settings: SettingsInForce,
-    /// The last change of a setting.
+    /// When a setting was last changed.
     pub modified_at: Timestamp,
-    /// The number of all messages that ever came.
+    /// The total number of messages that have ever arrived.
     pub arrived: u64,
-    /// The arrival of the oldest message. Only [`Handfast::queue`](crate::Handfast::queue) tells it.
+    /// When the oldest message arrived. Set only by [`Handfast::queue`](crate::Handfast::queue).
     pub oldest_at: Option<Timestamp>,
-    /// The queue has no room for another message.
+    /// Whether the queue has no capacity for another message.
     pub is_full: bool,
-    /// Messages that wait for their delivery time, or for a retry more than a minute away. They are not part of `messages`.
+    /// The number of scheduled messages, including retries more than a minute away. Not included in `messages`.
     pub scheduled: u64,
-    /// Received messages in the queue's journal. They are not part of `messages`.
+    /// The number of messages in the queue's journal. Not included in `messages`.
     pub journaled: u64,
 }
 
@@ -125,16 +125,17 @@ impl From<v1::Queue> for QueueView {
     }
 }
 
-/// A message that was looked at and stays in its queue.
+/// A message returned by a peek. It remains in its queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeekedMessage {
     pub place: QueuePosition,
-    /// The body is cut to the length that you asked for. It is empty if the server keeps the body apart: see
+    /// The message, with its body truncated to the requested length. A separately stored body is empty here; see
     /// [`Handfast::peeked_body`](crate::Handfast::peeked_body).
     pub message: Received,
     /// The length of the whole body.
     pub body_length: u64,
-    /// The transaction that holds the message. Only [`PeekOptions::held`](crate::PeekOptions::held) shows such messages.
+    /// The transaction that has locked the message. Locked messages are listed only with
+    /// [`PeekOptions::held`](crate::PeekOptions::held).
     pub held_by: Option<String>,
     pub(crate) apart_body: u64,
 }
@@ -157,25 +158,25 @@ impl TryFrom<v1::Received> for PeekedMessage {
 #[non_exhaustive]
 pub struct DeadLetterGroups {
     pub groups: Vec<DeadLetterGroup>,
-    /// Dead letters that are in no group, because they died before the server had groups.
+    /// The number of ungrouped dead letters, which predate the server's support for groups.
     pub older: u64,
 }
 
-/// Dead letters of one queue that died for the same reason, with the same error but for its numbers.
+/// Dead letters with the same original queue, reason and error text, ignoring numbers in the text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DeadLetterGroup {
-    /// Its name, for [`Handfast::return_dead_letter_group`](crate::Handfast::return_dead_letter_group).
+    /// The group's id, for [`Handfast::return_dead_letter_group`](crate::Handfast::return_dead_letter_group).
     pub group: String,
     pub queue: QueueName,
     pub reason: DeadLetterReason,
-    /// The begin of the error, with `#` in place of each number.
+    /// The start of the error text, with each number replaced by `#`.
     pub error: String,
     pub messages: u64,
-    /// When the first and the last of them died.
+    /// When the group's first message was dead-lettered.
     pub first_at: Timestamp,
     pub last_at: Timestamp,
-    /// The queue in which they rest: `dead-letter`, or the one that their queue names for its dead letters.
+    /// The queue that stores the group: `dead-letter`, or the original queue's own dead-letter queue.
     pub rests_in: QueueName,
 }
 
@@ -206,7 +207,7 @@ impl TryFrom<v1::DeadLetterGroups> for DeadLetterGroups {
     }
 }
 
-/// One thing that `resource test` looked at.
+/// The result of one check by [`Handfast::test_resource`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     pub is_ok: bool,
@@ -257,15 +258,15 @@ pub struct TransactionView {
     pub state: String,
     /// Empty until the transaction has an outcome.
     pub outcome: String,
-    /// `None` for a transaction that has ended, like `age`: only its outcome is remembered.
+    /// When the transaction began. Like `age`, this is `None` once it has ended, because only the outcome is retained.
     pub began_at: Option<Timestamp>,
     pub age: Option<Duration>,
     pub branches: Vec<BranchView>,
     /// Advice for the operator, with its consequences; empty if nothing needs to be done.
     pub suggestion: String,
-    /// The name of the branch here, if the transaction belongs to another coordinator.
+    /// The xid of the local branch, if the transaction belongs to another coordinator.
     pub foreign: Option<Xid>,
-    /// The steps that it has taken, in their order. Those before the server's last start are missing.
+    /// The transaction's steps in order, since the server last started.
     pub steps: Vec<(Timestamp, String)>,
 }
 

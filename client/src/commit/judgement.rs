@@ -1,4 +1,4 @@
-//! Finds out whether the messages are to blame when the database's error alone does not tell (P22).
+//! Decides whether a failure counts against the received messages when the database error is ambiguous (P22).
 
 use std::sync::Arc;
 
@@ -11,8 +11,8 @@ use crate::limits::DATABASE_CONNECT_WITHIN;
 use crate::pool::Pool;
 
 impl Ending {
-    /// Blames the messages if the database is well otherwise. This is for refusals whose code is on no list, and for work that
-    /// was cut off again.
+    /// Blames the messages if the database is otherwise healthy. Applies to unclassified error codes, and to work that
+    /// the database cancelled for the second time.
     pub(super) async fn judge(&self, failure: BranchFailure) -> BranchFailure {
         let Some(refused) = failure.doubt() else { return failure };
         let may_count = refused.fault != Fault::Cut || self.counts_cuts;
@@ -20,7 +20,7 @@ impl Ending {
         failure.judged(is_to_blame)
     }
 
-    /// Checks the application's blame in the same way.
+    /// Overrides the application's blame if the database was at fault.
     pub(super) async fn fair(&self, blame: Blame) -> Blame {
         let refused = self.failure.as_ref().and_then(BranchFailure::doubt);
         match (refused, blame) {
@@ -31,7 +31,7 @@ impl Ending {
     }
 }
 
-/// Whether the database answers a new connection.
+/// Returns whether the database accepts a new connection.
 async fn is_well(pool: &Pool, resource: &Arc<Resource>) -> bool {
     let Some(database) = handfast_drivers::databases::of(resource.kind) else { return false };
     let site = pool.site(database, &resource.name);

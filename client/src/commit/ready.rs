@@ -1,4 +1,4 @@
-//! Makes the branches of a transaction ready to commit.
+//! The first step of a commit: prepares or ends each branch of the transaction.
 
 use futures_util::future::join_all;
 use handfast_db::{BranchFailure, Finished, LastResource};
@@ -19,7 +19,7 @@ impl Ending {
     /// Makes all branches ready at the same time. Returns the names of the prepared ones, and the last resource if there is one.
     pub(super) async fn make_ready(&mut self) -> Result<(Vec<String>, Option<Box<dyn LastResource>>), BranchFailure> {
         let branches = std::mem::take(&mut self.branches);
-        // Another queue manager must hear whose fault a failure was before it prepares. Later is too late (P22).
+        // Another queue manager can only record the blame before it prepares, so failures must be found now (P22).
         let is_early = branches.iter().any(|(_, branch)| matches!(branch, Branch::Queues(_)));
         let results = branches.into_iter().map(async |(name, branch)| (name, self.ready(branch, is_early).await));
         let results = join_all(results).await;

@@ -1,4 +1,4 @@
-//! The request to commit. It goes out when all work is done, or ahead of the work at the database that decides.
+//! The commit request. It is sent after all work is done or, in a delegated transaction, before the database work.
 
 use handfast_protocol::{GlobalId, Resource};
 use handfast_wire::v1;

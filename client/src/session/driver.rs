@@ -1,9 +1,8 @@
-//! The task of a session. It connects when a request needs it, and tells the callers whom it could not serve.
+//! The session task, which connects on demand.
 //!
-//! - With a connection, [`Link::serve`] takes orders until the connection is lost. Callers that wait for an answer then are told
-//!   Lost.
-//! - Without one, the next order connects, after a pause that grows with each failure. If that fails, all callers that wait are
-//!   told Unreachable. No request is kept for later: only its caller knows whether it may be repeated.
+//! - While connected, [`Link::serve`] handles commands. If the connection is lost, requests in flight fail with `Lost`.
+//! - While disconnected, the next command reconnects after an exponential backoff. If that fails, all waiting requests
+//!   fail with `Unreachable`. Requests are never retried here, because only the caller knows whether that is safe.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -57,8 +56,7 @@ fn refuse_waiting(first: Order, orders: &mut mpsc::Receiver<Order>, error: &Requ
     }
 }
 
-/// Between half of the pause and all of it, depending on the process id. So clients that lost the same server do not come back
-/// all at once.
+/// Adds jitter derived from the process id (50 to 100 % of the delay), so that clients do not all reconnect at once.
 fn spread(pause: Duration) -> Duration {
     let part = u32::from(std::process::id().to_le_bytes()[0]);
     pause / 2 + pause * part / 512

@@ -1,4 +1,4 @@
-//! The key with which a program enters a server.
+//! The API key with which the client authenticates.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,16 +6,16 @@ use std::sync::Arc;
 use handfast_wire::is_key;
 use hyper::header::HeaderValue;
 
-/// The variable that every program of ours reads.
+/// The environment variable that holds the key.
 const VARIABLE: &str = "HANDFAST_KEY";
 
-/// The header with a key. Its text is never printed.
+/// An API key as an `Authorization` header value. It is never printed.
 #[derive(Clone)]
 pub struct EntryKey(Arc<HeaderValue>);
 
 impl EntryKey {
-    /// `None` if the text has not the form of a key. It is not repeated, because it may be a password. White space around
-    /// it is dropped: a secret that was made from a file ends with a line feed.
+    /// Returns `None` for a malformed key, without echoing the text, which may be a password. Surrounding whitespace is
+    /// trimmed, because secrets read from files often end with a newline.
     pub fn new(text: &str) -> Option<EntryKey> {
         let text = text.trim_start_matches('\u{feff}').trim();
         if !is_key(text) {
@@ -46,7 +46,7 @@ impl fmt::Debug for EntryKey {
     }
 }
 
-/// The text has not the form of a key.
+/// The text is not a well-formed key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NoKey;
 

@@ -1,5 +1,5 @@
-//! One connection: a stream of frames in each direction. All pending requests travel in one message. Answers come in any order
-//! and carry the ids of their requests.
+//! One connection of a session, with a stream of frames in each direction. Pending requests are batched into one
+//! message. Responses arrive in any order and are matched by request id.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub enum Served {
     Lost,
 }
 
-#[allow(missing_debug_implementations, reason = "what a server says has no form before it comes")]
+#[allow(missing_debug_implementations, reason = "the inbound stream does not implement Debug")]
 pub struct Link {
     outbound: mpsc::Sender<v1::ClientFrames>,
     inbound: ServerFrames,
@@ -135,7 +135,7 @@ impl Link {
         }
     }
 
-    /// Takes new orders in. An order that needs an earlier connection fails.
+    /// Accepts new commands. A command bound to an earlier connection fails.
     fn take(&mut self, taken: &mut Vec<Order>, shared: &Shared) {
         for order in taken.drain(..) {
             match order {

@@ -1,4 +1,5 @@
-//! A local socket to a server on this host, which saves the cost of TCP (`docs/design.md`, Wire).
+//! Connects to a server on the same host over a Unix socket, which is cheaper than TCP (see
+//! `docs/internals/design.md`).
 
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;

@@ -1,4 +1,4 @@
-//! The address of a session's server: a URL, or this process.
+//! Server addresses (a URL or an in-process server), and the choice of transport for each.
 
 use std::fmt;
 use std::pin::Pin;
@@ -22,12 +22,12 @@ use crate::session::link::endpoint;
 use crate::session::tls_channel::TlsChannel;
 use crate::session::upgrade::upgrade;
 
-/// The server's messages in one session. The stream ends with the session.
+/// The stream of messages from the server in one session.
 pub type ServerFrames = Pin<Box<dyn Stream<Item = Result<v1::ServerFrames, Status>> + Send>>;
 
-/// A server in this process: sessions with it need neither a network nor an encoding.
+/// A server in the same process. Sessions with it need no network or serialization.
 pub trait InProcess: fmt::Debug + Send + Sync {
-    /// Opens a session. `frames` are the client's messages; the session ends when their sender is dropped.
+    /// Opens a session that reads the client's messages from `frames`. The session ends when the channel is closed.
     fn open(&self, frames: mpsc::Receiver<v1::ClientFrames>) -> ServerFrames;
 }
 
@@ -46,7 +46,7 @@ pub struct Remote {
     pub key: Option<EntryKey>,
 }
 
-/// There is no session, and no other way to the server is worth a try after a refusal.
+/// Why a session could not be opened. After a refusal, no other transport is tried.
 #[derive(Debug)]
 pub enum NotOpened {
     Unreachable(Cause),
@@ -54,7 +54,7 @@ pub enum NotOpened {
 }
 
 impl ServerAddress {
-    /// Behind a `#` stands the fingerprint of the server's authority.
+    /// Parses a server URL. Its fragment, if any, is the fingerprint of the server's CA.
     pub fn of_url(url: &str, key: Option<EntryKey>) -> Result<ServerAddress, ConnectError> {
         let (address, pin) = url.split_once('#').map_or((url, None), |(address, pin)| (address, Some(pin)));
         let endpoint = endpoint(address).map_err(|cause| ConnectError::Url { url: url.to_owned(), cause })?;
@@ -68,7 +68,7 @@ impl ServerAddress {
                     };
                 Some(Connector::new(&trust).map_err(|error| failed(error.to_string()))?)
             }
-            (_, Some(_)) => return Err(failed("only https:// has a fingerprint".to_owned())),
+            (_, Some(_)) => return Err(failed("a fingerprint requires an https:// URL".to_owned())),
             (_, None) => None,
         };
         Ok(ServerAddress::Url(Box::new(Remote { endpoint, tls, key })))
@@ -82,7 +82,7 @@ impl ServerAddress {
                     Err(error) => match refused(&*error) {
                         Some(refused) => return Err(NotOpened::Refused(refused)),
                         // Either nobody listens, and gRPC will report that as well, or the server speaks only gRPC.
-                        None => tracing::debug!(server = %remote.endpoint.uri(), %error, "no session without HTTP/2"),
+                        None => tracing::debug!(server = %remote.endpoint.uri(), %error, "HTTP upgrade failed"),
                     },
                 }
                 remote.open_over_grpc(frames).await
@@ -92,7 +92,7 @@ impl ServerAddress {
     }
 }
 
-/// The refusal in an error of [`upgrade`]: the server wants another key, or is not the one that was meant.
+/// Extracts an authentication or certificate failure from an error of [`upgrade`].
 fn refused(error: &(dyn std::error::Error + Send + Sync + 'static)) -> Option<Refused> {
     error.downcast_ref::<Refused>().cloned()
 }
@@ -124,13 +124,13 @@ impl Remote {
         }
     }
 
-    /// Whether nobody on the way can read a key. The upgrade sees the address itself; here only the name is known.
+    /// Returns whether a key can be sent safely: over TLS or to a loopback host. Only the host name is known here.
     fn is_private(&self) -> bool {
         self.tls.is_some() || is_host_here(self.endpoint.uri().host().unwrap_or_default())
     }
 }
 
-/// The server's sentence.
+/// Builds an `AccessDenied` refusal.
 pub fn denied(text: &str) -> Refused {
     Refused { code: RefusalCode::AccessDenied, text: text.to_owned(), expected: 0 }
 }

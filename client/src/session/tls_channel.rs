@@ -1,4 +1,4 @@
-//! Protected connections for gRPC. tonic has its own TLS, but no pins.
+//! A TLS connector for gRPC. tonic's own connector does not support certificate pinning.
 
 use std::future::Future;
 use std::io;

@@ -1,5 +1,6 @@
-//! A session on a connection of its own, which begins with HTTP and then leaves it. This saves the cost of HTTP/2: a seventh of
-//! the time of a single send (`docs/design.md`, Wire). If the server does not offer such sessions, the client uses gRPC.
+//! The default transport: an HTTP/1.1 connection upgraded to length-delimited protobuf messages. Avoiding HTTP/2 saves
+//! a seventh of the latency of a single send (see `docs/internals/design.md`). The client falls back to gRPC if the
+//! server does not support the upgrade.
 
 use std::error::Error;
 use std::io;
@@ -59,7 +60,7 @@ pub async fn upgrade(remote: &Remote) -> Result<Upgraded, Box<dyn Error + Send +
     .await
 }
 
-/// A server with a wrong certificate is not asked in another way. One that hangs up may be starting.
+/// Turns a certificate error into a final refusal. Other errors are transient: the server may be starting.
 fn judge(error: io::Error) -> Box<dyn Error + Send + Sync> {
     if error.kind() == io::ErrorKind::InvalidData { denied(&error.to_string()).into() } else { error.into() }
 }

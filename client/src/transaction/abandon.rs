@@ -1,4 +1,4 @@
-//! Rollbacks whose cause the client does not know: an application's own error, a panic, or a drop (P103).
+//! Rollbacks with a cause unknown to the client: an application error, a panic or a drop (P103).
 
 use handfast_protocol::Blame;
 use handfast_wire::v1;
@@ -10,12 +10,13 @@ use crate::queue_work::QueueWork;
 use crate::session::Ask;
 
 impl Transaction {
-    /// Rolls back after an error of your own, when you cannot tell whether the received messages caused it. This counts in their
-    /// `abandoned`: from the second time on they wait as the queue's `retry` says, and after `max-abandoned` times they are
-    /// dead-lettered with `error`.
+    /// Rolls back after an application error that the received messages may or may not have caused.
     ///
-    /// If the transaction has failed by itself, that failure decides instead: a database that is down or a full queue counts
-    /// nothing, and a value that the database refused counts as a failed attempt.
+    /// This increments each message's `abandoned` count. From the second time, redelivery is delayed by the queue's
+    /// `retry` setting. After `max-abandoned` times, the message is dead-lettered with `error`.
+    ///
+    /// If the transaction had already failed, that failure determines the blame instead: a database outage or a full
+    /// queue is not counted, and a value that the database rejected counts as a failed attempt.
     pub async fn abandon(self, error: &str) -> Result<(), RequestError> {
         if self.is_explained() {
             let blame = self.blame();

@@ -1,5 +1,5 @@
-//! Lets resources join a transaction. The client asks the coordinator, unless it knows the answer from before. Then it finds a
-//! connection and begins the work there.
+//! Enlists resources in a transaction. The client looks up the resource at the coordinator unless it is cached, then
+//! takes a connection and begins the branch.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -139,8 +139,8 @@ impl Transaction {
         }
     }
 
-    /// Asks the coordinator to let the resource join. The coordinator judges each resource by those that joined before, so it is
-    /// first told of a last resource that it does not know of yet.
+    /// Enlists the resource at the coordinator. The coordinator validates each resource against the earlier ones, so a
+    /// deferred last resource is enlisted first.
     async fn enlist(&mut self, name: &ResourceName) -> Result<Enlisted, EnlistError> {
         self.enter_join()?;
         if let Some(known) = self.joining.clone() {

@@ -322,10 +322,10 @@ async fn p3_p15_a_file_that_is_not_the_registered_one_is_named_and_never_created
     let empty = file.with_file_name("empty.db");
     Connection::open(&empty).unwrap().execute_batch("create table a(b)").unwrap();
     for (path, expected) in [
-        (missing.to_str().unwrap(), "is not here"),
-        ("ledger.db", "is not here"),
-        (other.to_str().unwrap(), "is another database"),
-        (empty.to_str().unwrap(), "is another database"),
+        (missing.to_str().unwrap(), "was not found"),
+        ("ledger.db", "was not found"),
+        (other.to_str().unwrap(), "is not the registered database"),
+        (empty.to_str().unwrap(), "is not the registered database"),
     ] {
         world.resource.address = path.to_owned();
         let (tx, joined) = world.join(gtrid(1)).await;
@@ -362,7 +362,7 @@ async fn a_connection_of_the_application_is_used_and_given_back() {
     let connection = within(lent.back()).await.expect("it was rolled back");
     assert_eq!(world.rows(), "1tea");
 
-    for (sql, expected) in [("attach ':memory:' as side", "side attached"), ("begin", "inside a transaction")] {
+    for (sql, expected) in [("attach ':memory:' as side", "side attached"), ("begin", "already in a transaction")] {
         let given = Connection::open(&world.file).unwrap();
         given.execute_batch(sql).unwrap();
         let mut tx = world.begin(gtrid(3)).await;
