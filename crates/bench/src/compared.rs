@@ -1,4 +1,4 @@
-//! A server's figures beside those of its disk.
+//! Compares a server's throughput with the limit of its disk.
 
 use serde::Serialize;
 
@@ -9,13 +9,13 @@ use crate::figures::Figures;
 pub struct Compared {
     /// The server's rate divided by the limit's rate.
     pub ratio: f64,
-    /// Time of a message less its share of one write cycle of the disk, in microseconds: 1 / rate - cycle / K. K
-    /// writers wait for each cycle, so cycle / K is 1 / limit rate.
+    /// Overhead per message in microseconds: 1 / rate - cycle / K, where K writers share each write cycle of the disk.
+    /// So cycle / K is 1 / limit rate.
     pub cost_us: f64,
 }
 
 impl Compared {
-    /// `None` if one of them has a rate of 0.
+    /// Returns `None` if either rate is 0.
     pub fn of(server: &Figures, limit: &Figures) -> Option<Compared> {
         if server.rate <= 0.0 || limit.rate <= 0.0 {
             return None;

@@ -1,9 +1,9 @@
-//! The disk's limit: the rate of durable records without a server. One thread appends the pending records of all
-//! logical writers to a file, and calls fdatasync.
+//! Measures the disk's limit: how many records per second it can make durable without a server. One thread appends the
+//! pending records of all logical writers to a file and calls fdatasync.
 //!
-//! Each writer has its next record pending as soon as the last one is durable, so each round writes one record of every
-//! writer. The file was written from end to end before, as a recycled segment of the log was, so no round waits for new
-//! blocks. Its bytes have no pattern, so a file system that compresses gains nothing.
+//! Each writer submits its next record as soon as the previous one is durable, so every round holds one record per
+//! writer. The file is written in full beforehand, like a recycled log segment, so no round waits for block allocation.
+//! The data is random, so a compressing file system gains nothing.
 
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
@@ -30,7 +30,7 @@ pub struct DiskLimit {
     pub span: Duration,
 }
 
-/// Measures in a thread of its own. If the future is dropped, the thread finishes its round, removes its file and ends.
+/// Measures on a dedicated thread. If the future is dropped, the thread finishes its round, removes its file and exits.
 pub async fn measure_disk(limit: DiskLimit) -> Result<Figures, DiskLimitError> {
     let (ended, figures) = oneshot::channel();
     let stopping = Stopping(Arc::new(AtomicBool::new(false)));
@@ -44,7 +44,7 @@ pub async fn measure_disk(limit: DiskLimit) -> Result<Figures, DiskLimitError> {
     figures.await.unwrap_or(Err(DiskLimitError::Ended))
 }
 
-/// Tells the thread to stop when nobody waits for it any more.
+/// Stops the measuring thread when dropped.
 struct Stopping(Arc<AtomicBool>);
 
 impl Drop for Stopping {
@@ -151,7 +151,7 @@ mod tests {
         let limit =
             DiskLimit { directory: "/proc/nowhere".into(), writers: 1, record_bytes: 1, span: Duration::from_secs(1) };
         let error = measure_disk(limit).await.unwrap_err();
-        let expected = format!("the disk's limit cannot be measured: /proc/nowhere/bench-limit-{}", std::process::id());
+        let expected = format!("cannot measure the disk's limit: /proc/nowhere/bench-limit-{}", std::process::id());
         assert!(error.to_string().starts_with(&expected), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! The progress of a benchmark, shown on standard error if that is a terminal.
+//! A progress spinner on standard error, shown only on a terminal.
 
 use std::io::IsTerminal;
 
@@ -6,7 +6,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::limits::DISPLAY_EVERY;
 
-/// Shown while it lives, cleared when it is dropped.
+/// A progress spinner that is cleared when dropped.
 #[derive(Debug)]
 pub struct Display {
     bar: ProgressBar,

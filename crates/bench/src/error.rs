@@ -1,4 +1,4 @@
-//! The reasons for which a benchmark has no figures.
+//! Errors that prevent a benchmark from producing results.
 
 use std::path::PathBuf;
 
@@ -15,30 +15,30 @@ use crate::limits::{BYTES_UNDER_WAY_MAX, ORDER_BYTES_MIN};
 #[non_exhaustive]
 pub enum BenchError {
     #[error(
-        "{count} messages of {size} bytes are more than the {BYTES_UNDER_WAY_MAX} bytes that may be under way; choose a smaller --size or --concurrency"
+        "{count} messages of {size} bytes exceed the limit of {BYTES_UNDER_WAY_MAX} bytes in flight; choose a smaller --size or --concurrency"
     )]
     TooMuch { count: usize, size: usize },
-    #[error("an order has at least {ORDER_BYTES_MIN} bytes; choose a larger --size")]
+    #[error("an order needs at least {ORDER_BYTES_MIN} bytes; choose a larger --size")]
     TooSmall,
     #[error(
-        "resource {name} is there already: another benchmark runs, or was killed; remove it with: handfast resource remove {name}"
+        "resource {name} already exists: another benchmark is running or was killed; remove it with: handfast resource remove {name}"
     )]
     ResourceTaken { name: String },
     #[error("resource {name} did not become ready: {problem}")]
     NotAttached { name: String, problem: String },
-    #[error("a message of the benchmark is not what it sent: {0}")]
+    #[error("the benchmark received a message that it did not send: {0}")]
     Order(serde_json::Error),
-    #[error("a row of the comparison is not what was laid in: {0}")]
+    #[error("the baseline read a row that it did not insert: {0}")]
     RivalOrder(serde_json::Error),
-    #[error("the PostgreSQL that is compared with: {0}")]
+    #[error("the PostgreSQL baseline failed: {0}")]
     Rival(#[from] tokio_postgres::Error),
-    #[error("the SQLite file that is compared with: {0}")]
+    #[error("the SQLite baseline failed: {0}")]
     RivalFile(#[from] rusqlite::Error),
-    #[error("only pairs are compared with SQLite; say: handfast bench compare pair --sqlite FILE")]
+    #[error("only the pair benchmark has a SQLite baseline; run: handfast bench compare pair --sqlite FILE")]
     PairsOnly,
-    #[error("no PostgreSQL to compare with can be started: {0}; name one with --postgres URL")]
+    #[error("cannot start PostgreSQL for the baseline: {0}; use an existing server with --postgres URL")]
     NoRival(#[from] PostgresError),
-    #[error("{path} cannot be removed: {cause}")]
+    #[error("cannot remove {path}: {cause}")]
     File { path: PathBuf, cause: std::io::Error },
     #[error(transparent)]
     Connect(#[from] ConnectError),
@@ -68,13 +68,13 @@ pub enum BenchError {
 #[non_exhaustive]
 pub enum DiskLimitError {
     #[error(
-        "the disk's limit cannot be measured: {path}: {cause}; choose a directory on the server's disk with --limit-dir"
+        "cannot measure the disk's limit: {path}: {cause}; choose a directory on the server's disk with --limit-dir"
     )]
     Create { path: PathBuf, cause: std::io::Error },
-    #[error("the disk's limit cannot be measured: {path}: {cause}")]
+    #[error("cannot measure the disk's limit: {path}: {cause}")]
     Write { path: PathBuf, cause: std::io::Error },
-    #[error("the thread that measures the disk's limit cannot be started: {0}")]
+    #[error("cannot start the thread that measures the disk's limit: {0}")]
     Thread(std::io::Error),
-    #[error("the thread that measures the disk's limit ended early")]
+    #[error("the thread that measures the disk's limit exited early")]
     Ended,
 }

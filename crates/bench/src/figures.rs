@@ -1,4 +1,4 @@
-//! Rate and latencies of a measurement.
+//! Throughput and latency percentiles of a measurement.
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
-//! Everything that a run needs on the server: queues of its own, their messages, and tables in a database. It is made
-//! before the run and removed afterwards.
+//! Setup and teardown of a benchmark: its queues, their preloaded messages, and its database tables.
 
 use std::fs;
 use std::io;
@@ -20,25 +19,25 @@ use crate::load::Load;
 use crate::noise::Noise;
 use crate::work::{Kind, Work};
 
-/// Remembers everything that was begun on the server, so that it can be removed even if the run stops halfway.
+/// Tracks everything a benchmark creates on the server, so that it can be removed even if the run stops halfway.
 #[derive(Debug)]
 pub struct Ground {
     handfast: Handfast,
     kind: Kind,
     queues: Vec<String>,
-    /// The queue at the remote of a delivery.
+    /// The destination server and queue of the delivery benchmark.
     there: Option<(Handfast, String)>,
     ledger: Option<Begun>,
 }
 
-/// The database of a run, and the steps that were begun there.
+/// The benchmark's database and how far its setup got.
 #[derive(Debug)]
 struct Begun {
     ledger: Ledger,
     registered: Registered,
     /// The database file, if this run creates it.
     file: Option<PathBuf>,
-    /// Whether tables may be there.
+    /// Whether the tables may have been created.
     has_tables: bool,
 }
 
@@ -47,8 +46,8 @@ impl Ground {
         Ground { handfast, kind, queues: Vec::new(), there: None, ledger: None }
     }
 
-    /// Makes everything that the run needs. If the future is dropped halfway, [`Self::clear`] still removes what was
-    /// made.
+    /// Creates everything the run needs. If the future is dropped halfway, [`Self::clear`] still removes what was
+    /// created.
     pub async fn lay(&mut self, load: &Load, display: &Display) -> Result<Work, BenchError> {
         match self.kind.clone() {
             Kind::Send => {
@@ -106,7 +105,7 @@ impl Ground {
         result
     }
 
-    /// It contains the process id, so that simultaneous runs do not share a queue.
+    /// Returns a queue name that includes the process id, so that concurrent runs never share a queue.
     fn name(&self, role: &str) -> String {
         format!("bench-{}-{role}-{}", self.kind.name(), std::process::id())
     }
@@ -131,7 +130,7 @@ impl Ground {
         Ok(ledger)
     }
 
-    /// Sends what the run will receive.
+    /// Preloads the messages that the run will receive.
     async fn fill(&self, queue: &str, load: &Load, a_second: u64, display: &Display) -> Result<(), BenchError> {
         let wanted = load.messages(a_second);
         let batch = (BATCH_BYTES_MAX / load.size.max(1)).clamp(1, BATCH_MESSAGES) as u64;
@@ -147,7 +146,7 @@ impl Ground {
             }
             let Some(count) = under_way.next().await else { break };
             sent += count?;
-            display.say(|| format!("{sent} of {wanted} messages laid in"));
+            display.say(|| format!("{sent} of {wanted} messages preloaded"));
         }
         Ok(())
     }

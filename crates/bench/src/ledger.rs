@@ -1,4 +1,4 @@
-//! The database of a pair: orders that are inserted, and balances that are updated, in tables of the benchmark's own.
+//! The database side of the `pair` benchmark, which inserts an order and updates a balance in dedicated tables.
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -36,7 +36,7 @@ pub struct Ledger {
     database: Database,
 }
 
-/// The statements of the benchmark's tables. The comparisons run them too, in a database that is no resource.
+/// SQL for the benchmark's tables. The baselines run the same statements without a registered resource.
 pub(super) mod sql {
     use super::ACCOUNTS;
 
@@ -63,7 +63,7 @@ pub(super) mod sql {
 impl Order {
     /// The order with this number.
     pub fn numbered(number: u64) -> Order {
-        // Knuth's multiplier sends one number after another to accounts far apart.
+        // Knuth's multiplicative hash spreads consecutive orders over distant accounts.
         let account = number.wrapping_mul(2_654_435_761) % ACCOUNTS;
         let long = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         Order { id: long(number), account: long(account), cents: long(1 + number % 100_000) }
@@ -117,12 +117,12 @@ impl Ledger {
         Ok(transaction.commit().await.into_result()?)
     }
 
-    /// Says that the rest of the transaction is work at this database.
+    /// Delegates the commit decision to this database. The rest of the transaction must be database work.
     pub async fn delegate(&self, transaction: Transaction) -> Result<Delegated, EnlistError> {
         transaction.delegate(&self.resource).await
     }
 
-    /// The work of one pair.
+    /// Inserts the order and updates its account's balance.
     pub async fn enter(&self, transaction: &mut Delegated, order: &Order) -> Result<(), BenchError> {
         let (insert, update) = if self.is_sqlite() {
             (sql::SQLITE_INSERT_ORDER, sql::SQLITE_UPDATE_BALANCE)

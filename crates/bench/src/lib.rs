@@ -1,7 +1,7 @@
-//! Benchmarks of a running server, as one of its clients sees it, beside the most that its disk could do.
+//! Client-side benchmarks of a running server, compared with the fsync throughput of its disk.
 //!
-//! A run measures the disk's limit ([`measure_disk`]), makes queues, tables and their first messages ([`Ground`]), runs
-//! the load ([`run_load`]), and removes everything that it made, even after an error.
+//! A run measures the disk's limit ([`measure_disk`]), creates and preloads its queues and tables ([`Fixture`]), runs
+//! the load ([`run_load`]), and removes everything it created, even after an error.
 
 mod compared;
 mod disk_limit;

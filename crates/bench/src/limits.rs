@@ -1,21 +1,21 @@
-//! The bounds of a benchmark, each with its reason.
+//! The limits of a benchmark, each with its reason.
 
 use std::time::Duration;
 
-/// Logical clients of one run. A session of the server takes no more requests at a time; others would only wait in the
-/// client.
+/// Maximum logical clients per run. A session accepts no more concurrent requests; additional clients would only queue
+/// locally.
 pub const CONCURRENCY_MAX: u16 = 4096;
 
-/// Unanswered messages of one producer: as many as a `Sender` of the client holds.
+/// Maximum unacknowledged messages per producer, which is the capacity of the client's `Sender`.
 pub const WINDOW_MAX: u16 = 1_000;
 
 /// A run is a few seconds to a few minutes; an hour shows a trend.
 pub const SECONDS_MAX: u16 = 3600;
 
-/// Bytes that all logical clients together have under way. One round of the disk's measurement writes as many.
+/// Maximum bytes in flight across all logical clients. One round of the disk measurement writes the same amount.
 pub const BYTES_UNDER_WAY_MAX: usize = 256 << 20;
 
-/// The time before anything counts. Meanwhile connections are made, caches fill, and the log reaches its usual rate.
+/// Unmeasured time in which connections open, caches fill and the log reaches a steady rate.
 pub const WARM_UP: Duration = Duration::from_secs(1);
 
 /// Size of the file that the disk's limit is measured on: that of a log segment. A full file is written again from its
@@ -28,14 +28,14 @@ pub const LIMIT_WRITE_BYTES_MAX: usize = 1 << 20;
 /// The longest measurement of the disk's limit. Its rate is steady sooner than a server's.
 pub const LIMIT_SPAN_MAX: Duration = Duration::from_secs(5);
 
-/// Messages that are sent before a run, for each of its seconds: more than one client machine receives. A faster run
-/// ends early, and its `seconds` show it.
+/// Messages preloaded per second of the run: more than one client host can receive. A faster run ends early and reports
+/// fewer `seconds`.
 pub const RECEIVED_A_SECOND: u64 = 40_000;
 
-/// The same for transactions with a database.
+/// Messages preloaded per second for the `pair` benchmark.
 pub const PAIRED_A_SECOND: u64 = 10_000;
 
-/// The same for PostgreSQL that takes messages from a table: more than it can take.
+/// Rows preloaded per second for the PostgreSQL baseline: more than it can dequeue.
 pub const RIVAL_TAKES_A_SECOND: u64 = 20_000;
 
 /// Database connections that a comparison leaves free for others.
@@ -44,19 +44,19 @@ pub const RIVAL_CONNECTIONS_SPARED: usize = 8;
 /// The most rounds of a comparison. Its figures are medians of the rounds.
 pub const COMPARISONS_MAX: u16 = 99;
 
-/// The most messages that are sent before a run, and their bytes. They fit on a small disk beside the log.
+/// Maximum number and size of preloaded messages. They fit on a small disk next to the log.
 pub const LAID_IN_MAX: u64 = 4_000_000;
 pub const LAID_IN_BYTES_MAX: u64 = 4 << 30;
 
-/// The most messages of one transaction that fills a queue before a run, and their bytes.
+/// Maximum number and size of the messages in one preload transaction.
 pub const BATCH_MESSAGES: usize = 500;
 pub const BATCH_BYTES_MAX: usize = 512 << 10;
 
-/// Such transactions under way at a time. While one is flushed to the disk, the next are on the wire.
+/// Preload transactions in flight. While one is being fsynced, the next ones are being transmitted.
 pub const BATCHES_UNDER_WAY: usize = 8;
 
-/// Size of the random text that bodies are cut from. It exceeds a processor's caches, and no two bodies under way are
-/// alike. It is a power of two.
+/// Size of the random text from which bodies are sliced; a power of two. It exceeds the CPU caches, and no two bodies
+/// in flight are equal.
 pub const NOISE_BYTES: usize = 8 << 20;
 
 /// Balances that a pair's update chooses from.
@@ -75,8 +75,8 @@ pub const LATENCY_MAX: Duration = Duration::from_secs(600);
 /// The interval at which a terminal shows the progress.
 pub const DISPLAY_EVERY: Duration = Duration::from_millis(200);
 
-/// The longest wait for a message at a remote. A run in which it is over ends.
+/// How long to wait for a message to arrive at a remote. The run ends if the wait times out.
 pub const ARRIVES_WITHIN: Duration = Duration::from_secs(30);
 
-/// The age of a journal. No run takes so long.
+/// Journal retention, longer than any run.
 pub const JOURNAL_AGE: Duration = Duration::from_hours(24);

@@ -1,5 +1,5 @@
-//! Logical clients that work side by side until their time is over. One task polls them all, so a client costs neither
-//! a task nor a thread.
+//! The load generator: logical clients that repeat an operation concurrently until the time is up. One task polls all
+//! clients, so a client costs neither a task nor a thread.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -21,14 +21,14 @@ use tokio::task::coop::unconstrained;
 pub struct Load {
     /// Logical clients.
     pub concurrency: usize,
-    /// Messages that each client has under way at a time: 1, except for producers that send without waiting.
+    /// Messages in flight per client: 1, except for pipelining producers.
     pub window: usize,
-    /// Each client begins its next transaction when the outcome of the last one is certain, before the queues have
+    /// Each client starts its next transaction as soon as the previous outcome is decided, before the queues have
     /// applied it.
     pub goes_on: bool,
     /// Bytes of a body.
     pub size: usize,
-    /// The time that counts, after the warm-up.
+    /// The measured duration, after the warm-up.
     pub span: Duration,
 }
 
@@ -36,7 +36,7 @@ pub struct Load {
 pub trait LoadClient: Send {
     fn turn(&mut self) -> impl Future<Output = Result<Turn, BenchError>> + Send;
 
-    /// Waits for the work that its last turn left under way.
+    /// Waits for work that the last iteration left in flight.
     fn finish(&mut self) -> impl Future<Output = Result<(), BenchError>> + Send {
         std::future::ready(Ok(()))
     }
@@ -46,13 +46,13 @@ pub trait LoadClient: Send {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Measured {
     pub count: u64,
-    /// The time that counted. It is shorter than asked for if the messages ran out or the run was interrupted.
+    /// The measured duration. It is shorter than requested if the messages ran out or the run was interrupted.
     pub span: Duration,
     pub figures: Figures,
 }
 
 impl Load {
-    /// Refuses a load that cannot be measured, before anything is begun.
+    /// Rejects a load that cannot be measured, before anything is created.
     pub fn check(&self, kind: &Kind) -> Result<(), BenchError> {
         let (count, size) = (self.under_way(), self.size);
         if count.saturating_mul(size) > BYTES_UNDER_WAY_MAX {
@@ -64,12 +64,12 @@ impl Load {
         }
     }
 
-    /// Messages under way at a time.
+    /// The number of messages in flight across all clients.
     pub fn under_way(&self) -> usize {
         self.concurrency.saturating_mul(self.window)
     }
 
-    /// The messages to lay in for a run that takes at most `a_second` of them per second.
+    /// Returns how many messages to preload for a run that consumes at most `a_second` per second.
     pub fn messages(&self, a_second: u64) -> u64 {
         let span: Duration = self.span + WARM_UP;
         let wanted = span.as_secs().saturating_mul(a_second);
@@ -84,8 +84,8 @@ impl Load {
     }
 }
 
-/// Runs all `clients` until the load's time is over, a queue is empty, or `stopped` ends. Operations that are under way
-/// then are finished.
+/// Runs all `clients` until the time is up, a queue is empty, or `stopped` completes. Operations in flight are allowed
+/// to finish.
 pub async fn run_load<C: LoadClient>(
     clients: Vec<C>,
     load: &Load,
@@ -94,8 +94,8 @@ pub async fn run_load<C: LoadClient>(
 ) -> Result<Measured, BenchError> {
     let began = Instant::now();
     let recorder = Mutex::new(Recorder::new(began + WARM_UP, began + WARM_UP + load.span));
-    // Tokio's budget counts for the whole task, which polls all clients. Once it was spent, every woken client would be
-    // polled in vain, so the clients run without one.
+    // Tokio's cooperative budget applies to the whole task, which polls all clients. Once the budget is spent, every
+    // woken client would be polled in vain, so the clients run unconstrained.
     let clients = clients.into_iter().map(|client| unconstrained(work_on(client, &recorder)));
     let mut clients: FuturesUnordered<_> = clients.collect();
     let mut failure = None;

@@ -1,5 +1,5 @@
-//! Random text, the same in every run. A file system or a store that compresses gains nothing from it, so it cannot
-//! flatter the figures.
+//! Deterministic random text for message bodies. It keeps a compressing file system or store from inflating the
+//! results.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -1,4 +1,4 @@
-//! Counts operations within a window of time, with their latencies.
+//! Records the number and latency of operations that complete within the measurement window.
 
 use std::time::{Duration, Instant};
 

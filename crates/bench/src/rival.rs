@@ -1,8 +1,8 @@
-//! The comparison with PostgreSQL alone: the same work, as an application without a queue manager does it.
+//! The PostgreSQL baseline: the same workload as an application would run it without a queue manager.
 //!
-//! A queue is a table there. A send is an insert; a receive is a delete of the first row that nobody has locked (`FOR
-//! UPDATE SKIP LOCKED`), in one local transaction with the other work. Each worker has a connection and prepared
-//! statements. PostgreSQL keeps its default durability. Everything lies in a schema of its own.
+//! A queue is a table. A send is an insert, and a receive deletes the first unlocked row (`FOR UPDATE SKIP LOCKED`) in
+//! the same local transaction as the other work. Each worker has its own connection and prepared statements. PostgreSQL
+//! keeps its default durability settings, and all tables are in a dedicated schema.
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,20 +24,20 @@ const INSERT: &str = "insert into target(body) values ($1)";
 const TAKE: &str = "delete from source where id = \
                     (select id from source order by id for update skip locked limit 1) returning body";
 
-/// The operation that is compared.
+/// The operation that the baseline runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rivalry {
     /// Inserts a message.
     Send,
-    /// Takes one.
+    /// Dequeues a message.
     Receive,
-    /// Takes one, inserts it elsewhere, commits.
+    /// Dequeues a message, inserts it into another table and commits.
     Transfer,
-    /// The same with a row inserted and a balance updated.
+    /// Like `Transfer`, and also inserts an order and updates a balance.
     Pair,
-    /// The row and the balance alone: no queue at all.
+    /// Only inserts the order and updates the balance, without a queue.
     Rows,
-    /// The same with PREPARE TRANSACTION and COMMIT PREPARED.
+    /// Like `Rows`, with PREPARE TRANSACTION and COMMIT PREPARED.
     RowsPrepared,
 }
 
@@ -55,18 +55,18 @@ impl Rivalry {
             Rivalry::Send | Rivalry::Receive | Rivalry::Transfer | Rivalry::Pair => {
                 "queues as tables of the same PostgreSQL, one local commit"
             }
-            Rivalry::Rows => "the row changes alone, one local commit, no queue",
-            Rivalry::RowsPrepared => "the row changes alone, PREPARE TRANSACTION and COMMIT PREPARED, no queue",
+            Rivalry::Rows => "only the row changes, one local commit, no queue",
+            Rivalry::RowsPrepared => "only the row changes, PREPARE TRANSACTION and COMMIT PREPARED, no queue",
         }
     }
 
-    /// Whether it takes messages, so that they must be laid in before.
+    /// Whether the workload consumes messages, which must then be preloaded.
     fn takes(self) -> bool {
         matches!(self, Rivalry::Receive | Rivalry::Transfer | Rivalry::Pair)
     }
 }
 
-/// A PostgreSQL with everything that the work needs.
+/// A PostgreSQL database that is set up for a baseline workload.
 #[derive(Debug)]
 pub struct Rival {
     rivalry: Rivalry,
@@ -118,8 +118,7 @@ impl Rival {
         Ok(Rival { rivalry, workers, next_order: AtomicU64::new(0), noise, size: load.size })
     }
 
-    /// The number of connections that work. It is smaller than the number of clients if the database has too few
-    /// connections.
+    /// The number of worker connections: fewer than the clients if the database has too few free connections.
     pub fn workers(&self) -> usize {
         self.workers.len()
     }
@@ -156,7 +155,7 @@ impl Worker {
         Ok(())
     }
 
-    /// `None`: there is nothing to take.
+    /// Dequeues a message, or returns `None` if the table is empty.
     async fn take(&self) -> Result<Option<Vec<u8>>, BenchError> {
         let row = self.client.query_opt(&self.take, &[]).await?;
         row.map(|row| row.try_get(0).map_err(BenchError::from)).transpose()
@@ -215,7 +214,7 @@ async fn connect(url: &str) -> Result<Client, BenchError> {
     Ok(client)
 }
 
-/// Connections that the rival may take.
+/// Returns how many connections the baseline may open.
 async fn connections_free(setup: &Client) -> Result<usize, BenchError> {
     let free =
         "select current_setting('max_connections')::bigint - count(*) from pg_stat_activity where datid is not null";
@@ -239,7 +238,7 @@ async fn fill(
             Rivalry::Pair => writer.as_mut().write(&[&Order::body(number, load.size, noise)]).await?,
             _ => writer.as_mut().write(&[&&noise.piece(load.size)[..]]).await?,
         }
-        display.say(|| format!("{number} of {wanted} rows laid in"));
+        display.say(|| format!("{number} of {wanted} rows preloaded"));
     }
     writer.finish().await?;
     Ok(())

@@ -1,5 +1,5 @@
-//! The comparison with SQLite alone: the rows of a pair, as an application without a queue manager writes them. There
-//! is one connection, as durable as a resource of the server has to be.
+//! The SQLite baseline: the row changes of the `pair` benchmark without a queue manager. It uses one connection with
+//! the durability settings that the server requires of a resource.
 
 use std::path::{Path, PathBuf};
 
@@ -20,9 +20,9 @@ pub struct SqliteRival {
 
 impl SqliteRival {
     pub const NAME: &str = "rows";
-    pub const WHAT: &str = "the row changes alone in a SQLite file, one local commit, no queue";
+    pub const WHAT: &str = "only the row changes, in a SQLite file, one local commit, no queue";
 
-    /// The file that it writes, beside the pair's database. No other run uses it.
+    /// Returns a path for the baseline's file next to `database`, unique to this process.
     pub fn file_beside(database: &Path) -> PathBuf {
         let mut name = database.as_os_str().to_owned();
         name.push(format!("-rival-{}", std::process::id()));

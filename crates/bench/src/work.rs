@@ -1,4 +1,4 @@
-//! The operations that a logical client repeats.
+//! The workloads: the operation that each logical client repeats against the server.
 
 use std::time::Duration;
 
@@ -15,14 +15,14 @@ use crate::noise::Noise;
 pub enum Kind {
     /// Each client sends a message and waits until it is durable.
     Send,
-    /// Each client receives a message in a transaction and commits.
-    /// `journal`: its queue keeps what was received.
+    /// Each client receives a message in a transaction and commits. With `journal`, the queue keeps a journal of
+    /// received messages.
     Receive { journal: bool },
     /// Each client sends a message to a queue of this remote, and receives it there.
     Deliver { remote: String },
     /// Each client receives from one queue, sends to another, and commits.
     Transfer,
-    /// The same, and the transaction also inserts a row and updates a balance in a database.
+    /// Like `Transfer`, and the transaction also inserts a row and updates a balance in a database.
     Pair(Database),
 }
 
@@ -48,7 +48,7 @@ pub enum Work {
     Pair { from: String, to: String, ledger: Ledger },
 }
 
-/// The result of one turn.
+/// The result of one iteration of a logical client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Turn {
     Done,
@@ -57,8 +57,8 @@ pub enum Turn {
 }
 
 impl Work {
-    /// The logical clients. They share one session, as the work of one application does. A producer with a window
-    /// counts as several clients: one for each message that it may have unanswered.
+    /// Returns the logical clients, which share one session as in a single application. A pipelining producer counts as
+    /// one client per message in its window.
     pub fn clients<'w>(&'w self, handfast: &'w Handfast, load: &Load) -> Vec<ServerClient<'w>> {
         let client = |sender| ServerClient { work: self, handfast, sender, goes_on: load.goes_on, before: None };
         match self {
@@ -80,7 +80,7 @@ pub struct ServerClient<'w> {
     sender: Option<Sender>,
     /// See [`Load::goes_on`].
     goes_on: bool,
-    /// Phase two of its last transaction, if it goes on without waiting for it.
+    /// Phase two of the previous transaction, if the client did not wait for it.
     before: Option<PhaseTwo>,
 }
 

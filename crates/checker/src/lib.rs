@@ -1,16 +1,16 @@
-//! Judges a run by its history. It does not know how a run is made. The simulation, tests of real processes and a user's own
-//! crash tests all write the same lines, and the same properties judge them all.
+//! Checks the history of a test run against Handfast's guarantees, in the style of Jepsen. The simulation, the process
+//! tests and users' own crash tests all write the same history format and are checked by the same properties.
 //!
-//! - [`history`]: the lines and their content.
-//! - [`account`]: the same content, sorted by transaction, queue and database.
-//! - [`properties`]: the rules that every run must keep, each in a file of its own. Their numbers are those of
-//!   docs/testing.md.
+//! - [`history`]: the events and their JSON lines format.
+//! - [`analysis`]: the same events, indexed by transaction, queue and database.
+//! - [`properties`]: the properties that every run must satisfy, one per file, numbered as in
+//!   docs/internals/testing.md.
 //!
 //! ```text
-//!  lines -> History -> Account -> properties -> Report
+//!  JSON lines -> History -> Analysis -> properties -> Report
 //! ```
 //!
-//! A property that the history gave nothing to judge does not count as kept. The report says that it was not judged.
+//! A property that the history never exercised does not count as satisfied: the report shows zero checks for it.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_types, clippy::disallowed_methods, clippy::disallowed_macros))]
 

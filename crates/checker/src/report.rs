@@ -1,4 +1,4 @@
-//! The result of judging a run.
+//! The result of checking a history: one verdict per property.
 
 /// The verdict of one property on a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -6,9 +6,9 @@ pub struct Verdict {
     /// Such as A1, or S for the run's substance.
     pub id: &'static str,
     pub name: &'static str,
-    /// The number of things that were checked. 0 means that the property says nothing about this run.
+    /// The number of checks made. 0 means that the run did not exercise the property.
     pub judged: u64,
-    /// Descriptions of all that is wrong.
+    /// A description of each violation.
     pub wrong: Vec<String>,
 }
 
@@ -22,7 +22,7 @@ impl Verdict {
     }
 }
 
-/// One thing that is wrong, and the property that it breaks.
+/// A violation of one property.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
     pub id: &'static str,

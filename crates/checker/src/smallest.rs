@@ -1,7 +1,7 @@
-//! The smallest part of a history that still shows what is wrong.
+//! Reduces a failing history to a minimal one that still violates the same property.
 //!
-//! Related transactions and messages are kept or removed together, so that the part could be the history of a shorter run. At the
-//! end the search removes single lines, such as crashes and starts, which belong to no transaction.
+//! Related transactions and messages are kept or removed together, so the result could be the history of a shorter run.
+//! A final pass removes single events that belong to no transaction, such as crashes and starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 

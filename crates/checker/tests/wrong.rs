@@ -1,8 +1,8 @@
-//! Each property finds its errors. `good.jsonl` is a history without errors that gives every property something to judge. Each
-//! file in `wrong` belongs to one property. It spoils the good history in several ways, and lists all that the checker then
-//! reports.
+//! Tests that each property detects its violations. `good.jsonl` is a valid history that exercises every property. Each
+//! file in `wrong` belongs to one property, corrupts the valid history in several ways, and lists the violations that
+//! the checker must report.
 //!
-//! `UPDATE=1 cargo test -p handfast-checker` writes the current reports into the files.
+//! `UPDATE=1 cargo test -p handfast-checker` rewrites the expected violations.
 
 #![allow(clippy::unwrap_used, reason = "in a test")]
 
@@ -101,7 +101,7 @@ fn a_line_that_is_none_is_named() {
     assert_eq!(refused.number, GOOD.lines().count() + 2);
 }
 
-/// The checker judges even the nonsense of a broken program, and does not crash.
+/// The checker must reject a nonsensical history without panicking.
 #[test]
 fn nonsense_is_judged() {
     let lines: Vec<&str> = GOOD.lines().collect();

@@ -1,4 +1,4 @@
-//! The one place at which this process is to end, if there is one.
+//! Parses `HANDFAST_CRASH_AT` and triggers the crash point that it selects.
 
 use std::str::FromStr;
 use std::sync::OnceLock;
@@ -10,10 +10,10 @@ use rustix::process::{Signal, getpid, kill_process};
 
 use crate::CrashPoint;
 
-/// `POINT[/KIND][#TIMES][=stop]`.
+/// The environment variable that arms a crash point: `POINT[/KIND][#TIMES][=stop]`.
 pub const VARIABLE: &str = "HANDFAST_CRASH_AT";
 
-/// One of the process's threads takes a signal within this time. A sleeping thread wakes for it at once.
+/// The time within which some thread of the process handles a signal. A sleeping thread wakes immediately.
 const TAKEN_WITHIN: Duration = Duration::from_millis(200);
 
 static ARMED: OnceLock<Armed> = OnceLock::new();
@@ -23,9 +23,9 @@ pub(crate) struct Armed {
     point: CrashPoint,
     kind: Option<String>,
     action: CrashAction,
-    /// The number of passes until the process ends there, this one included.
+    /// How many more times the point must be reached, including the time that triggers it.
     left: AtomicU32,
-    /// Something of the kind was met.
+    /// Whether a command or request of the selected kind has been seen.
     met: AtomicBool,
 }
 
@@ -39,15 +39,15 @@ enum CrashAction {
 pub enum EnableError {
     #[error("{VARIABLE}={said}: there is no crash point {point}; see them with: handfast crash-points")]
     Point { said: String, point: String },
-    #[error("{VARIABLE}={said}: it is not of the form POINT[/KIND][#TIMES][=stop]")]
+    #[error("{VARIABLE}={said}: expected POINT[/KIND][#TIMES][=stop]")]
     Form { said: String },
 }
 
-/// Reads [`VARIABLE`]. Call it in the first lines of a program. A second call changes nothing.
+/// Reads [`VARIABLE`]. Call this at the start of `main`; later calls have no effect.
 pub fn enable() -> Result<(), EnableError> {
     let Some(said) = std::env::var_os(VARIABLE) else { return Ok(()) };
     let armed: Armed = said.to_string_lossy().parse()?;
-    // It is set already only when this was called before.
+    // `set` fails only on a repeated call.
     ARMED.set(armed).ok();
     Ok(())
 }
@@ -128,9 +128,9 @@ mod tests {
                 "nowhere",
                 "HANDFAST_CRASH_AT=nowhere: there is no crash point nowhere; see them with: handfast crash-points",
             ),
-            ("told=go", "HANDFAST_CRASH_AT=told=go: it is not of the form POINT[/KIND][#TIMES][=stop]"),
-            ("told#0", "HANDFAST_CRASH_AT=told#0: it is not of the form POINT[/KIND][#TIMES][=stop]"),
-            ("told/", "HANDFAST_CRASH_AT=told/: it is not of the form POINT[/KIND][#TIMES][=stop]"),
+            ("told=go", "HANDFAST_CRASH_AT=told=go: expected POINT[/KIND][#TIMES][=stop]"),
+            ("told#0", "HANDFAST_CRASH_AT=told#0: expected POINT[/KIND][#TIMES][=stop]"),
+            ("told/", "HANDFAST_CRASH_AT=told/: expected POINT[/KIND][#TIMES][=stop]"),
         ];
         for (said, error) in table {
             assert_eq!(said.parse::<Armed>().unwrap_err().to_string(), error);

@@ -1,13 +1,14 @@
-//! Named places in the programs at which a test can end or stop the process: between any two steps of a commit that a crash
-//! can tell apart.
+//! Named points at which a test can abort or suspend a process. There is one between any two steps of a commit that a
+//! crash can distinguish.
 //!
-//! A program that calls [`enable`] reads [`VARIABLE`]; in any other, such as an application that links the client, the
-//! places do nothing, whatever its environment says. Each place costs one read of memory.
+//! Crash points are active only in a binary that calls [`enable`], which reads [`VARIABLE`]. In any other binary, such
+//! as an application that links the client, they do nothing regardless of the environment. Each point costs one memory
+//! read.
 //!
 //! ```text
-//! HANDFAST_CRASH_AT=log-written             abort when the log has written something
-//! HANDFAST_CRASH_AT=log-written/decide      ... that decides a transaction
-//! HANDFAST_CRASH_AT=asking/commit#2=stop    stop (SIGSTOP) before a resource is told to commit for the second time
+//! HANDFAST_CRASH_AT=log-written             abort after the first log write
+//! HANDFAST_CRASH_AT=log-written/decide      abort after the log write of a commit decision
+//! HANDFAST_CRASH_AT=asking/commit#2=stop    suspend (SIGSTOP) before the second commit request to a resource
 //! ```
 
 mod armed;
@@ -16,21 +17,22 @@ mod point;
 pub use armed::{EnableError, VARIABLE, enable};
 pub use point::CrashPoint;
 
-/// Whether this process is to end at some place. If not, callers can skip work that is done for the crash points only.
+/// Whether a crash point is armed. If not, callers can skip work that only crash points need.
 pub fn is_armed() -> bool {
     armed::armed().is_some()
 }
 
-/// Tells that the process has reached this point.
+/// Signals that the process has reached `point`.
 pub fn reach(point: CrashPoint) {
     if let Some(armed) = armed::armed() {
         armed.reach(point, None);
     }
 }
 
-/// Tells that the process has reached this point with things of these kinds. The log's points do not know what they are
-/// about, so they are taken to be about the same things: `log-written/decide` is the first write after a decision was
-/// proposed.
+/// Signals that the process has reached `point` while handling commands or requests of these kinds.
+///
+/// The log does not know what it writes, so its points inherit the kinds seen earlier: `log-written/decide` is the
+/// first write after a decision was proposed.
 pub fn reach_about<Kinds>(point: CrashPoint, kinds: impl FnOnce() -> Kinds)
 where
     Kinds: IntoIterator<Item = &'static str>,

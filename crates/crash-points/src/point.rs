@@ -1,6 +1,6 @@
-//! The crash points.
+//! The list of crash points, with their names and descriptions.
 
-/// A place in a program. Its name is part of the interface of [`crate::VARIABLE`].
+/// A point in the server or client at which a test can inject a crash. Its name is a value of [`crate::VARIABLE`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CrashPoint {
     LogRecovered,
@@ -59,7 +59,7 @@ impl CrashPoint {
         self.names().0
     }
 
-    /// A description of the place, in plain words.
+    /// Describes the state of the process at this point.
     pub fn place(self) -> &'static str {
         self.names().1
     }
@@ -70,38 +70,38 @@ impl CrashPoint {
 
     fn names(self) -> (&'static str, &'static str) {
         match self {
-            CrashPoint::LogRecovered => ("log-recovered", "start: the log is recovered, the store is not open yet"),
-            CrashPoint::StoreOpened => ("store-opened", "start: the store is open, what it lacks is not applied yet"),
-            CrashPoint::Serving => ("serving", "start: everything is applied, nobody is served yet"),
-            CrashPoint::Proposing => ("proposing", "an entry is made, and not handed to the log; about its commands"),
-            CrashPoint::LogWriting => ("log-writing", "the log's thread has entries to write"),
-            CrashPoint::LogWritten => ("log-written", "entries are written, and not synced"),
-            CrashPoint::LogSynced => ("log-synced", "entries are durable, and nobody knows"),
-            CrashPoint::Applying => ("applying", "an entry is committed, and not applied; about its commands"),
-            CrashPoint::Applied => ("applied", "an entry is applied, and nobody is told; about its commands"),
-            CrashPoint::Told => ("told", "what an entry led to is on its way; about its commands"),
-            CrashPoint::Asking => ("asking", "a resource is about to be asked; about the question"),
+            CrashPoint::LogRecovered => ("log-recovered", "startup: the log is recovered; the store is not open yet"),
+            CrashPoint::StoreOpened => ("store-opened", "startup: the store is open; the log is not replayed yet"),
+            CrashPoint::Serving => ("serving", "startup: the log is replayed; no request is served yet"),
+            CrashPoint::Proposing => ("proposing", "an entry is built but not passed to the log; KIND is one of its commands"),
+            CrashPoint::LogWriting => ("log-writing", "the log writer is about to write entries"),
+            CrashPoint::LogWritten => ("log-written", "entries are written but not fsynced"),
+            CrashPoint::LogSynced => ("log-synced", "entries are fsynced but not reported as durable"),
+            CrashPoint::Applying => ("applying", "an entry is committed but not applied; KIND is one of its commands"),
+            CrashPoint::Applied => ("applied", "an entry is applied but no response is sent; KIND is one of its commands"),
+            CrashPoint::Told => ("told", "the responses to an entry are in flight; KIND is one of its commands"),
+            CrashPoint::Asking => ("asking", "a request to a resource is about to be sent; KIND is the request"),
             CrashPoint::Asked => {
-                ("asked", "a resource has answered, the coordinator does not know; about the question")
+                ("asked", "a resource's response has not reached the coordinator; KIND is the request")
             }
             CrashPoint::Flushing => ("flushing", "the store is about to be flushed"),
-            CrashPoint::Flushed => ("flushed", "the store is durable, the log does not know"),
-            CrashPoint::Marked => ("marked", "the flush mark is durable, what lies below it is gone from the log"),
-            CrashPoint::BackupCopied => ("backup-copied", "store and log of a backup are there, its identity is not"),
-            CrashPoint::ClientBegun => ("client-begun", "client: the transaction has begun, nothing is done in it"),
-            CrashPoint::ClientWorked => ("client-worked", "client: the work is done, the commit begins"),
+            CrashPoint::Flushed => ("flushed", "the store is flushed; the log has not recorded the flush"),
+            CrashPoint::Marked => ("marked", "the flush mark is durable and earlier log entries are purged"),
+            CrashPoint::BackupCopied => ("backup-copied", "a backup's store and log are copied; its identity is not written"),
+            CrashPoint::ClientBegun => ("client-begun", "client: the transaction has begun and has no work yet"),
+            CrashPoint::ClientWorked => ("client-worked", "client: the work is done; the commit is about to start"),
             CrashPoint::ClientPrepared => {
-                ("client-prepared", "client: every branch is ready, the coordinator is not asked to commit yet")
+                ("client-prepared", "client: every branch is ready; the commit request is not sent yet")
             }
-            CrashPoint::ClientGo => ("client-go", "client: the last resource may commit, and has not been told to"),
+            CrashPoint::ClientGo => ("client-go", "client: the last resource may commit; COMMIT is not sent yet"),
             CrashPoint::ClientInserted => {
-                ("client-inserted", "client: SQLite has the marker row, and has not been told to commit")
+                ("client-inserted", "client: the marker row is inserted in SQLite but not committed")
             }
             CrashPoint::ClientDecided => {
-                ("client-decided", "client: the last resource has answered, the coordinator does not know")
+                ("client-decided", "client: the last resource has responded; the result is not reported yet")
             }
             CrashPoint::ClientEnded => {
-                ("client-ended", "client: the outcome is known, the application does not know it")
+                ("client-ended", "client: the outcome is known but not returned to the application")
             }
         }
     }

@@ -1,4 +1,5 @@
-//! Looks at the end of a run, when all is well again: at the queues, the databases and the coordinator's answers.
+//! Reads the final state of the queues, the databases and the coordinator after all faults have stopped, and turns it
+//! into history events.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -14,7 +15,7 @@ use crate::error::CrashTestError;
 use crate::limits::{LOOK_EVERY, OUTCOMES_ASKED, PAGE, SETTLE_WITHIN};
 use crate::witness::{now, told};
 
-/// The server's own figures about the log that it found at its start.
+/// Reads the server's recovery metrics: what it found in its log at startup.
 pub async fn recovered(handfast: &Handfast) -> Result<Fact, CrashTestError> {
     let gauges = handfast.status().await?;
     let value = |name| gauges.iter().find(|gauge| gauge.name == name).map_or(0, |gauge| gauge.value);
@@ -22,8 +23,8 @@ pub async fn recovered(handfast: &Handfast) -> Result<Fact, CrashTestError> {
     Ok(Fact::Recovered { in_doubt, replayed: value("recovered_log_entries") })
 }
 
-/// Looks at these queues of a server, its dead letters and its own transactions. Returns the findings as events of the history.
-/// For a coordinator alone, `queues` is empty.
+/// Audits the given queues, the dead letters and the transactions of a server. For a standalone coordinator, `queues`
+/// is empty.
 pub async fn look_at_server(
     server: &str,
     handfast: &Handfast,
@@ -43,7 +44,7 @@ pub async fn look_at_server(
     Ok(found.0)
 }
 
-/// Looks at queues of a second server. Their names in the history end with `@` and its name.
+/// Audits queues on the remote server. In the history their names have the form `QUEUE@REMOTE`.
 pub async fn look_at_remote(
     server: &str,
     remote: &Handfast,
@@ -58,7 +59,7 @@ pub async fn look_at_remote(
     Ok(found.0)
 }
 
-/// Looks at the messages that were received from the queue.
+/// Audits the journal of a queue.
 pub async fn look_at_journal(
     server: &str,
     handfast: &Handfast,
@@ -74,7 +75,7 @@ pub async fn look_at_journal(
     Ok(found.0)
 }
 
-/// `called`: its name in the history.
+/// Audits `queue`, which the history knows under the name `called`.
 async fn look_at_queue(handfast: &Handfast, queue: &QueueName, called: &QueueName) -> Result<Finding, CrashTestError> {
     let view = handfast.queue(queue.as_str()).await?;
     let messages = messages(handfast, queue).await?;
@@ -82,8 +83,8 @@ async fn look_at_queue(handfast: &Handfast, queue: &QueueName, called: &QueueNam
     Ok(Finding::Queue { queue: called.to_string(), messages, held: view.locked + view.in_doubt })
 }
 
-/// Looks at the rows, the prepared transactions and the locks of a database. Leaves out transactions that were prepared before
-/// the run.
+/// Audits the rows, prepared transactions and locks of a database, ignoring transactions that were prepared before the
+/// run.
 pub async fn look_at_database(
     resource: &str,
     database: &Database,
@@ -96,8 +97,8 @@ pub async fn look_at_database(
     Ok(found.0)
 }
 
-/// Adds the coordinator's answers to the end of the history: for all transactions whose outcome nobody was told, and for the last
-/// of the others.
+/// Queries the coordinator for outcomes and appends them to the history. Covers every transaction whose client never
+/// learned the outcome, and the most recent of the others.
 pub async fn ask_outcomes(coordinator: &str, handfast: &Handfast, history: &mut History) -> Result<(), CrashTestError> {
     let at = history.events.last().map_or(0, |event| event.at);
     let mut found = Vec::new();
@@ -117,7 +118,8 @@ pub async fn ask_outcomes(coordinator: &str, handfast: &Handfast, history: &mut 
     Ok(())
 }
 
-/// The transactions in the order of their begin: first those whose outcome somebody was told, then the others.
+/// Returns the transactions whose outcome a client learned, and those whose outcome no client learned, each in start
+/// order.
 fn begun(history: &History) -> (Vec<&str>, Vec<&str>) {
     let ended = history.events.iter().filter_map(|event| match &event.what {
         EventKind::Ok(Op::Commit { transaction } | Op::Rollback { transaction })
@@ -179,7 +181,7 @@ async fn letters(handfast: &Handfast) -> Result<Vec<DeadLetter>, CrashTestError>
     Ok(letters)
 }
 
-/// All messages of a queue that nobody has locked, in order, with their bodies.
+/// Returns all unlocked messages of a queue in order, with their bodies.
 async fn messages(
     handfast: &Handfast,
     queue: &QueueName,

@@ -1,4 +1,4 @@
-//! The history of a run: events of the test itself, and the files that its workers have written.
+//! Records the test driver's events and merges them with the workers' history files.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use handfast_checker::history::{Event, EventKind, History};
 use crate::error::CrashTestError;
 use crate::witness::now;
 
-/// The events of the test itself. Their times are those of the machine's clock until the run is over.
+/// Records the events of the test driver. Timestamps are host clock readings until [`Self::into_history`] is called.
 #[derive(Debug)]
 pub struct Chronicle {
     began: u64,
@@ -19,7 +19,7 @@ impl Chronicle {
         Chronicle { began: now(), events: Vec::new() }
     }
 
-    /// Takes out the events so far. The next events go into an empty chronicle of the same run.
+    /// Returns the events recorded so far and leaves this recorder empty.
     pub fn take(&mut self) -> Chronicle {
         Chronicle { began: self.began, events: std::mem::take(&mut self.events) }
     }
@@ -32,14 +32,14 @@ impl Chronicle {
         self.events.extend(events);
     }
 
-    /// Adds the workers' files from the directory `witnesses` and sorts all events by time. Times then count from the beginning
-    /// of the run.
+    /// Merges the workers' files from `worker_histories` and sorts all events by time. Timestamps become relative to
+    /// the start of the run.
     pub fn into_history(mut self, witnesses: &Path) -> Result<History, CrashTestError> {
         let entries = std::fs::read_dir(witnesses).map_err(CrashTestError::file(witnesses))?;
         for entry in entries {
             let path = entry.map_err(CrashTestError::file(witnesses))?.path();
             let text = std::fs::read_to_string(&path).map_err(CrashTestError::file(&path))?;
-            // A process that is killed while it writes leaves half a line. It had not acted on that line yet.
+            // A process that is killed in mid-write leaves a partial line. It had not acted on that line yet.
             let whole = text.rfind('\n').map_or("", |end| &text[..end]);
             let told = History::of_text(whole);
             let told = told.map_err(|error| CrashTestError::History { path, what: error.to_string() })?;

@@ -1,5 +1,5 @@
-//! The database of a run. Beside the user's own tables it has a table of the test, with a row for every message whose statements
-//! took effect.
+//! The database of a crash test. Besides the user's tables it has a tracking table, with one row for every message
+//! whose statements committed.
 
 use std::path::Path;
 
@@ -13,10 +13,10 @@ use crate::limits::{DATABASE_WAIT, LOCKS_GO_WITHIN};
 #[derive(Debug, Clone)]
 pub struct Database {
     place: Named,
-    /// The table of the test. It has no key, so that a row that came twice is there twice. Each transaction of a worker writes to
-    /// it first.
+    /// The tracking table. It has no primary key, so duplicates stay visible. Every worker transaction writes to it
+    /// first.
     table: String,
-    /// The table of the orders that are made up.
+    /// The table for generated orders.
     orders: String,
 }
 
@@ -35,7 +35,7 @@ impl Database {
         &self.table
     }
 
-    /// The table for orders that are made up.
+    /// The name of the table for generated orders.
     pub fn orders(&self) -> &str {
         &self.orders
     }
@@ -45,7 +45,7 @@ impl Database {
         self.place.url()
     }
 
-    /// Makes the table of the test, and with `orders` the one for orders that are made up.
+    /// Creates the tracking table and, if `orders` is set, the table for generated orders.
     pub async fn create(&self, orders: bool) -> Result<(), CrashTestError> {
         let Columns { position, exact } = self.place.database.columns();
         let mut sql = format!("create table {} (position {position}, message text, transaction_id text);", self.table);

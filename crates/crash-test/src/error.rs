@@ -1,4 +1,4 @@
-//! The reasons why a crash test cannot be run, or was not finished.
+//! Errors that prevent a crash test from starting or finishing.
 
 use std::io;
 use std::path::PathBuf;
@@ -17,7 +17,7 @@ pub enum CrashTestError {
     File { path: PathBuf, cause: io::Error },
     #[error("{}: {cause}", path.display())]
     Messages { path: PathBuf, cause: ImportError },
-    #[error("{} is there already; choose another --dir, or take it away", path.display())]
+    #[error("{} already exists; remove it or choose another --dir", path.display())]
     NotEmpty { path: PathBuf },
     #[error("{} has no rows, so there is nothing to send", path.display())]
     NoMessages { path: PathBuf },
@@ -25,14 +25,14 @@ pub enum CrashTestError {
     Trigger(#[from] TriggerFileError),
     #[error("the trigger reads from {queue}, which cannot be sent to; choose another queue")]
     Queue { queue: String },
-    #[error("{program} cannot be run: {cause}")]
+    #[error("cannot run {program}: {cause}")]
     Program { program: String, cause: io::Error },
     /// A process ended, and the test had not killed it.
-    #[error("{name} ended with {status}: {last_words}")]
+    #[error("{name} exited with {status}: {last_words}")]
     Ended { name: String, status: ExitStatus, last_words: String },
     #[error("the server does not start: {last_words}")]
     Start { last_words: String },
-    #[error("no progress for {waited:?}; the trigger's last words: {last_words}")]
+    #[error("no progress for {waited:?}; the trigger's last output: {last_words}")]
     Stuck { waited: Duration, last_words: String },
     #[error("{left} messages have not arrived at the second server after {waited:?}")]
     Undelivered { waited: Duration, left: u64 },
@@ -46,16 +46,16 @@ pub enum CrashTestError {
     Send(#[from] SendError),
     #[error("the database: {0}")]
     Database(#[from] LookError),
-    #[error("the command that crashes the database ended with {status}: {command}")]
+    #[error("the --crash-database command exited with {status}: {command}")]
     CrashDatabase { command: String, status: ExitStatus },
-    #[error("the processes of the test cannot be watched: {0}")]
+    #[error("cannot supervise the test's processes: {0}")]
     Process(io::Error),
-    #[error("{path} has a line that is none of a history: {what}", path = path.display())]
+    #[error("{path} contains an invalid history line: {what}", path = path.display())]
     History { path: PathBuf, what: String },
 }
 
 impl CrashTestError {
-    /// Whether this is an error of the kind that the test looks for: a process ends by itself, does not start, or makes no
+    /// Whether the error is a defect that the test looks for: a process exits unexpectedly, fails to start, or makes no
     /// progress.
     pub(crate) fn is_finding(&self) -> bool {
         matches!(

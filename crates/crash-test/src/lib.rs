@@ -1,22 +1,24 @@
-//! Crash tests of real processes: a server and a trigger work on messages and a database while they are killed with SIGKILL. Then
-//! the checker judges the history that all processes have written.
+//! `handfast crash-test` and `handfast demo`: crash tests with real processes.
 //!
-//! - [`Settings`]: the work, the database and the number of kills.
-//! - [`Run`]: a run, from an empty directory to the findings at the end. `stage` runs the processes, `sender` sends the messages,
-//!   `database` is the one that the trigger writes to, and `audit` looks at the end.
-//! - [`witness`]: the history that a worker writes in its own process.
-//! - [`Report`]: the result, as text, JSON or a web page.
+//! A server and a trigger process messages and write to a database while they are killed with SIGKILL. Every process
+//! records its operations, and the checker verifies the combined history.
 //!
-//! If you run processes of your own, you can have them judged in the same way, with [`witness`], [`Chronicle`], [`Database`],
-//! [`audit`] and the [`checker`].
+//! - [`Settings`]: the workload, the database and the number of kills.
+//! - [`Run`]: one run. `supervisor` starts and kills the processes, `sender` sends the messages, and [`audit`] reads
+//!   the final state.
+//! - [`Report`]: the result as text, JSON or HTML.
+//! - [`demo`]: a simpler run that compares the final state with the input file.
+//!
+//! To check the history of your own processes, use [`worker_recorder`], [`HistoryRecorder`], [`Database`], [`audit`]
+//! and the [`checker`].
 //!
 //! ```text
-//!  sender, stage ----------------.
-//!  trigger -> witness -> files ---+-> History -> checker -> Report
-//!  audit ------------------------'
+//!  sender, supervisor -------------------.
+//!  trigger -> WorkerRecorder -> files ---+-> History -> checker -> Report
+//!  audit --------------------------------'
 //! ```
 //!
-//! These tests do not cover power cuts. After SIGKILL everything that was written is still there, synced or not.
+//! These tests do not cover power loss: written data survives SIGKILL whether or not it was fsynced.
 
 pub mod audit;
 mod chronicle;

@@ -1,4 +1,5 @@
-//! The messages of a run. Each keeps its key to the end.
+//! The input messages of a crash test, generated or read from a CSV file. Each has a key that identifies it in every
+//! queue and table.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -16,7 +17,7 @@ use crate::limits::{ORDERS_A_KILL, POISONS};
 pub struct Outgoing {
     pub key: String,
     pub body: Bytes,
-    /// The database cannot take this message, so it must become a dead letter.
+    /// The database rejects this message, so it must be dead-lettered.
     pub is_doomed: bool,
 }
 
@@ -26,7 +27,7 @@ impl Outgoing {
     }
 }
 
-/// Makes up as many orders as the kills need. Some have no amount, so the database cannot take them.
+/// Generates enough orders for `kills` kills. Some have no amount, so the database rejects them.
 pub fn made_up(kills: u32) -> Vec<Outgoing> {
     let count = ORDERS_A_KILL * (u64::from(kills) + 1);
     let order = |number: u64| {

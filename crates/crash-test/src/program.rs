@@ -1,4 +1,4 @@
-//! Processes of `handfast`, with everything that they print in log files of one directory.
+//! Starts `handfast` processes and captures their output in log files in the run directory.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -16,19 +16,18 @@ use tokio::time::timeout;
 use crate::error::CrashTestError;
 use crate::limits::PATIENCE;
 
-/// A port that nobody listens on. It is below those that the system gives to clients, so nobody takes it while the server is
-/// down.
+/// Returns an unused port below the ephemeral range, so that no outgoing connection takes it while the server is down.
 fn free_port() -> u16 {
     std::iter::repeat_with(|| fastrand::u16(18_000..20_000))
         .find(|port| is_free(*port))
         .expect("it draws until it finds one")
 }
 
-/// Whether a server could listen on this port of 127.0.0.1. It makes no connection, so a program that listens there notices
-/// nothing.
+/// Whether a server could listen on this port of 127.0.0.1. The check opens no connection, so it does not disturb an
+/// existing listener.
 pub fn is_free(port: u16) -> bool {
-    // The socket is only bound and does not listen. A process that is being started meanwhile has a copy of it for a moment, and
-    // a copy that listens would keep the server from its port.
+    // Bind without listening. A child process that is being spawned briefly inherits the socket, and an inherited
+    // listener would block the server's port.
     let bound = TcpSocket::new_v4().and_then(|socket| {
         socket.set_reuseaddr(true)?;
         socket.bind((Ipv4Addr::LOCALHOST, port).into())
@@ -36,7 +35,8 @@ pub fn is_free(port: u16) -> bool {
     bound.is_ok()
 }
 
-/// Settings in the user's environment are meant for other servers. Only passwords of databases are kept.
+/// Whether to remove this variable from a child's environment. The user's settings are meant for other servers; only
+/// database passwords are passed on.
 fn is_for_other_servers(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
     name == "RUST_LOG" || name.starts_with("HANDFAST_") && !name.starts_with("HANDFAST_PASSWORD_")
@@ -77,7 +77,7 @@ impl Program {
         }
     }
 
-    /// Starts a command whose log has this name.
+    /// Starts a `handfast` command that logs to `NAME.log`.
     pub fn start(&self, name: &str, args: &[&str], stdin: Option<File>) -> Result<Child, CrashTestError> {
         let mut command = self.command(name, args)?;
         if let Some(stdin) = stdin {
@@ -86,11 +86,11 @@ impl Program {
         self.spawn(&mut command)
     }
 
-    /// Starts a program of the user's in the current directory. `told` says what it has to know.
-    pub fn start_worker(&self, name: &str, worker: &str, told: &str) -> Result<Child, CrashTestError> {
+    /// Starts the user's worker command in the current directory, with `config` in `HANDFAST_CRASH_TEST`.
+    pub fn start_worker(&self, name: &str, worker: &str, config: &str) -> Result<Child, CrashTestError> {
         let here = std::env::current_dir().map_err(CrashTestError::Process)?;
         let mut command = self.command_of(Path::new("sh"), name, &["-c", &format!("exec {worker}")])?;
-        self.spawn(command.current_dir(here).env("HANDFAST_CRASH_TEST", told))
+        self.spawn(command.current_dir(here).env("HANDFAST_CRASH_TEST", config))
     }
 
     /// Runs a command that has to succeed.
@@ -99,8 +99,8 @@ impl Program {
         self.expect(name, status)
     }
 
-    /// Tells a process to finish its current work, and waits for its end. A process that has only just started dies of the
-    /// signal.
+    /// Sends SIGTERM and waits for the process to finish its current work and exit. A process that has only just
+    /// started is terminated by the signal.
     pub async fn finish(&self, name: &str, process: &mut Child) -> Result<(), CrashTestError> {
         if let Some(pid) = process.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
             kill_process(pid, Signal::TERM).map_err(|error| CrashTestError::Process(error.into()))?;
@@ -119,7 +119,7 @@ impl Program {
         Err(CrashTestError::Ended { name: name.to_owned(), status, last_words: self.tail(name) })
     }
 
-    /// The last lines of a process, from its error on if it ended with one.
+    /// Returns the last lines of a process's log, starting at its error message if there is one.
     pub fn tail(&self, name: &str) -> String {
         let log = std::fs::read_to_string(self.log(name)).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();

@@ -1,4 +1,4 @@
-//! The second server of a run, to which the first one delivers what the trigger sends on.
+//! The optional second server, to which the first server forwards the trigger's output.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use tokio::process::Child;
 use crate::error::CrashTestError;
 use crate::program::Program;
 
-/// Its name, for the first server and in the history.
+/// The remote's name on the first server and in the history.
 pub const REMOTE: &str = "berlin";
 
 #[derive(Debug)]
@@ -19,7 +19,8 @@ pub struct Remote {
 }
 
 impl Remote {
-    /// Starts it with the queue, whose name ends with `@berlin`, and names it to the first server.
+    /// Starts the second server, creates `queue` (named `QUEUE@berlin`) on it, and registers it as a remote of the
+    /// first server.
     pub async fn start(
         program: &Path,
         directory: &Path,

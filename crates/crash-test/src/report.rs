@@ -1,4 +1,4 @@
-//! The result of a run, as text, as JSON and as a web page.
+//! The result of a crash test, rendered as text, JSON and HTML.
 
 mod page;
 mod timeline;
@@ -34,7 +34,7 @@ pub struct Report {
     /// Milliseconds from a receive to the outcome of its commit.
     pub latency_ms: Spread,
     pub verdicts: Vec<Judgement>,
-    /// The smallest part of the history that shows the first error, as lines.
+    /// A minimal history that reproduces the first violation, as JSON lines.
     pub smallest: Vec<String>,
     #[serde(skip)]
     timeline: Timeline,
@@ -46,12 +46,12 @@ pub struct Report {
 pub struct Judgement {
     pub id: &'static str,
     pub name: &'static str,
-    /// The number of things that were checked. 0 means that this run says nothing about the property.
+    /// The number of checks made. 0 means that this run did not exercise the property.
     pub judged: u64,
     pub wrong: Vec<String>,
 }
 
-/// The findings of servers that were killed and started again.
+/// What the servers recovered from their logs after being killed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Recovered {
     /// Starts after which something was in doubt.
@@ -132,7 +132,7 @@ impl Report {
         self.good
     }
 
-    /// The report for people.
+    /// Renders the report as plain text.
     pub fn text(&self) -> String {
         let Kills { server, while_starting, trigger, database, remote } = self.kills;
         let Recovered { starts_in_doubt, in_doubt, log_entries } = self.recovered;
@@ -140,32 +140,32 @@ impl Report {
             format!("seed:      {}", self.seed),
             format!("time:      {:.1} s", self.seconds),
             format!(
-                "killed:    server {server} ({while_starting} of them before it served), trigger {trigger}, database {database}, \
+                "killed:    server {server} ({while_starting} during startup), trigger {trigger}, database {database}, \
                  second server {remote}"
             ),
             format!(
-                "work:      {} messages, {} commits, {} ends that nobody heard of, {} dead letters",
+                "work:      {} messages, {} commits, {} unknown outcomes, {} dead letters",
                 self.messages, self.commits, self.unknown, self.dead_letters
             ),
             format!(
                 "recovered: {in_doubt} transactions in doubt after {starts_in_doubt} of the kills, {log_entries} log entries"
             ),
-            spread("served in", &self.recovery_ms),
+            spread("restart", &self.recovery_ms),
             spread("latency", &self.latency_ms),
             String::new(),
         ];
         let (judged, idle): (Vec<&Judgement>, Vec<&Judgement>) =
             self.verdicts.iter().partition(|verdict| verdict.judged > 0 || !verdict.wrong.is_empty());
         for Judgement { id, name, judged, wrong } in judged {
-            let verdict = if wrong.is_empty() { "holds".to_owned() } else { format!("BROKEN {} times", wrong.len()) };
-            lines.push(format!("{id:>4} {name:<16} {judged:>8} judged  {verdict}"));
+            let verdict = if wrong.is_empty() { "holds".to_owned() } else { format!("VIOLATED {} times", wrong.len()) };
+            lines.push(format!("{id:>4} {name:<16} {judged:>8} checks  {verdict}"));
             lines.extend(wrong.iter().take(5).map(|wrong| format!("       {wrong}")));
         }
         let idle: Vec<&str> = idle.iter().map(|verdict| verdict.id).collect();
-        lines.push(format!("     not judged by such a test: {}", idle.join(", ")));
+        lines.push(format!("     not checked by this test: {}", idle.join(", ")));
         lines.push(String::new());
         if !self.smallest.is_empty() {
-            lines.push("The smallest part of the history that shows it:".to_owned());
+            lines.push("Minimal history that shows the violation:".to_owned());
             lines.extend(self.smallest.iter().cloned());
             lines.push(String::new());
         }
@@ -190,5 +190,5 @@ impl Report {
 }
 
 fn spread(name: &str, Spread { count, median, p99, longest }: &Spread) -> String {
-    format!("{:<10} {median:.1} ms median, {p99:.1} ms p99, {longest:.1} ms longest, of {count}", format!("{name}:"))
+    format!("{:<10} {median:.1} ms median, {p99:.1} ms p99, {longest:.1} ms max, {count} samples", format!("{name}:"))
 }

@@ -1,4 +1,5 @@
-//! One run, from an empty directory to the verdict.
+//! Drives one crash test: sets up the server, kills processes while messages flow, audits the final state and checks
+//! the history.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -28,7 +29,7 @@ use crate::settings::{Settings, Work};
 use crate::stage::{DATABASE, SERVER, Stage, TriggerProcess, Victim, Worker};
 use crate::witness::{by_hand, now};
 
-/// The reason for a dead letter that its trigger could not work on.
+/// The dead-letter reason of a message that the trigger failed to process.
 const MAX_ATTEMPTS: &str = "MaxAttempts";
 
 type Sending = JoinHandle<Result<(), CrashTestError>>;
@@ -46,7 +47,7 @@ pub struct Run {
     prepared_before: BTreeSet<String>,
 }
 
-/// How far a run is.
+/// The progress of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
     pub sent: u64,
@@ -88,7 +89,7 @@ impl Run {
         Ok(Run { settings, outgoing, trigger, trigger_path, database, prepared_before })
     }
 
-    /// Runs the test with its kills, and judges the history. `progress` is told of every step.
+    /// Runs the test and checks the history. Calls `progress` after every step.
     pub async fn run(&self, progress: impl Fn(Progress)) -> Result<Report, CrashTestError> {
         let began = Instant::now();
         let mut chronicle = Chronicle::begin();
@@ -144,8 +145,8 @@ impl Run {
         Ok(report)
     }
 
-    /// The history of a run in which a process ended by itself, did not start, or made no progress. That is a finding, and the
-    /// audit adds what it can still see.
+    /// Builds the history of a run in which a process exited unexpectedly, failed to start or made no progress. The
+    /// failure is recorded as a finding, along with whatever can still be audited.
     async fn history_of_failure(
         &self,
         handfast: &Handfast,
@@ -166,7 +167,7 @@ impl Run {
         }
         stage.chronicle.tell("run", EventKind::Audit(Finding::Broken { what }));
         let mut history = stage.take_chronicle().into_history(&self.witnesses())?;
-        // Without an audit there is nothing to judge for these properties.
+        // Without an audit, the required properties cannot be checked.
         for event in &mut history.events {
             if let EventKind::Info(Fact::Run(terms)) = &mut event.what {
                 terms.judges.clear();
@@ -180,7 +181,7 @@ impl Run {
     }
 
     async fn set_up(&self, program: &Program, handfast: &Handfast) -> Result<(), CrashTestError> {
-        // So many that no message becomes a dead letter just because its consumers were killed.
+        // High enough that kills alone never dead-letter a message.
         let max_abandoned = Some(2 * self.settings.kills + 2);
         let max_attempts = (self.settings.work == Work::BuiltIn).then_some(ATTEMPTS);
         let settings = QueueSettings { max_attempts, max_abandoned };
@@ -223,7 +224,7 @@ impl Run {
         let judges = ["A1", "A3", "A4", "A6", "A7", "A9", "A13", "A14", "A16"];
         Terms {
             plan: format!("crash-test, seed {}", self.settings.seed),
-            // A trigger with one worker reads its queue exclusively. Other programs may not.
+            // A trigger with one worker reads its queue exclusively. A custom worker might not.
             ordered: if self.settings.workers == 1 && self.settings.worker.is_none() {
                 names(&self.queues())
             } else {
@@ -262,7 +263,7 @@ impl Run {
             // Each order leaves its own row and a row of the test in one transaction, so the counts are equal.
             let (orders, rows) = (self.database.orders_written().await?, self.database.rows().await?.len() as u64);
             if orders != rows {
-                let what = format!("{orders} orders are written beside {rows} rows of the test");
+                let what = format!("{orders} orders were written, but the tracking table has {rows} rows");
                 chronicle.tell(DATABASE, EventKind::Audit(Finding::Broken { what }));
             }
         }
@@ -273,7 +274,7 @@ impl Run {
     }
 }
 
-/// The part of a run in which processes are killed.
+/// The fault injection phase of a run.
 struct Play<'r, P> {
     run: &'r Run,
     stage: &'r mut Stage,
@@ -295,8 +296,8 @@ impl<P: Fn(Progress)> Play<'_, P> {
         played.await.inspect_err(|_| stop.abort())
     }
 
-    /// Sends a part of the messages between two kills. Half of the kills fall while the trigger waits for a commit, the others
-    /// at any moment.
+    /// Releases a share of the messages before each kill. Half of the kills happen while the trigger waits for a
+    /// commit, the others at a random time.
     async fn kill_all(&mut self, mut random: fastrand::Rng) -> Result<(), CrashTestError> {
         let (kills, messages) = (u64::from(self.run.settings.kills), self.run.outgoing.len() as u64);
         let mut turn = 0;
@@ -371,7 +372,7 @@ impl<P: Fn(Progress)> Play<'_, P> {
     }
 }
 
-/// The trigger of the orders that are made up.
+/// Writes the trigger file for the generated orders.
 fn built_in_trigger(directory: &Path, database: &Database, send_to: &str) -> Result<PathBuf, CrashTestError> {
     let path = directory.join("trigger.toml");
     let text = format!(

@@ -1,4 +1,5 @@
-//! Sends the messages when the run asks for them, each once (P24), over every crash of the server.
+//! Sends the input messages as the run releases them. A producer sequence makes each send exactly-once across server
+//! crashes (P24).
 
 use handfast_checker::history::{Event, EventKind, Op};
 use handfast_client::Handfast;

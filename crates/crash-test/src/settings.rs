@@ -8,18 +8,18 @@ use handfast_drivers::databases::Named;
 #[derive(Debug, Clone)]
 pub struct Settings {
     pub work: Work,
-    /// A program with its arguments that does the trigger's work in its place.
+    /// A command line that runs instead of the built-in trigger.
     pub worker: Option<String>,
     /// Without a database, the run makes a SQLite one in its directory.
     pub database: Option<Named>,
     /// PostgreSQL commits by PREPARE TRANSACTION in place of the marker row.
     pub two_phase: bool,
-    /// Messages that are worked on at a time. With one worker the order is strict, and the checker judges it.
+    /// The number of messages processed concurrently. With one worker, ordering is strict and is checked.
     pub workers: u16,
     pub kills: u32,
-    /// About one message in so many moves to the queue `by-hand`, in place of being sent on.
+    /// About one in this many messages is moved to the queue `by-hand` instead of being forwarded.
     pub reject_one_in: Option<u32>,
-    /// The queue of the orders keeps a journal, and the checker judges it.
+    /// Enables and checks the journal of the input queue.
     pub journal: bool,
     /// The orders are sent on to a queue of a second server, which is killed too.
     pub remote: bool,
@@ -27,7 +27,7 @@ pub struct Settings {
     pub seed: u64,
     /// A shell command that crashes the database and starts it again; without one it is left alone.
     pub crash_database: Option<String>,
-    /// The handfast program.
+    /// The path of the `handfast` binary.
     pub program: PathBuf,
     /// The directory for everything that the run keeps. It must be empty or not exist yet.
     pub directory: PathBuf,
@@ -41,7 +41,7 @@ pub fn draw_seed() -> u64 {
 /// The trigger of a run and its messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Work {
-    /// Orders that are made up go through a database to a next queue.
+    /// Generated orders are written to a database and forwarded to another queue.
     BuiltIn,
     /// The user's own trigger file, and the CSV file whose rows become the messages of its queue.
     Own { trigger: PathBuf, csv: PathBuf },

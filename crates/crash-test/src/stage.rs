@@ -1,4 +1,4 @@
-//! The processes of a run. A process that is killed is started again at once. The chronicle records both.
+//! Supervises the processes of a crash test: kills them, restarts them immediately, and records both in the history.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -60,18 +60,18 @@ pub struct TriggerProcess {
     pub table: String,
     /// As in [`crate::Settings`].
     pub reject_one_in: Option<u32>,
-    /// The program in its place.
+    /// The user's worker, if it replaces the trigger.
     pub worker: Option<Worker>,
 }
 
 impl TriggerProcess {
-    /// The file with the history of one of the trigger's lives.
+    /// Returns the history file of one generation of the trigger process.
     fn witness(&self, life: u32) -> PathBuf {
         self.witnesses.join(format!("{}.jsonl", trigger_name(life)))
     }
 }
 
-/// A program of the user's that does the work of the built-in trigger.
+/// A user-supplied command that replaces the built-in trigger.
 #[derive(Debug, Clone)]
 pub struct Worker {
     pub command: String,
@@ -118,7 +118,7 @@ impl Stage {
         self.remote.as_ref()
     }
 
-    /// Takes out the events so far.
+    /// Returns the events recorded so far.
     pub fn take_chronicle(&mut self) -> Chronicle {
         self.chronicle.take()
     }
@@ -137,7 +137,7 @@ impl Stage {
         Ok(())
     }
 
-    /// Waits until the trigger has asked for a commit and has no answer yet, `within` this time.
+    /// Waits up to `within` until the trigger has a commit request in flight.
     pub async fn trigger_commits(&self, within: Duration) {
         let history = self.trigger_process.witness(self.lives);
         let began = Instant::now();
@@ -148,7 +148,8 @@ impl Stage {
         }
     }
 
-    /// Kills the victim and starts it again. `again`: a server is killed once more so long after each of its next starts.
+    /// Kills and restarts the victim. For each delay in `again`, a server is killed once more that long after its
+    /// restart.
     pub async fn kill(&mut self, victim: Victim, again: &[Duration]) -> Result<(), CrashTestError> {
         match victim {
             Victim::Server => self.kill_server(again).await,
@@ -206,13 +207,13 @@ impl Stage {
         Ok(())
     }
 
-    /// Starts the trigger anew, so that it ends when its queue is empty.
+    /// Restarts the trigger with `--until-empty`.
     pub async fn finish(&mut self) -> Result<(), CrashTestError> {
         self.program.finish("trigger", &mut self.trigger).await?;
         self.restart_trigger(true)
     }
 
-    /// Whether the trigger has ended, as it was told to.
+    /// Whether the trigger has drained its queue and exited.
     pub fn is_finished(&mut self) -> Result<bool, CrashTestError> {
         match self.trigger.try_wait().map_err(CrashTestError::Process)? {
             Some(status) => self.program.expect("trigger", status).map(|()| true),
@@ -235,7 +236,7 @@ fn trigger_name(life: u32) -> String {
     format!("trigger-{life}")
 }
 
-/// Kills a server and starts it again. `again`: it is killed once more so long after each of its next starts.
+/// Kills and restarts a server. For each delay in `again`, it is killed once more that long after its restart.
 async fn strike(
     name: &str,
     program: &Program,
@@ -267,11 +268,11 @@ fn start_trigger(
     let witness = process.witness(life);
     if let Some(Worker { command, database, orders }) = &process.worker {
         let TriggerProcess { workers, table, .. } = process;
-        let told = json!({
+        let config = json!({
             "history": witness, "table": table, "orders": orders, "database": database, "workers": workers,
             "until_empty": until_empty,
         });
-        return program.start_worker("trigger", command, &told.to_string());
+        return program.start_worker("trigger", command, &config.to_string());
     }
     let (file, witness, workers) =
         (process.file.display().to_string(), witness.display().to_string(), process.workers.to_string());

@@ -1,8 +1,8 @@
-//! A worker of a crash test writes its requests and their answers into a file of its process, as lines of a history. A line that
-//! was written stays, even if the process is killed right after.
+//! Records a worker's requests and responses as history lines in a per-process file. A written line survives even if
+//! the process is killed right afterwards.
 //!
-//! The worker also leaves marks, by which the audit knows the transaction behind a message or a row. Every message that it sends
-//! on gets a header. For every message whose statements it runs, it adds a row to a table of the test, in the same transaction.
+//! The recorder also tags the worker's output, so that the audit can attribute it to a transaction. Every forwarded
+//! message gets a header, and every processed message adds a row to the tracking table in the same transaction.
 
 use std::fs::File;
 use std::io::Write;
@@ -19,18 +19,18 @@ use rustix::time::{ClockId, clock_gettime};
 /// The header that names the transaction which sent a message on.
 pub const SENT_BY: &str = "handfast-crash-test-transaction";
 
-/// The queue of the messages that a person has to look at.
+/// The queue for messages that need manual handling.
 pub fn by_hand() -> QueueName {
     QueueName::new("by-hand").expect("it is a queue's name")
 }
 
-/// Microseconds of a clock that all processes of the machine share and that nobody can set.
+/// Reads the host's monotonic clock, which all processes share, in microseconds.
 pub fn now() -> u64 {
     let now = clock_gettime(ClockId::Monotonic);
     now.tv_sec.unsigned_abs() * 1_000_000 + now.tv_nsec.unsigned_abs() / 1_000
 }
 
-/// The message in the checker's form. Its key is the correlation id, which it keeps when it is sent on.
+/// Converts a message for the history. Its key is the correlation id, which forwarding preserves.
 pub fn told(properties: &Properties, body: &[u8]) -> history::Message {
     let key = String::from_utf8_lossy(&properties.correlation_id).into_owned();
     let by = properties.extension.iter().find(|(name, _)| name == SENT_BY);
@@ -38,13 +38,14 @@ pub fn told(properties: &Properties, body: &[u8]) -> history::Message {
     history::Message { key, digest: u64::from(crc32c::crc32c(body)), by, tokens: 0 }
 }
 
-/// The statement that leaves a row in the table of the test; its parameters are the message's key and the transaction.
+/// Returns the SQL that inserts a tracking row. Its parameters are the message key and the transaction id.
 pub fn insert(table: &str, parameters: [&str; 2]) -> String {
     let [message, transaction] = parameters;
     format!("insert into {table} (message, transaction_id) values ({message}, {transaction})")
 }
 
-/// The file of one process. It observes the workers of a trigger; a program with workers of its own tells it their steps.
+/// Writes the history file of one process. It observes a trigger's workers; a custom worker reports its steps through
+/// [`Observer::step`].
 #[derive(Debug)]
 pub struct Witness {
     file: Mutex<File>,
@@ -57,14 +58,15 @@ pub struct Witness {
 }
 
 impl Witness {
-    /// The name of the file is the name of the process.
+    /// Creates the history file. Its stem becomes the name of the process in the history.
     pub fn create(path: &Path, table: String) -> Result<Witness, CrashTestError> {
         let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
         let file = File::create_new(path).map_err(CrashTestError::file(path))?;
         Ok(Witness { file: Mutex::new(file), name, table, rejects: None })
     }
 
-    /// Moves about one message in `one_in` to the queue of [`by_hand`]. It is the same one after each crash.
+    /// Moves about one message in `one_in` to the [`by_hand`] queue. The choice depends only on the message, so it is
+    /// stable across crashes.
     #[must_use]
     pub fn rejecting(self, one_in: Option<u32>) -> Witness {
         Witness { rejects: one_in, ..self }
@@ -74,7 +76,7 @@ impl Witness {
         let line = event.to_line() + "\n";
         let written = self.file.lock().unwrap_or_else(PoisonError::into_inner).write_all(line.as_bytes());
         if let Err(error) = written {
-            // With a gap in the history the checker would report errors that are none.
+            // A gap in the history would make the checker report false violations.
             tracing::error!(%error, "the history cannot be written");
             std::process::exit(1);
         }
@@ -110,7 +112,7 @@ impl Observer for Witness {
     }
 }
 
-/// The step in the checker's form.
+/// Converts a worker's step to a history event.
 fn what(id: GlobalId, step: WorkerStep<'_>) -> EventKind {
     let commit = || Op::Commit { transaction: id.to_string() };
     let rollback = || Op::Rollback { transaction: id.to_string() };

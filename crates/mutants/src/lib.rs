@@ -1,7 +1,7 @@
-//! Mistakes that the cores and the log can be told to make, one at a time. With them the simulation proves that it would notice
-//! such a mistake.
+//! Mutants: deliberate bugs in the state machines and the log that can be enabled one at a time. The simulation's tests
+//! enable each mutant to prove that the checker detects it.
 //!
-//! Without the feature `mutants`, [`is`] is constantly false and the compiler removes the mistakes.
+//! Without the feature `mutants`, [`is`] is always false and the compiler removes the mutated code.
 
 macro_rules! mutants {
     ($($(#[doc = $what:literal])+ $name:ident = $word:literal,)+) => {
@@ -11,7 +11,7 @@ macro_rules! mutants {
         }
 
         impl Mutant {
-            /// All mistakes, each with its word in a plan.
+            /// All mutants, each with its keyword in a simulation plan.
             pub const ALL: &[(&'static str, Mutant)] = &[$(($word, Mutant::$name),)+];
         }
     };
@@ -30,21 +30,21 @@ mutants! {
     /// Damage below the synced position is taken for the end of the log (P28).
     TakesDamageForTheEnd = "takes-damage-for-the-end",
 
-    // The machine.
+    // The combined state machine.
     /// The store is written in two steps: first an entry's position, then its effects (D1).
     WritesInTwo = "writes-in-two",
     /// After a clock was set back, time stands still until the clock has caught up (P4).
     StandsStill = "stands-still",
     /// Entries that were proposed in an ended epoch take effect (P2).
     AppliesStaleEpochs = "applies-stale-epochs",
-    /// Readers are served before the manager has heard all results of the same apply (G4).
+    /// Readers are served before the queue leader has processed all results of the same apply (G4).
     ServesBehind = "serves-behind",
     /// Messages sent beside a two-phase branch are visible before that branch has committed (P10).
     ShowsHeldSends = "shows-held-sends",
 
-    /// A user is judged when it connects, and not at each request (S6).
+    /// A user is authorized once when connecting, instead of on every request (S6).
     JudgesAtTheDoor = "judges-at-the-door",
-    /// The right to receive is forgotten in the list of what requests need.
+    /// Receiving does not require the receive permission.
     ForgetsARight = "forgets-a-right",
     /// The first sender to a queue of a remote becomes the owner of the outgoing queue (S25).
     GivesOutgoingToSender = "gives-outgoing-to-sender",
@@ -66,7 +66,7 @@ mutants! {
     GoesBeforeDelegated = "goes-before-delegated",
     /// A client that is silent for too long is taken to have rolled back (P11).
     TakesSilenceForRollback = "takes-silence-for-rollback",
-    /// A client that is not certain is taken to have rolled back (P12).
+    /// A client's report of an uncertain outcome is treated as a rollback (P12).
     TakesDoubtForRollback = "takes-doubt-for-rollback",
     /// A database that does not answer is taken to have rolled back (P12).
     TakesUnreachableForRollback = "takes-unreachable-for-rollback",
@@ -74,19 +74,20 @@ mutants! {
     SweepsLive = "sweeps-live",
     /// The sweep stops scanning a resource once it has found nothing there (P8).
     SweepsOnce = "sweeps-once",
-    /// A branch of a transaction that nobody knows of is committed (D4).
+    /// A branch of an unknown transaction is committed (D4).
     PresumesCommit = "presumes-commit",
     /// A participant that does not answer is taken for one that has voted to commit.
     TakesSilenceForVote = "takes-silence-for-vote",
-    /// A new leadership forgets the transactions that ended in more than one way (XA+ 2.3.3).
+    /// A new leader forgets heuristic outcomes (XA+ 2.3.3).
     ForgetsHeuristics = "forgets-heuristics",
     /// A branch counts as committed when it is told to commit, not when it confirms.
     ForgetsBeforeAcknowledged = "forgets-before-acknowledged",
-    /// The client hears "committed" before the services have applied the commit (P19).
+    /// The client receives "committed" before the services have applied the commit (P19).
     AnswersBeforeServices = "answers-before-services",
-    /// Services hear of commits in any order (P19).
+    /// Services are notified of commits out of order (P19).
     TellsOutOfOrder = "tells-out-of-order",
-    /// The coordinator attaches to a resource that is ahead of it or does not know it, without an operator's word (P3).
+    /// The coordinator attaches to a resource that is ahead of it or does not know it, without an operator's approval
+    /// (P3).
     AdoptsUnasked = "adopts-unasked",
     /// Marker rows are cleared while they are still needed (P14).
     ClearsMarkersEarly = "clears-markers-early",
@@ -112,13 +113,13 @@ mutants! {
     KeepsAccount = "keeps-account",
     /// A branch that has voted read-only is kept.
     KeepsReadOnly = "keeps-read-only",
-    /// Waiting readers do not hear that a message became free.
+    /// Waiting readers are not woken when a message becomes available.
     WakesNobody = "wakes-nobody",
     /// A producer's repeated send is stored as a new one (P24).
     TakesRepeatedForNew = "takes-repeated-for-new",
     /// A transaction's messages are stored in reverse order.
     SendsBackwards = "sends-backwards",
-    /// Another stream under the same producer's name passes for a repetition (P24).
+    /// Different input under the same producer name is treated as a duplicate (P24).
     TakesAnyStream = "takes-any-stream",
     /// A commit goes on although the messages that came with it were refused.
     CommitsUnsent = "commits-unsent",
@@ -130,39 +131,39 @@ mutants! {
     MovesInTwo = "moves-in-two",
     /// A message becomes due while a prepared transaction cancels it, and is handed out (Q13).
     DeliversCancelled = "delivers-cancelled",
-    /// A send with an id is refused, and its repetition hears that it was sent already (Q20).
+    /// The retry of a refused idempotent send is reported as already sent (Q20).
     RemembersRefusals = "remembers-refusals",
     /// A message is in the journal before its receive has committed, and stays there if it is rolled back.
     JournalsAtReceive = "journals-at-receive",
     /// A move of a whole queue takes messages that a transaction holds.
     MovesHeld = "moves-held",
-    /// A message dies, the queue for it is gone, and the message is dropped (Q10).
+    /// A message is dropped when its dead-letter queue no longer exists (Q10).
     DropsWithoutTarget = "drops-without-target",
     /// A prepared branch that does not fit into its queue's quota any more is rolled back when it is told to commit (Q1).
     RefusesPreparedWhenFull = "refuses-prepared-when-full",
-    /// A send is accepted although an earlier one of its line was refused (Q5).
+    /// A pipelined send is accepted although an earlier send of the same pipeline was refused (Q5).
     OvertakesRefusal = "overtakes-refusal",
 
     // Delivery to other queue managers.
-    /// A message may expire or be purged after it has left (P32).
+    /// A message may expire or be purged while it is in flight (P32).
     EndsWhatIsOnItsWay = "ends-what-is-on-its-way",
-    /// A place has no leadership, so a source that was set back gives the same ones again (P33).
+    /// Delivery positions omit the leadership, so a source that was restored from a snapshot reuses them (P33).
     NumbersWithoutLeadership = "numbers-without-leadership",
-    /// Messages leave before their mark is durable (P34).
+    /// Messages are transmitted before they are durably marked as in flight (P34).
     LeavesUncleared = "leaves-uncleared",
-    /// The far side writes the messages in one entry, and what has reached it in the next (P35).
+    /// The destination writes the messages in one log entry and its delivery position in the next (P35).
     ArrivesInTwo = "arrives-in-two",
-    /// The far side takes a message although the one before it is missing (P36).
+    /// The destination accepts a message although its predecessor is missing (P36).
     TakesGaps = "takes-gaps",
-    /// The far side takes a delivery again that it has taken before (P36).
+    /// The destination accepts a duplicate delivery (P36).
     TakesDeliveredForNew = "takes-delivered-for-new",
-    /// The far side forgets what it has refused (P37).
+    /// The destination forgets which messages it refused (P37).
     ForgetsRefusals = "forgets-refusals",
     /// Each message of a transaction arrives by itself (P39).
     SplitsBundles = "splits-bundles",
 }
 
-/// Whether this build can make mistakes at all. The server refuses to be built this way.
+/// Whether this build contains the mutants. The server refuses to be built this way.
 pub const BUILT_IN: bool = cfg!(feature = "mutants");
 
 #[cfg(feature = "mutants")]
@@ -176,7 +177,7 @@ mod chosen {
         static CHOSEN: Cell<Option<Mutant>> = const { Cell::new(None) };
     }
 
-    /// Makes this thread's code make this mistake from now on.
+    /// Enables this mutant on the current thread, or disables all mutants with `None`.
     pub fn choose(mutant: Option<Mutant>) {
         CHOSEN.set(mutant);
     }
@@ -189,7 +190,7 @@ mod chosen {
 #[cfg(feature = "mutants")]
 pub use chosen::{choose, is};
 
-/// Whether the code is to make this mistake.
+/// Whether this mutant is enabled.
 #[cfg(not(feature = "mutants"))]
 #[must_use]
 pub const fn is(_: Mutant) -> bool {

@@ -1,10 +1,10 @@
-//! The times at which each process could not be reached.
+//! Tracks the intervals in which each process was unavailable.
 
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub struct Absences<'h> {
-    /// From and until, in microseconds. A process that never came back is away for ever.
+    /// Start and end in microseconds. The end is `u64::MAX` for a process that never came back.
     spans: BTreeMap<&'h str, Vec<(u64, u64)>>,
 }
 
@@ -30,7 +30,7 @@ impl<'h> Absences<'h> {
         spans.iter().any(|(gone, back)| *gone <= until && from <= *back)
     }
 
-    /// The same for any process.
+    /// Whether any process was unavailable at some time between `from` and `until`.
     pub fn anybody(&self, from: u64, until: u64) -> bool {
         self.spans.keys().any(|process| self.overlaps(process, from, until))
     }

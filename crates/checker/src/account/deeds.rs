@@ -1,4 +1,4 @@
-//! All that one transaction did, as its client, the servers and the databases tell it.
+//! Everything that clients, servers and databases recorded about one transaction.
 
 use crate::history::{Known, Message, Outcome, Row, State};
 
@@ -54,7 +54,7 @@ pub struct Step<'h> {
     pub epoch: u64,
 }
 
-/// How a transaction ended, judged by everything that is known of it.
+/// The outcome of a transaction, inferred from all available evidence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
     Committed,
@@ -68,31 +68,31 @@ pub struct Deeds<'h> {
     pub began: Option<Moment>,
     pub sends: Vec<Send<'h>>,
     pub receives: Vec<Receive<'h>>,
-    /// The queues that it asked for a message, whether one came or not.
+    /// The queues from which the transaction tried to receive, successfully or not.
     pub asked: Vec<&'h str>,
     pub writes: Vec<Write<'h>>,
-    /// The time when its client asked for its end.
+    /// When the client requested the commit or rollback.
     pub ending: Option<Moment>,
-    /// The outcomes that its client was told, in order.
+    /// The outcomes reported to the client, in order.
     pub told: Vec<(Moment, Outcome)>,
     /// Its client did not wait until the queue managers had applied the commit.
     pub went_on: bool,
-    /// Its client was told that it ended in more than one way.
+    /// The client received a heuristic outcome.
     pub told_heuristic: bool,
     /// Its coordinator, and the coordinator's answer about it at the end of the run.
     pub coordinator: Option<&'h str>,
     pub known: Option<&'h Known>,
     pub steps: Vec<Step<'h>>,
-    /// The processes at which somebody ended one of its branches by hand, with the outcome.
+    /// The processes at which an operator resolved a branch manually, with the outcome.
     pub forced: Vec<(&'h str, Outcome)>,
     pub timed_out: bool,
-    /// Whether anything that it did can be seen.
+    /// Whether any effect of the transaction is observable.
     pub is_visible: bool,
 }
 
 impl Deeds<'_> {
-    /// The client's answer counts first, then the coordinator's, then whether the transaction's work can be seen. Visible work
-    /// proves nothing if somebody ended a branch by hand.
+    /// Infers the outcome from the client's result, then the coordinator's, then the visible effects. Visible effects
+    /// prove nothing if a branch was resolved manually.
     pub fn fate(&self) -> Fate {
         let told = self.told.first().map(|(_, outcome)| *outcome);
         let known = match self.known {
@@ -118,7 +118,7 @@ impl Deeds<'_> {
         self.fate() == Fate::Committed
     }
 
-    /// Whether somebody reports that it ended in more than one way.
+    /// Whether the client or the coordinator reports a heuristic outcome.
     pub fn is_reported_heuristic(&self) -> bool {
         self.told_heuristic || self.known == Some(&Known::Heuristic)
     }

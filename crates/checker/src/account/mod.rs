@@ -1,4 +1,4 @@
-//! A history, sorted by transaction, queue and database. The properties are judged from this, not from the lines.
+//! Indexes a history by transaction, queue and database. The properties read this index instead of the raw events.
 
 mod absences;
 mod deeds;
@@ -11,7 +11,7 @@ use crate::history::{DeadLetter, Fact, Finding, Journaled, Message, Row, Terms};
 pub use absences::Absences;
 pub use deeds::{Answer, Deeds, Fate, Moment, Receive, Send, Step, Write};
 
-/// Something that was seen or found, by or at a process.
+/// A fact or finding, with the process and the position at which it was recorded.
 #[derive(Debug, Clone)]
 pub struct Seen<'h, T> {
     pub moment: Moment,
@@ -33,19 +33,19 @@ pub struct Account<'h> {
     pub terms: Option<&'h Terms>,
     pub events: usize,
     pub transactions: BTreeMap<&'h str, Deeds<'h>>,
-    /// Every begin that was answered.
+    /// Every acknowledged transaction start.
     pub begun: Vec<Seen<'h, String>>,
     /// Sends outside any transaction.
     pub plain_sends: Vec<Send<'h>>,
     /// Every message that was handed out, in that order.
     pub receives: Vec<Receive<'h>>,
-    /// By queue: the first event after which a message may have been handed out without anybody's knowledge.
+    /// For each queue, the first event after which a message may have been delivered without being recorded.
     pub untold: BTreeMap<&'h str, usize>,
     pub starts: Vec<Start<'h>>,
     pub facts: Vec<Seen<'h, Fact>>,
     pub findings: Vec<Seen<'h, Finding>>,
     pub away: Absences<'h>,
-    /// The process that keeps each queue.
+    /// The process that hosts each queue.
     pub homes: BTreeMap<&'h str, &'h str>,
     /// The messages that are left in each queue, in its order.
     pub left: BTreeMap<&'h str, &'h [Message]>,
@@ -91,7 +91,7 @@ impl<'h> Account<'h> {
         self.sends().map(|send| send.queue).chain(self.left.keys().copied()).collect()
     }
 
-    /// Messages that can be seen: handed out, in a queue or dead.
+    /// All observable messages: delivered, still queued or dead-lettered.
     pub fn visible(&self) -> impl Iterator<Item = &'h Message> {
         let left = self.left.values().flat_map(|messages| messages.iter());
         let dead = self.letters.iter().map(|letter| &letter.message);

@@ -1,4 +1,4 @@
-//! Sorts the lines of a history into an account.
+//! Builds an [`Analysis`] from the events of a history.
 
 use std::collections::{BTreeMap, BTreeSet};
 

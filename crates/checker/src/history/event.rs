@@ -1,4 +1,4 @@
-//! One line of a history.
+//! A history event and its encoding as one JSON line.
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -16,20 +16,20 @@ pub struct Event {
     pub what: EventKind,
 }
 
-/// The thing that happened. A process writes one event when it asks for something, and one when it knows the result. It asks for
-/// one thing at a time. If there is no second event, the result is unknown.
+/// The type and content of an event. A process records `Invoke` when it starts an operation and a second event when it
+/// knows the result. It runs one operation at a time. Without a second event, the result is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum EventKind {
     Invoke(Op),
-    /// It was done.
+    /// The operation took effect.
     Ok(Op),
-    /// It was certainly not done, and never will be.
+    /// The operation did not take effect and never will.
     Fail(Op),
-    /// It may have been done.
+    /// The operation may or may not have taken effect.
     Unknown(Op),
     /// Seen during the run.
     Info(Fact),
-    /// Found at the end of the run, when all was well again.
+    /// Found by the final audit, after all faults had stopped.
     Audit(Finding),
 }
 

@@ -1,4 +1,4 @@
-//! Facts that were seen during a run.
+//! Facts observed during a run, such as crashes, downtime and durable transaction steps.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,30 +11,30 @@ pub enum Fact {
     Run(Terms),
     /// The process crashed in this way and lost all that it had in memory.
     Crashed { how: String },
-    /// The process cannot be reached: it is down, stands still, or is cut off.
+    /// The process became unavailable: it is down, paused or partitioned.
     Away,
     /// The process can be reached again.
     Back,
     /// A server has started and found this in its log.
     Recovered { in_doubt: u64, replayed: u64 },
-    /// A step of a transaction became durable at the process. It was judged in this epoch.
+    /// A step of a transaction became durable at the process. `epoch` is the epoch in which the step was validated.
     State { transaction: String, state: State, epoch: u64 },
     /// The digest of the process's state after it applied the log's entry with this index.
     Applied { index: u64, digest: u64 },
-    /// Bytes of the process's log below what it knows to be synced were changed on its disk.
+    /// The fsynced part of the process's log was corrupted on disk.
     Rotted,
-    /// The damaged bytes are as they were before.
+    /// The corrupted bytes were restored.
     Mended,
-    /// This message must become a dead letter, or, if `may`, it can. Its reason must be this one, or that of another such fact
-    /// about it.
+    /// This message must be dead-lettered or, if `may` is set, is allowed to be. The reason must match this fact or
+    /// another such fact about the message.
     Doomed { message: String, reason: String, may: bool },
-    /// The queue has got a quota, or another one.
+    /// The queue's quota was set or changed.
     Limited { queue: String },
     /// Somebody ended a branch of the transaction at this process by hand.
     Forced { transaction: String, outcome: Outcome },
-    /// The client was told that the transaction ended in more than one way.
+    /// The client received a heuristic outcome.
     ToldHeuristic { transaction: String },
-    /// The client learned only that the transaction is decided. It went on before the queue managers had applied it.
+    /// The client continued once the transaction was decided, before the queue managers had applied it.
     WentOn { transaction: String },
     /// The client lost its session with a server, and the requests that were on their way.
     SessionLost,

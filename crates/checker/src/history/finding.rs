@@ -1,4 +1,4 @@
-//! Findings at the end of a run, when all was well again.
+//! Findings of the final audit, which runs after all faults have stopped.
 
 use serde::{Deserialize, Serialize};
 
@@ -36,7 +36,7 @@ pub enum Finding {
         open: Vec<String>,
         heuristic: Vec<String>,
     },
-    /// The answer of the process's coordinator to the question how the transaction ended.
+    /// The outcome that the process's coordinator reports for a transaction.
     Outcome {
         transaction: String,
         outcome: Known,
@@ -63,7 +63,7 @@ pub enum Finding {
         digest: u64,
         written: u64,
     },
-    /// A user has asked the process for something after it had lost the right to it.
+    /// A user sent a request after losing the permission for it.
     Unentitled {
         user: String,
         request: String,
@@ -79,10 +79,11 @@ pub enum Finding {
 #[serde(deny_unknown_fields)]
 pub struct DeadLetter {
     pub message: Message,
-    /// The queue in which it died.
+    /// The queue from which the message was dead-lettered.
     pub queue: String,
     pub reason: String,
-    /// The time of its death, and the time at which it was to expire, if any. Both are milliseconds of the queue manager's clock.
+    /// When the message was dead-lettered, and when it was due to expire, if ever. Both are in milliseconds on the
+    /// queue manager's clock.
     pub died_at: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<u64>,
@@ -103,13 +104,13 @@ pub struct Size {
     pub bytes: u64,
 }
 
-/// A coordinator's answer.
+/// What a coordinator reports about a transaction's outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Known {
     Ended(Outcome),
     Heuristic,
-    /// The transaction has not ended, or nobody can say. This is the answer in words.
+    /// The transaction is still open or its outcome is unknown. The text is the coordinator's response.
     Open(String),
     /// It ended too long ago to be remembered (P20).
     Forgotten,

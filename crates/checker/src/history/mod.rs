@@ -1,5 +1,5 @@
-//! The history of a run is all that the checker knows of it. It has the requests of the clients with their answers, the facts
-//! that were seen during the run, and the findings at its end, in the order of events. Its text form is JSON lines.
+//! The history of a run, which is the checker's only input. It lists, in order, the clients' operations and their
+//! results, the facts observed during the run, and the findings of the final audit. Its text form is JSON lines.
 //!
 //! ```json
 //! {"at":41,"process":"client-1","type":"invoke","op":{"commit":{"transaction":"t1"}}}
@@ -23,7 +23,7 @@ pub struct History {
     pub events: Vec<Event>,
 }
 
-/// A text that is no history.
+/// A line of a history could not be parsed.
 #[derive(Debug, thiserror::Error)]
 #[error("line {number} of the history cannot be read: {cause}")]
 pub struct Unreadable {

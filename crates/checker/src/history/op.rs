@@ -1,11 +1,11 @@
-//! The operations that clients ask for.
+//! The operations that clients invoke, and the messages and rows they carry.
 
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Op {
-    /// A transaction, by the name that its coordinator gave it.
+    /// Starts a transaction, identified by the id that its coordinator assigned.
     Begin {
         transaction: String,
     },

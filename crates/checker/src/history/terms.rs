@@ -1,4 +1,4 @@
-//! The description of a run, and the expectations of it.
+//! Describes a run and what the checker should expect of it.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,18 +7,16 @@ use serde::{Deserialize, Serialize};
 pub struct Terms {
     /// The seed or the plan, with which the run can be repeated.
     pub plan: String,
-    /// Queues that one reader at a time has read alone. Messages leave them in the order of the sends, and the reader sends them
-    /// on in that order.
+    /// Queues with an exclusive reader. Messages must be consumed and forwarded in send order.
     #[serde(default)]
     pub ordered: Vec<String>,
-    /// Queues with several senders that one reader at a time has read alone. Messages leave them in the order in which the queue
-    /// manager committed them.
+    /// Queues with several senders and an exclusive reader. Messages must be consumed in commit order.
     #[serde(default)]
     pub read_alone: Vec<String>,
-    /// Queues whose messages were moved to another one and are told as if they were there: their order says nothing.
+    /// Queues whose findings include messages that were moved to another queue. Their order is not checked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moved: Vec<String>,
-    /// Queues that had a journal from the begin to the end.
+    /// Queues that had a journal for the whole run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub journaled: Vec<String>,
     /// Queues that must be empty at the end.

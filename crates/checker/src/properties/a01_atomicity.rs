@@ -1,5 +1,5 @@
-//! A1: the work of a transaction can be seen at every place where it did something, or at none. Not checked: its receives (A7
-//! does), and transactions that somebody ended by hand (A12 does).
+//! A1: a transaction's sends and writes are either all visible or all invisible. Not checked: receives (see A7) and
+//! manually resolved transactions (see A12).
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
         let places = places(account, id, deeds, &sent, &rows);
         if places.len() > 1 {
             let is_one = places.iter().all(|(_, there)| *there == places[0].1);
-            verdict.judge(is_one, || format!("transaction {id} is half there: {}", told(&places)));
+            verdict.judge(is_one, || format!("transaction {id} is partially applied: {}", told(&places)));
         }
     }
 }

@@ -1,5 +1,5 @@
-//! A2: the decision to commit is made only when every participant has durably voted for it. Not checked: last resources, whose
-//! commit is their vote (P11), and participants that the decision does not name.
+//! A2: the coordinator decides to commit only after every participant has durably voted to commit. Not checked: last
+//! resources, whose commit is their vote (P11), and participants that the decision does not list.
 
 use super::Verdict;
 use crate::account::Account;

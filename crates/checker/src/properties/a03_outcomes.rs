@@ -1,5 +1,6 @@
-//! A3: a transaction has one outcome. Each process keeps it over all restarts, and the client's answers and the coordinator's
-//! answer at the end agree with each other. Not checked: whether the outcome was carried out (A1 and A4 do).
+//! A3: a transaction has exactly one outcome. No process changes it across restarts, and the outcome reported to the
+//! client matches the coordinator's at the end of the run. Not checked: whether the outcome was applied (see A1 and
+//! A4).
 
 use std::collections::BTreeMap;
 
@@ -12,17 +13,17 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
         at_each_process(id, deeds, verdict);
         for pair in deeds.told.windows(2) {
             let (first, second) = (pair[0].1, pair[1].1);
-            verdict.judge(first == second, || format!("transaction {id} was told to be {first}, and then {second}"));
+            verdict.judge(first == second, || format!("transaction {id} was reported as {first}, and then {second}"));
         }
         match (deeds.told.first(), deeds.known) {
             (Some((_, told)), Some(Known::Ended(known))) => verdict.judge(told == known, || {
-                format!("transaction {id} was told to be {told}, and its coordinator says that it is {known}")
+                format!("transaction {id} was reported as {told}, but its coordinator says that it is {known}")
             }),
             (Some((_, told)), Some(Known::Forgotten)) => verdict.judge(false, || {
-                format!("transaction {id} was told to be {told}, and its coordinator has forgotten it")
+                format!("transaction {id} was reported as {told}, but its coordinator has forgotten it")
             }),
             (Some((_, told)), Some(Known::Open(why))) => verdict
-                .judge(false, || format!("transaction {id} was told to be {told}, and its coordinator says: {why}")),
+                .judge(false, || format!("transaction {id} was reported as {told}, but its coordinator says: {why}")),
             _ => {}
         }
     }

@@ -1,6 +1,6 @@
-//! A4: if a client was told that a transaction committed, its work is there after any number of crashes. Its messages are in
-//! their queues, handed out or dead, and its rows are at their databases. The same holds for a message that was sent outside a
-//! transaction, once the send was answered. Not checked: transactions whose client was told nothing.
+//! A4: an acknowledged commit survives any number of crashes. Its messages are queued, delivered or dead-lettered, and
+//! its rows are in their databases. The same holds for an acknowledged send outside a transaction. Not checked:
+//! transactions whose client never learned the outcome.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
     for send in account.plain_sends.iter().filter(|send| send.answer == Answer::Ok) {
         if account.left.contains_key(send.queue) {
             let is_there = seen.contains(&(send.message.by.as_deref(), send.message.key.as_str()));
-            verdict.judge(is_there, || format!("{} was sent to {} and is nowhere", send.message.key, send.queue));
+            verdict.judge(is_there, || format!("{} was sent to {} and is lost", send.message.key, send.queue));
         }
     }
     for (id, deeds) in &account.transactions {
@@ -28,7 +28,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
             let (key, queue) = (send.message.key.as_str(), send.queue);
             let is_there = seen.contains(&(send.message.by.as_deref(), key));
             verdict
-                .judge(is_there, || format!("transaction {id} is told to be committed, and {key} in {queue} is lost"));
+                .judge(is_there, || format!("transaction {id} was reported as committed, but {key} in {queue} is lost"));
         }
         for write in deeds.writes.iter().filter(|write| account.rows.contains_key(write.resource)) {
             if deeds.is_forced_at(write.resource) {
@@ -37,7 +37,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
             let (key, resource) = (write.row.key.as_str(), write.resource);
             let is_there = rows.contains(&(resource, id, key));
             verdict.judge(is_there, || {
-                format!("transaction {id} is told to be committed, and {key} at {resource} is lost")
+                format!("transaction {id} was reported as committed, but {key} at {resource} is lost")
             });
         }
     }

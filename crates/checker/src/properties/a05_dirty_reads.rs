@@ -1,5 +1,5 @@
-//! A5: nobody receives a message of a transaction that rolled back, that is not decided yet, or that is the receiver's own. If
-//! the queue manager is also the coordinator, the rows of that transaction must be visible before its messages (P10). Not
+//! A5: no consumer receives a message from a transaction that rolled back, is undecided, or is the consumer's own. If
+//! the queue manager is also the coordinator, a transaction's rows must become visible before its messages (P10). Not
 //! checked: dirty reads of rows, which the databases prevent, and messages that do not name their transaction.
 
 use std::collections::BTreeSet;
@@ -14,13 +14,13 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
         let (key, deeds) = (&receive.message.key, account.transactions.get(by));
         let is_rolled_back = deeds.is_none_or(|deeds| deeds.fate() == Fate::RolledBack);
         verdict
-            .judge(!is_rolled_back, || format!("{key} was handed out, and transaction {by} that sent it rolled back"));
+            .judge(!is_rolled_back, || format!("{key} was delivered, but transaction {by} that sent it rolled back"));
         verdict.judge(receive.transaction != Some(by), || {
-            format!("transaction {by} was handed {key}, which it had sent itself")
+            format!("transaction {by} received {key}, which it had sent itself")
         });
         if let Some(decided) = deeds.and_then(|deeds| deeds.decided()) {
             verdict.judge(decided.number < receive.moment.number, || {
-                format!("{key} was handed out before transaction {by} that sent it was decided")
+                format!("{key} was delivered before transaction {by} that sent it was decided")
             });
         }
         // A queue manager under another coordinator commits when it is told to, without regard to the databases (P10).
@@ -32,7 +32,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
                 deeds.first(commits).is_some_and(|step| step.moment.number < receive.moment.number)
             });
             verdict.judge(is_committed, || {
-                format!("{key} was handed out before {resource} had committed transaction {by}")
+                format!("{key} was delivered before {resource} had committed transaction {by}")
             });
         }
     }

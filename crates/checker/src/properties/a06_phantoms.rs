@@ -1,5 +1,5 @@
-//! A6: every message that was handed out or found was sent by somebody and is unaltered. Every row was written by somebody. Not
-//! checked: headers and properties that the digest leaves out, and the content of rows.
+//! A6: every observed message was sent by a client and is unaltered, and every row was written by a client. Not
+//! checked: headers and properties outside the digest, and the content of rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,9 +15,9 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
     for message in account.visible() {
         let key = &message.key;
         match sent.get(&(message.by.as_deref(), key.as_str())) {
-            None => verdict.judge(false, || format!("{key:?} is there, and nobody sent it")),
+            None => verdict.judge(false, || format!("{key:?} exists, but was never sent")),
             Some(digests) => {
-                verdict.judge(digests.contains(&message.digest), || format!("{key} was altered on its way"))
+                verdict.judge(digests.contains(&message.digest), || format!("{key} was altered in flight"))
             }
         }
     }
@@ -29,7 +29,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
     for (resource, rows) in &account.rows {
         for row in *rows {
             let is_written = written.contains(&(row.by.as_str(), *resource, row.key.as_str()));
-            verdict.judge(is_written, || format!("the row {:?} is at {resource}, and nobody wrote it", row.key));
+            verdict.judge(is_written, || format!("the row {:?} is at {resource}, but was never written", row.key));
         }
     }
 }

@@ -1,6 +1,6 @@
-//! A7: a message whose send committed is there exactly once: it waits in its queue, a committed transaction has taken it, or it
-//! is dead. A row is at its database as often as it was written. A queue that the run must drain is empty. Not checked: whether a
-//! job does the right thing with the messages that it takes.
+//! A7: every committed send results in exactly one message, which is still queued, was consumed by a committed
+//! transaction, or was dead-lettered. Each row appears as often as it was written, and queues that the run must drain
+//! are empty. Not checked: whether the application processes its messages correctly.
 
 use std::collections::BTreeMap;
 

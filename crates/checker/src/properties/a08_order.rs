@@ -1,14 +1,14 @@
-//! A8: messages of one sender wait in a queue in the order in which they were sent, and are handed out for the first time in that
-//! order. If one reader at a time reads a queue alone, it takes all messages in order and sends them on in order (G4). Messages
-//! of several senders then come in the order of their commits. A queue manager commits in the order of the decisions (P19).
+//! A8: messages from one sender are queued and first delivered in send order. An exclusive reader consumes and forwards
+//! all messages in order (G4), which across senders is commit order. A queue manager commits in the order of the
+//! coordinator's decisions (P19).
 //!
 //! Not checked:
-//! - the order among several readers while their answers are on the way, or after a reader may have received an unknown message
-//! - the place of a transaction whose client did not wait for phase two and then lost its session: the client's next transaction
-//!   may have overtaken it
-//! - messages that a purge had set aside, and that came back when the purge's leadership ended
+//! - the order among concurrent readers while responses are in flight, or after a receive with an unknown result
+//! - a transaction whose client skipped waiting for phase two and then lost its session, because the client's next
+//!   transaction may overtake it
+//! - messages that a purge had reserved and that returned when its leadership ended
 //! - priorities, and the order of rows
-//! - messages that wait in a queue from which operators have moved some
+//! - queues from which an operator has moved messages
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +34,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
             let (number, key) = (send.moment.number, message.key.as_str());
             if let Some((before, earlier)) = last.insert(send.process, (number, key)) {
                 verdict.judge(before <= number || may_be_overtaken(account, send, before), || {
-                    format!("{earlier} stands before {key} in {queue}, and was sent after it")
+                    format!("{earlier} precedes {key} in {queue}, but was sent after it")
                 });
             }
         }
@@ -126,7 +126,7 @@ fn handed_out(account: &Account<'_>, sends: &[&Send<'_>], verdict: &mut Verdict)
         if seen < taken && is_clear && !is_kept && !is_overtaken && !dead.contains(&(queue, key)) {
             let is_first = when(earlier).is_some_and(|(asked, _)| asked < out);
             verdict.judge(is_first, || {
-                format!("{} was handed out from {queue} before {key}, which was sent first", later.message.key)
+                format!("{} was delivered from {queue} before {key}, which was sent first", later.message.key)
             });
         }
     }

@@ -1,6 +1,6 @@
-//! A9: a message becomes a dead letter only if the run gives a reason for it, with that reason, and once. A message that must die
-//! does. No committed transaction has taken a dead message. Crashes alone kill no message (P22). Not checked: the text of the
-//! error.
+//! A9: a message is dead-lettered only when the run expects it, with the expected reason, and only once. Every required
+//! dead letter exists, no dead letter was also consumed, and crashes alone never dead-letter a message (P22). Not
+//! checked: the error text.
 
 use std::collections::BTreeMap;
 
@@ -24,24 +24,24 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
         let (key, queue, reason) = (letter.message.key.as_str(), letter.queue.as_str(), letter.reason.as_str());
         *dead.entry((queue, key)).or_default() += 1;
         match dooms.get(key) {
-            None => verdict.judge(false, || format!("{key} died of {reason}, and nothing should have killed it")),
+            None => verdict.judge(false, || format!("{key} was unexpectedly dead-lettered with {reason}")),
             Some(dooms) => {
                 let right: Vec<&str> = dooms.iter().map(|(right, _)| *right).collect();
                 verdict.judge(right.contains(&reason), || {
-                    format!("{key} died of {reason}, and not of {}", right.join(" or "))
+                    format!("{key} was dead-lettered with {reason} instead of {}", right.join(" or "))
                 })
             }
         }
         let is_taken = account.consumed(queue).any(|receive| receive.message.key == key);
-        verdict.judge(!is_taken, || format!("{key} is dead, and a transaction that committed has taken it"));
+        verdict.judge(!is_taken, || format!("{key} was both dead-lettered and consumed"));
     }
     for ((queue, key), times) in &dead {
-        verdict.judge(*times == 1, || format!("{key} of {queue} is dead {times} times"));
+        verdict.judge(*times == 1, || format!("{key} of {queue} was dead-lettered {times} times"));
     }
     for (key, dooms) in dooms {
         for (reason, _) in dooms.iter().filter(|(_, may)| !may) {
             let is_dead = dead.keys().any(|(_, dead)| *dead == key);
-            verdict.judge(is_dead, || format!("{key} should have died of {reason}"));
+            verdict.judge(is_dead, || format!("{key} should have been dead-lettered with {reason}"));
         }
     }
     verdict.judge(true, String::new);

@@ -1,6 +1,5 @@
-//! A10: the log is complete. No entry is missing between the first and the last, and all of them, applied to an empty state, give
-//! the state that was found. Not checked: whether the state is right. The replay may use the same code as the server, so the
-//! other properties check that.
+//! A10: the log has no gaps, and replaying it into an empty state reproduces the server's state. Not checked: whether
+//! that state is correct. The replay may share code with the server, so the other properties cover correctness.
 
 use super::Verdict;
 use crate::account::Account;

@@ -1,6 +1,7 @@
-//! A11: nobody acts on a decision before it is durable. Only after it may a participant commit its prepared branch. Only when
-//! each queue manager has applied it may the client be told that its transaction committed (P19). A transaction is ended only
-//! after each of its participants has committed. Not checked: rollbacks, which need no record (presumed abort).
+//! A11: no process acts on a decision before it is durable. Participants commit prepared branches only after the
+//! decision. The client sees the commit only after every queue manager has applied it (P19), and the coordinator ends
+//! the transaction only after every participant has committed. Not checked: rollbacks, which need no record (presumed
+//! abort).
 
 use super::Verdict;
 use crate::account::{Account, Deeds};
@@ -15,7 +16,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
         let decided = deeds.decided().map(|moment| moment.number);
         for (told, _) in deeds.told.iter().filter(|(_, outcome)| *outcome == Outcome::Committed) {
             let is_after = decided.is_some_and(|decided| decided < told.number);
-            verdict.judge(is_after, || format!("transaction {id} was told to be committed before it was decided"));
+            verdict.judge(is_after, || format!("transaction {id} was reported as committed before it was decided"));
         }
         applied(account, id, deeds, verdict);
         for step in deeds.steps.iter().filter(|step| is_second_phase(deeds, step)) {
@@ -44,7 +45,7 @@ fn applied(account: &Account<'_>, id: &str, deeds: &Deeds<'_>, verdict: &mut Ver
     for manager in participants(deeds).filter(|participant| account.homes.values().any(|home| home == participant)) {
         let is_out = has_done(deeds, manager, told.number);
         verdict.judge(is_out || !deeds.forced.is_empty(), || {
-            format!("transaction {id} was told to be committed before {manager} had applied it")
+            format!("transaction {id} was reported as committed before {manager} had applied it")
         });
     }
 }

@@ -1,7 +1,6 @@
-//! A12: if a transaction ended in more than one way because somebody ended a branch by hand, that is reported. No other
-//! transaction is reported so. Not checked: whether the report is kept after the end of the run, and branches that somebody
-//! committed by hand before any decision. No coordinator has a record of such a transaction (presumed abort), and it may never
-//! ask for the branch.
+//! A12: a transaction is reported as heuristic if a manual resolution gave it a mixed outcome, and never without a
+//! manual resolution. Not checked: whether the report outlives the run, and branches committed manually before any
+//! decision. The coordinator has no record of those (presumed abort) and may never query them.
 
 use std::collections::BTreeSet;
 
@@ -21,12 +20,12 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
         let is_rolled_back = deeds.forced.iter().any(|(_, outcome)| *outcome == Outcome::RolledBack);
         if is_rolled_back && deeds.decided().is_some() {
             verdict
-                .judge(is_reported, || format!("transaction {id} ended in more than one way, and nobody reports it"));
+                .judge(is_reported, || format!("transaction {id} has a mixed outcome that is not reported"));
         }
         if is_reported {
             let has_cause = !deeds.forced.is_empty();
             verdict.judge(has_cause, || {
-                format!("transaction {id} is reported to have ended in more than one way, and did not")
+                format!("transaction {id} is reported as heuristic without a manual resolution")
             });
         }
     }

@@ -1,4 +1,4 @@
-//! A13: when all is well again nothing is in doubt. No branch is prepared anywhere, and every coordinator has ended all its
+//! A13: after the faults stop, nothing stays in doubt: no branch is prepared, and every coordinator has ended all its
 //! transactions. Not checked: marker rows, which are cleared much later (P14).
 
 use super::Verdict;

@@ -1,6 +1,6 @@
-//! A14: a server starts in time, whatever state it left behind. Transactions in doubt do not keep it from serving. Not checked: a
-//! server whose log is damaged, which must not start before the log is repaired (A22 checks that); a server that crashes or
-//! stands still while it starts; and other transactions beside those in doubt (A24 does).
+//! A14: a server restarts in time from any state, even with transactions in doubt. Not checked: a server with a corrupt
+//! log, which must refuse to start (see A22); a server that crashes or pauses during startup; and the progress of other
+//! transactions (see A24).
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! A15: a transaction's name is given once, over all epochs. A process that has taken a step from one epoch takes none from an
-//! older epoch. A transaction that has ended stays ended. Not checked: names of other coordinators, which may be used again (P1).
+//! A15: a transaction id is never reused, even across epochs. After applying a step from one epoch, a process applies
+//! none from an older epoch, and an ended transaction stays ended. Not checked: ids of other coordinators, which may be
+//! reused (P1).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ use crate::history::{Fact, State};
 pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
     let mut given = BTreeSet::new();
     for begun in &account.begun {
-        verdict.judge(given.insert(begun.what.as_str()), || format!("the name {} was given twice", begun.what));
+        verdict.judge(given.insert(begun.what.as_str()), || format!("the transaction id {} was assigned twice", begun.what));
     }
     let mut epochs: BTreeMap<&str, u64> = BTreeMap::new();
     let mut ended: BTreeSet<(&str, &str)> = BTreeSet::new();
@@ -19,7 +20,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
         let process = seen.process;
         let latest = epochs.entry(process).or_default();
         verdict.judge(*epoch >= *latest, || {
-            format!("{process} took a step of {transaction} judged in epoch {epoch}, in epoch {latest}")
+            format!("{process} took a step of {transaction} from epoch {epoch} during epoch {latest}")
         });
         *latest = (*latest).max(*epoch);
         verdict.judge(!ended.contains(&(process, transaction)), || {

@@ -1,5 +1,5 @@
-//! A16: when all is well again nothing is locked. No message is held, and no branch and no transaction of a database holds a
-//! lock. Not checked: a database's locks on things that the run did not write to.
+//! A16: after the faults stop, no message is locked and no branch or database transaction holds a lock. Not checked:
+//! database locks on objects that the run did not write.
 
 use super::Verdict;
 use crate::account::Account;

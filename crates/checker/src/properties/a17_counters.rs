@@ -1,5 +1,5 @@
-//! A17: a queue's counters agree with a scan of the queue, and a server's other invariants hold. Not checked: counters between
-//! two scans.
+//! A17: a queue's counters match a scan of the queue, and the server's other invariants hold. Not checked: the counters
+//! between two scans.
 
 use super::Verdict;
 use crate::account::Account;

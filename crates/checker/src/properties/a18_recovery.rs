@@ -1,5 +1,5 @@
-//! A18: the same entries give the same state before and after a crash, even if the recovery was interrupted itself. Not checked:
-//! entries that a server applied only once.
+//! A18: applying the same log entries gives the same state before and after a crash, even if recovery was itself
+//! interrupted. Not checked: entries that a server applied only once.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
         let process = seen.process;
         if let Some(before) = digests.insert((process, *index), *digest) {
             verdict.judge(before == *digest, || {
-                format!("{process} has another state at entry {index} than it had before")
+                format!("{process} has a different state at entry {index} than before")
             });
         }
     }

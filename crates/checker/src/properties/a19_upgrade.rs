@@ -1,4 +1,5 @@
-//! A19: a server reads the data of an earlier version as that version wrote it. Not checked: versions whose data was not kept.
+//! A19: a server reads the data of an earlier version exactly as that version wrote it. Not checked: versions without
+//! an upgrade fixture.
 
 use super::Verdict;
 use crate::account::Account;
@@ -8,7 +9,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
     for found in &account.findings {
         if let Finding::Upgraded { from, digest, written } = found.what {
             verdict.judge(digest == written, || {
-                format!("{} reads something else than version {from} wrote", found.process)
+                format!("{} misreads the data of version {from}", found.process)
             });
         }
     }

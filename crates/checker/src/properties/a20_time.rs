@@ -1,5 +1,5 @@
-//! A20: a message expires only when its time is over, by the queue manager's own clock. A transaction that was given up because
-//! of its timeout never commits. Not checked: whether a message expires soon after its time.
+//! A20: a message never expires early by the queue manager's clock, and a transaction that timed out never commits. Not
+//! checked: how promptly a message expires.
 
 use super::Verdict;
 use crate::account::Account;
@@ -10,9 +10,9 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
         if letter.reason == "ReceiveTimeout" {
             let (key, died) = (&letter.message.key, letter.died_at);
             match letter.expires_at {
-                None => verdict.judge(false, || format!("{key} died of its time, and had none")),
+                None => verdict.judge(false, || format!("{key} expired, but had no expiry time")),
                 Some(expires) => {
-                    verdict.judge(died >= expires, || format!("{key} died at {died}, and was to live until {expires}"))
+                    verdict.judge(died >= expires, || format!("{key} expired at {died}, before its expiry time {expires}"))
                 }
             }
         }
@@ -22,6 +22,6 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
         // Work that somebody committed by hand is visible too. A12 checks that it is reported.
         let is_seen = deeds.is_visible && deeds.forced.is_empty();
         let is_committed = told || is_seen || deeds.decided().is_some();
-        verdict.judge(!is_committed, || format!("transaction {id} was given up for its timeout, and committed"));
+        verdict.judge(!is_committed, || format!("transaction {id} timed out, but committed"));
     }
 }

@@ -1,5 +1,5 @@
-//! A21: a participant that voted read-only is not told the outcome. If a transaction has one participant and nothing is prepared,
-//! no coordinator writes it down (one-phase commit). Not checked: whether every possible shortcut is taken.
+//! A21: the commit optimizations work. A read-only participant is not sent the outcome, and the coordinator logs
+//! nothing for a one-phase commit with a single participant. Not checked: whether every possible optimization is used.
 
 use super::Verdict;
 use crate::account::Account;
@@ -12,7 +12,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
             let is_asked = deeds.steps[at + 1..]
                 .iter()
                 .any(|later| later.process == process && matches!(later.state, State::Committed | State::RolledBack));
-            verdict.judge(!is_asked, || format!("{process} only read in transaction {id}, and was told its outcome"));
+            verdict.judge(!is_asked, || format!("{process} was read-only in transaction {id}, but was sent its outcome"));
         }
         let is_alone = !deeds.sends.is_empty() && deeds.writes.is_empty() && !deeds.steps.is_empty();
         let is_branch = |step: &&crate::account::Step<'_>| matches!(step.state, State::Prepared | State::ReadOnly);
@@ -24,7 +24,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
                 _ => false,
             });
             verdict.judge(!is_written, || {
-                format!("transaction {id} has one participant, and its coordinator wrote of it")
+                format!("transaction {id} has one participant, but its coordinator logged it")
             });
         }
     }

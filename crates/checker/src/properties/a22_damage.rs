@@ -1,6 +1,6 @@
-//! A22: if a log is damaged in a part that the server knows to be synced, the server does not start until the damage is repaired.
-//! It never takes the damage for the log's end (P28). Not checked: damage to the very last batch, which looks like a torn write,
-//! and starts that were cut short.
+//! A22: a server refuses to start while the fsynced part of its log is corrupt, and never mistakes the corruption for
+//! the end of the log (P28). Not checked: corruption of the last batch, which looks like a torn write, and interrupted
+//! starts.
 
 use super::Verdict;
 use crate::account::{Account, Answer};
@@ -14,7 +14,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
         let damaged = seen.moment.number..mended.map_or(usize::MAX, |mended| mended.moment.number);
         let starts = account.starts.iter().filter(|start| start.process == process);
         for start in starts.filter(|start| damaged.contains(&start.asked.number) && start.answer != Answer::Unknown) {
-            verdict.judge(start.answer == Answer::Fail, || format!("the log of {process} was damaged, and it starts"));
+            verdict.judge(start.answer == Answer::Fail, || format!("the log of {process} is corrupt, but the server started"));
         }
     }
 }

@@ -1,6 +1,6 @@
-//! A23: transactions move tokens and never create any. The tokens in queues and dead letters at the end are those that were sent
-//! from outside, less those that left for good. A database has the tokens that committed transactions gave it. Not checked:
-//! amounts between two audits.
+//! A23: transactions move tokens but never create them, like money in a bank test. The tokens left in queues and dead
+//! letters equal those sent in minus those consumed, and each database holds the tokens that committed transactions
+//! wrote to it. Not checked: the totals between two audits.
 
 use super::Verdict;
 use crate::account::{Account, Answer, Deeds};

@@ -1,5 +1,5 @@
-//! A24: while a process is away, transactions that do not touch it end in time. Not checked: transactions whose client, servers
-//! or databases were away themselves at any moment of their life.
+//! A24: while a process is unavailable, transactions that do not depend on it still finish in time. Not checked:
+//! transactions whose own client, servers or databases were unavailable at any point.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
         if is_healthy && account.away.anybody(from, until) {
             let took = until.saturating_sub(ending.at);
             verdict.judge(took <= within, || {
-                format!("transaction {id} took {took} us to end, and touched nobody who was away")
+                format!("transaction {id} took {took} us to end, although all its processes were available")
             });
         }
     }

@@ -1,5 +1,5 @@
-//! A40: a quota undoes nothing that was accepted. A message that a committed transaction has sent to a queue with a quota is there.
-//! Not checked: whether a queue takes more than its quota.
+//! A40: a quota never discards a message that a committed transaction has sent. Not checked: whether a queue exceeds
+//! its quota.
 
 use super::Verdict;
 use super::a07_exactly_once::in_queue;

@@ -1,5 +1,5 @@
-//! A42: a message is in the journal of its queue if and only if a committed transaction has received it there, once, and under that
-//! transaction. Not checked: transactions that somebody ended by hand, and whether old messages leave the journal.
+//! A42: a queue's journal holds exactly the messages that committed transactions received from it, each once and with
+//! its transaction. Not checked: manually resolved transactions, and the expiry of old journal entries.
 
 use std::collections::BTreeMap;
 

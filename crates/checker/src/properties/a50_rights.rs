@@ -1,5 +1,5 @@
-//! A50: nothing takes effect without its right. Not checked: requests of those who may ask for them; tests of the machine do
-//! that, for each request.
+//! A50: a request without the required permission is refused. Not checked: permitted requests, which the state
+//! machine's tests cover for each request type.
 
 use super::Verdict;
 use crate::account::Account;
@@ -9,7 +9,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
     for found in &account.findings {
         if let Finding::Unentitled { user, request, refused } = found.what {
             verdict
-                .judge(*refused, || format!("{user} has lost the right to {request}, and could at {}", found.process));
+                .judge(*refused, || format!("{user} lost the permission to {request}, but succeeded at {}", found.process));
         }
     }
 }

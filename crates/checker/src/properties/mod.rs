@@ -1,4 +1,5 @@
-//! The properties that every run must keep, each in a file of its own. Each file says what it does not check.
+//! The properties that every run must satisfy. Each has its own file, whose header also says what the property does not
+//! check.
 
 mod a01_atomicity;
 mod a02_votes;
@@ -33,7 +34,7 @@ use crate::account::Account;
 use crate::history::History;
 use crate::report::{Report, Verdict};
 
-/// A property: its number, its name, and how it is judged.
+/// A property's id, name and check function.
 struct Property {
     id: &'static str,
     name: &'static str,
@@ -75,7 +76,7 @@ const PROPERTIES: [Property; 28] = [
     property("A50", "rights", a50_rights::check),
 ];
 
-/// Judges a run by everything that its history tells.
+/// Checks a history against all properties.
 pub fn judge(history: &History) -> Report {
     let account = Account::of(history);
     let mut verdicts: Vec<Verdict> = PROPERTIES
@@ -98,5 +99,5 @@ fn demand(account: &Account<'_>, verdicts: &mut [Verdict]) {
         .filter(|id| !verdicts.iter().any(|verdict| verdict.id == id.as_str() && verdict.judged > 0))
         .collect();
     let substance = verdicts.first_mut().expect("substance is the first property");
-    idle.into_iter().for_each(|id| substance.judge(false, || format!("the run gave {id} nothing to judge")));
+    idle.into_iter().for_each(|id| substance.judge(false, || format!("the run did not exercise {id}")));
 }

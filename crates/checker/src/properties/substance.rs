@@ -1,5 +1,5 @@
-//! S: the run shows something. It gave the demanded properties something to judge, and something was committed. If it should find
-//! transactions in doubt after a crash, it did. Not checked: whether the events were interesting.
+//! S: the run is not vacuous. It committed something, exercised every required property, and recovered an in-doubt
+//! transaction if it was expected to. Not checked: whether the events were interesting.
 
 use super::Verdict;
 use crate::account::Account;
@@ -7,7 +7,7 @@ use crate::history::Fact;
 
 pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
     verdict.judge(account.events > 0, || "the history is empty".to_owned());
-    verdict.judge(account.terms.is_some(), || "the history does not say what its run is".to_owned());
+    verdict.judge(account.terms.is_some(), || "the history has no run description".to_owned());
     let is_committed = account.transactions.values().any(|deeds| deeds.is_committed());
     verdict.judge(is_committed, || "nothing was committed".to_owned());
     if account.terms.is_some_and(|terms| terms.must_recover) {

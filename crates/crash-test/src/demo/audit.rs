@@ -1,4 +1,4 @@
-//! Compares the database and the queues at the end with the file.
+//! Compares the final contents of the database and the queues with the input file.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -16,7 +16,8 @@ use crate::demo::settings::LINE;
 
 const PAGE: u32 = 1_000;
 
-/// The result of a run. It adds up if each order is a row and a message sent on, or a dead letter, and the other counts are 0.
+/// The result of a demo run. It adds up if every order is either written and forwarded or dead-lettered, and all error
+/// counts are 0.
 #[derive(Debug, Serialize)]
 pub struct Audit {
     /// Rows of the file.
@@ -25,14 +26,14 @@ pub struct Audit {
     pub rows: usize,
     /// Messages in the next queue.
     pub sent: usize,
-    /// Orders that the trigger gave up. `handfast dead-letter list` shows the reasons.
+    /// Orders that were dead-lettered. `handfast dead-letter list` shows the reasons.
     pub dead_letters: usize,
     /// Messages left in the first queue.
     pub left: usize,
     pub in_doubt: usize,
-    /// Orders that the database or the next queue lacks, and that are no dead letters.
+    /// Orders that are missing from the database or the next queue and were not dead-lettered.
     pub lost: usize,
-    /// Rows and messages beyond the first of an order, or of no order at all.
+    /// Duplicate rows and messages, and those that match no order.
     pub duplicated: usize,
     /// Rows and messages that come after one of a later line.
     pub out_of_order: usize,
@@ -52,7 +53,7 @@ pub struct Audit {
     pub kept: Option<PathBuf>,
 }
 
-/// The end of a run, before it is compared.
+/// The final state of the database and the queues.
 #[derive(Debug)]
 pub struct Found {
     pub rows: Vec<Written>,
@@ -62,7 +63,7 @@ pub struct Found {
     pub in_doubt: usize,
 }
 
-/// The course of the run that is compared.
+/// The kills, seed and timing of a run.
 #[derive(Debug)]
 pub struct Course {
     pub kills: Kills,
@@ -84,7 +85,7 @@ impl Found {
     }
 }
 
-/// The lines of the messages of a queue, in order.
+/// Returns the input line number of each message in a queue, in queue order.
 async fn lines_in(handfast: &Handfast, queue: &str) -> anyhow::Result<Vec<u64>> {
     let (mut lines, mut after) = (Vec::new(), None);
     loop {
@@ -93,7 +94,7 @@ async fn lines_in(handfast: &Handfast, queue: &str) -> anyhow::Result<Vec<u64>> 
         after = Some(last.place);
         for message in &page {
             let body: Value = serde_json::from_slice(&handfast.peeked_body(message).await?)?;
-            lines.push(body[LINE].as_u64().with_context(|| format!("a message in {queue} has no line"))?);
+            lines.push(body[LINE].as_u64().with_context(|| format!("a message in {queue} has no line number"))?);
         }
     }
 }
@@ -129,7 +130,7 @@ impl Audit {
         })
     }
 
-    /// The report for people. It ends with the verdict.
+    /// Renders the report as plain text, ending with the verdict.
     pub fn text(&self) -> String {
         let Kills { server, trigger, import, database } = self.kills;
         let mut lines = vec![
@@ -143,7 +144,7 @@ impl Audit {
         let counts = [
             ("orders in the file", self.orders),
             ("rows in the database", self.rows),
-            ("messages sent on", self.sent),
+            ("messages forwarded", self.sent),
             ("lost", self.lost),
             ("duplicated", self.duplicated),
             ("out of order", self.out_of_order),
@@ -193,7 +194,7 @@ struct Comparison {
 }
 
 impl Comparison {
-    /// Each order is either a dead letter, once, or it is at each of the places, once and in its order.
+    /// Every order must either be dead-lettered once, or appear exactly once and in order in each of the `places`.
     fn new(expected: &[u64], dead: &[u64], places: [&[u64]; 2]) -> Comparison {
         let mut compared = Comparison::default();
         let mut left: BTreeSet<u64> = expected.iter().copied().collect();

@@ -1,6 +1,6 @@
-//! Sums of decimals, exact to the last digit.
+//! Exact decimal arithmetic for the audit's sums.
 
-/// A sum of up to 38 digits, 18 of them behind the point.
+/// A fixed-point number with up to 38 digits, 18 of them after the decimal point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Decimal(i128);
 
@@ -9,7 +9,7 @@ const ONE: i128 = 10_i128.pow(DIGITS_BEHIND);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecimalError {
-    #[error("{0:?} is no decimal number with at most 18 digits behind the point")]
+    #[error("{0:?} is not a decimal number with at most 18 decimal places")]
     NotDecimal(String),
     #[error("the sum has more than 20 digits before the point")]
     TooLarge,

@@ -1,4 +1,4 @@
-//! Chooses the next process to kill, and the moment.
+//! Chooses which process the demo kills next, and when.
 
 use std::time::{Duration, Instant};
 
@@ -32,8 +32,8 @@ impl KillSchedule {
         KillSchedule { random: fastrand::Rng::with_seed(seed), plan, began: now, next: now, orders }
     }
 
-    /// The process to kill now, and a pause before the kill. The pause is a random part of the time between two looks, so that a
-    /// kill can hit any moment.
+    /// Returns the process to kill and a delay before the kill. The delay is a random fraction of the polling interval,
+    /// so that a kill can hit any moment.
     pub fn due(&mut self, processes: &Processes, seen: Seen, has_database: bool) -> Option<(Victim, Duration)> {
         if !self.is_due(processes, seen) {
             return None;
@@ -49,8 +49,8 @@ impl KillSchedule {
         Some((victim, pause))
     }
 
-    /// Whether a kill is due. A number of kills is spread over the work: a third of them falls into the import, the others into
-    /// the work on the orders. Otherwise the kills are spread over time.
+    /// Whether a kill is due. A fixed number of kills is spread over the work, a third during the import and the rest
+    /// during processing. Otherwise kills are spread over time.
     fn is_due(&self, processes: &Processes, seen: Seen) -> bool {
         let kills = match self.plan {
             KillPlan::For(time) => return self.began.elapsed() < time && Instant::now() >= self.next,

@@ -1,4 +1,4 @@
-//! The database of a run: made here, filled by the trigger, read by the audit.
+//! The demo's database: created here, written by the trigger and read by the audit.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -35,7 +35,7 @@ impl Ledger {
             LedgerChoice::Own(place) => Ledger::Own(place.clone()),
             LedgerChoice::PrivatePostgres => {
                 let server = tokio::task::block_in_place(|| PostgresServer::start(PostgresOptions::default()));
-                let server = server.context("there is no private PostgreSQL; --postgres=URL uses one of yours")?;
+                let server = server.context("cannot start a temporary PostgreSQL server; use an existing one with --postgres=URL")?;
                 Ledger::Private { server: Box::new(server) }
             }
         })
@@ -66,7 +66,7 @@ impl Ledger {
         self.place().url()
     }
 
-    /// A name for SQL.
+    /// Quotes an SQL identifier.
     pub fn quoted(&self, name: &str) -> String {
         self.place().database.quoted(name)
     }
@@ -110,7 +110,7 @@ impl Ledger {
 }
 
 fn written(line: Option<&str>, value: Option<String>) -> anyhow::Result<Written> {
-    let line = line.context("the audit found a row without a line")?;
-    let line = line.parse().with_context(|| format!("the audit found a row whose line is {line:?}"))?;
+    let line = line.context("the audit found a row without a line number")?;
+    let line = line.parse().with_context(|| format!("the audit found a row with the invalid line number {line:?}"))?;
     Ok((line, value))
 }

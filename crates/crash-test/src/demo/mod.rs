@@ -1,12 +1,10 @@
-//! The main job, with an audit. Each row of an orders file is sent to a queue. Then a trigger receives it, writes it to a
-//! database and sends it on, all in one transaction. Meanwhile server, import, trigger and database are killed with SIGKILL. At
-//! the end an audit looks at the database and at the queues.
+//! `handfast demo`: moves orders from a file into a database while processes are killed, then audits the result.
 //!
-//! - [`Settings`]: the orders, the database and the number of kills.
-//! - [`run`]: a run, from an empty directory to the [`Audit`]. `processes` starts and kills the processes, `kill_schedule`
-//!   chooses the moments.
+//! Each row of the file is sent to a queue. A trigger receives the order, writes it to a database and forwards it, all
+//! in one transaction. Meanwhile the server, the import, the trigger and the database are killed with SIGKILL. [`run`]
+//! takes the [`Settings`] and returns the [`Audit`].
 //!
-//! `handfast demo` runs it. `handfast crash-test` checks more, with a history of all requests and answers.
+//! `handfast crash-test` checks more properties, using a history of all requests and responses.
 
 mod audit;
 mod decimal;

@@ -1,4 +1,4 @@
-//! The file with the orders: the user's own, or a sample that is made up.
+//! Reads the demo's input: the user's CSV file or a generated sample.
 
 use std::fs::File;
 use std::io::{BufReader, BufWriter, Write};
@@ -11,12 +11,12 @@ use serde_json::{Map, Value};
 use crate::demo::decimal::{Decimal, DecimalError};
 use crate::demo::settings::{LINE, OrderSource, Settings};
 
-/// The content of the file. The audit compares the end with it.
+/// The contents of the input file, against which the audit compares the final state.
 #[derive(Debug)]
 pub struct Orders {
     pub path: PathBuf,
     pub columns: Vec<String>,
-    /// The lines on which the rows begin, in order. They tell one order from another.
+    /// The line number at which each row starts, in order. It identifies the order.
     pub lines: Vec<u64>,
     pub sum_column: Option<String>,
     /// The value that each row adds to the sum: zero if the field is empty.
@@ -34,7 +34,7 @@ impl Orders {
                 path
             }
         };
-        let file = File::open(&path).with_context(|| format!("{} cannot be read", path.display()))?;
+        let file = File::open(&path).with_context(|| format!("cannot read {}", path.display()))?;
         let rows = CsvRows::new(BufReader::new(file), Some(LINE)).with_context(|| path.display().to_string())?;
         let mut orders = Orders { path, columns: Vec::new(), lines: Vec::new(), sum_column: None, terms: Vec::new() };
         for row in rows {

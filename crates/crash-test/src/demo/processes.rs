@@ -1,4 +1,4 @@
-//! The processes of a run: the server, the import and the trigger. One that is killed is started again at once.
+//! Supervises the demo's server, import and trigger processes, and restarts each immediately after a kill.
 
 use std::fs::File;
 use std::path::Path;
@@ -64,12 +64,12 @@ impl Processes {
         self.import.is_some()
     }
 
-    /// Starts the trigger again if it has ended by itself; true when all work is done.
+    /// Checks the processes and restarts the trigger if it has exited. Returns true when all work is done.
     pub async fn look(&mut self) -> anyhow::Result<bool> {
         if let Some(server) = &mut self.server
             && let Some(status) = server.try_wait()?
         {
-            anyhow::bail!("the server ended by itself with {status}: {}", self.program.tail("serve"));
+            anyhow::bail!("the server exited unexpectedly with {status}: {}", self.program.tail("serve"));
         }
         if let Some(import) = &mut self.import
             && let Some(status) = import.try_wait()?
@@ -118,7 +118,7 @@ impl Processes {
         Ok(())
     }
 
-    /// Kills all that are left and waits for their ends, so that nobody writes any more. False if none was ever started.
+    /// Kills the remaining processes and waits for them to exit. Returns false if no process was ever started.
     pub async fn end(&mut self) -> bool {
         let has_begun = self.server.is_some();
         for process in [&mut self.import, &mut self.trigger, &mut self.server].into_iter().flatten() {

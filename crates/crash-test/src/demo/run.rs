@@ -1,4 +1,4 @@
-//! One run, from an empty directory to the audit.
+//! Drives one demo run, from an empty directory to the audit.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -17,11 +17,11 @@ use crate::demo::processes::Processes;
 use crate::demo::run_directory::RunDirectory;
 use crate::demo::settings::{LINE, OwnSql, Settings};
 
-/// Ctrl-C at a terminal reaches all processes at once. Another process may end before this one gets the signal, but this one gets
-/// it within this time.
+/// Ctrl-C signals all processes at once, so a child may exit before this process sees the signal. The signal arrives
+/// within this time.
 const SIGNAL_WITHIN: Duration = Duration::from_millis(200);
 
-/// How far a run is.
+/// The progress of a demo run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
     /// Orders that were written and sent on.
@@ -30,7 +30,8 @@ pub struct Progress {
     pub kills: u32,
 }
 
-/// Does the run in a directory of its own, until it is done or `stopped` is. No process is left when this returns.
+/// Runs the demo in its own directory until it finishes or `stopped` completes. All child processes have exited when
+/// this returns.
 pub async fn run(
     settings: &Settings,
     stopped: impl Future<Output = ()>,
@@ -126,7 +127,7 @@ async fn work_off(
         if now_seen != seen {
             (seen, moved_at) = (now_seen, Instant::now());
         } else if moved_at.elapsed() > PATIENCE {
-            bail!("no progress for {PATIENCE:?}; the trigger's last words: {}", processes.program.tail("trigger"));
+            bail!("no progress for {PATIENCE:?}; the trigger's last output: {}", processes.program.tail("trigger"));
         }
         tell(Progress { done: seen.done, orders: count, kills: processes.kills.total() });
         if let Some((victim, pause)) = schedule.due(processes, seen, ledger.is_private()) {
@@ -139,7 +140,7 @@ async fn work_off(
     Ok(())
 }
 
-/// `None` while the server does not answer.
+/// Reads the queue lengths, or returns `None` while the server does not respond.
 async fn look(handfast: &Handfast) -> Option<Seen> {
     let ask = async {
         let waiting = handfast.queue("orders").await.ok()?.messages;

@@ -1,4 +1,4 @@
-//! The directory of a run: a temporary one that goes away, or one that the user keeps.
+//! The working directory of a demo run: temporary, or kept at a path that the user chose.
 
 use std::path::{Path, PathBuf};
 
@@ -14,9 +14,9 @@ impl RunDirectory {
     pub fn new(keep: Option<&Path>) -> anyhow::Result<RunDirectory> {
         let Some(path) = keep else {
             let made = tempfile::Builder::new().prefix("handfast-demo-").tempdir();
-            return Ok(RunDirectory::Temporary(made.context("no temporary directory can be made; set TMPDIR")?));
+            return Ok(RunDirectory::Temporary(made.context("cannot create a temporary directory; set TMPDIR")?));
         };
-        std::fs::create_dir(path).with_context(|| format!("{} cannot be made", path.display()))?;
+        std::fs::create_dir(path).with_context(|| format!("cannot create {}", path.display()))?;
         Ok(RunDirectory::Kept(path.canonicalize()?))
     }
 

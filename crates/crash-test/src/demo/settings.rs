@@ -1,4 +1,4 @@
-//! The settings of a run.
+//! The settings of `handfast demo`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -23,13 +23,13 @@ pub struct Settings {
     pub seed: u64,
     /// A new directory that keeps data, database and logs.
     pub keep: Option<PathBuf>,
-    /// The handfast program.
+    /// The path of the `handfast` binary.
     pub program: PathBuf,
 }
 
 #[derive(Debug, Clone)]
 pub enum OrderSource {
-    /// Orders that are made up.
+    /// Generated orders.
     Sample { rows: u64 },
     /// A CSV file with a header.
     Csv(PathBuf),
@@ -50,7 +50,7 @@ pub struct OwnSql {
     pub create: Vec<String>,
     /// Run for each order.
     pub statements: Vec<String>,
-    /// Gives the line of each order that was written, in the order of writing, and the value to be added up.
+    /// A query that returns the line number and the value to sum for each written order, in write order.
     pub audit: String,
 }
 

@@ -1,4 +1,4 @@
-//! A run in the order of time: the kills, the times in which a process was away, and the length of each commit.
+//! Extracts the data for the report's charts from a history: kills, downtime and commit latencies.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use handfast_checker::history::{EventKind, Fact, Finding, History, Op};
 use crate::remote::REMOTE;
 use crate::stage::{DATABASE, SERVER};
 
-/// From one moment to another, in microseconds from the beginning of the run.
+/// A time interval, in microseconds since the start of the run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Span {
     pub from: u64,
@@ -25,9 +25,9 @@ pub struct Timeline {
     pub end: u64,
     /// The moments of the kills, by victim: one of [`LANES`].
     pub kills: BTreeMap<&'static str, Vec<u64>>,
-    /// The times in which the server or the database was away.
+    /// The intervals in which a server or the database was down.
     pub away: BTreeMap<&'static str, Vec<Span>>,
-    /// From the last start of a server to its service.
+    /// The intervals from a server's last restart until it served.
     pub recoveries: Vec<Span>,
     /// From a receive to the outcome of its commit.
     pub commits: Vec<Span>,
@@ -35,7 +35,7 @@ pub struct Timeline {
     pub dead_letters: usize,
 }
 
-/// The lanes of the chart.
+/// The rows of the kill chart, one per process.
 pub const LANES: [&str; 4] = [SERVER, "trigger", DATABASE, REMOTE];
 
 fn lane(process: &str) -> Option<&'static str> {
