@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_compared_with_nothing() {
+    fn a_zero_rate_is_not_compared() {
         let nothing = Figures { rate: 0.0, p50_us: 0.0, p99_us: 0.0 };
         assert_eq!(Compared::of(&nothing, &limit(1, 200.0)), None);
         assert_eq!(Compared::of(&limit(1, 200.0), &nothing), None);

@@ -23,7 +23,7 @@ impl Display {
         Display { bar }
     }
 
-    pub fn say(&self, what: impl FnOnce() -> String) {
+    pub fn show(&self, what: impl FnOnce() -> String) {
         if !self.bar.is_hidden() {
             self.bar.set_message(what());
         }

@@ -9,13 +9,13 @@ use handfast_client::{
 
 use handfast_temp_postgres::PostgresError;
 
-use crate::limits::{BYTES_UNDER_WAY_MAX, ORDER_BYTES_MIN};
+use crate::limits::{BYTES_IN_FLIGHT_MAX, ORDER_BYTES_MIN};
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BenchError {
     #[error(
-        "{count} messages of {size} bytes exceed the limit of {BYTES_UNDER_WAY_MAX} bytes in flight; choose a smaller --size or --concurrency"
+        "{count} messages of {size} bytes exceed the limit of {BYTES_IN_FLIGHT_MAX} bytes in flight; choose a smaller --size or --concurrency"
     )]
     TooMuch { count: usize, size: usize },
     #[error("an order needs at least {ORDER_BYTES_MIN} bytes; choose a larger --size")]

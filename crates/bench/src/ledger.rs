@@ -123,7 +123,7 @@ impl Ledger {
     }
 
     /// Inserts the order and updates its account's balance.
-    pub async fn enter(&self, transaction: &mut Delegated, order: &Order) -> Result<(), BenchError> {
+    pub async fn apply(&self, transaction: &mut Delegated, order: &Order) -> Result<(), BenchError> {
         let (insert, update) = if self.is_sqlite() {
             (sql::SQLITE_INSERT_ORDER, sql::SQLITE_UPDATE_BALANCE)
         } else {
@@ -207,7 +207,7 @@ mod tests {
     use crate::limits::ORDER_BYTES_MIN;
 
     #[test]
-    fn an_order_is_as_long_as_it_was_asked_to_be() {
+    fn an_order_has_the_requested_size() {
         let noise = Noise::new(1024);
         for number in [0, 7, 3_999_999] {
             for bytes in [ORDER_BYTES_MIN + 16, 1024] {

@@ -3,30 +3,33 @@
 //! A run measures the disk's limit ([`measure_disk`]), creates and preloads its queues and tables ([`Fixture`]), runs
 //! the load ([`run_load`]), and removes everything it created, even after an error.
 
+mod baseline;
+mod baseline_sqlite;
 mod compared;
+mod deprecated;
 mod disk_limit;
 mod display;
 mod error;
 mod figures;
-mod ground;
+mod fixture;
 mod ledger;
 mod limits;
 mod load;
 mod noise;
 mod recorder;
-mod rival;
-mod rival_sqlite;
 mod work;
 
+pub use baseline::{BaselineWorkload, PostgresBaseline, describe};
+pub use baseline_sqlite::SqliteBaseline;
 pub use compared::Compared;
+#[allow(deprecated, reason = "released names stay exported")]
+pub use deprecated::{Ground, Rival, Rivalry, SqliteRival};
 pub use disk_limit::{DiskLimit, measure_disk};
 pub use display::Display;
 pub use error::{BenchError, DiskLimitError};
 pub use figures::Figures;
-pub use ground::Ground;
+pub use fixture::Fixture;
 pub use ledger::{Database, Ledger};
 pub use limits::{COMPARISONS_MAX, CONCURRENCY_MAX, SECONDS_MAX, WINDOW_MAX};
 pub use load::{Load, LoadClient, Measured, run_load};
-pub use rival::{Rival, Rivalry, describe};
-pub use rival_sqlite::SqliteRival;
 pub use work::Kind;

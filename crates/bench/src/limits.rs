@@ -13,7 +13,7 @@ pub const WINDOW_MAX: u16 = 1_000;
 pub const SECONDS_MAX: u16 = 3600;
 
 /// Maximum bytes in flight across all logical clients. One round of the disk measurement writes the same amount.
-pub const BYTES_UNDER_WAY_MAX: usize = 256 << 20;
+pub const BYTES_IN_FLIGHT_MAX: usize = 256 << 20;
 
 /// Unmeasured time in which connections open, caches fill and the log reaches a steady rate.
 pub const WARM_UP: Duration = Duration::from_secs(1);
@@ -26,34 +26,34 @@ pub const LIMIT_FILE_BYTES: usize = 64 << 20;
 pub const LIMIT_WRITE_BYTES_MAX: usize = 1 << 20;
 
 /// The longest measurement of the disk's limit. Its rate is steady sooner than a server's.
-pub const LIMIT_SPAN_MAX: Duration = Duration::from_secs(5);
+pub const LIMIT_DURATION_MAX: Duration = Duration::from_secs(5);
 
 /// Messages preloaded per second of the run: more than one client host can receive. A faster run ends early and reports
 /// fewer `seconds`.
-pub const RECEIVED_A_SECOND: u64 = 40_000;
+pub const RECEIVED_PER_SECOND: u64 = 40_000;
 
 /// Messages preloaded per second for the `pair` benchmark.
-pub const PAIRED_A_SECOND: u64 = 10_000;
+pub const PAIRED_PER_SECOND: u64 = 10_000;
 
 /// Rows preloaded per second for the PostgreSQL baseline: more than it can dequeue.
-pub const RIVAL_TAKES_A_SECOND: u64 = 20_000;
+pub const BASELINE_TAKES_PER_SECOND: u64 = 20_000;
 
 /// Database connections that a comparison leaves free for others.
-pub const RIVAL_CONNECTIONS_SPARED: usize = 8;
+pub const BASELINE_CONNECTIONS_SPARED: usize = 8;
 
 /// The most rounds of a comparison. Its figures are medians of the rounds.
 pub const COMPARISONS_MAX: u16 = 99;
 
 /// Maximum number and size of preloaded messages. They fit on a small disk next to the log.
-pub const LAID_IN_MAX: u64 = 4_000_000;
-pub const LAID_IN_BYTES_MAX: u64 = 4 << 30;
+pub const PRELOAD_MESSAGES_MAX: u64 = 4_000_000;
+pub const PRELOAD_BYTES_MAX: u64 = 4 << 30;
 
 /// Maximum number and size of the messages in one preload transaction.
 pub const BATCH_MESSAGES: usize = 500;
 pub const BATCH_BYTES_MAX: usize = 512 << 10;
 
 /// Preload transactions in flight. While one is being fsynced, the next ones are being transmitted.
-pub const BATCHES_UNDER_WAY: usize = 8;
+pub const BATCHES_IN_FLIGHT: usize = 8;
 
 /// Size of the random text from which bodies are sliced; a power of two. It exceeds the CPU caches, and no two bodies
 /// in flight are equal.

@@ -8,10 +8,11 @@ use crate::display::Display;
 use crate::error::BenchError;
 use crate::figures::Figures;
 use crate::limits::{
-    BYTES_UNDER_WAY_MAX, DISPLAY_EVERY, LAID_IN_BYTES_MAX, LAID_IN_MAX, LIMIT_SPAN_MAX, ORDER_BYTES_MIN, WARM_UP,
+    BYTES_IN_FLIGHT_MAX, DISPLAY_EVERY, LIMIT_DURATION_MAX, ORDER_BYTES_MIN, PRELOAD_BYTES_MAX, PRELOAD_MESSAGES_MAX,
+    WARM_UP,
 };
 use crate::recorder::Recorder;
-use crate::work::{Kind, Turn};
+use crate::work::{Iteration, Kind};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::task::coop::unconstrained;
@@ -34,7 +35,7 @@ pub struct Load {
 
 /// A logical client. It repeats one operation.
 pub trait LoadClient: Send {
-    fn turn(&mut self) -> impl Future<Output = Result<Turn, BenchError>> + Send;
+    fn turn(&mut self) -> impl Future<Output = Result<Iteration, BenchError>> + Send;
 
     /// Waits for work that the last iteration left in flight.
     fn finish(&mut self) -> impl Future<Output = Result<(), BenchError>> + Send {
@@ -54,8 +55,8 @@ pub struct Measured {
 impl Load {
     /// Rejects a load that cannot be measured, before anything is created.
     pub fn check(&self, kind: &Kind) -> Result<(), BenchError> {
-        let (count, size) = (self.under_way(), self.size);
-        if count.saturating_mul(size) > BYTES_UNDER_WAY_MAX {
+        let (count, size) = (self.in_flight(), self.size);
+        if count.saturating_mul(size) > BYTES_IN_FLIGHT_MAX {
             return Err(BenchError::TooMuch { count, size });
         }
         match kind {
@@ -65,22 +66,22 @@ impl Load {
     }
 
     /// The number of messages in flight across all clients.
-    pub fn under_way(&self) -> usize {
+    pub fn in_flight(&self) -> usize {
         self.concurrency.saturating_mul(self.window)
     }
 
-    /// Returns how many messages to preload for a run that consumes at most `a_second` per second.
-    pub fn messages(&self, a_second: u64) -> u64 {
+    /// Returns how many messages to preload for a run that consumes at most `per_second` per second.
+    pub fn messages(&self, per_second: u64) -> u64 {
         let span: Duration = self.span + WARM_UP;
-        let wanted = span.as_secs().saturating_mul(a_second);
-        let room = LAID_IN_BYTES_MAX / u64::try_from(self.size.max(1)).unwrap_or(u64::MAX);
+        let wanted = span.as_secs().saturating_mul(per_second);
+        let capacity = PRELOAD_BYTES_MAX / u64::try_from(self.size.max(1)).unwrap_or(u64::MAX);
         let clients = u64::try_from(self.concurrency).unwrap_or(u64::MAX);
-        wanted.min(LAID_IN_MAX).min(room).max(clients)
+        wanted.min(PRELOAD_MESSAGES_MAX).min(capacity).max(clients)
     }
 
     /// The duration of the disk's measurement.
     pub fn limit_span(&self) -> Duration {
-        self.span.min(LIMIT_SPAN_MAX)
+        self.span.min(LIMIT_DURATION_MAX)
     }
 }
 
@@ -120,7 +121,7 @@ pub async fn run_load<C: LoadClient>(
             _ = ticks.tick() => {
                 let (now, recorder) = (Instant::now(), locked(&recorder));
                 let figures = |rate: f64| format!("{:.0} s of {:.0} s, {rate:.0}/s", now.duration_since(began).as_secs_f64(), (WARM_UP + load.span).as_secs_f64());
-                display.say(|| figures(recorder.figures(now).rate));
+                display.show(|| figures(recorder.figures(now).rate));
             }
         }
     }
@@ -144,8 +145,8 @@ async fn work_on(mut client: impl LoadClient, recorder: &Mutex<Recorder>) -> Res
             return client.finish().await;
         }
         match client.turn().await? {
-            Turn::Done => locked(recorder).record(began, Instant::now()),
-            Turn::Dry => locked(recorder).end(began),
+            Iteration::Done => locked(recorder).record(began, Instant::now()),
+            Iteration::Exhausted => locked(recorder).end(began),
         }
     }
 }
@@ -160,19 +161,19 @@ mod tests {
     use tokio::task::yield_now;
 
     use super::*;
-    use crate::limits::RECEIVED_A_SECOND;
+    use crate::limits::RECEIVED_PER_SECOND;
 
     /// Clients that wait for one permit, and the number of times that they were polled.
-    struct Crowd {
+    struct Contenders {
         permits: Semaphore,
         turns: AtomicU32,
         polls: AtomicU32,
     }
 
-    const CROWD_TURNS: u32 = 40_000;
+    const ITERATIONS: u32 = 40_000;
 
-    impl LoadClient for &Crowd {
-        async fn turn(&mut self) -> Result<Turn, BenchError> {
+    impl LoadClient for &Contenders {
+        async fn turn(&mut self) -> Result<Iteration, BenchError> {
             let mut wait = pin!(async {
                 yield_now().await;
                 self.permits.acquire().await.expect("never closed")
@@ -183,33 +184,33 @@ mod tests {
             })
             .await;
             let turns = self.turns.fetch_add(1, Ordering::Relaxed) + 1;
-            Ok(if turns < CROWD_TURNS { Turn::Done } else { Turn::Dry })
+            Ok(if turns < ITERATIONS { Iteration::Done } else { Iteration::Exhausted })
         }
     }
 
     #[tokio::test]
-    async fn clients_are_polled_for_what_they_wait_for_alone() {
-        let crowd = Crowd { permits: Semaphore::new(1), turns: AtomicU32::new(0), polls: AtomicU32::new(0) };
+    async fn clients_are_polled_only_when_they_can_progress() {
+        let contenders = Contenders { permits: Semaphore::new(1), turns: AtomicU32::new(0), polls: AtomicU32::new(0) };
         let load = Load { concurrency: 4_000, window: 1, goes_on: false, size: 1, span: Duration::from_secs(3600) };
-        let clients = vec![&crowd; load.concurrency];
+        let clients = vec![&contenders; load.concurrency];
         // This fails if all turns end within the warm-up, which does not matter here.
         run_load(clients, &load, &Display::start(), std::future::pending()).await.ok();
-        let (polls, turns) = (crowd.polls.into_inner(), crowd.turns.into_inner());
+        let (polls, turns) = (contenders.polls.into_inner(), contenders.turns.into_inner());
         assert!(polls <= 2 * turns, "{polls} polls for {turns} turns");
     }
 
     #[test]
-    fn what_is_laid_in_is_bounded() {
+    fn preload_is_bounded() {
         let table = [
             // Clients, size, seconds: messages.
             (64, 1024, 10, 440_000),
-            (1, 1, 3600, LAID_IN_MAX),
+            (1, 1, 3600, PRELOAD_MESSAGES_MAX),
             (16, 1 << 20, 10, 4096),
             (4096, 64 << 20, 10, 4096),
         ];
         for (concurrency, size, seconds, expected) in table {
             let load = Load { concurrency, window: 1, goes_on: false, size, span: Duration::from_secs(seconds) };
-            assert_eq!(load.messages(RECEIVED_A_SECOND), expected, "{load:?}");
+            assert_eq!(load.messages(RECEIVED_PER_SECOND), expected, "{load:?}");
         }
     }
 }

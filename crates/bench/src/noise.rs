@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_are_as_long_as_asked_for_and_differ() {
+    fn pieces_have_the_requested_length_and_differ() {
         let noise = Noise::new(1024);
         let pieces: Vec<Bytes> = (0..20_000).map(|_| noise.piece(1024)).collect();
         assert!(pieces.iter().all(|piece| piece.len() == 1024));

@@ -50,10 +50,10 @@ pub enum Work {
 
 /// The result of one iteration of a logical client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Turn {
+pub enum Iteration {
     Done,
     /// There is no message left to receive.
-    Dry,
+    Exhausted,
 }
 
 impl Work {
@@ -85,10 +85,10 @@ pub struct ServerClient<'w> {
 }
 
 impl ServerClient<'_> {
-    async fn enter(&mut self, transaction: Transaction, ledger: &Ledger, order: &Order) -> Result<(), BenchError> {
+    async fn apply(&mut self, transaction: Transaction, ledger: &Ledger, order: &Order) -> Result<(), BenchError> {
         // The transaction has nothing left to do at the queues.
         let mut transaction = ledger.delegate(transaction).await?;
-        ledger.enter(&mut transaction, order).await?;
+        ledger.apply(&mut transaction, order).await?;
         if !self.goes_on {
             return Ok(transaction.commit().await.into_result()?);
         }
@@ -101,7 +101,7 @@ impl ServerClient<'_> {
 }
 
 impl LoadClient for ServerClient<'_> {
-    async fn turn(&mut self) -> Result<Turn, BenchError> {
+    async fn turn(&mut self) -> Result<Iteration, BenchError> {
         let handfast = self.handfast;
         let (from, to, ledger) = match self.work {
             Work::Send { to, size, noise } => {
@@ -110,29 +110,29 @@ impl LoadClient for ServerClient<'_> {
                     Some(sender) => sender.send(message).await?.await?,
                     None => handfast.send(to, message).await?,
                 };
-                return Ok(Turn::Done);
+                return Ok(Iteration::Done);
             }
             Work::Deliver { to, there, from, size, noise } => {
                 handfast.send(to, Message::bytes(noise.piece(*size))).await?;
                 let arrived = there.receive(from, ARRIVES_WITHIN).await?;
-                return Ok(if arrived.is_some() { Turn::Done } else { Turn::Dry });
+                return Ok(if arrived.is_some() { Iteration::Done } else { Iteration::Exhausted });
             }
             Work::Receive { from } => (from, None, None),
             Work::Transfer { from, to } => (from, Some(to), None),
             Work::Pair { from, to, ledger } => (from, Some(to), Some(ledger)),
         };
         let Some((mut transaction, received)) = handfast.begin_receive(from, Duration::ZERO).await? else {
-            return Ok(Turn::Dry);
+            return Ok(Iteration::Exhausted);
         };
         let order = ledger.map(|_| received.json::<Order>()).transpose().map_err(BenchError::Order)?;
         if let Some(to) = to {
             transaction.send_with_commit(to, Message::bytes(received.message.body));
         }
         match ledger.zip(order) {
-            Some((ledger, order)) => self.enter(transaction, ledger, &order).await?,
+            Some((ledger, order)) => self.apply(transaction, ledger, &order).await?,
             None => transaction.commit().await.into_result()?,
         }
-        Ok(Turn::Done)
+        Ok(Iteration::Done)
     }
 
     async fn finish(&mut self) -> Result<(), BenchError> {

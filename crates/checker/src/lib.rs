@@ -14,7 +14,7 @@
 
 #![cfg_attr(not(test), deny(clippy::disallowed_types, clippy::disallowed_methods, clippy::disallowed_macros))]
 
-pub mod account;
+pub mod analysis;
 pub mod history;
 pub mod properties;
 mod report;

@@ -7,15 +7,15 @@ pub struct Verdict {
     pub id: &'static str,
     pub name: &'static str,
     /// The number of checks made. 0 means that the run did not exercise the property.
-    pub judged: u64,
+    pub checks: u64,
     /// A description of each violation.
     pub wrong: Vec<String>,
 }
 
 impl Verdict {
     /// Counts one check, and notes the error if it fails.
-    pub(crate) fn judge(&mut self, holds: bool, wrong: impl FnOnce() -> String) {
-        self.judged += 1;
+    pub(crate) fn check(&mut self, holds: bool, wrong: impl FnOnce() -> String) {
+        self.checks += 1;
         if !holds {
             self.wrong.push(wrong());
         }

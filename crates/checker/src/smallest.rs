@@ -106,15 +106,17 @@ fn names(event: &Event) -> Vec<Name<'_>> {
         EventKind::Info(fact) => match fact {
             Fact::State { transaction, .. }
             | Fact::Forced { transaction, .. }
-            | Fact::WentOn { transaction }
-            | Fact::ToldHeuristic { transaction }
+            | Fact::SkippedPhaseTwo { transaction }
+            | Fact::ReportedHeuristic { transaction }
             | Fact::TimedOut { transaction } => vec![Name::Transaction(transaction)],
-            Fact::Doomed { message, .. } => vec![Name::Message(message)],
+            Fact::ExpectedDeadLetter { message, .. } => vec![Name::Message(message)],
             _ => Vec::new(),
         },
         EventKind::Audit(finding) => match finding {
             Finding::Queue { messages, .. } => messages.iter().flat_map(names_of).collect(),
-            Finding::DeadLetters { letters } => letters.iter().flat_map(|letter| names_of(&letter.message)).collect(),
+            Finding::DeadLetters { dead_letters } => {
+                dead_letters.iter().flat_map(|dead_letter| names_of(&dead_letter.message)).collect()
+            }
             Finding::Journal { messages, .. } => {
                 let names = messages.iter().map(|entry| (Name::Transaction(&entry.transaction), &entry.message));
                 names.flat_map(|(transaction, message)| [transaction].into_iter().chain(names_of(message))).collect()
@@ -146,7 +148,7 @@ fn part_of(finding: &Finding, is_kept: &impl Fn(Name<'_>) -> bool) -> Option<Fin
     let mut part = finding.clone();
     match &mut part {
         Finding::Queue { messages, .. } => messages.retain(has_message),
-        Finding::DeadLetters { letters } => letters.retain(|letter| has_message(&letter.message)),
+        Finding::DeadLetters { dead_letters } => dead_letters.retain(|dead_letter| has_message(&dead_letter.message)),
         Finding::Journal { messages, .. } => {
             messages.retain(|entry| has_message(&entry.message) && is_kept(Name::Transaction(&entry.transaction)))
         }
@@ -162,7 +164,7 @@ fn part_of(finding: &Finding, is_kept: &impl Fn(Name<'_>) -> bool) -> Option<Fin
         Finding::Counted { .. }
         | Finding::Log { .. }
         | Finding::Upgraded { .. }
-        | Finding::Unentitled { .. }
+        | Finding::Unauthorized { .. }
         | Finding::Broken { .. } => {}
     }
     Some(part)

@@ -19,7 +19,7 @@ struct Case {
     /// `remove TEXT`, `replace TEXT => TEXT`, `add LINE` at the end, `before TEXT add LINE`.
     changes: Vec<String>,
     /// The violations that the checker reports.
-    says: Vec<String>,
+    violations: Vec<String>,
 }
 
 fn wrong(name: &str) -> PathBuf {
@@ -30,11 +30,11 @@ fn cases(text: &str) -> Vec<Case> {
     let mut cases: Vec<Case> = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty()) {
         if let Some(title) = line.strip_prefix("# ") {
-            cases.push(Case { title: title.to_owned(), changes: Vec::new(), says: Vec::new() });
+            cases.push(Case { title: title.to_owned(), changes: Vec::new(), violations: Vec::new() });
         } else {
             let case = cases.last_mut().expect("a case begins with its title");
             match line.strip_prefix("! ") {
-                Some(said) => case.says.push(said.to_owned()),
+                Some(violation) => case.violations.push(violation.to_owned()),
                 None => case.changes.push(line.to_owned()),
             }
         }
@@ -46,10 +46,10 @@ impl Case {
     fn text(&self) -> String {
         let lines =
             |what: &str, lines: &[String]| -> String { lines.iter().map(|line| format!("{what}{line}\n")).collect() };
-        format!("# {}\n{}{}", self.title, lines("", &self.changes), lines("! ", &self.says))
+        format!("# {}\n{}{}", self.title, lines("", &self.changes), lines("! ", &self.violations))
     }
 
-    fn spoil(&self) -> String {
+    fn corrupt(&self) -> String {
         self.changes.iter().fold(GOOD.to_owned(), |text, change| {
             let (verb, rest) = change.split_once(' ').unwrap_or((change, ""));
             match verb {
@@ -83,10 +83,10 @@ fn only_line<'a>(text: &'a str, part: &str) -> &'a str {
 }
 
 #[test]
-fn a_good_history_is_good_and_leaves_nothing_unjudged() {
+fn a_valid_history_passes_and_exercises_every_property() {
     let report = judge(&History::of_text(GOOD).unwrap());
     assert_eq!(report.violations().map(|wrong| wrong.to_string()).collect::<Vec<_>>(), Vec::<String>::new());
-    let idle: Vec<_> = report.verdicts.iter().filter(|verdict| verdict.judged == 0).map(|verdict| verdict.id).collect();
+    let idle: Vec<_> = report.verdicts.iter().filter(|verdict| verdict.checks == 0).map(|verdict| verdict.id).collect();
     assert_eq!(idle, Vec::<&str>::new());
 }
 
@@ -96,14 +96,14 @@ fn a_history_is_written_as_it_was_read() {
 }
 
 #[test]
-fn a_line_that_is_none_is_named() {
+fn a_parse_error_names_its_line() {
     let refused = History::of_text(&format!("{GOOD}\n{{\"at\":1}}")).unwrap_err();
     assert_eq!(refused.number, GOOD.lines().count() + 2);
 }
 
 /// The checker must reject a nonsensical history without panicking.
 #[test]
-fn nonsense_is_judged() {
+fn nonsense_is_rejected_without_a_panic() {
     let lines: Vec<&str> = GOOD.lines().collect();
     let extreme =
         |line: &str| line.replace(":10}", &format!(":{}}}", i64::MAX)).replace(":60,", &format!(":{},", u64::MAX));
@@ -115,7 +115,7 @@ fn nonsense_is_judged() {
 }
 
 #[test]
-fn each_property_sees_what_is_wrong() {
+fn each_property_detects_its_violations() {
     let report = judge(&History::of_text(GOOD).unwrap());
     for verdict in &report.verdicts {
         let path = wrong(&format!("{}.txt", verdict.id.to_lowercase()));
@@ -123,14 +123,15 @@ fn each_property_sees_what_is_wrong() {
         let mut cases = cases(&text);
         assert!(cases.len() >= 2, "{} has fewer than two wrong histories", verdict.id);
         for case in &mut cases {
-            let history = History::of_text(&case.spoil()).unwrap_or_else(|error| panic!("{}: {error}", case.title));
-            let says: Vec<String> = judge(&history).violations().map(|wrong| wrong.to_string()).collect();
-            let is_seen = says.iter().any(|said| said.starts_with(&format!("{} ({})", verdict.name, verdict.id)));
-            assert!(is_seen, "{} does not see: {}; said is {says:#?}", verdict.id, case.title);
+            let history = History::of_text(&case.corrupt()).unwrap_or_else(|error| panic!("{}: {error}", case.title));
+            let violations: Vec<String> = judge(&history).violations().map(|wrong| wrong.to_string()).collect();
+            let is_seen =
+                violations.iter().any(|violation| violation.starts_with(&format!("{} ({})", verdict.name, verdict.id)));
+            assert!(is_seen, "{} does not see: {}; said is {violations:#?}", verdict.id, case.title);
             if std::env::var_os("UPDATE").is_some() {
-                case.says = says;
+                case.violations = violations;
             } else {
-                assert_eq!(says, case.says, "{}: {}", verdict.id, case.title);
+                assert_eq!(violations, case.violations, "{}: {}", verdict.id, case.title);
             }
         }
         if std::env::var_os("UPDATE").is_some() {
@@ -142,11 +143,11 @@ fn each_property_sees_what_is_wrong() {
 
 /// The part shows the same error as the whole, with little else.
 #[test]
-fn the_smallest_part_of_a_history_shows_what_is_wrong() {
+fn a_minimal_history_keeps_the_violation() {
     let mut sizes = Vec::new();
     for path in std::fs::read_dir(wrong("")).unwrap() {
         for case in cases(&std::fs::read_to_string(path.unwrap().path()).unwrap()) {
-            let history = History::of_text(&case.spoil()).unwrap();
+            let history = History::of_text(&case.corrupt()).unwrap();
             for violation in judge(&history).violations() {
                 let part = smallest(&history, violation.id);
                 let breaks = |part: &History| judge(part).violations().any(|other| other.id == violation.id);

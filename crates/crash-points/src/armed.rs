@@ -14,7 +14,7 @@ use crate::CrashPoint;
 pub const VARIABLE: &str = "HANDFAST_CRASH_AT";
 
 /// The time within which some thread of the process handles a signal. A sleeping thread wakes immediately.
-const TAKEN_WITHIN: Duration = Duration::from_millis(200);
+const SIGNAL_DELAY_MAX: Duration = Duration::from_millis(200);
 
 static ARMED: OnceLock<Armed> = OnceLock::new();
 
@@ -37,16 +37,16 @@ enum CrashAction {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EnableError {
-    #[error("{VARIABLE}={said}: there is no crash point {point}; see them with: handfast crash-points")]
-    Point { said: String, point: String },
-    #[error("{VARIABLE}={said}: expected POINT[/KIND][#TIMES][=stop]")]
-    Form { said: String },
+    #[error("{VARIABLE}={value}: there is no crash point {point}; see them with: handfast crash-points")]
+    Point { value: String, point: String },
+    #[error("{VARIABLE}={value}: expected POINT[/KIND][#TIMES][=stop]")]
+    Form { value: String },
 }
 
 /// Reads [`VARIABLE`]. Call this at the start of `main`; later calls have no effect.
 pub fn enable() -> Result<(), EnableError> {
-    let Some(said) = std::env::var_os(VARIABLE) else { return Ok(()) };
-    let armed: Armed = said.to_string_lossy().parse()?;
+    let Some(value) = std::env::var_os(VARIABLE) else { return Ok(()) };
+    let armed: Armed = value.to_string_lossy().parse()?;
     // `set` fails only on a repeated call.
     ARMED.set(armed).ok();
     Ok(())
@@ -85,7 +85,7 @@ impl Armed {
                 // Another process sends SIGCONT.
                 kill_process(getpid(), Signal::STOP).expect("a process may signal itself");
                 // Another thread may take the signal. This one must not go on before that.
-                thread::sleep(TAKEN_WITHIN);
+                thread::sleep(SIGNAL_DELAY_MAX);
             }
         }
     }
@@ -94,10 +94,10 @@ impl Armed {
 impl FromStr for Armed {
     type Err = EnableError;
 
-    fn from_str(said: &str) -> Result<Armed, EnableError> {
-        let form = || EnableError::Form { said: said.to_owned() };
-        let (rest, action) = match said.split_once('=') {
-            None => (said, CrashAction::Abort),
+    fn from_str(value: &str) -> Result<Armed, EnableError> {
+        let form = || EnableError::Form { value: value.to_owned() };
+        let (rest, action) = match value.split_once('=') {
+            None => (value, CrashAction::Abort),
             Some((rest, "stop")) => (rest, CrashAction::Stop),
             Some(_) => return Err(form()),
         };
@@ -110,7 +110,7 @@ impl FromStr for Armed {
             Some((_, "")) => return Err(form()),
             Some((name, kind)) => (name, Some(kind.to_owned())),
         };
-        let unknown = || EnableError::Point { said: said.to_owned(), point: name.to_owned() };
+        let unknown = || EnableError::Point { value: value.to_owned(), point: name.to_owned() };
         let point = CrashPoint::named(name).ok_or_else(unknown)?;
         Ok(Armed { point, kind, action, left: AtomicU32::new(times), met: AtomicBool::new(false) })
     }
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_cannot_be_read_is_told() {
+    fn invalid_values_are_rejected() {
         let table = [
             ("", "HANDFAST_CRASH_AT=: there is no crash point ; see them with: handfast crash-points"),
             (
@@ -132,16 +132,16 @@ mod tests {
             ("told#0", "HANDFAST_CRASH_AT=told#0: expected POINT[/KIND][#TIMES][=stop]"),
             ("told/", "HANDFAST_CRASH_AT=told/: expected POINT[/KIND][#TIMES][=stop]"),
         ];
-        for (said, error) in table {
-            assert_eq!(said.parse::<Armed>().unwrap_err().to_string(), error);
+        for (value, error) in table {
+            assert_eq!(value.parse::<Armed>().unwrap_err().to_string(), error);
         }
     }
 
     #[test]
-    fn a_place_is_due_once_at_its_time_and_for_its_kind() {
+    fn a_point_triggers_once_at_its_count_and_kind() {
         use CrashPoint::{Asking, LogWritten, Told};
-        let due = |said: &str, passed: &[(CrashPoint, Option<&[&str]>)]| -> Vec<bool> {
-            let armed: Armed = said.parse().unwrap();
+        let due = |value: &str, passed: &[(CrashPoint, Option<&[&str]>)]| -> Vec<bool> {
+            let armed: Armed = value.parse().unwrap();
             passed.iter().map(|(point, kinds)| armed.is_due(*point, *kinds)).collect()
         };
         let commit: Option<&[&str]> = Some(&["prepare", "commit"]);
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn every_point_has_a_name_of_its_own() {
+    fn point_names_are_unique() {
         let mut names: Vec<&str> = CrashPoint::ALL.iter().map(|point| point.name()).collect();
         assert!(names.iter().all(|name| CrashPoint::named(name).is_some()));
         names.sort_unstable();

@@ -73,12 +73,16 @@ impl CrashPoint {
             CrashPoint::LogRecovered => ("log-recovered", "startup: the log is recovered; the store is not open yet"),
             CrashPoint::StoreOpened => ("store-opened", "startup: the store is open; the log is not replayed yet"),
             CrashPoint::Serving => ("serving", "startup: the log is replayed; no request is served yet"),
-            CrashPoint::Proposing => ("proposing", "an entry is built but not passed to the log; KIND is one of its commands"),
+            CrashPoint::Proposing => {
+                ("proposing", "an entry is built but not passed to the log; KIND is one of its commands")
+            }
             CrashPoint::LogWriting => ("log-writing", "the log writer is about to write entries"),
             CrashPoint::LogWritten => ("log-written", "entries are written but not fsynced"),
             CrashPoint::LogSynced => ("log-synced", "entries are fsynced but not reported as durable"),
             CrashPoint::Applying => ("applying", "an entry is committed but not applied; KIND is one of its commands"),
-            CrashPoint::Applied => ("applied", "an entry is applied but no response is sent; KIND is one of its commands"),
+            CrashPoint::Applied => {
+                ("applied", "an entry is applied but no response is sent; KIND is one of its commands")
+            }
             CrashPoint::Told => ("told", "the responses to an entry are in flight; KIND is one of its commands"),
             CrashPoint::Asking => ("asking", "a request to a resource is about to be sent; KIND is the request"),
             CrashPoint::Asked => {
@@ -87,7 +91,9 @@ impl CrashPoint {
             CrashPoint::Flushing => ("flushing", "the store is about to be flushed"),
             CrashPoint::Flushed => ("flushed", "the store is flushed; the log has not recorded the flush"),
             CrashPoint::Marked => ("marked", "the flush mark is durable and earlier log entries are purged"),
-            CrashPoint::BackupCopied => ("backup-copied", "a backup's store and log are copied; its identity is not written"),
+            CrashPoint::BackupCopied => {
+                ("backup-copied", "a backup's store and log are copied; its identity is not written")
+            }
             CrashPoint::ClientBegun => ("client-begun", "client: the transaction has begun and has no work yet"),
             CrashPoint::ClientWorked => ("client-worked", "client: the work is done; the commit is about to start"),
             CrashPoint::ClientPrepared => {

@@ -12,7 +12,7 @@ use handfast_protocol::{GlobalId, QueueName, QueuePart};
 
 use crate::database::Database;
 use crate::error::CrashTestError;
-use crate::limits::{LOOK_EVERY, OUTCOMES_ASKED, PAGE, SETTLE_WITHIN};
+use crate::limits::{OUTCOMES_QUERIED, PAGE, POLL_INTERVAL, SETTLE_WITHIN};
 use crate::witness::{now, told};
 
 /// Reads the server's recovery metrics: what it found in its log at startup.
@@ -32,10 +32,10 @@ pub async fn look_at_server(
 ) -> Result<Vec<Event>, CrashTestError> {
     let mut found = Found(Vec::new());
     for queue in queues {
-        found.tell(server, look_at_queue(handfast, queue, queue).await?);
+        found.tell(server, audit_queue(handfast, queue, queue).await?);
     }
     if !queues.is_empty() {
-        found.tell(server, Finding::DeadLetters { letters: letters(handfast).await? });
+        found.tell(server, Finding::DeadLetters { dead_letters: dead_letters(handfast).await? });
     }
     let transactions = handfast.transactions(TransactionFilter { in_doubt: true, after: None, limit: PAGE }).await?;
     let (heuristic, open): (Vec<_>, Vec<_>) = transactions.into_iter().partition(|view| view.state == "forced");
@@ -45,26 +45,18 @@ pub async fn look_at_server(
 }
 
 /// Audits queues on the remote server. In the history their names have the form `QUEUE@REMOTE`.
-pub async fn look_at_remote(
-    server: &str,
-    remote: &Handfast,
-    queues: &[QueueName],
-) -> Result<Vec<Event>, CrashTestError> {
+pub async fn audit_remote(server: &str, remote: &Handfast, queues: &[QueueName]) -> Result<Vec<Event>, CrashTestError> {
     let mut found = Found(Vec::new());
     for queue in queues {
         if let Some((there, _)) = queue.at_remote() {
-            found.tell(server, look_at_queue(remote, &there, queue).await?);
+            found.tell(server, audit_queue(remote, &there, queue).await?);
         }
     }
     Ok(found.0)
 }
 
 /// Audits the journal of a queue.
-pub async fn look_at_journal(
-    server: &str,
-    handfast: &Handfast,
-    queue: &QueueName,
-) -> Result<Vec<Event>, CrashTestError> {
+pub async fn audit_journal(server: &str, handfast: &Handfast, queue: &QueueName) -> Result<Vec<Event>, CrashTestError> {
     let mut found = Found(Vec::new());
     let journaled = |(peeked, body): &(PeekedMessage, bytes::Bytes)| {
         let transaction = peeked.message.journaled.as_ref()?.transaction.clone();
@@ -76,7 +68,7 @@ pub async fn look_at_journal(
 }
 
 /// Audits `queue`, which the history knows under the name `called`.
-async fn look_at_queue(handfast: &Handfast, queue: &QueueName, called: &QueueName) -> Result<Finding, CrashTestError> {
+async fn audit_queue(handfast: &Handfast, queue: &QueueName, called: &QueueName) -> Result<Finding, CrashTestError> {
     let view = handfast.queue(queue.as_str()).await?;
     let messages = messages(handfast, queue).await?;
     let messages = messages.iter().map(|(peeked, body)| told(&peeked.message.properties, body)).collect();
@@ -102,8 +94,8 @@ pub async fn look_at_database(
 pub async fn ask_outcomes(coordinator: &str, handfast: &Handfast, history: &mut History) -> Result<(), CrashTestError> {
     let at = history.events.last().map_or(0, |event| event.at);
     let mut found = Vec::new();
-    let (told, untold) = begun(history);
-    for id in untold.into_iter().chain(told.into_iter().rev().take(OUTCOMES_ASKED)) {
+    let (known, unknown) = begun(history);
+    for id in unknown.into_iter().chain(known.into_iter().rev().take(OUTCOMES_QUERIED)) {
         let Ok(global) = id.parse::<GlobalId>() else { continue };
         let outcome = match handfast.outcome(global).await? {
             KnownOutcome::Committed => Known::Ended(Outcome::Committed),
@@ -152,7 +144,7 @@ pub async fn settle(
         && !(handfast.transactions(in_doubt.clone()).await?.is_empty()
             && prepared_since(database, prepared_before).await?.is_empty())
     {
-        tokio::time::sleep(LOOK_EVERY * 10).await;
+        tokio::time::sleep(POLL_INTERVAL * 10).await;
     }
     Ok(())
 }
@@ -165,20 +157,20 @@ impl Found {
     }
 }
 
-async fn letters(handfast: &Handfast) -> Result<Vec<DeadLetter>, CrashTestError> {
-    let mut letters = Vec::new();
+async fn dead_letters(handfast: &Handfast) -> Result<Vec<DeadLetter>, CrashTestError> {
+    let mut dead_letters = Vec::new();
     for (peeked, body) in messages(handfast, &QueueName::dead_letter()).await? {
         let message: Message = told(&peeked.message.properties, &body);
         let Some(dead) = &peeked.message.dead_letter else { continue };
-        letters.push(DeadLetter {
+        dead_letters.push(DeadLetter {
             message,
             queue: dead.queue.to_string(),
             reason: dead.reason.to_string(),
-            died_at: dead.dead_at.0,
+            dead_lettered_at: dead.dead_at.0,
             expires_at: None,
         });
     }
-    Ok(letters)
+    Ok(dead_letters)
 }
 
 /// Returns all unlocked messages of a queue in order, with their bodies.

@@ -21,26 +21,26 @@
 //! These tests do not cover power loss: written data survives SIGKILL whether or not it was fsynced.
 
 pub mod audit;
-mod chronicle;
 mod database;
 pub mod demo;
 mod error;
+mod launcher;
 pub mod limits;
 mod messages;
-mod program;
+mod recorder;
 mod remote;
 mod report;
 mod run;
 mod sender;
 mod settings;
-mod stage;
+mod supervisor;
 pub mod witness;
 
-pub use chronicle::Chronicle;
 pub use database::Database;
 pub use error::CrashTestError;
 pub use handfast_checker as checker;
-pub use program::{Program, is_free};
+pub use launcher::{Launcher, is_free};
+pub use recorder::Chronicle;
 pub use report::Report;
 pub use run::{Progress, Run};
 pub use settings::{Settings, Work, draw_seed};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// Orders sent between two kills: as many as several workers finish within [`KILL_WITHIN`]. With more, many orders
 /// would be processed after the last kill.
-pub const ORDERS_A_KILL: u64 = 30;
+pub const ORDERS_PER_KILL: u64 = 30;
 
 /// The number of generated orders that the database rejects. They must be dead-lettered (P22).
 pub const POISONS: u64 = 3;
@@ -17,7 +17,7 @@ pub const JOURNAL_AGE: Duration = Duration::from_hours(24);
 
 /// How many of the most recent transactions with a known outcome the audit queries again. The coordinator still
 /// remembers them (P20).
-pub const OUTCOMES_ASKED: usize = 1_000;
+pub const OUTCOMES_QUERIED: usize = 1_000;
 
 /// The longest time between the release of new orders and the kill.
 pub const KILL_WITHIN: Duration = Duration::from_millis(150);
@@ -33,7 +33,7 @@ pub const KILLS_THAT_LEAVE_DOUBT: u32 = 50;
 pub const STARTS_WITHIN: Duration = Duration::from_secs(60);
 
 /// The run fails after this long without progress.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Transactions that are in doubt when the work is done must be decided within this time.
 pub const SETTLE_WITHIN: Duration = Duration::from_secs(60);
@@ -42,7 +42,7 @@ pub const SETTLE_WITHIN: Duration = Duration::from_secs(60);
 pub const LOCKS_GO_WITHIN: Duration = Duration::from_secs(5);
 
 /// The interval at which progress is polled.
-pub const LOOK_EVERY: Duration = Duration::from_millis(10);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Messages of one page of a queue.
 pub const PAGE: u32 = 1_000;

@@ -10,7 +10,7 @@ use handfast_client::Message;
 use handfast_import::CsvRows;
 
 use crate::error::CrashTestError;
-use crate::limits::{ORDERS_A_KILL, POISONS};
+use crate::limits::{ORDERS_PER_KILL, POISONS};
 
 /// A message to send.
 #[derive(Debug, Clone)]
@@ -18,7 +18,7 @@ pub struct Outgoing {
     pub key: String,
     pub body: Bytes,
     /// The database rejects this message, so it must be dead-lettered.
-    pub is_doomed: bool,
+    pub is_poison: bool,
 }
 
 impl Outgoing {
@@ -28,13 +28,13 @@ impl Outgoing {
 }
 
 /// Generates enough orders for `kills` kills. Some have no amount, so the database rejects them.
-pub fn made_up(kills: u32) -> Vec<Outgoing> {
-    let count = ORDERS_A_KILL * (u64::from(kills) + 1);
+pub fn generate(kills: u32) -> Vec<Outgoing> {
+    let count = ORDERS_PER_KILL * (u64::from(kills) + 1);
     let order = |number: u64| {
-        let is_doomed = number % (count / POISONS) == count / (2 * POISONS);
+        let is_poison = number % (count / POISONS) == count / (2 * POISONS);
         let amount =
-            if is_doomed { String::new() } else { format!(",\"amount\":{}.{:02}", number * 37 % 1_000, number % 100) };
-        Outgoing { key: format!("order-{number}"), body: format!("{{\"id\":{number}{amount}}}").into(), is_doomed }
+            if is_poison { String::new() } else { format!(",\"amount\":{}.{:02}", number * 37 % 1_000, number % 100) };
+        Outgoing { key: format!("order-{number}"), body: format!("{{\"id\":{number}{amount}}}").into(), is_poison }
     };
     (1..=count).map(order).collect()
 }
@@ -46,7 +46,7 @@ pub fn of_csv(path: &Path) -> Result<Vec<Outgoing>, CrashTestError> {
     let rows = CsvRows::new(BufReader::new(file), None).map_err(unreadable)?;
     let outgoing = rows.map(|row| {
         let row = row.map_err(unreadable)?;
-        Ok(Outgoing { key: format!("line-{}", row.line), body: row.body, is_doomed: false })
+        Ok(Outgoing { key: format!("line-{}", row.line), body: row.body, is_poison: false })
     });
     let outgoing: Vec<Outgoing> = outgoing.collect::<Result<_, CrashTestError>>()?;
     if outgoing.is_empty() {
@@ -60,13 +60,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn orders_have_names_of_their_own_and_some_are_doomed() {
-        let orders = made_up(1);
+    fn generated_orders_have_unique_keys_and_some_are_poison() {
+        let orders = generate(1);
         let keys: std::collections::BTreeSet<&str> = orders.iter().map(|order| order.key.as_str()).collect();
         assert_eq!(keys.len(), orders.len());
-        assert_eq!(orders.len() as u64, 2 * ORDERS_A_KILL);
-        let doomed: Vec<&[u8]> = orders.iter().filter(|order| order.is_doomed).map(|order| &order.body[..]).collect();
-        assert_eq!(doomed, [&b"{\"id\":10}"[..], b"{\"id\":30}", b"{\"id\":50}"]);
+        assert_eq!(orders.len() as u64, 2 * ORDERS_PER_KILL);
+        let poison: Vec<&[u8]> = orders.iter().filter(|order| order.is_poison).map(|order| &order.body[..]).collect();
+        assert_eq!(poison, [&b"{\"id\":10}"[..], b"{\"id\":30}", b"{\"id\":50}"]);
         assert_eq!(&orders[0].body[..], b"{\"id\":1,\"amount\":37.01}");
     }
 }

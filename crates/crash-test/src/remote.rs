@@ -7,14 +7,14 @@ use handfast_protocol::QueueName;
 use tokio::process::Child;
 
 use crate::error::CrashTestError;
-use crate::program::Program;
+use crate::launcher::Launcher;
 
 /// The remote's name on the first server and in the history.
 pub const REMOTE: &str = "berlin";
 
 #[derive(Debug)]
 pub struct Remote {
-    pub program: Program,
+    pub program: Launcher,
     pub server: Child,
 }
 
@@ -29,7 +29,7 @@ impl Remote {
     ) -> Result<Remote, CrashTestError> {
         let directory = directory.join(REMOTE);
         std::fs::create_dir(&directory).map_err(CrashTestError::file(&directory))?;
-        let program = Program::new(program, &directory);
+        let program = Launcher::new(program, &directory);
         let mut server = program.serve()?;
         program.ready(&mut server).await?;
         let remote = Remote { program, server };

@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use crate::error::CrashTestError;
 use crate::settings::Settings;
-use crate::stage::Kills;
+use crate::supervisor::Kills;
 use timeline::Timeline;
 
 #[derive(Debug, Clone, Serialize)]
@@ -30,10 +30,10 @@ pub struct Report {
     pub dead_letters: usize,
     pub recovered: Recovered,
     /// Milliseconds from the start of a server that was killed until it served.
-    pub recovery_ms: Spread,
+    pub recovery_ms: Distribution,
     /// Milliseconds from a receive to the outcome of its commit.
-    pub latency_ms: Spread,
-    pub verdicts: Vec<Judgement>,
+    pub latency_ms: Distribution,
+    pub verdicts: Vec<PropertyVerdict>,
     /// A minimal history that reproduces the first violation, as JSON lines.
     pub smallest: Vec<String>,
     #[serde(skip)]
@@ -43,11 +43,12 @@ pub struct Report {
 }
 
 #[derive(Debug, Clone, Serialize)]
-pub struct Judgement {
+pub struct PropertyVerdict {
     pub id: &'static str,
     pub name: &'static str,
     /// The number of checks made. 0 means that this run did not exercise the property.
-    pub judged: u64,
+    #[serde(rename = "judged")]
+    pub checks: u64,
     pub wrong: Vec<String>,
 }
 
@@ -78,30 +79,30 @@ impl Recovered {
 
 /// The distribution of some measurements; zeros if there were none.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
-pub struct Spread {
+pub struct Distribution {
     pub count: usize,
     pub median: f64,
     pub p99: f64,
     pub longest: f64,
 }
 
-impl Spread {
-    fn of(mut values: Vec<f64>) -> Spread {
+impl Distribution {
+    fn of(mut values: Vec<f64>) -> Distribution {
         values.sort_by(f64::total_cmp);
         let at = |part: f64| values.get(((values.len() as f64 * part) as usize).min(values.len().saturating_sub(1)));
         let value = |part: f64| at(part).copied().unwrap_or_default();
-        Spread { count: values.len(), median: value(0.5), p99: value(0.99), longest: value(1.0) }
+        Distribution { count: values.len(), median: value(0.5), p99: value(0.99), longest: value(1.0) }
     }
 }
 
 impl Report {
     pub(crate) fn new(settings: &Settings, history: History, kills: Kills, took: Duration) -> Report {
-        let judged = judge(&history);
-        let smallest = judged.violations().next().map(|violation| smallest(&history, violation.id));
+        let checked = judge(&history);
+        let smallest = checked.violations().next().map(|violation| smallest(&history, violation.id));
         let timeline = Timeline::of(&history);
         let count = |is_it: fn(&EventKind) -> bool| history.events.iter().filter(|event| is_it(&event.what)).count();
         Report {
-            good: judged.is_good(),
+            good: checked.is_good(),
             seed: settings.seed,
             seconds: took.as_secs_f64(),
             kills,
@@ -110,15 +111,15 @@ impl Report {
             unknown: timeline.unknown,
             dead_letters: timeline.dead_letters,
             recovered: Recovered::of(&history),
-            recovery_ms: Spread::of(timeline.recoveries.iter().map(|span| span.milliseconds()).collect()),
-            latency_ms: Spread::of(timeline.commits.iter().map(|span| span.milliseconds()).collect()),
-            verdicts: judged
+            recovery_ms: Distribution::of(timeline.recoveries.iter().map(|interval| interval.milliseconds()).collect()),
+            latency_ms: Distribution::of(timeline.commits.iter().map(|interval| interval.milliseconds()).collect()),
+            verdicts: checked
                 .verdicts
                 .into_iter()
-                .map(|verdict| Judgement {
+                .map(|verdict| PropertyVerdict {
                     id: verdict.id,
                     name: verdict.name,
-                    judged: verdict.judged,
+                    checks: verdict.checks,
                     wrong: verdict.wrong,
                 })
                 .collect(),
@@ -134,15 +135,11 @@ impl Report {
 
     /// Renders the report as plain text.
     pub fn text(&self) -> String {
-        let Kills { server, while_starting, trigger, database, remote } = self.kills;
         let Recovered { starts_in_doubt, in_doubt, log_entries } = self.recovered;
         let mut lines = vec![
             format!("seed:      {}", self.seed),
             format!("time:      {:.1} s", self.seconds),
-            format!(
-                "killed:    server {server} ({while_starting} during startup), trigger {trigger}, database {database}, \
-                 second server {remote}"
-            ),
+            format!("killed:    {}", self.kills),
             format!(
                 "work:      {} messages, {} commits, {} unknown outcomes, {} dead letters",
                 self.messages, self.commits, self.unknown, self.dead_letters
@@ -150,15 +147,15 @@ impl Report {
             format!(
                 "recovered: {in_doubt} transactions in doubt after {starts_in_doubt} of the kills, {log_entries} log entries"
             ),
-            spread("restart", &self.recovery_ms),
-            spread("latency", &self.latency_ms),
+            format!("restart:   {}", self.recovery_ms),
+            format!("latency:   {}", self.latency_ms),
             String::new(),
         ];
-        let (judged, idle): (Vec<&Judgement>, Vec<&Judgement>) =
-            self.verdicts.iter().partition(|verdict| verdict.judged > 0 || !verdict.wrong.is_empty());
-        for Judgement { id, name, judged, wrong } in judged {
+        let (exercised, idle): (Vec<&PropertyVerdict>, Vec<&PropertyVerdict>) =
+            self.verdicts.iter().partition(|verdict| verdict.checks > 0 || !verdict.wrong.is_empty());
+        for PropertyVerdict { id, name, checks, wrong } in exercised {
             let verdict = if wrong.is_empty() { "holds".to_owned() } else { format!("VIOLATED {} times", wrong.len()) };
-            lines.push(format!("{id:>4} {name:<16} {judged:>8} checks  {verdict}"));
+            lines.push(format!("{id:>4} {name:<16} {checks:>8} checks  {verdict}"));
             lines.extend(wrong.iter().take(5).map(|wrong| format!("       {wrong}")));
         }
         let idle: Vec<&str> = idle.iter().map(|verdict| verdict.id).collect();
@@ -189,6 +186,17 @@ impl Report {
     }
 }
 
-fn spread(name: &str, Spread { count, median, p99, longest }: &Spread) -> String {
-    format!("{:<10} {median:.1} ms median, {p99:.1} ms p99, {longest:.1} ms max, {count} samples", format!("{name}:"))
+impl std::fmt::Display for Distribution {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Distribution { count, median, p99, longest } = self;
+        write!(f, "{median:.1} ms median, {p99:.1} ms p99, {longest:.1} ms max, {count} samples")
+    }
+}
+
+impl std::fmt::Display for Kills {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Kills { server, while_starting, trigger, database, remote } = self;
+        write!(f, "server {server} ({while_starting} during startup), trigger {trigger}, ")?;
+        write!(f, "database {database}, second server {remote}")
+    }
 }

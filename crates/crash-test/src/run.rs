@@ -13,20 +13,20 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 use crate::audit;
-use crate::chronicle::Chronicle;
 use crate::database::Database;
 use crate::error::CrashTestError;
+use crate::launcher::Launcher;
 use crate::limits::{
-    AGAIN_ONE_IN, AGAIN_WITHIN, ATTEMPTS, JOURNAL_AGE, KILL_WITHIN, KILLS_THAT_LEAVE_DOUBT, LOOK_EVERY, PATIENCE,
-    STARTS_WITHIN,
+    AGAIN_ONE_IN, AGAIN_WITHIN, ATTEMPTS, JOURNAL_AGE, KILL_WITHIN, KILLS_THAT_LEAVE_DOUBT, POLL_INTERVAL,
+    STALL_TIMEOUT, STARTS_WITHIN,
 };
 use crate::messages::{self, Outgoing};
-use crate::program::Program;
+use crate::recorder::Chronicle;
 use crate::remote::{self, REMOTE, Remote};
 use crate::report::Report;
 use crate::sender::send_all;
 use crate::settings::{Settings, Work};
-use crate::stage::{DATABASE, SERVER, Stage, TriggerProcess, Victim, Worker};
+use crate::supervisor::{DATABASE, SERVER, Supervisor, TriggerProcess, Victim, Worker};
 use crate::witness::{by_hand, now};
 
 /// The dead-letter reason of a message that the trigger failed to process.
@@ -66,14 +66,14 @@ impl Run {
     pub async fn prepare(settings: Settings) -> Result<Run, CrashTestError> {
         let directory = std::path::absolute(&settings.directory).map_err(CrashTestError::file(&settings.directory))?;
         let settings = Settings { directory, ..settings };
-        let witnesses = settings.directory.join("witnesses");
-        std::fs::create_dir_all(&witnesses).map_err(CrashTestError::file(&witnesses))?;
+        let worker_histories = settings.directory.join("witnesses");
+        std::fs::create_dir_all(&worker_histories).map_err(CrashTestError::file(&worker_histories))?;
         let name = format!("{:x}", now());
         let database = Database::new(settings.database.clone(), &settings.directory, &name);
         let (trigger_path, outgoing) = match &settings.work {
             Work::BuiltIn => {
                 let send_to = if settings.remote { format!("shipments@{REMOTE}") } else { "shipments".to_owned() };
-                (built_in_trigger(&settings.directory, &database, &send_to)?, messages::made_up(settings.kills))
+                (built_in_trigger(&settings.directory, &database, &send_to)?, messages::generate(settings.kills))
             }
             Work::Own { trigger, csv } => {
                 let path = std::path::absolute(trigger).map_err(CrashTestError::file(trigger))?;
@@ -92,10 +92,10 @@ impl Run {
     /// Runs the test and checks the history. Calls `progress` after every step.
     pub async fn run(&self, progress: impl Fn(Progress)) -> Result<Report, CrashTestError> {
         let began = Instant::now();
-        let mut chronicle = Chronicle::begin();
-        chronicle.tell("run", EventKind::Info(Fact::Run(self.terms())));
-        let program = Program::new(&self.settings.program, &self.settings.directory);
-        chronicle.tell(SERVER, EventKind::Invoke(Op::Start));
+        let mut recorder = Chronicle::begin();
+        recorder.tell("run", EventKind::Info(Fact::Run(self.terms())));
+        let program = Launcher::new(&self.settings.program, &self.settings.directory);
+        recorder.tell(SERVER, EventKind::Invoke(Op::Start));
         let mut server = program.serve()?;
         program.ready(&mut server).await?;
         let handfast = Handfast::connect(&program.url()).await?;
@@ -109,15 +109,15 @@ impl Run {
         };
 
         let (allow, allowed) = watch::channel(0);
-        let (tell_sent, sent) = watch::channel(0);
+        let (sent_sender, sent) = watch::channel(0);
         let queue = self.trigger.queue.to_string();
-        let (tell_step, mut steps) = mpsc::unbounded_channel();
-        let sending = send_all(handfast.clone(), queue, self.outgoing.clone(), allowed, tell_sent, tell_step);
+        let (step_sender, mut steps) = mpsc::unbounded_channel();
+        let sending = send_all(handfast.clone(), queue, self.outgoing.clone(), allowed, sent_sender, step_sender);
         let sending = tokio::spawn(sending);
         let process = TriggerProcess {
             file: self.trigger_path.clone(),
             workers: self.settings.workers,
-            witnesses: self.witnesses(),
+            worker_histories: self.worker_histories(),
             table: self.database.table().to_owned(),
             reject_one_in: self.settings.reject_one_in,
             worker: self.settings.worker.clone().map(|command| Worker {
@@ -127,17 +127,18 @@ impl Run {
             }),
         };
         let crash_database = self.settings.crash_database.clone();
-        let mut stage = Stage::enter(program, server, remote, chronicle, process, crash_database)?;
-        let mut play = Play { run: self, stage: &mut stage, allow, sent, progress: &progress, handfast: &handfast };
-        let played = play.play(sending).await;
-        stage.chronicle.add(std::iter::from_fn(|| steps.try_recv().ok()).collect());
-        let history = match played {
-            Ok(()) => self.audit(&handfast, &mut stage).await?,
-            Err(error) if error.is_finding() => self.history_of_failure(&handfast, &mut stage, &error).await?,
+        let mut supervisor = Supervisor::start(program, server, remote, recorder, process, crash_database)?;
+        let mut kill_phase =
+            KillPhase { run: self, supervisor: &mut supervisor, allow, sent, progress: &progress, handfast: &handfast };
+        let result = kill_phase.run(sending).await;
+        supervisor.recorder.add(std::iter::from_fn(|| steps.try_recv().ok()).collect());
+        let history = match result {
+            Ok(()) => self.audit(&handfast, &mut supervisor).await?,
+            Err(error) if error.is_finding() => self.history_of_failure(&handfast, &mut supervisor, &error).await?,
             Err(error) => return Err(error),
         };
-        let kills = stage.kills;
-        drop(stage);
+        let kills = supervisor.kills;
+        drop(supervisor);
         let report = Report::new(&self.settings, history, kills, began.elapsed());
         if report.is_good() {
             self.database.clear().await?;
@@ -150,12 +151,12 @@ impl Run {
     async fn history_of_failure(
         &self,
         handfast: &Handfast,
-        stage: &mut Stage,
+        supervisor: &mut Supervisor,
         error: &CrashTestError,
     ) -> Result<History, CrashTestError> {
         let what = error.to_string();
-        if stage.serves()
-            && let Ok(mut history) = self.audit(handfast, stage).await
+        if supervisor.serves()
+            && let Ok(mut history) = self.audit(handfast, supervisor).await
         {
             let at = history.events.last().map_or(0, |event| event.at);
             history.events.push(Event {
@@ -165,8 +166,8 @@ impl Run {
             });
             return Ok(history);
         }
-        stage.chronicle.tell("run", EventKind::Audit(Finding::Broken { what }));
-        let mut history = stage.take_chronicle().into_history(&self.witnesses())?;
+        supervisor.recorder.tell("run", EventKind::Audit(Finding::Broken { what }));
+        let mut history = supervisor.take_recorder().into_history(&self.worker_histories())?;
         // Without an audit, the required properties cannot be checked.
         for event in &mut history.events {
             if let EventKind::Info(Fact::Run(terms)) = &mut event.what {
@@ -176,11 +177,11 @@ impl Run {
         Ok(history)
     }
 
-    fn witnesses(&self) -> PathBuf {
+    fn worker_histories(&self) -> PathBuf {
         self.settings.directory.join("witnesses")
     }
 
-    async fn set_up(&self, program: &Program, handfast: &Handfast) -> Result<(), CrashTestError> {
+    async fn set_up(&self, program: &Launcher, handfast: &Handfast) -> Result<(), CrashTestError> {
         // High enough that kills alone never dead-letter a message.
         let max_abandoned = Some(2 * self.settings.kills + 2);
         let max_attempts = (self.settings.work == Work::BuiltIn).then_some(ATTEMPTS);
@@ -221,7 +222,7 @@ impl Run {
         let names = |queues: &[QueueName]| queues.iter().map(QueueName::to_string).collect();
         // With a second server, half of the kills hit that one.
         let enough = KILLS_THAT_LEAVE_DOUBT * if self.settings.remote { 2 } else { 1 };
-        let judges = ["A1", "A3", "A4", "A6", "A7", "A9", "A13", "A14", "A16"];
+        let required = ["A1", "A3", "A4", "A6", "A7", "A9", "A13", "A14", "A16"];
         Terms {
             plan: format!("crash-test, seed {}", self.settings.seed),
             // A trigger with one worker reads its queue exclusively. A custom worker might not.
@@ -234,66 +235,68 @@ impl Run {
             starts_within: Some(STARTS_WITHIN.as_micros() as u64),
             journaled: if self.settings.journal { vec![self.trigger.queue.to_string()] } else { Vec::new() },
             must_recover: self.settings.work == Work::BuiltIn && self.settings.kills >= enough,
-            judges: if self.settings.work == Work::BuiltIn { judges.map(str::to_owned).to_vec() } else { Vec::new() },
+            judges: if self.settings.work == Work::BuiltIn { required.map(str::to_owned).to_vec() } else { Vec::new() },
             ..Terms::default()
         }
     }
 
-    async fn audit(&self, handfast: &Handfast, stage: &mut Stage) -> Result<History, CrashTestError> {
+    async fn audit(&self, handfast: &Handfast, supervisor: &mut Supervisor) -> Result<History, CrashTestError> {
         let (there, here): (Vec<QueueName>, Vec<QueueName>) = self.queues().into_iter().partition(remote::is_there);
         let mut found = audit::look_at_server(SERVER, handfast, &here).await?;
-        if let Some(remote) = stage.remote() {
-            found.extend(audit::look_at_remote(SERVER, &remote.connect().await?, &there).await?);
+        if let Some(remote) = supervisor.remote() {
+            found.extend(audit::audit_remote(SERVER, &remote.connect().await?, &there).await?);
         }
         if self.settings.journal {
-            found.extend(audit::look_at_journal(SERVER, handfast, &self.trigger.queue).await?);
+            found.extend(audit::audit_journal(SERVER, handfast, &self.trigger.queue).await?);
         }
         if let Some(resource) = self.resource() {
             let prepared_before = &self.prepared_before;
             found.extend(audit::look_at_database(resource.as_str(), &self.database, prepared_before).await?);
         }
         for outgoing in
-            self.outgoing.iter().filter(|outgoing| outgoing.is_doomed || self.settings.work != Work::BuiltIn)
+            self.outgoing.iter().filter(|outgoing| outgoing.is_poison || self.settings.work != Work::BuiltIn)
         {
             let (message, reason) = (outgoing.key.clone(), MAX_ATTEMPTS.to_owned());
-            stage.chronicle.tell("run", EventKind::Info(Fact::Doomed { message, reason, may: !outgoing.is_doomed }));
+            supervisor
+                .recorder
+                .tell("run", EventKind::Info(Fact::ExpectedDeadLetter { message, reason, may: !outgoing.is_poison }));
         }
-        let mut chronicle = stage.take_chronicle();
+        let mut recorder = supervisor.take_recorder();
         if self.settings.work == Work::BuiltIn {
             // Each order leaves its own row and a row of the test in one transaction, so the counts are equal.
             let (orders, rows) = (self.database.orders_written().await?, self.database.rows().await?.len() as u64);
             if orders != rows {
                 let what = format!("{orders} orders were written, but the tracking table has {rows} rows");
-                chronicle.tell(DATABASE, EventKind::Audit(Finding::Broken { what }));
+                recorder.tell(DATABASE, EventKind::Audit(Finding::Broken { what }));
             }
         }
-        chronicle.add(found);
-        let mut history = chronicle.into_history(&self.witnesses())?;
+        recorder.add(found);
+        let mut history = recorder.into_history(&self.worker_histories())?;
         audit::ask_outcomes(SERVER, handfast, &mut history).await?;
         Ok(history)
     }
 }
 
 /// The fault injection phase of a run.
-struct Play<'r, P> {
+struct KillPhase<'r, P> {
     run: &'r Run,
-    stage: &'r mut Stage,
+    supervisor: &'r mut Supervisor,
     allow: watch::Sender<u64>,
     sent: watch::Receiver<u64>,
     progress: &'r P,
     handfast: &'r Handfast,
 }
 
-impl<P: Fn(Progress)> Play<'_, P> {
-    async fn play(&mut self, sending: Sending) -> Result<(), CrashTestError> {
+impl<P: Fn(Progress)> KillPhase<'_, P> {
+    async fn run(&mut self, sending: Sending) -> Result<(), CrashTestError> {
         let stop = sending.abort_handle();
-        let played = async {
+        let result = async {
             self.kill_all(fastrand::Rng::with_seed(self.run.settings.seed)).await?;
             self.finish(sending).await?;
             audit::settle(self.handfast, &self.run.database, &self.run.prepared_before).await?;
             self.deliver().await
         };
-        played.await.inspect_err(|_| stop.abort())
+        result.await.inspect_err(|_| stop.abort())
     }
 
     /// Releases a share of the messages before each kill. Half of the kills happen while the trigger waits for a
@@ -301,21 +304,21 @@ impl<P: Fn(Progress)> Play<'_, P> {
     async fn kill_all(&mut self, mut random: fastrand::Rng) -> Result<(), CrashTestError> {
         let (kills, messages) = (u64::from(self.run.settings.kills), self.run.outgoing.len() as u64);
         let mut turn = 0;
-        while self.stage.kills.total() < self.run.settings.kills {
+        while self.supervisor.kills.total() < self.run.settings.kills {
             turn += 1;
             self.allow.send_replace((messages * turn / (kills + 1)).min(messages));
             if random.bool() {
-                self.stage.trigger_commits(KILL_WITHIN).await;
+                self.supervisor.trigger_commits(KILL_WITHIN).await;
             } else {
                 tokio::time::sleep(KILL_WITHIN.mul_f64(random.f64())).await;
             }
-            self.stage.check()?;
+            self.supervisor.check()?;
             let victim = self.victim(&mut random);
             let again: Vec<Duration> = std::iter::repeat_with(|| (random.u32(..AGAIN_ONE_IN), random.f64()))
                 .take_while(|(one_in, _)| *one_in == 0)
                 .map(|(_, part)| AGAIN_WITHIN.mul_f64(part))
                 .collect();
-            self.stage.kill(victim, &again).await?;
+            self.supervisor.kill(victim, &again).await?;
             self.report();
         }
         Ok(())
@@ -334,19 +337,19 @@ impl<P: Fn(Progress)> Play<'_, P> {
     async fn finish(&mut self, sending: Sending) -> Result<(), CrashTestError> {
         self.allow.send_replace(self.run.outgoing.len() as u64);
         sending.await.unwrap_or_else(|error| Err(CrashTestError::Process(error.into())))?;
-        self.stage.finish().await?;
+        self.supervisor.finish().await?;
         let (mut left, mut moved_at) = (u64::MAX, Instant::now());
-        while !self.stage.is_finished()? {
+        while !self.supervisor.is_finished()? {
             let now_left =
                 self.handfast.queue(self.run.trigger.queue.as_str()).await.map_or(left, |view| view.messages);
             if now_left != left {
                 (left, moved_at) = (now_left, Instant::now());
-            } else if moved_at.elapsed() > PATIENCE {
-                let last_words = self.stage.program.tail("trigger");
-                return Err(CrashTestError::Stuck { waited: PATIENCE, last_words });
+            } else if moved_at.elapsed() > STALL_TIMEOUT {
+                let last_words = self.supervisor.program.tail("trigger");
+                return Err(CrashTestError::Stuck { waited: STALL_TIMEOUT, last_words });
             }
             self.report();
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -358,17 +361,17 @@ impl<P: Fn(Progress)> Play<'_, P> {
             let now_left = remote::waiting(self.handfast).await?;
             if now_left != left {
                 (left, moved_at) = (now_left, Instant::now());
-            } else if moved_at.elapsed() > PATIENCE {
-                return Err(CrashTestError::Undelivered { waited: PATIENCE, left });
+            } else if moved_at.elapsed() > STALL_TIMEOUT {
+                return Err(CrashTestError::Undelivered { waited: STALL_TIMEOUT, left });
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 
     fn report(&self) {
         let (sent, messages) = (*self.sent.borrow(), self.run.outgoing.len() as u64);
-        (self.progress)(Progress { sent, messages, kills: self.stage.kills.total() });
+        (self.progress)(Progress { sent, messages, kills: self.supervisor.kills.total() });
     }
 }
 

@@ -30,8 +30,8 @@ pub async fn send_all(
             break;
         }
         let message = outgoing.message();
-        let told = told(&message.properties, &message.body);
-        let op = Op::Send { transaction: None, queue: queue.clone(), message: told };
+        let sent_message = told(&message.properties, &message.body);
+        let op = Op::Send { transaction: None, queue: queue.clone(), message: sent_message };
         tell(EventKind::Invoke(op.clone()));
         producer.send(&queue, message).await?;
         tell(EventKind::Ok(op));

@@ -88,7 +88,7 @@ impl Observer for Witness {
         let (at, process) = (now(), format!("{}.{worker}", self.name));
         self.write(&Event { at, process: process.clone(), what: what(transaction, step) });
         if let WorkerStep::Ended(CommitOutcome::Heuristic { .. }) = step {
-            let what = EventKind::Info(Fact::ToldHeuristic { transaction: transaction.to_string() });
+            let what = EventKind::Info(Fact::ReportedHeuristic { transaction: transaction.to_string() });
             self.write(&Event { at: now(), process, what });
         }
     }

@@ -99,7 +99,7 @@ fn tell(plan: &Plan, noted: Noted) -> ExitCode {
             println!("{plan}\n{}", ran.probes);
             let report = judge(&ran.history);
             for verdict in &report.verdicts {
-                let (id, name, judged, wrong) = (verdict.id, verdict.name, verdict.judged, verdict.wrong.len());
+                let (id, name, judged, wrong) = (verdict.id, verdict.name, verdict.checks, verdict.wrong.len());
                 println!("{id:4} {name:12} {judged} judged, {wrong} wrong");
             }
             report.violations().for_each(|violation| println!("{violation}"));

@@ -51,7 +51,7 @@ fn smaller(scene: &Scene) -> Vec<Scene> {
     smaller.push(Scene { invoices: 0, ..scene.clone() });
     smaller.push(Scene { settings: 0, ..scene.clone() });
     smaller.push(Scene { moves: 0, ..scene.clone() });
-    smaller.push(Scene { letters: 0, ..scene.clone() });
+    smaller.push(Scene { dead_letters: 0, ..scene.clone() });
     smaller.push(Scene { journal: 0, ..scene.clone() });
     smaller.push(Scene { clients: 1, ..scene.clone() });
     smaller.extend(scene.sizes.plainer().map(|sizes| Scene { sizes, ..scene.clone() }));

@@ -42,7 +42,7 @@ pub fn plan(seed: u64) -> Plan {
         attempts: generator.below(6) as u32,
         settings: u32::from(generator.below(2) == 0),
         moves: u32::from(generator.below(3) == 0),
-        letters: u32::from(generator.below(3) == 0),
+        dead_letters: u32::from(generator.below(3) == 0),
         journal: generator.below(3) as u32,
     })
 }

@@ -12,9 +12,11 @@ pub enum Fact {
     /// The process crashed in this way and lost all that it had in memory.
     Crashed { how: String },
     /// The process became unavailable: it is down, paused or partitioned.
-    Away,
+    #[serde(rename = "away")]
+    Unavailable,
     /// The process can be reached again.
-    Back,
+    #[serde(rename = "back")]
+    Available,
     /// A server has started and found this in its log.
     Recovered { in_doubt: u64, replayed: u64 },
     /// A step of a transaction became durable at the process. `epoch` is the epoch in which the step was validated.
@@ -22,20 +24,25 @@ pub enum Fact {
     /// The digest of the process's state after it applied the log's entry with this index.
     Applied { index: u64, digest: u64 },
     /// The fsynced part of the process's log was corrupted on disk.
-    Rotted,
+    #[serde(rename = "rotted")]
+    Corrupted,
     /// The corrupted bytes were restored.
-    Mended,
+    #[serde(rename = "mended")]
+    Repaired,
     /// This message must be dead-lettered or, if `may` is set, is allowed to be. The reason must match this fact or
     /// another such fact about the message.
-    Doomed { message: String, reason: String, may: bool },
+    #[serde(rename = "doomed")]
+    ExpectedDeadLetter { message: String, reason: String, may: bool },
     /// The queue's quota was set or changed.
     Limited { queue: String },
     /// Somebody ended a branch of the transaction at this process by hand.
     Forced { transaction: String, outcome: Outcome },
     /// The client received a heuristic outcome.
-    ToldHeuristic { transaction: String },
+    #[serde(rename = "told_heuristic")]
+    ReportedHeuristic { transaction: String },
     /// The client continued once the transaction was decided, before the queue managers had applied it.
-    WentOn { transaction: String },
+    #[serde(rename = "went_on")]
+    SkippedPhaseTwo { transaction: String },
     /// The client lost its session with a server, and the requests that were on their way.
     SessionLost,
     /// The coordinator gave the transaction up because of its timeout.

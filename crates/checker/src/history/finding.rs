@@ -8,71 +8,34 @@ use super::{Message, Outcome, Row};
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Finding {
     /// A queue, in its order. `held`: messages that are locked or in doubt.
-    Queue {
-        queue: String,
-        messages: Vec<Message>,
-        held: u64,
-    },
+    Queue { queue: String, messages: Vec<Message>, held: u64 },
     DeadLetters {
-        letters: Vec<DeadLetter>,
+        #[serde(rename = "letters")]
+        dead_letters: Vec<DeadLetter>,
     },
     /// The messages that were received from a queue with a journal.
-    Journal {
-        queue: String,
-        messages: Vec<Journaled>,
-    },
+    Journal { queue: String, messages: Vec<Journaled> },
     /// The table of a database. The rows are in the order in which they came.
-    Rows {
-        resource: String,
-        rows: Vec<Row>,
-    },
+    Rows { resource: String, rows: Vec<Row> },
     /// Branches that are still prepared at the process, and branches that still hold something there.
-    Branches {
-        prepared: Vec<String>,
-        holding: Vec<String>,
-    },
+    Branches { prepared: Vec<String>, holding: Vec<String> },
     /// The transactions that the process's coordinator has not ended, and those that it reports as ended in more than one way.
-    Transactions {
-        open: Vec<String>,
-        heuristic: Vec<String>,
-    },
+    Transactions { open: Vec<String>, heuristic: Vec<String> },
     /// The outcome that the process's coordinator reports for a transaction.
-    Outcome {
-        transaction: String,
-        outcome: Known,
-    },
+    Outcome { transaction: String, outcome: Known },
     /// The process's counters of a queue, and the result of a scan of that queue.
-    Counted {
-        queue: String,
-        counted: Size,
-        recounted: Size,
-    },
+    Counted { queue: String, counted: Size, recounted: Size },
     /// The process's log: the numbers of its first and last entry, and the count of entries. `digest` is that of the process's
     /// state, `replayed` that of an empty state after all entries were applied to it.
-    Log {
-        first: u64,
-        last: u64,
-        entries: u64,
-        digest: u64,
-        replayed: u64,
-    },
+    Log { first: u64, last: u64, entries: u64, digest: u64, replayed: u64 },
     /// The process has read a directory that another version wrote. `digest` is that of its content as read, `written` that of
     /// its content as written.
-    Upgraded {
-        from: String,
-        digest: u64,
-        written: u64,
-    },
+    Upgraded { from: String, digest: u64, written: u64 },
     /// A user sent a request after losing the permission for it.
-    Unentitled {
-        user: String,
-        request: String,
-        refused: bool,
-    },
+    #[serde(rename = "unentitled")]
+    Unauthorized { user: String, request: String, refused: bool },
     /// An invariant of the process's own state does not hold.
-    Broken {
-        what: String,
-    },
+    Broken { what: String },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -84,7 +47,8 @@ pub struct DeadLetter {
     pub reason: String,
     /// When the message was dead-lettered, and when it was due to expire, if ever. Both are in milliseconds on the
     /// queue manager's clock.
-    pub died_at: u64,
+    #[serde(rename = "died_at")]
+    pub dead_lettered_at: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<u64>,
 }

@@ -2,21 +2,21 @@
 //! resources, whose commit is their vote (P11), and participants that the decision does not list.
 
 use super::Verdict;
-use crate::account::Account;
+use crate::analysis::Analysis;
 use crate::history::{Outcome, State};
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
-    for (id, deeds) in &account.transactions {
-        for step in &deeds.steps {
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    for (id, record) in &analysis.transactions {
+        for step in &record.steps {
             let State::Decided { outcome: Outcome::Committed, participants } = step.state else { continue };
             for participant in participants {
-                let has_voted = deeds.steps.iter().any(|vote| {
+                let has_voted = record.steps.iter().any(|vote| {
                     vote.process == participant
                         && vote.moment.number < step.moment.number
                         && matches!(vote.state, State::Prepared | State::ReadOnly)
                 });
                 verdict
-                    .judge(has_voted, || format!("transaction {id} was committed without the vote of {participant}"));
+                    .check(has_voted, || format!("transaction {id} was committed without the vote of {participant}"));
             }
         }
     }

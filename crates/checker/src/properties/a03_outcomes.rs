@@ -5,33 +5,34 @@
 use std::collections::BTreeMap;
 
 use super::Verdict;
-use crate::account::{Account, Deeds};
+use crate::analysis::{Analysis, TransactionRecord};
 use crate::history::{Known, Outcome, State};
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
-    for (id, deeds) in &account.transactions {
-        at_each_process(id, deeds, verdict);
-        for pair in deeds.told.windows(2) {
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    for (id, record) in &analysis.transactions {
+        at_each_process(id, record, verdict);
+        for pair in record.reported.windows(2) {
             let (first, second) = (pair[0].1, pair[1].1);
-            verdict.judge(first == second, || format!("transaction {id} was reported as {first}, and then {second}"));
+            verdict.check(first == second, || format!("transaction {id} was reported as {first}, and then {second}"));
         }
-        match (deeds.told.first(), deeds.known) {
-            (Some((_, told)), Some(Known::Ended(known))) => verdict.judge(told == known, || {
-                format!("transaction {id} was reported as {told}, but its coordinator says that it is {known}")
+        match (record.reported.first(), record.known) {
+            (Some((_, reported)), Some(Known::Ended(known))) => verdict.check(reported == known, || {
+                format!("transaction {id} was reported as {reported}, but its coordinator says that it is {known}")
             }),
-            (Some((_, told)), Some(Known::Forgotten)) => verdict.judge(false, || {
-                format!("transaction {id} was reported as {told}, but its coordinator has forgotten it")
+            (Some((_, reported)), Some(Known::Forgotten)) => verdict.check(false, || {
+                format!("transaction {id} was reported as {reported}, but its coordinator has forgotten it")
             }),
-            (Some((_, told)), Some(Known::Open(why))) => verdict
-                .judge(false, || format!("transaction {id} was reported as {told}, but its coordinator says: {why}")),
+            (Some((_, reported)), Some(Known::Open(why))) => verdict.check(false, || {
+                format!("transaction {id} was reported as {reported}, but its coordinator says: {why}")
+            }),
             _ => {}
         }
     }
 }
 
-fn at_each_process(id: &str, deeds: &Deeds<'_>, verdict: &mut Verdict) {
+fn at_each_process(id: &str, record: &TransactionRecord<'_>, verdict: &mut Verdict) {
     let mut outcomes: BTreeMap<&str, Outcome> = BTreeMap::new();
-    for step in &deeds.steps {
+    for step in &record.steps {
         let outcome = match step.state {
             State::Decided { outcome, .. } => *outcome,
             State::Committed => Outcome::Committed,
@@ -40,7 +41,7 @@ fn at_each_process(id: &str, deeds: &Deeds<'_>, verdict: &mut Verdict) {
         };
         let process = step.process;
         let first = *outcomes.entry(process).or_insert(outcome);
-        verdict.judge(first == outcome || deeds.is_forced_at(process), || {
+        verdict.check(first == outcome || record.is_forced_at(process), || {
             format!("transaction {id} is {first} at {process}, and then {outcome}")
         });
     }

@@ -5,33 +5,33 @@
 use std::collections::BTreeSet;
 
 use super::Verdict;
-use crate::account::{Account, Deeds, Fate, Step};
+use crate::analysis::{Analysis, InferredOutcome, Step, TransactionRecord};
 use crate::history::State;
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
-    for receive in &account.receives {
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    for receive in &analysis.receives {
         let Some(by) = receive.message.by.as_deref() else { continue };
-        let (key, deeds) = (&receive.message.key, account.transactions.get(by));
-        let is_rolled_back = deeds.is_none_or(|deeds| deeds.fate() == Fate::RolledBack);
+        let (key, record) = (&receive.message.key, analysis.transactions.get(by));
+        let is_rolled_back = record.is_none_or(|record| record.outcome() == InferredOutcome::RolledBack);
         verdict
-            .judge(!is_rolled_back, || format!("{key} was delivered, but transaction {by} that sent it rolled back"));
-        verdict.judge(receive.transaction != Some(by), || {
+            .check(!is_rolled_back, || format!("{key} was delivered, but transaction {by} that sent it rolled back"));
+        verdict.check(receive.transaction != Some(by), || {
             format!("transaction {by} received {key}, which it had sent itself")
         });
-        if let Some(decided) = deeds.and_then(|deeds| deeds.decided()) {
-            verdict.judge(decided.number < receive.moment.number, || {
+        if let Some(decided) = record.and_then(|record| record.decided()) {
+            verdict.check(decided.number < receive.moment.number, || {
                 format!("{key} was delivered before transaction {by} that sent it was decided")
             });
         }
         // A queue manager under another coordinator commits when it is told to, without regard to the databases (P10).
-        let own = account.homes.get(receive.queue).copied();
-        let deeds = deeds.filter(|deeds| deeds.coordinator == own);
-        for resource in deeds.into_iter().flat_map(prepared_databases) {
-            let is_committed = deeds.is_some_and(|deeds| {
+        let own = analysis.hosts.get(receive.queue).copied();
+        let record = record.filter(|record| record.coordinator == own);
+        for resource in record.into_iter().flat_map(prepared_databases) {
+            let is_committed = record.is_some_and(|record| {
                 let commits = |step: &Step<'_>| step.process == resource && *step.state == State::Committed;
-                deeds.first(commits).is_some_and(|step| step.moment.number < receive.moment.number)
+                record.first(commits).is_some_and(|step| step.moment.number < receive.moment.number)
             });
-            verdict.judge(is_committed, || {
+            verdict.check(is_committed, || {
                 format!("{key} was delivered before {resource} had committed transaction {by}")
             });
         }
@@ -39,12 +39,12 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
 }
 
 /// The databases at which the transaction prepared rows, without those at which somebody ended it by hand.
-fn prepared_databases<'h>(deeds: &Deeds<'h>) -> BTreeSet<&'h str> {
-    let databases = deeds.writes.iter().map(|write| write.resource);
+fn prepared_databases<'h>(record: &TransactionRecord<'h>) -> BTreeSet<&'h str> {
+    let databases = record.writes.iter().map(|write| write.resource);
     databases
         .filter(|database| {
             let prepares = |step: &Step<'_>| step.process == *database && *step.state == State::Prepared;
-            deeds.first(prepares).is_some() && !deeds.is_forced_at(database)
+            record.first(prepares).is_some() && !record.is_forced_at(database)
         })
         .collect()
 }

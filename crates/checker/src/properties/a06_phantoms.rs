@@ -4,32 +4,32 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Verdict;
-use crate::account::Account;
+use crate::analysis::Analysis;
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
     let mut sent: BTreeMap<(Option<&str>, &str), BTreeSet<u64>> = BTreeMap::new();
-    for send in account.sends() {
+    for send in analysis.sends() {
         let message = send.message;
         sent.entry((message.by.as_deref(), &message.key)).or_default().insert(message.digest);
     }
-    for message in account.visible() {
+    for message in analysis.visible() {
         let key = &message.key;
         match sent.get(&(message.by.as_deref(), key.as_str())) {
-            None => verdict.judge(false, || format!("{key:?} exists, but was never sent")),
+            None => verdict.check(false, || format!("{key:?} exists, but was never sent")),
             Some(digests) => {
-                verdict.judge(digests.contains(&message.digest), || format!("{key} was altered in flight"))
+                verdict.check(digests.contains(&message.digest), || format!("{key} was altered in flight"))
             }
         }
     }
-    let written: BTreeSet<(&str, &str, &str)> = account
+    let written: BTreeSet<(&str, &str, &str)> = analysis
         .transactions
         .iter()
-        .flat_map(|(id, deeds)| deeds.writes.iter().map(|write| (*id, write.resource, write.row.key.as_str())))
+        .flat_map(|(id, record)| record.writes.iter().map(|write| (*id, write.resource, write.row.key.as_str())))
         .collect();
-    for (resource, rows) in &account.rows {
+    for (resource, rows) in &analysis.rows {
         for row in *rows {
             let is_written = written.contains(&(row.by.as_str(), *resource, row.key.as_str()));
-            verdict.judge(is_written, || format!("the row {:?} is at {resource}, but was never written", row.key));
+            verdict.check(is_written, || format!("the row {:?} is at {resource}, but was never written", row.key));
         }
     }
 }

@@ -13,71 +13,71 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Verdict;
-use crate::account::{Account, Answer, Seen, Send, Step};
+use crate::analysis::{Analysis, OpResult, Seen, Send, Step};
 use crate::history::{Fact, Outcome, State};
 
 const PURGED: &str = "Purged";
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
-    let mut sends: Vec<_> = account.sends().collect();
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    let mut sends: Vec<_> = analysis.sends().collect();
     sends.sort_by_key(|send| send.moment.number);
     let mut first: BTreeMap<&str, usize> = BTreeMap::new();
     for send in &sends {
         first.entry(&send.message.key).or_insert(send.moment.number);
     }
-    let moved = account.terms.map(|terms| terms.moved.as_slice()).unwrap_or_default();
-    for (queue, left) in account.left.iter().filter(|(queue, _)| !moved.iter().any(|moved| moved == *queue)) {
+    let moved = analysis.terms.map(|terms| terms.moved.as_slice()).unwrap_or_default();
+    for (queue, left) in analysis.left.iter().filter(|(queue, _)| !moved.iter().any(|moved| moved == *queue)) {
         let mut last: BTreeMap<&str, (usize, &str)> = BTreeMap::new();
         for message in left.iter() {
-            let is_of = |send: &&&crate::account::Send<'_>| send.queue == *queue && send.message == message;
+            let is_of = |send: &&&crate::analysis::Send<'_>| send.queue == *queue && send.message == message;
             let Some(send) = sends.iter().rfind(is_of) else { continue };
             let (number, key) = (send.moment.number, message.key.as_str());
             if let Some((before, earlier)) = last.insert(send.process, (number, key)) {
-                verdict.judge(before <= number || may_be_overtaken(account, send, before), || {
+                verdict.check(before <= number || may_be_overtaken(analysis, send, before), || {
                     format!("{earlier} precedes {key} in {queue}, but was sent after it")
                 });
             }
         }
     }
-    let ordered = account.terms.map(|terms| terms.ordered.as_slice()).unwrap_or_default();
+    let ordered = analysis.terms.map(|terms| terms.ordered.as_slice()).unwrap_or_default();
     for queue in ordered {
-        let keys: Vec<&str> = account.delivery(queue).map(|message| message.key.as_str()).collect();
+        let keys: Vec<&str> = analysis.delivery(queue).map(|message| message.key.as_str()).collect();
         for pair in keys.windows(2) {
             let (before, after) = (first.get(pair[0]), first.get(pair[1]));
-            verdict.judge(before <= after, || format!("{} came before {} from {queue}", pair[0], pair[1]));
+            verdict.check(before <= after, || format!("{} came before {} from {queue}", pair[0], pair[1]));
         }
     }
-    read_alone(account, &sends, verdict);
-    handed_out(account, &sends, verdict);
-    decisions(account, verdict);
+    read_alone(analysis, &sends, verdict);
+    delivery_order(analysis, &sends, verdict);
+    decisions(analysis, verdict);
 }
 
 /// Whether a later transaction of the same client may have overtaken this send. That takes a client that did not wait for the
 /// queue manager, and that lost its session before it sent again.
-fn may_be_overtaken(account: &Account<'_>, send: &Send<'_>, next: usize) -> bool {
-    let deeds = send.transaction.and_then(|transaction| account.transactions.get(transaction));
+fn may_be_overtaken(analysis: &Analysis<'_>, send: &Send<'_>, next: usize) -> bool {
+    let record = send.transaction.and_then(|transaction| analysis.transactions.get(transaction));
     let between = send.moment.number..next;
     let is_lost = |seen: &Seen<'_, Fact>| {
         *seen.what == Fact::SessionLost && seen.process == send.process && between.contains(&seen.moment.number)
     };
-    deeds.is_some_and(|deeds| deeds.went_on) && account.facts.iter().any(is_lost)
+    record.is_some_and(|record| record.skipped_phase_two) && analysis.facts.iter().any(is_lost)
 }
 
 /// Checks the order of commits. A message gets its place in a queue when the queue manager commits its send.
-fn read_alone(account: &Account<'_>, sends: &[&Send<'_>], verdict: &mut Verdict) {
-    let queues = account.terms.map(|terms| terms.read_alone.as_slice()).unwrap_or_default();
+fn read_alone(analysis: &Analysis<'_>, sends: &[&Send<'_>], verdict: &mut Verdict) {
+    let queues = analysis.terms.map(|terms| terms.read_alone.as_slice()).unwrap_or_default();
     for queue in queues {
         let of_queue = sends.iter().filter(|send| send.queue == queue);
         let places =
-            of_queue.filter_map(|send| Some(((send.message.key.as_str(), send.transaction), place(account, send)?)));
+            of_queue.filter_map(|send| Some(((send.message.key.as_str(), send.transaction), place(analysis, send)?)));
         let places: BTreeMap<(&str, Option<&str>), usize> = places.collect();
-        let taken = account.delivery(queue).filter_map(|message| {
+        let taken = analysis.delivery(queue).filter_map(|message| {
             let place = places.get(&(message.key.as_str(), message.by.as_deref()))?;
             Some((*place, message.key.as_str()))
         });
         for pair in taken.collect::<Vec<(usize, &str)>>().windows(2) {
             let ((before, earlier), (after, later)) = (pair[0], pair[1]);
-            verdict.judge(before <= after, || {
+            verdict.check(before <= after, || {
                 format!("{earlier} left {queue} before {later}, which was committed there first")
             });
         }
@@ -85,47 +85,47 @@ fn read_alone(account: &Account<'_>, sends: &[&Send<'_>], verdict: &mut Verdict)
 }
 
 /// The event at which the queue manager committed a transaction's send.
-fn place(account: &Account<'_>, send: &Send<'_>) -> Option<usize> {
-    let deeds = account.transactions.get(send.transaction?).filter(|deeds| deeds.is_committed())?;
-    let home = *account.homes.get(send.queue)?;
+fn place(analysis: &Analysis<'_>, send: &Send<'_>) -> Option<usize> {
+    let record = analysis.transactions.get(send.transaction?).filter(|record| record.is_committed())?;
+    let host = *analysis.hosts.get(send.queue)?;
     let commits = |step: &Step<'_>| match step.state {
-        State::Committed | State::Decided { outcome: Outcome::Committed, .. } => step.process == home,
+        State::Committed | State::Decided { outcome: Outcome::Committed, .. } => step.process == host,
         _ => false,
     };
-    deeds.first(commits).map(|step| step.moment.number)
+    record.first(commits).map(|step| step.moment.number)
 }
 
 /// Checks that a sender's messages are handed out in order. When a message is handed out, the sender's previous one must have
 /// been handed out or be dead, if it was visible by then.
-fn handed_out(account: &Account<'_>, sends: &[&Send<'_>], verdict: &mut Verdict) {
+fn delivery_order(analysis: &Analysis<'_>, sends: &[&Send<'_>], verdict: &mut Verdict) {
     // The events of the request and of the answer. Both are needed, because answers on their way can overtake each other.
     let mut first: BTreeMap<(&str, &str, Option<&str>), (usize, usize)> = BTreeMap::new();
-    for receive in &account.receives {
+    for receive in &analysis.receives {
         let place = (receive.queue, receive.message.key.as_str(), receive.message.by.as_deref());
-        let (asked, out) = first.entry(place).or_insert((receive.asked.number, receive.moment.number));
-        (*asked, *out) = ((*asked).min(receive.asked.number), (*out).min(receive.moment.number));
+        let (invoked, out) = first.entry(place).or_insert((receive.invoked.number, receive.moment.number));
+        (*invoked, *out) = ((*invoked).min(receive.invoked.number), (*out).min(receive.moment.number));
     }
-    let letters = account.letters.iter();
-    let dead: BTreeSet<(&str, &str)> =
-        letters.map(|letter| (letter.queue.as_str(), letter.message.key.as_str())).collect();
-    let purges = purges(account);
+    let dead_letters = analysis.dead_letters.iter();
+    let dead_lettered: BTreeSet<(&str, &str)> =
+        dead_letters.map(|dead_letter| (dead_letter.queue.as_str(), dead_letter.message.key.as_str())).collect();
+    let purges = purges(analysis);
     let when =
         |send: &Send<'_>| first.get(&(send.queue, send.message.key.as_str(), send.message.by.as_deref())).copied();
     let mut before: BTreeMap<(&str, &str), &Send<'_>> = BTreeMap::new();
-    for later in sends.iter().filter(|send| send.answer == Answer::Ok && seen_since(account, send).is_some()) {
+    for later in sends.iter().filter(|send| send.result == OpResult::Ok && seen_since(analysis, send).is_some()) {
         let Some(earlier) = before.insert((later.queue, later.process), later) else { continue };
-        let (Some(seen), Some((asked, out))) = (seen_since(account, earlier), when(later)) else { continue };
+        let (Some(seen), Some((invoked, out))) = (seen_since(analysis, earlier), when(later)) else { continue };
         // Held sends are released in the order in which their databases acknowledge. A reader that already waited may have taken
         // the later message in between.
-        let taken = if is_held(account, earlier) { asked } else { out };
-        let is_clear = account.untold.get(later.queue).is_none_or(|since| out < *since);
+        let taken = if is_held(analysis, earlier) { invoked } else { out };
+        let is_clear = analysis.unrecorded_since.get(later.queue).is_none_or(|since| out < *since);
         let (key, queue) = (earlier.message.key.as_str(), later.queue);
         let is_kept =
-            purges.get(key).is_some_and(|moments| moments.iter().any(|asked| seen < *asked && *asked < taken));
-        let is_overtaken = may_be_overtaken(account, earlier, later.moment.number);
-        if seen < taken && is_clear && !is_kept && !is_overtaken && !dead.contains(&(queue, key)) {
-            let is_first = when(earlier).is_some_and(|(asked, _)| asked < out);
-            verdict.judge(is_first, || {
+            purges.get(key).is_some_and(|moments| moments.iter().any(|invoked| seen < *invoked && *invoked < taken));
+        let is_overtaken = may_be_overtaken(analysis, earlier, later.moment.number);
+        if seen < taken && is_clear && !is_kept && !is_overtaken && !dead_lettered.contains(&(queue, key)) {
+            let is_first = when(earlier).is_some_and(|(invoked, _)| invoked < out);
+            verdict.check(is_first, || {
                 format!("{} was delivered from {queue} before {key}, which was sent first", later.message.key)
             });
         }
@@ -133,11 +133,11 @@ fn handed_out(account: &Account<'_>, sends: &[&Send<'_>], verdict: &mut Verdict)
 }
 
 /// The events at which purges were asked for, by the messages that they may remove.
-fn purges<'a>(account: &'a Account<'_>) -> BTreeMap<&'a str, Vec<usize>> {
+fn purges<'a>(analysis: &'a Analysis<'_>) -> BTreeMap<&'a str, Vec<usize>> {
     let mut purges: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
-    for seen in &account.facts {
+    for seen in &analysis.facts {
         match seen.what {
-            Fact::Doomed { message, reason, .. } if reason == PURGED => {
+            Fact::ExpectedDeadLetter { message, reason, .. } if reason == PURGED => {
                 purges.entry(message).or_default().push(seen.moment.number);
             }
             _ => {}
@@ -148,25 +148,25 @@ fn purges<'a>(account: &'a Account<'_>) -> BTreeMap<&'a str, Vec<usize>> {
 
 /// The event since which everybody can see the message in its queue. The queue manager has committed it by then. If it held the
 /// message for prepared databases, all of them have acknowledged (P10). `None` if this never happened, or is not known.
-fn seen_since(account: &Account<'_>, send: &Send<'_>) -> Option<usize> {
+fn seen_since(analysis: &Analysis<'_>, send: &Send<'_>) -> Option<usize> {
     let Some(transaction) = send.transaction else { return Some(send.moment.number) };
-    let deeds = account.transactions.get(transaction).filter(|deeds| deeds.is_committed())?;
-    let home = *account.homes.get(send.queue)?;
-    let is_held = is_held(account, send);
+    let record = analysis.transactions.get(transaction).filter(|record| record.is_committed())?;
+    let host = *analysis.hosts.get(send.queue)?;
+    let is_held = is_held(analysis, send);
     let shows = |step: &Step<'_>| match step.state {
         State::Ended => true,
         State::Committed | State::Decided { outcome: Outcome::Committed, .. } => !is_held,
         _ => false,
     };
-    deeds.first(|step| step.process == home && shows(step)).map(|step| step.moment.number)
+    record.first(|step| step.process == host && shows(step)).map(|step| step.moment.number)
 }
 
 /// Whether the message was held. That is so if its queue manager is the coordinator, and databases have prepared (P10).
-fn is_held(account: &Account<'_>, send: &Send<'_>) -> bool {
-    let deeds = send.transaction.and_then(|transaction| account.transactions.get(transaction));
-    deeds.zip(account.homes.get(send.queue)).is_some_and(|(deeds, home)| {
-        let prepared = deeds.first(|step| step.process != *home && *step.state == State::Prepared);
-        deeds.coordinator == Some(*home) && prepared.is_some()
+fn is_held(analysis: &Analysis<'_>, send: &Send<'_>) -> bool {
+    let record = send.transaction.and_then(|transaction| analysis.transactions.get(transaction));
+    record.zip(analysis.hosts.get(send.queue)).is_some_and(|(record, host)| {
+        let prepared = record.first(|step| step.process != *host && *step.state == State::Prepared);
+        record.coordinator == Some(*host) && prepared.is_some()
     })
 }
 
@@ -174,13 +174,14 @@ fn is_held(account: &Account<'_>, send: &Send<'_>) -> bool {
 type Place<'a> = (usize, usize, &'a str);
 
 /// Checks that a queue manager under another coordinator commits in the order of that coordinator's decisions.
-fn decisions(account: &Account<'_>, verdict: &mut Verdict) {
-    let managers: BTreeSet<&str> = account.homes.values().copied().collect();
+fn decisions(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    let managers: BTreeSet<&str> = analysis.hosts.values().copied().collect();
     let mut order: BTreeMap<(&str, &str), Vec<Place<'_>>> = BTreeMap::new();
-    for (id, deeds) in &account.transactions {
+    for (id, record) in &analysis.transactions {
         let is_decision = |step: &Step<'_>| matches!(step.state, State::Decided { outcome: Outcome::Committed, .. });
-        let Some(decision) = deeds.first(is_decision) else { continue };
-        for step in deeds.steps.iter().filter(|step| *step.state == State::Committed && managers.contains(step.process))
+        let Some(decision) = record.first(is_decision) else { continue };
+        for step in
+            record.steps.iter().filter(|step| *step.state == State::Committed && managers.contains(step.process))
         {
             if step.process != decision.process {
                 let place = (decision.moment.number, step.moment.number, *id);
@@ -192,7 +193,7 @@ fn decisions(account: &Account<'_>, verdict: &mut Verdict) {
         places.sort_unstable();
         for pair in places.windows(2) {
             let ((_, first, earlier), (_, second, later)) = (pair[0], pair[1]);
-            verdict.judge(first < second, || {
+            verdict.check(first < second, || {
                 format!("{manager} committed {later} before {earlier}, which was decided first")
             });
         }

@@ -5,44 +5,45 @@
 use std::collections::BTreeMap;
 
 use super::Verdict;
-use crate::account::Account;
+use crate::analysis::Analysis;
 use crate::history::{Fact, Finding};
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
-    if !account.findings.iter().any(|found| matches!(found.what, Finding::DeadLetters { .. })) {
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    if !analysis.findings.iter().any(|found| matches!(found.what, Finding::DeadLetters { .. })) {
         return;
     }
     // There may be several reasons for one message.
-    let mut dooms: BTreeMap<&str, Vec<(&str, bool)>> = BTreeMap::new();
-    for seen in &account.facts {
-        if let Fact::Doomed { message, reason, may } = seen.what {
-            dooms.entry(message).or_default().push((reason, *may));
+    let mut expected: BTreeMap<&str, Vec<(&str, bool)>> = BTreeMap::new();
+    for seen in &analysis.facts {
+        if let Fact::ExpectedDeadLetter { message, reason, may } = seen.what {
+            expected.entry(message).or_default().push((reason, *may));
         }
     }
-    let mut dead: BTreeMap<(&str, &str), u64> = BTreeMap::new();
-    for letter in &account.letters {
-        let (key, queue, reason) = (letter.message.key.as_str(), letter.queue.as_str(), letter.reason.as_str());
-        *dead.entry((queue, key)).or_default() += 1;
-        match dooms.get(key) {
-            None => verdict.judge(false, || format!("{key} was unexpectedly dead-lettered with {reason}")),
-            Some(dooms) => {
-                let right: Vec<&str> = dooms.iter().map(|(right, _)| *right).collect();
-                verdict.judge(right.contains(&reason), || {
-                    format!("{key} was dead-lettered with {reason} instead of {}", right.join(" or "))
+    let mut dead_lettered: BTreeMap<(&str, &str), u64> = BTreeMap::new();
+    for dead_letter in &analysis.dead_letters {
+        let (key, queue, reason) =
+            (dead_letter.message.key.as_str(), dead_letter.queue.as_str(), dead_letter.reason.as_str());
+        *dead_lettered.entry((queue, key)).or_default() += 1;
+        match expected.get(key) {
+            None => verdict.check(false, || format!("{key} was unexpectedly dead-lettered with {reason}")),
+            Some(expected) => {
+                let reason_name: Vec<&str> = expected.iter().map(|(reason_name, _)| *reason_name).collect();
+                verdict.check(reason_name.contains(&reason), || {
+                    format!("{key} was dead-lettered with {reason} instead of {}", reason_name.join(" or "))
                 })
             }
         }
-        let is_taken = account.consumed(queue).any(|receive| receive.message.key == key);
-        verdict.judge(!is_taken, || format!("{key} was both dead-lettered and consumed"));
+        let is_taken = analysis.consumed(queue).any(|receive| receive.message.key == key);
+        verdict.check(!is_taken, || format!("{key} was both dead-lettered and consumed"));
     }
-    for ((queue, key), times) in &dead {
-        verdict.judge(*times == 1, || format!("{key} of {queue} was dead-lettered {times} times"));
+    for ((queue, key), times) in &dead_lettered {
+        verdict.check(*times == 1, || format!("{key} of {queue} was dead-lettered {times} times"));
     }
-    for (key, dooms) in dooms {
-        for (reason, _) in dooms.iter().filter(|(_, may)| !may) {
-            let is_dead = dead.keys().any(|(_, dead)| *dead == key);
-            verdict.judge(is_dead, || format!("{key} should have been dead-lettered with {reason}"));
+    for (key, expected) in expected {
+        for (reason, _) in expected.iter().filter(|(_, may)| !may) {
+            let is_dead = dead_lettered.keys().any(|(_, dead_lettered)| *dead_lettered == key);
+            verdict.check(is_dead, || format!("{key} should have been dead-lettered with {reason}"));
         }
     }
-    verdict.judge(true, String::new);
+    verdict.check(true, String::new);
 }

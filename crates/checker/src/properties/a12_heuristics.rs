@@ -5,28 +5,26 @@
 use std::collections::BTreeSet;
 
 use super::Verdict;
-use crate::account::Account;
+use crate::analysis::Analysis;
 use crate::history::{Finding, Outcome};
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
     let mut reported: BTreeSet<&str> = BTreeSet::new();
-    for found in &account.findings {
+    for found in &analysis.findings {
         if let Finding::Transactions { heuristic, .. } = found.what {
             reported.extend(heuristic.iter().map(String::as_str));
         }
     }
-    for (id, deeds) in &account.transactions {
-        let is_reported = deeds.is_reported_heuristic() || reported.contains(id);
-        let is_rolled_back = deeds.forced.iter().any(|(_, outcome)| *outcome == Outcome::RolledBack);
-        if is_rolled_back && deeds.decided().is_some() {
-            verdict
-                .judge(is_reported, || format!("transaction {id} has a mixed outcome that is not reported"));
+    for (id, record) in &analysis.transactions {
+        let is_reported = record.is_reported_heuristic() || reported.contains(id);
+        let is_rolled_back = record.forced.iter().any(|(_, outcome)| *outcome == Outcome::RolledBack);
+        if is_rolled_back && record.decided().is_some() {
+            verdict.check(is_reported, || format!("transaction {id} has a mixed outcome that is not reported"));
         }
         if is_reported {
-            let has_cause = !deeds.forced.is_empty();
-            verdict.judge(has_cause, || {
-                format!("transaction {id} is reported as heuristic without a manual resolution")
-            });
+            let has_cause = !record.forced.is_empty();
+            verdict
+                .check(has_cause, || format!("transaction {id} is reported as heuristic without a manual resolution"));
         }
     }
 }

@@ -2,18 +2,18 @@
 //! transactions. Not checked: marker rows, which are cleared much later (P14).
 
 use super::Verdict;
-use crate::account::Account;
+use crate::analysis::Analysis;
 use crate::history::Finding;
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
-    for found in &account.findings {
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    for found in &analysis.findings {
         let process = found.process;
         match found.what {
             Finding::Branches { prepared, .. } => {
-                verdict.judge(prepared.is_empty(), || format!("still prepared at {process}: {}", prepared.join(", ")));
+                verdict.check(prepared.is_empty(), || format!("still prepared at {process}: {}", prepared.join(", ")));
             }
             Finding::Transactions { open, .. } => {
-                verdict.judge(open.is_empty(), || format!("not ended at {process}: {}", open.join(", ")));
+                verdict.check(open.is_empty(), || format!("not ended at {process}: {}", open.join(", ")));
             }
             _ => {}
         }

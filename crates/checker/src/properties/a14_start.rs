@@ -5,33 +5,33 @@
 use std::collections::BTreeMap;
 
 use super::Verdict;
-use crate::account::{Account, Answer};
+use crate::analysis::{Analysis, OpResult};
 use crate::history::Fact;
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
-    let within = account.terms.and_then(|terms| terms.starts_within);
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    let within = analysis.terms.and_then(|terms| terms.starts_within);
     let mut facts: BTreeMap<&str, Vec<_>> = BTreeMap::new();
-    account.facts.iter().for_each(|seen| facts.entry(seen.process).or_default().push(seen));
-    for start in &account.starts {
+    analysis.facts.iter().for_each(|seen| facts.entry(seen.process).or_default().push(seen));
+    for start in &analysis.starts {
         let process = start.process;
         let facts = facts.get(process).map(Vec::as_slice).unwrap_or_default();
-        let before = facts.iter().take_while(|seen| seen.moment.number < start.answered.number);
+        let before = facts.iter().take_while(|seen| seen.moment.number < start.completed.number);
         let is_damaged = before.fold(false, |is_damaged, seen| match seen.what {
-            Fact::Rotted => true,
-            Fact::Mended => is_damaged && seen.moment.number > start.asked.number,
+            Fact::Corrupted => true,
+            Fact::Repaired => is_damaged && seen.moment.number > start.invoked.number,
             _ => is_damaged,
         });
-        let is_struck = facts.iter().any(|seen| {
-            let is_within = (start.asked.number..=start.answered.number).contains(&seen.moment.number);
-            is_within && matches!(seen.what, Fact::Crashed { .. } | Fact::Away)
+        let is_interrupted = facts.iter().any(|seen| {
+            let is_within = (start.invoked.number..=start.completed.number).contains(&seen.moment.number);
+            is_within && matches!(seen.what, Fact::Crashed { .. } | Fact::Unavailable)
         });
-        if is_damaged || is_struck {
+        if is_damaged || is_interrupted {
             continue;
         }
-        verdict.judge(start.answer == Answer::Ok, || format!("{process} does not start"));
-        if let (Some(within), Answer::Ok) = (within, start.answer) {
-            let took = start.answered.at.saturating_sub(start.asked.at);
-            verdict.judge(took <= within, || format!("{process} took {took} us to start, and {within} are allowed"));
+        verdict.check(start.result == OpResult::Ok, || format!("{process} does not start"));
+        if let (Some(within), OpResult::Ok) = (within, start.result) {
+            let took = start.completed.at.saturating_sub(start.invoked.at);
+            verdict.check(took <= within, || format!("{process} took {took} us to start, and {within} are allowed"));
         }
     }
 }

@@ -2,18 +2,18 @@
 //! database locks on objects that the run did not write.
 
 use super::Verdict;
-use crate::account::Account;
+use crate::analysis::Analysis;
 use crate::history::Finding;
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
-    for found in &account.findings {
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    for found in &analysis.findings {
         match found.what {
             Finding::Queue { queue, held, .. } => {
-                verdict.judge(*held == 0, || format!("{held} messages of {queue} are still locked or in doubt"));
+                verdict.check(*held == 0, || format!("{held} messages of {queue} are still locked or in doubt"));
             }
             Finding::Branches { holding, .. } => {
                 let process = found.process;
-                verdict.judge(holding.is_empty(), || format!("still holding at {process}: {}", holding.join(", ")));
+                verdict.check(holding.is_empty(), || format!("still holding at {process}: {}", holding.join(", ")));
             }
             _ => {}
         }

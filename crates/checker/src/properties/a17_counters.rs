@@ -2,14 +2,14 @@
 //! between two scans.
 
 use super::Verdict;
-use crate::account::Account;
+use crate::analysis::Analysis;
 use crate::history::{Finding, Size};
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
-    for found in &account.findings {
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    for found in &analysis.findings {
         match found.what {
             Finding::Counted { queue, counted, recounted } => {
-                verdict.judge(counted == recounted, || {
+                verdict.check(counted == recounted, || {
                     let (Size { messages, bytes }, is) = (*counted, *recounted);
                     format!(
                         "{queue} counts {messages} messages of {bytes} bytes, and has {} of {}",
@@ -17,7 +17,7 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
                     )
                 });
             }
-            Finding::Broken { what } => verdict.judge(false, || format!("at {}: {what}", found.process)),
+            Finding::Broken { what } => verdict.check(false, || format!("at {}: {what}", found.process)),
             _ => {}
         }
     }

@@ -4,18 +4,17 @@
 use std::collections::BTreeMap;
 
 use super::Verdict;
-use crate::account::Account;
+use crate::analysis::Analysis;
 use crate::history::Fact;
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
     let mut digests: BTreeMap<(&str, u64), u64> = BTreeMap::new();
-    for seen in &account.facts {
+    for seen in &analysis.facts {
         let Fact::Applied { index, digest } = seen.what else { continue };
         let process = seen.process;
         if let Some(before) = digests.insert((process, *index), *digest) {
-            verdict.judge(before == *digest, || {
-                format!("{process} has a different state at entry {index} than before")
-            });
+            verdict
+                .check(before == *digest, || format!("{process} has a different state at entry {index} than before"));
         }
     }
 }

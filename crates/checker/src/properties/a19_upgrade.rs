@@ -2,15 +2,13 @@
 //! an upgrade fixture.
 
 use super::Verdict;
-use crate::account::Account;
+use crate::analysis::Analysis;
 use crate::history::Finding;
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
-    for found in &account.findings {
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    for found in &analysis.findings {
         if let Finding::Upgraded { from, digest, written } = found.what {
-            verdict.judge(digest == written, || {
-                format!("{} misreads the data of version {from}", found.process)
-            });
+            verdict.check(digest == written, || format!("{} misreads the data of version {from}", found.process));
         }
     }
 }

@@ -2,26 +2,26 @@
 //! checked: how promptly a message expires.
 
 use super::Verdict;
-use crate::account::Account;
+use crate::analysis::Analysis;
 use crate::history::Outcome;
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
-    for letter in &account.letters {
-        if letter.reason == "ReceiveTimeout" {
-            let (key, died) = (&letter.message.key, letter.died_at);
-            match letter.expires_at {
-                None => verdict.judge(false, || format!("{key} expired, but had no expiry time")),
-                Some(expires) => {
-                    verdict.judge(died >= expires, || format!("{key} expired at {died}, before its expiry time {expires}"))
-                }
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    for dead_letter in &analysis.dead_letters {
+        if dead_letter.reason == "ReceiveTimeout" {
+            let (key, expired_at) = (&dead_letter.message.key, dead_letter.dead_lettered_at);
+            match dead_letter.expires_at {
+                None => verdict.check(false, || format!("{key} expired, but had no expiry time")),
+                Some(expires) => verdict.check(expired_at >= expires, || {
+                    format!("{key} expired at {expired_at}, before its expiry time {expires}")
+                }),
             }
         }
     }
-    for (id, deeds) in account.transactions.iter().filter(|(_, deeds)| deeds.timed_out) {
-        let told = deeds.told.iter().any(|(_, outcome)| *outcome == Outcome::Committed);
+    for (id, record) in analysis.transactions.iter().filter(|(_, record)| record.timed_out) {
+        let reported = record.reported.iter().any(|(_, outcome)| *outcome == Outcome::Committed);
         // Work that somebody committed by hand is visible too. A12 checks that it is reported.
-        let is_seen = deeds.is_visible && deeds.forced.is_empty();
-        let is_committed = told || is_seen || deeds.decided().is_some();
-        verdict.judge(!is_committed, || format!("transaction {id} timed out, but committed"));
+        let is_seen = record.is_visible && record.forced.is_empty();
+        let is_committed = reported || is_seen || record.decided().is_some();
+        verdict.check(!is_committed, || format!("transaction {id} timed out, but committed"));
     }
 }

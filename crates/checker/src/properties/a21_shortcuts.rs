@@ -2,30 +2,31 @@
 //! nothing for a one-phase commit with a single participant. Not checked: whether every possible optimization is used.
 
 use super::Verdict;
-use crate::account::Account;
+use crate::analysis::Analysis;
 use crate::history::State;
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
-    for (id, deeds) in &account.transactions {
-        for (at, step) in deeds.steps.iter().enumerate().filter(|(_, step)| *step.state == State::ReadOnly) {
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    for (id, record) in &analysis.transactions {
+        for (at, step) in record.steps.iter().enumerate().filter(|(_, step)| *step.state == State::ReadOnly) {
             let process = step.process;
-            let is_asked = deeds.steps[at + 1..]
+            let is_notified = record.steps[at + 1..]
                 .iter()
                 .any(|later| later.process == process && matches!(later.state, State::Committed | State::RolledBack));
-            verdict.judge(!is_asked, || format!("{process} was read-only in transaction {id}, but was sent its outcome"));
+            verdict.check(!is_notified, || {
+                format!("{process} was read-only in transaction {id}, but was sent its outcome")
+            });
         }
-        let is_alone = !deeds.sends.is_empty() && deeds.writes.is_empty() && !deeds.steps.is_empty();
-        let is_branch = |step: &&crate::account::Step<'_>| matches!(step.state, State::Prepared | State::ReadOnly);
-        let branches = deeds.steps.iter().filter(is_branch).count();
+        let is_alone = !record.sends.is_empty() && record.writes.is_empty() && !record.steps.is_empty();
+        let is_branch = |step: &&crate::analysis::Step<'_>| matches!(step.state, State::Prepared | State::ReadOnly);
+        let branches = record.steps.iter().filter(is_branch).count();
         if is_alone && branches == 0 {
-            let is_written = deeds.steps.iter().any(|step| match step.state {
+            let is_written = record.steps.iter().any(|step| match step.state {
                 State::Delegated { .. } => true,
                 State::Decided { participants, .. } => !participants.is_empty(),
                 _ => false,
             });
-            verdict.judge(!is_written, || {
-                format!("transaction {id} has one participant, but its coordinator logged it")
-            });
+            verdict
+                .check(!is_written, || format!("transaction {id} has one participant, but its coordinator logged it"));
         }
     }
 }

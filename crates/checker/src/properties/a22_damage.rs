@@ -3,18 +3,21 @@
 //! starts.
 
 use super::Verdict;
-use crate::account::{Account, Answer};
+use crate::analysis::{Analysis, OpResult};
 use crate::history::Fact;
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
-    for seen in account.facts.iter().filter(|seen| *seen.what == Fact::Rotted) {
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    for seen in analysis.facts.iter().filter(|seen| *seen.what == Fact::Corrupted) {
         let process = seen.process;
-        let mut later = account.facts.iter().filter(|later| later.moment.number > seen.moment.number);
-        let mended = later.find(|later| later.process == process && *later.what == Fact::Mended);
-        let damaged = seen.moment.number..mended.map_or(usize::MAX, |mended| mended.moment.number);
-        let starts = account.starts.iter().filter(|start| start.process == process);
-        for start in starts.filter(|start| damaged.contains(&start.asked.number) && start.answer != Answer::Unknown) {
-            verdict.judge(start.answer == Answer::Fail, || format!("the log of {process} is corrupt, but the server started"));
+        let mut later = analysis.facts.iter().filter(|later| later.moment.number > seen.moment.number);
+        let repaired = later.find(|later| later.process == process && *later.what == Fact::Repaired);
+        let damaged = seen.moment.number..repaired.map_or(usize::MAX, |repaired| repaired.moment.number);
+        let starts = analysis.starts.iter().filter(|start| start.process == process);
+        for start in starts.filter(|start| damaged.contains(&start.invoked.number) && start.result != OpResult::Unknown)
+        {
+            verdict.check(start.result == OpResult::Fail, || {
+                format!("the log of {process} is corrupt, but the server started")
+            });
         }
     }
 }

@@ -4,20 +4,21 @@
 use std::collections::BTreeSet;
 
 use super::Verdict;
-use crate::account::{Account, Deeds};
+use crate::analysis::{Analysis, TransactionRecord};
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
-    let Some(within) = account.terms.and_then(|terms| terms.healthy_within) else { return };
-    for (id, deeds) in &account.transactions {
-        let (Some(began), Some(ending), Some((told, _))) = (deeds.began, deeds.ending, deeds.told.first()) else {
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    let Some(within) = analysis.terms.and_then(|terms| terms.healthy_within) else { return };
+    for (id, record) in &analysis.transactions {
+        let (Some(began), Some(ending), Some((reported, _))) = (record.began, record.ending, record.reported.first())
+        else {
             continue;
         };
-        let (from, until) = (began.at, told.at);
+        let (from, until) = (began.at, reported.at);
         let is_healthy =
-            !touched(account, deeds).into_iter().any(|process| account.away.overlaps(process, from, until));
-        if is_healthy && account.away.anybody(from, until) {
+            !touched(analysis, record).into_iter().any(|process| analysis.downtime.overlaps(process, from, until));
+        if is_healthy && analysis.downtime.overlaps_any(from, until) {
             let took = until.saturating_sub(ending.at);
-            verdict.judge(took <= within, || {
+            verdict.check(took <= within, || {
                 format!("transaction {id} took {took} us to end, although all its processes were available")
             });
         }
@@ -25,10 +26,10 @@ pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
 }
 
 /// All processes that the transaction depends on.
-fn touched<'h>(account: &Account<'h>, deeds: &Deeds<'h>) -> BTreeSet<&'h str> {
-    let queues = deeds.sends.iter().map(|send| send.queue).chain(deeds.asked.iter().copied());
-    let homes = queues.filter_map(|queue| account.homes.get(queue).copied());
-    let servers = deeds.steps.iter().map(|step| step.process).chain(deeds.coordinator).chain(homes);
-    let resources = deeds.writes.iter().map(|write| write.resource);
-    servers.chain(resources).chain(deeds.process).collect()
+fn touched<'h>(analysis: &Analysis<'h>, record: &TransactionRecord<'h>) -> BTreeSet<&'h str> {
+    let queues = record.sends.iter().map(|send| send.queue).chain(record.receive_queues.iter().copied());
+    let hosts = queues.filter_map(|queue| analysis.hosts.get(queue).copied());
+    let servers = record.steps.iter().map(|step| step.process).chain(record.coordinator).chain(hosts);
+    let resources = record.writes.iter().map(|write| write.resource);
+    servers.chain(resources).chain(record.process).collect()
 }

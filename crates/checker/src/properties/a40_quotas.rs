@@ -3,12 +3,12 @@
 
 use super::Verdict;
 use super::a07_exactly_once::in_queue;
-use crate::account::Account;
+use crate::analysis::Analysis;
 
-pub fn check(account: &Account<'_>, verdict: &mut Verdict) {
-    for queue in account.limited.iter().filter(|queue| account.left.contains_key(**queue)) {
-        for (key, (found, (least, _))) in in_queue(account, queue) {
-            verdict.judge(found >= least, || format!("{queue} has a quota, and accepted {key}, which is lost"));
+pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
+    for queue in analysis.limited.iter().filter(|queue| analysis.left.contains_key(**queue)) {
+        for (key, (found, (least, _))) in in_queue(analysis, queue) {
+            verdict.check(found >= least, || format!("{queue} has a quota, and accepted {key}, which is lost"));
         }
     }
 }

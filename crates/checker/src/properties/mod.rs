@@ -27,10 +27,10 @@ mod a23_conservation;
 mod a24_healthy;
 mod a40_quotas;
 mod a42_journals;
-mod a50_rights;
+mod a50_permissions;
 mod substance;
 
-use crate::account::Account;
+use crate::analysis::Analysis;
 use crate::history::History;
 use crate::report::{Report, Verdict};
 
@@ -38,10 +38,10 @@ use crate::report::{Report, Verdict};
 struct Property {
     id: &'static str,
     name: &'static str,
-    check: fn(&Account<'_>, &mut Verdict),
+    check: fn(&Analysis<'_>, &mut Verdict),
 }
 
-const fn property(id: &'static str, name: &'static str, check: fn(&Account<'_>, &mut Verdict)) -> Property {
+const fn property(id: &'static str, name: &'static str, check: fn(&Analysis<'_>, &mut Verdict)) -> Property {
     Property { id, name, check }
 }
 
@@ -73,31 +73,31 @@ const PROPERTIES: [Property; 28] = [
     property("A24", "the healthy", a24_healthy::check),
     property("A40", "quotas", a40_quotas::check),
     property("A42", "journals", a42_journals::check),
-    property("A50", "rights", a50_rights::check),
+    property("A50", "rights", a50_permissions::check),
 ];
 
 /// Checks a history against all properties.
 pub fn judge(history: &History) -> Report {
-    let account = Account::of(history);
+    let analysis = Analysis::of(history);
     let mut verdicts: Vec<Verdict> = PROPERTIES
         .iter()
         .map(|Property { id, name, check }| {
-            let mut verdict = Verdict { id, name, judged: 0, wrong: Vec::new() };
-            check(&account, &mut verdict);
+            let mut verdict = Verdict { id, name, checks: 0, wrong: Vec::new() };
+            check(&analysis, &mut verdict);
             verdict
         })
         .collect();
-    demand(&account, &mut verdicts);
+    demand(&analysis, &mut verdicts);
     Report { verdicts }
 }
 
 /// Reports each property that the run should have tested and did not.
-fn demand(account: &Account<'_>, verdicts: &mut [Verdict]) {
-    let demanded = account.terms.map(|terms| terms.judges.as_slice()).unwrap_or_default();
+fn demand(analysis: &Analysis<'_>, verdicts: &mut [Verdict]) {
+    let demanded = analysis.terms.map(|terms| terms.judges.as_slice()).unwrap_or_default();
     let idle: Vec<&String> = demanded
         .iter()
-        .filter(|id| !verdicts.iter().any(|verdict| verdict.id == id.as_str() && verdict.judged > 0))
+        .filter(|id| !verdicts.iter().any(|verdict| verdict.id == id.as_str() && verdict.checks > 0))
         .collect();
     let substance = verdicts.first_mut().expect("substance is the first property");
-    idle.into_iter().for_each(|id| substance.judge(false, || format!("the run did not exercise {id}")));
+    idle.into_iter().for_each(|id| substance.check(false, || format!("the run did not exercise {id}")));
 }

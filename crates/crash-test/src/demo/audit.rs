@@ -65,7 +65,7 @@ pub struct Found {
 
 /// The kills, seed and timing of a run.
 #[derive(Debug)]
-pub struct Course {
+pub struct RunStats {
     pub kills: Kills,
     pub seed: u64,
     pub seconds: f64,
@@ -73,7 +73,7 @@ pub struct Course {
 }
 
 impl Found {
-    pub async fn look(handfast: &Handfast, rows: Vec<Written>) -> anyhow::Result<Found> {
+    pub async fn read(handfast: &Handfast, rows: Vec<Written>) -> anyhow::Result<Found> {
         let in_doubt = TransactionFilter { in_doubt: true, ..TransactionFilter::default() };
         Ok(Found {
             rows,
@@ -100,12 +100,12 @@ async fn lines_in(handfast: &Handfast, queue: &str) -> anyhow::Result<Vec<u64>> 
 }
 
 impl Audit {
-    pub fn new(orders: &Orders, found: &Found, course: &Course) -> anyhow::Result<Audit> {
+    pub fn new(orders: &Orders, found: &Found, stats: &RunStats) -> anyhow::Result<Audit> {
         let written: Vec<u64> = found.rows.iter().map(|(line, _)| *line).collect();
         let compared = Comparison::new(&orders.lines, &found.dead_letters, [&written, &found.sent]);
         let sum = sum_of(found, orders)?;
         let sum_expected = sum_expected(orders, &found.dead_letters)?;
-        let Course { kills, seed, seconds, seconds_to_settle } = *course;
+        let RunStats { kills, seed, seconds, seconds_to_settle } = *stats;
         let Comparison { lost, duplicated, out_of_order } = compared;
         let wrong = lost + duplicated + out_of_order + found.in_doubt + found.left;
         Ok(Audit {

@@ -4,8 +4,8 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Decimal(i128);
 
-const DIGITS_BEHIND: u32 = 18;
-const ONE: i128 = 10_i128.pow(DIGITS_BEHIND);
+const FRACTION_DIGITS: u32 = 18;
+const ONE: i128 = 10_i128.pow(FRACTION_DIGITS);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecimalError {
@@ -31,9 +31,10 @@ impl Decimal {
 
 impl std::fmt::Display for Decimal {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (whole, behind) = (self.0.unsigned_abs() / ONE.unsigned_abs(), self.0.unsigned_abs() % ONE.unsigned_abs());
+        let (whole, fraction) =
+            (self.0.unsigned_abs() / ONE.unsigned_abs(), self.0.unsigned_abs() % ONE.unsigned_abs());
         let sign = if self.0 < 0 { "-" } else { "" };
-        let digits = format!("{behind:018}");
+        let digits = format!("{fraction:018}");
         match digits.trim_end_matches('0') {
             "" => write!(f, "{sign}{whole}"),
             digits => write!(f, "{sign}{whole}.{digits}"),
@@ -46,16 +47,16 @@ fn parse(text: &str) -> Option<i128> {
         Some(rest) => (-1, rest),
         None => (1, text),
     };
-    let (whole, behind) = digits.split_once('.').unwrap_or((digits, ""));
+    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
     let plain = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
-    let behind = behind.trim_end_matches('0');
-    if whole.is_empty() || !plain(whole) || !plain(behind) || behind.len() > DIGITS_BEHIND as usize {
+    let fraction = fraction.trim_end_matches('0');
+    if whole.is_empty() || !plain(whole) || !plain(fraction) || fraction.len() > FRACTION_DIGITS as usize {
         return None;
     }
     let whole = whole.parse::<i128>().ok()?.checked_mul(ONE)?;
-    let scale = 10_i128.pow(DIGITS_BEHIND - u32::try_from(behind.len()).ok()?);
-    let behind = if behind.is_empty() { 0 } else { behind.parse::<i128>().ok()? * scale };
-    Some(sign * (whole.checked_add(behind)?))
+    let scale = 10_i128.pow(FRACTION_DIGITS - u32::try_from(fraction.len()).ok()?);
+    let fraction = if fraction.is_empty() { 0 } else { fraction.parse::<i128>().ok()? * scale };
+    Some(sign * (whole.checked_add(fraction)?))
 }
 
 #[cfg(test)]
@@ -79,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_decimal_is_refused() {
+    fn invalid_decimals_are_rejected() {
         for text in ["", "-", ".5", "1e5", "1,5", "0.1234567890123456789", "NaN", " 1", "+1"] {
             assert_eq!(text.parse::<Decimal>(), Err(DecimalError::NotDecimal(text.to_owned())));
         }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::limits::LOOK_EVERY;
+use crate::limits::POLL_INTERVAL;
 
 use crate::demo::processes::{Processes, Victim};
 use crate::demo::settings::KillPlan;
@@ -44,7 +44,7 @@ impl KillSchedule {
         }
         victims.extend(has_database.then_some(Victim::Database));
         let victim = victims[self.random.usize(..victims.len())];
-        let pause = LOOK_EVERY.mul_f64(self.random.f64());
+        let pause = POLL_INTERVAL.mul_f64(self.random.f64());
         self.next = Instant::now() + Duration::from_millis(self.random.u64(100..PAUSE_MAX_MS));
         Some((victim, pause))
     }

@@ -12,7 +12,7 @@ use crate::demo::orders::Orders;
 use crate::demo::settings::{LINE, LedgerChoice, Settings};
 
 /// A database that was killed has to answer within this time.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(30);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub enum Ledger {
     Sqlite {
@@ -35,7 +35,8 @@ impl Ledger {
             LedgerChoice::Own(place) => Ledger::Own(place.clone()),
             LedgerChoice::PrivatePostgres => {
                 let server = tokio::task::block_in_place(|| PostgresServer::start(PostgresOptions::default()));
-                let server = server.context("cannot start a temporary PostgreSQL server; use an existing one with --postgres=URL")?;
+                let server = server
+                    .context("cannot start a temporary PostgreSQL server; use an existing one with --postgres=URL")?;
                 Ledger::Private { server: Box::new(server) }
             }
         })
@@ -72,7 +73,7 @@ impl Ledger {
     }
 
     async fn look_on(&self) -> anyhow::Result<Box<dyn Onlooker>> {
-        self.place().look_on(ANSWERS_WITHIN).await.context("the database")
+        self.place().look_on(RECOVERY_TIMEOUT).await.context("the database")
     }
 
     /// Runs the user's SQL, or makes a table of the file's columns. The table has no key, so a row that is written twice is there

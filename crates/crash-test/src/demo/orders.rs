@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_sample_in_the_repository_is_the_one_that_is_made() {
+    fn example_file_matches_the_generated_sample() {
         let mut made = Vec::new();
         write_sample(1_000, &mut made).unwrap();
         let kept = std::fs::read("../../examples/orders.csv").unwrap();

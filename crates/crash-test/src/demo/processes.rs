@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::path::Path;
 
-use crate::Program;
+use crate::Launcher;
 use serde::Serialize;
 use tokio::process::Child;
 
@@ -34,7 +34,7 @@ pub enum Victim {
 }
 
 pub struct Processes {
-    pub program: Program,
+    pub program: Launcher,
     pub kills: Kills,
     server: Option<Child>,
     /// `None` if the import has not begun, or has sent everything.
@@ -45,7 +45,7 @@ pub struct Processes {
 }
 
 impl Processes {
-    pub fn new(program: Program) -> Processes {
+    pub fn new(program: Launcher) -> Processes {
         Processes { program, kills: Kills::default(), server: None, import: None, trigger: None, until_empty: false }
     }
 
@@ -65,7 +65,7 @@ impl Processes {
     }
 
     /// Checks the processes and restarts the trigger if it has exited. Returns true when all work is done.
-    pub async fn look(&mut self) -> anyhow::Result<bool> {
+    pub async fn poll(&mut self) -> anyhow::Result<bool> {
         if let Some(server) = &mut self.server
             && let Some(status) = server.try_wait()?
         {

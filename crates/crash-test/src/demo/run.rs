@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::Program;
-use crate::limits::{LOOK_EVERY, PATIENCE, SETTLE_WITHIN};
+use crate::Launcher;
+use crate::limits::{POLL_INTERVAL, SETTLE_WITHIN, STALL_TIMEOUT};
 use anyhow::{anyhow, bail};
 use handfast_client::{Handfast, QueueSettings, TransactionFilter};
 use tokio::time::timeout;
 
-use crate::demo::audit::{Audit, Course, Found};
+use crate::demo::audit::{Audit, Found, RunStats};
 use crate::demo::kill_schedule::{KillSchedule, Seen};
 use crate::demo::ledger::Ledger;
 use crate::demo::orders::Orders;
@@ -35,12 +35,12 @@ pub struct Progress {
 pub async fn run(
     settings: &Settings,
     stopped: impl Future<Output = ()>,
-    tell: impl Fn(Progress),
+    on_progress: impl Fn(Progress),
 ) -> anyhow::Result<Audit> {
     tokio::pin!(stopped);
     let directory = RunDirectory::new(settings.keep.as_deref())?;
-    let mut processes = Processes::new(Program::new(&settings.program, directory.path()));
-    let work = work(settings, directory.path(), &mut processes, tell);
+    let mut processes = Processes::new(Launcher::new(&settings.program, directory.path()));
+    let work = work(settings, directory.path(), &mut processes, on_progress);
     let mut worked = tokio::select! {
         biased;
         () = &mut stopped => None,
@@ -67,7 +67,7 @@ async fn work(
     settings: &Settings,
     directory: &Path,
     processes: &mut Processes,
-    tell: impl Fn(Progress),
+    on_progress: impl Fn(Progress),
 ) -> anyhow::Result<Audit> {
     let orders = Orders::read(settings, directory)?;
     let mut ledger = Ledger::start(&settings.ledger, directory)?;
@@ -86,12 +86,12 @@ async fn work(
 
     let began = Instant::now();
     processes.begin(&orders.path)?;
-    work_off(settings, &orders, &handfast, processes, &mut ledger, tell).await?;
+    process_orders(settings, &orders, &handfast, processes, &mut ledger, on_progress).await?;
     let seconds = began.elapsed().as_secs_f64();
     let seconds_to_settle = settle(&handfast).await?;
-    let found = Found::look(&handfast, ledger.rows(settings, &orders).await?).await?;
-    let course = Course { kills: processes.kills, seed: settings.seed, seconds, seconds_to_settle };
-    Audit::new(&orders, &found, &course)
+    let found = Found::read(&handfast, ledger.rows(settings, &orders).await?).await?;
+    let stats = RunStats { kills: processes.kills, seed: settings.seed, seconds, seconds_to_settle };
+    Audit::new(&orders, &found, &stats)
 }
 
 /// The trigger of the run: the user's statements, or one that writes every column.
@@ -111,37 +111,40 @@ fn trigger_file(own: Option<&OwnSql>, orders: &Orders, ledger: &Ledger) -> Strin
 }
 
 /// Kills processes until every order is sent, received, written and sent on.
-async fn work_off(
+async fn process_orders(
     settings: &Settings,
     orders: &Orders,
     handfast: &Handfast,
     processes: &mut Processes,
     ledger: &mut Ledger,
-    tell: impl Fn(Progress),
+    on_progress: impl Fn(Progress),
 ) -> anyhow::Result<()> {
     let count = orders.lines.len() as u64;
     let mut schedule = KillSchedule::new(settings.kills, settings.seed, count);
     let (mut seen, mut moved_at) = (Seen::default(), Instant::now());
-    while !processes.look().await? {
-        let now_seen = look(handfast).await.unwrap_or(seen);
+    while !processes.poll().await? {
+        let now_seen = poll(handfast).await.unwrap_or(seen);
         if now_seen != seen {
             (seen, moved_at) = (now_seen, Instant::now());
-        } else if moved_at.elapsed() > PATIENCE {
-            bail!("no progress for {PATIENCE:?}; the trigger's last output: {}", processes.program.tail("trigger"));
+        } else if moved_at.elapsed() > STALL_TIMEOUT {
+            bail!(
+                "no progress for {STALL_TIMEOUT:?}; the trigger's last output: {}",
+                processes.program.tail("trigger")
+            );
         }
-        tell(Progress { done: seen.done, orders: count, kills: processes.kills.total() });
+        on_progress(Progress { done: seen.done, orders: count, kills: processes.kills.total() });
         if let Some((victim, pause)) = schedule.due(processes, seen, ledger.is_private()) {
             tokio::time::sleep(pause).await;
             processes.kill(victim, &orders.path, ledger).await?;
             moved_at = Instant::now();
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
 
 /// Reads the queue lengths, or returns `None` while the server does not respond.
-async fn look(handfast: &Handfast) -> Option<Seen> {
+async fn poll(handfast: &Handfast) -> Option<Seen> {
     let ask = async {
         let waiting = handfast.queue("orders").await.ok()?.messages;
         Some(Seen { waiting, done: handfast.queue("shipments").await.ok()?.messages })
@@ -154,7 +157,7 @@ async fn settle(handfast: &Handfast) -> anyhow::Result<f64> {
     let since = Instant::now();
     let in_doubt = TransactionFilter { in_doubt: true, ..TransactionFilter::default() };
     while since.elapsed() < SETTLE_WITHIN && !handfast.transactions(in_doubt.clone()).await?.is_empty() {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(since.elapsed().as_secs_f64())
 }

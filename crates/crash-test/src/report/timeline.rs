@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use handfast_checker::history::{EventKind, Fact, Finding, History, Op};
 
 use crate::remote::REMOTE;
-use crate::stage::{DATABASE, SERVER};
+use crate::supervisor::{DATABASE, SERVER};
 
 /// A time interval, in microseconds since the start of the run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Span {
+pub struct Interval {
     pub from: u64,
     pub to: u64,
 }
 
-impl Span {
+impl Interval {
     pub fn milliseconds(&self) -> f64 {
         self.to.saturating_sub(self.from) as f64 / 1_000.0
     }
@@ -23,23 +23,23 @@ impl Span {
 #[derive(Debug, Clone, Default)]
 pub struct Timeline {
     pub end: u64,
-    /// The moments of the kills, by victim: one of [`LANES`].
+    /// The moments of the kills, by victim: one of [`PROCESSES`].
     pub kills: BTreeMap<&'static str, Vec<u64>>,
     /// The intervals in which a server or the database was down.
-    pub away: BTreeMap<&'static str, Vec<Span>>,
+    pub downtime: BTreeMap<&'static str, Vec<Interval>>,
     /// The intervals from a server's last restart until it served.
-    pub recoveries: Vec<Span>,
+    pub recoveries: Vec<Interval>,
     /// From a receive to the outcome of its commit.
-    pub commits: Vec<Span>,
+    pub commits: Vec<Interval>,
     pub unknown: usize,
     pub dead_letters: usize,
 }
 
 /// The rows of the kill chart, one per process.
-pub const LANES: [&str; 4] = [SERVER, "trigger", DATABASE, REMOTE];
+pub const PROCESSES: [&str; 4] = [SERVER, "trigger", DATABASE, REMOTE];
 
-fn lane(process: &str) -> Option<&'static str> {
-    LANES.into_iter().find(|lane| process.starts_with(lane))
+fn row(process: &str) -> Option<&'static str> {
+    PROCESSES.into_iter().find(|row| process.starts_with(row))
 }
 
 impl Timeline {
@@ -56,19 +56,19 @@ impl Timeline {
             }
             match &event.what {
                 EventKind::Info(Fact::Crashed { .. }) => {
-                    lane(process).into_iter().for_each(|lane| timeline.kills.entry(lane).or_default().push(at));
+                    row(process).into_iter().for_each(|row| timeline.kills.entry(row).or_default().push(at));
                 }
-                EventKind::Info(Fact::Away) => drop(gone.insert(process, at)),
-                EventKind::Info(Fact::Back) => {
-                    if let (Some(from), Some(lane)) = (gone.remove(process), lane(process)) {
-                        timeline.away.entry(lane).or_default().push(Span { from, to: at });
+                EventKind::Info(Fact::Unavailable) => drop(gone.insert(process, at)),
+                EventKind::Info(Fact::Available) => {
+                    if let (Some(from), Some(row)) = (gone.remove(process), row(process)) {
+                        timeline.downtime.entry(row).or_default().push(Interval { from, to: at });
                     }
                 }
                 // The first start of a run recovers nothing.
                 EventKind::Invoke(Op::Start) if process == SERVER => starting = Some((at, starting.is_some())),
                 EventKind::Ok(Op::Start) if process == SERVER => {
                     if let Some((from, true)) = starting {
-                        timeline.recoveries.push(Span { from, to: at });
+                        timeline.recoveries.push(Interval { from, to: at });
                     }
                 }
                 EventKind::Ok(Op::Receive { transaction: Some(transaction), message: Some(_), .. }) => {
@@ -78,10 +78,10 @@ impl Timeline {
                 EventKind::Ok(Op::Commit { transaction }) => {
                     committing.remove(process);
                     let from = received.get(transaction.as_str()).copied();
-                    timeline.commits.extend(from.map(|from| Span { from, to: at }));
+                    timeline.commits.extend(from.map(|from| Interval { from, to: at }));
                 }
                 EventKind::Fail(Op::Commit { .. }) => drop(committing.remove(process)),
-                EventKind::Audit(Finding::DeadLetters { letters }) => timeline.dead_letters += letters.len(),
+                EventKind::Audit(Finding::DeadLetters { dead_letters }) => timeline.dead_letters += dead_letters.len(),
                 _ => {}
             }
         }

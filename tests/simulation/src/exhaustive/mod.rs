@@ -306,8 +306,9 @@ mod tests {
     /// The events of a run, without those that only tell of its strikes.
     fn told(plan: &Plan) -> Vec<Event> {
         let events = try_plan(plan).expect("it comes right").history.events;
-        let is_word =
-            |event: &Event| matches!(event.what, EventKind::Info(Fact::Crashed { .. } | Fact::Away | Fact::Run(_)));
+        let is_word = |event: &Event| {
+            matches!(event.what, EventKind::Info(Fact::Crashed { .. } | Fact::Unavailable | Fact::Run(_)))
+        };
         events.into_iter().filter(|event| !is_word(event)).collect()
     }
 

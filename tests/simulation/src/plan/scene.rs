@@ -44,7 +44,7 @@ pub struct Scene {
     /// the shipments, operators move all of them aside now and then.
     pub moves: u32,
     /// With 1, the orders have a queue of their own for dead letters, and an operator deletes it (Q10).
-    pub letters: u32,
+    pub dead_letters: u32,
     /// With 1, the orders have a journal. With 2, an operator turns it on and off while transactions are in doubt.
     pub journal: u32,
     pub sizes: Sizes,
@@ -89,7 +89,7 @@ impl Default for Scene {
             invoices: 0,
             settings: 0,
             moves: 0,
-            letters: 0,
+            dead_letters: 0,
             journal: 0,
             sizes: Sizes::default(),
             mutant: Mutant::None,
@@ -118,7 +118,7 @@ impl Scene {
             "invoices" => value.parse().map(|invoices| self.invoices = invoices).is_ok(),
             "settings" => value.parse().map(|settings| self.settings = settings).is_ok(),
             "moves" => value.parse().map(|moves| self.moves = moves).is_ok(),
-            "letters" => value.parse().map(|letters| self.letters = letters).is_ok(),
+            "letters" => value.parse().map(|dead_letters| self.dead_letters = dead_letters).is_ok(),
             "journal" => value.parse().map(|journal| self.journal = journal).is_ok(),
             "clients" => value.parse().map(|clients| self.clients = clients).is_ok(),
             "mutant" => Mutant::of_name(value).map(|mutant| self.mutant = mutant).is_some(),
@@ -160,7 +160,7 @@ impl std::fmt::Display for Scene {
             invoices,
             settings,
             moves,
-            letters,
+            dead_letters,
             journal,
             sizes,
             mutant,
@@ -178,7 +178,7 @@ impl std::fmt::Display for Scene {
             ("invoices", invoices),
             ("settings", settings),
             ("moves", moves),
-            ("letters", letters),
+            ("letters", dead_letters),
             ("journal", journal),
         ] {
             if *number > 0 {

@@ -93,8 +93,8 @@ impl World {
         }
         self.audit_journal();
         let spoiled = self.look(names::spoiled()).map(|(messages, ..)| messages).unwrap_or_default();
-        let letters = self.peek(QueueName::dead_letter()).iter().chain(&spoiled).filter_map(dead).collect();
-        self.found(ServerId::Queues.name(), Finding::DeadLetters { letters });
+        let dead_letters = self.peek(QueueName::dead_letter()).iter().chain(&spoiled).filter_map(dead).collect();
+        self.found(ServerId::Queues.name(), Finding::DeadLetters { dead_letters });
     }
 
     /// The messages that can be received, the number of those that are held, and the number of all. `None`: there is no such queue.
@@ -250,7 +250,7 @@ fn dead(message: &protocol::Message) -> Option<DeadLetter> {
         message: told(message),
         queue: letter.queue.to_string(),
         reason: format!("{:?}", letter.reason),
-        died_at: letter.dead_at.0,
+        dead_lettered_at: letter.dead_at.0,
         expires_at: lives.map(|lives| message.sent_at.after(lives).0),
     })
 }

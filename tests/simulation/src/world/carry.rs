@@ -440,7 +440,7 @@ impl World {
             (Failure::Broken(_), Some(entry)) => {
                 self.tell(id.name(), EventKind::Fail(Op::Start));
                 assert!(self.servers[&id].flip(&entry), "what was damaged is still there");
-                self.inform(id.name(), Fact::Mended);
+                self.inform(id.name(), Fact::Repaired);
                 self.starting.remove(&id);
                 self.push(Happening::RestartServer { server: id });
                 Ok(())

@@ -68,7 +68,7 @@ impl World {
             Visit::Receives => {
                 self.probes[Probe::Trespassed] += 1;
                 let (user, request) = (name().to_string(), "receive".to_owned());
-                self.found(ServerId::Queues.name(), Finding::Unentitled { user, request, refused: answer.is_err() });
+                self.found(ServerId::Queues.name(), Finding::Unauthorized { user, request, refused: answer.is_err() });
             }
         }
     }

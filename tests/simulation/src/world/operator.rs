@@ -83,7 +83,7 @@ impl World {
 
     /// Deletes the queue of the orders' dead letters as soon as it has one. That one dies again, and later ones find no queue (Q10).
     pub(super) fn delete_spoiled(&mut self) {
-        if self.plan.scene.letters > 0 && self.has(&names::spoiled()) {
+        if self.plan.scene.dead_letters > 0 && self.has(&names::spoiled()) {
             self.note(|| "      an operator deletes the queue of dead letters".to_owned());
             self.operator_asks(manager::Request::DeleteQueue {
                 name: names::spoiled(),

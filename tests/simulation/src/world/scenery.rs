@@ -121,11 +121,11 @@ impl World {
         if scene.attempts > 0 {
             settings.max_attempts = scene.attempts;
         }
-        let further = [(scene.letters, names::spoiled()), (scene.moves, names::siding())];
+        let further = [(scene.dead_letters, names::spoiled()), (scene.moves, names::siding())];
         let further = further.into_iter().filter(|(wanted, _)| *wanted > 0).map(|(_, name)| name);
         for name in further.chain(queues()) {
             let mut settings = settings.clone();
-            let has_letters = scene.letters > 0 && name == names::orders();
+            let has_letters = scene.dead_letters > 0 && name == names::orders();
             settings.dead_letter = has_letters.then(|| names::spoiled().to_string());
             settings.journal = (scene.journal == 1 && name == names::orders()).then_some(JOURNAL);
             let create = manager::Request::CreateQueue { name, settings: Arc::new(settings) };
@@ -187,7 +187,7 @@ impl World {
     }
 
     pub(super) fn doom(&mut self, order: u32, reason: &str, may: bool) {
-        self.inform(DRIVER, Fact::Doomed { message: goods::name(order), reason: reason.to_owned(), may });
+        self.inform(DRIVER, Fact::ExpectedDeadLetter { message: goods::name(order), reason: reason.to_owned(), may });
     }
 
     fn add_resources(&mut self) {

@@ -190,7 +190,7 @@ impl World {
         self.die(id);
         if self.servers[&id].flip(&entry) {
             self.probes[Probe::Rotted] += 1;
-            self.inform(id.name(), Fact::Rotted);
+            self.inform(id.name(), Fact::Corrupted);
             self.rotten.insert(id, entry);
         }
     }

@@ -28,13 +28,13 @@ impl World {
 
     /// The process is away. Until it is back, everybody who depends on it may wait.
     pub(super) fn goes_away(&mut self, process: &str) {
-        self.inform(process, Fact::Away);
+        self.inform(process, Fact::Unavailable);
     }
 
     /// The process is back, unless another fault still keeps it away.
     pub(super) fn is_back(&mut self, process: &str) {
         if !self.is_away(process) {
-            self.inform(process, Fact::Back);
+            self.inform(process, Fact::Available);
         }
     }
 
@@ -301,7 +301,7 @@ impl World {
         };
         if told == ClientOutcome::Decided {
             let name = self.client_name(id);
-            self.inform(&name, Fact::WentOn { transaction: transaction.clone() });
+            self.inform(&name, Fact::SkippedPhaseTwo { transaction: transaction.clone() });
         }
         let what = match (told, op) {
             (ClientOutcome::Committed | ClientOutcome::Decided, op)
@@ -313,7 +313,7 @@ impl World {
         if matches!(told, ClientOutcome::Heuristic(_)) {
             self.probes[Probe::ToldHeuristic] += 1;
             let name = self.client_name(id);
-            self.inform(&name, Fact::ToldHeuristic { transaction });
+            self.inform(&name, Fact::ReportedHeuristic { transaction });
         }
     }
 

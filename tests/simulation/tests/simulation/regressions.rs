@@ -50,7 +50,7 @@ fn who_is_down_is_not_back_before_its_start() {
             match &event.what {
                 EventKind::Info(Fact::Crashed { .. }) => _ = down.insert(&event.process),
                 EventKind::Ok(Op::Start) => _ = down.remove(&event.process),
-                EventKind::Info(Fact::Back) => assert!(!down.contains(&event.process), "seed {seed}: {event:?}"),
+                EventKind::Info(Fact::Available) => assert!(!down.contains(&event.process), "seed {seed}: {event:?}"),
                 _ => {}
             }
         }

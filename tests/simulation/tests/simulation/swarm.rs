@@ -38,7 +38,7 @@ fn properties_are_not_idle() {
     for seed in 0..500 {
         let ran = swarm::try_seed(seed, Mutant::None).unwrap_or_else(|failed| panic!("{failed}"));
         for verdict in judge(&ran.history).verdicts {
-            *judged.entry(verdict.id).or_default() += verdict.judged;
+            *judged.entry(verdict.id).or_default() += verdict.checks;
         }
     }
     println!("{judged:?}");

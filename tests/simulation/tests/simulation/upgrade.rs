@@ -131,6 +131,6 @@ fn what_earlier_versions_left_is_read_as_what_it_was() {
     let report = judge(&history);
     let verdict = report.verdicts.iter().find(|verdict| verdict.id == "A19").unwrap();
     assert!(verdict.wrong.is_empty(), "{}", differing.join("\n"));
-    assert_eq!(verdict.judged, history.events.len() as u64);
-    assert!(verdict.judged >= 2 * Way::all().count() as u64, "{} files are there", verdict.judged);
+    assert_eq!(verdict.checks, history.events.len() as u64);
+    assert!(verdict.checks >= 2 * Way::all().count() as u64, "{} files are there", verdict.checks);
 }

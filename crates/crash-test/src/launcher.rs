@@ -14,7 +14,7 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use crate::error::CrashTestError;
-use crate::limits::PATIENCE;
+use crate::limits::STALL_TIMEOUT;
 
 /// Returns an unused port below the ephemeral range, so that no outgoing connection takes it while the server is down.
 fn free_port() -> u16 {
@@ -43,23 +43,23 @@ fn is_for_other_servers(name: &OsStr) -> bool {
 }
 
 #[derive(Debug, Clone)]
-pub struct Program {
+pub struct Launcher {
     path: PathBuf,
     directory: PathBuf,
     listen: String,
 }
 
-impl Program {
-    pub fn new(path: &Path, directory: &Path) -> Program {
+impl Launcher {
+    pub fn new(path: &Path, directory: &Path) -> Launcher {
         let listen = format!("127.0.0.1:{}", free_port());
-        Program { path: path.to_owned(), directory: directory.to_owned(), listen }
+        Launcher { path: path.to_owned(), directory: directory.to_owned(), listen }
     }
 
     pub fn url(&self) -> String {
         format!("http://{}", self.listen)
     }
 
-    /// Starts the server. It keeps its port over restarts. [`Program::ready`] waits until it serves.
+    /// Starts the server. It keeps its port over restarts. [`Launcher::ready`] waits until it serves.
     pub fn serve(&self) -> Result<Child, CrashTestError> {
         let mut command = self.command("serve", &["serve", "--data", "data", "--listen", &self.listen])?;
         self.spawn(command.stdout(Stdio::piped()))
@@ -105,8 +105,8 @@ impl Program {
         if let Some(pid) = process.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
             kill_process(pid, Signal::TERM).map_err(|error| CrashTestError::Process(error.into()))?;
         }
-        let Ok(status) = timeout(PATIENCE, process.wait()).await else {
-            return Err(CrashTestError::Stuck { waited: PATIENCE, last_words: self.tail(name) });
+        let Ok(status) = timeout(STALL_TIMEOUT, process.wait()).await else {
+            return Err(CrashTestError::Stuck { waited: STALL_TIMEOUT, last_words: self.tail(name) });
         };
         let status = status.map_err(CrashTestError::Process)?;
         if status.signal() == Some(Signal::TERM.as_raw()) { Ok(()) } else { self.expect(name, status) }

@@ -6,19 +6,19 @@ use std::path::{Path, PathBuf};
 use rusqlite::{Connection, TransactionBehavior};
 
 use crate::error::BenchError;
-use crate::ground::remove_database;
+use crate::fixture::remove_database;
 use crate::ledger::{Order, sql};
 use crate::load::LoadClient;
-use crate::work::Turn;
+use crate::work::Iteration;
 
 /// The only client of the file, because SQLite allows one writer at a time.
 #[derive(Debug)]
-pub struct SqliteRival {
+pub struct SqliteBaseline {
     connection: Connection,
     next_order: u64,
 }
 
-impl SqliteRival {
+impl SqliteBaseline {
     pub const NAME: &str = "rows";
     pub const WHAT: &str = "only the row changes, in a SQLite file, one local commit, no queue";
 
@@ -35,7 +35,7 @@ impl SqliteRival {
     }
 
     /// Makes the file with its tables.
-    pub fn prepare(file: &Path) -> Result<SqliteRival, BenchError> {
+    pub fn prepare(file: &Path) -> Result<SqliteBaseline, BenchError> {
         let connection = Connection::open(file)?;
         let tables = format!(
             "pragma journal_mode = wal; pragma synchronous = full; begin; {}; {}; {}; commit",
@@ -44,14 +44,14 @@ impl SqliteRival {
             sql::fill_balances(""),
         );
         connection.execute_batch(&tables)?;
-        Ok(SqliteRival { connection, next_order: 0 })
+        Ok(SqliteBaseline { connection, next_order: 0 })
     }
 
     pub fn clear_up(file: &Path) -> Result<(), BenchError> {
         remove_database(file).map_err(|cause| BenchError::File { path: file.to_owned(), cause })
     }
 
-    fn enter(&mut self, order: &Order) -> Result<(), rusqlite::Error> {
+    fn apply(&mut self, order: &Order) -> Result<(), rusqlite::Error> {
         let transaction = self.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
         transaction.prepare_cached(sql::SQLITE_INSERT_ORDER)?.execute((order.id, order.account, order.cents))?;
         transaction.prepare_cached(sql::SQLITE_UPDATE_BALANCE)?.execute((order.cents, order.account))?;
@@ -59,13 +59,13 @@ impl SqliteRival {
     }
 }
 
-impl LoadClient for SqliteRival {
-    async fn turn(&mut self) -> Result<Turn, BenchError> {
+impl LoadClient for SqliteBaseline {
+    async fn turn(&mut self) -> Result<Iteration, BenchError> {
         let order = Order::numbered(self.next_order);
         self.next_order += 1;
-        self.enter(&order)?;
+        self.apply(&order)?;
         // The write above blocks this thread, whose only other job is to show the progress.
         tokio::task::yield_now().await;
-        Ok(Turn::Done)
+        Ok(Iteration::Done)
     }
 }

@@ -12,7 +12,7 @@ pub struct Moment {
 
 /// The result of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Answer {
+pub enum OpResult {
     Ok,
     Fail,
     Unknown,
@@ -25,13 +25,13 @@ pub struct Send<'h> {
     pub transaction: Option<&'h str>,
     pub queue: &'h str,
     pub message: &'h Message,
-    pub answer: Answer,
+    pub result: OpResult,
 }
 
 /// A message that was handed out.
 #[derive(Debug, Clone)]
 pub struct Receive<'h> {
-    pub asked: Moment,
+    pub invoked: Moment,
     pub moment: Moment,
     pub transaction: Option<&'h str>,
     pub queue: &'h str,
@@ -42,7 +42,7 @@ pub struct Receive<'h> {
 pub struct Write<'h> {
     pub resource: &'h str,
     pub row: &'h Row,
-    pub answer: Answer,
+    pub result: OpResult,
 }
 
 /// A step that became durable at a process.
@@ -56,29 +56,29 @@ pub struct Step<'h> {
 
 /// The outcome of a transaction, inferred from all available evidence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum InferredOutcome {
     Committed,
     RolledBack,
 }
 
 #[derive(Debug, Clone, Default)]
-pub struct Deeds<'h> {
+pub struct TransactionRecord<'h> {
     /// The client that began it; `None` if only servers mention the transaction.
     pub process: Option<&'h str>,
     pub began: Option<Moment>,
     pub sends: Vec<Send<'h>>,
     pub receives: Vec<Receive<'h>>,
     /// The queues from which the transaction tried to receive, successfully or not.
-    pub asked: Vec<&'h str>,
+    pub receive_queues: Vec<&'h str>,
     pub writes: Vec<Write<'h>>,
     /// When the client requested the commit or rollback.
     pub ending: Option<Moment>,
     /// The outcomes reported to the client, in order.
-    pub told: Vec<(Moment, Outcome)>,
+    pub reported: Vec<(Moment, Outcome)>,
     /// Its client did not wait until the queue managers had applied the commit.
-    pub went_on: bool,
+    pub skipped_phase_two: bool,
     /// The client received a heuristic outcome.
-    pub told_heuristic: bool,
+    pub reported_heuristic: bool,
     /// Its coordinator, and the coordinator's answer about it at the end of the run.
     pub coordinator: Option<&'h str>,
     pub known: Option<&'h Known>,
@@ -90,21 +90,21 @@ pub struct Deeds<'h> {
     pub is_visible: bool,
 }
 
-impl Deeds<'_> {
+impl TransactionRecord<'_> {
     /// Infers the outcome from the client's result, then the coordinator's, then the visible effects. Visible effects
     /// prove nothing if a branch was resolved manually.
-    pub fn fate(&self) -> Fate {
-        let told = self.told.first().map(|(_, outcome)| *outcome);
+    pub fn outcome(&self) -> InferredOutcome {
+        let reported = self.reported.first().map(|(_, outcome)| *outcome);
         let known = match self.known {
             Some(Known::Ended(outcome)) => Some(*outcome),
             _ => None,
         };
-        match told.or(known) {
-            Some(Outcome::Committed) => Fate::Committed,
-            Some(Outcome::RolledBack) => Fate::RolledBack,
-            None if !self.forced.is_empty() && self.decided().is_none() => Fate::RolledBack,
-            None if self.is_visible || self.has_ended_committed() => Fate::Committed,
-            None => Fate::RolledBack,
+        match reported.or(known) {
+            Some(Outcome::Committed) => InferredOutcome::Committed,
+            Some(Outcome::RolledBack) => InferredOutcome::RolledBack,
+            None if !self.forced.is_empty() && self.decided().is_none() => InferredOutcome::RolledBack,
+            None if self.is_visible || self.has_ended_committed() => InferredOutcome::Committed,
+            None => InferredOutcome::RolledBack,
         }
     }
 
@@ -115,12 +115,12 @@ impl Deeds<'_> {
     }
 
     pub fn is_committed(&self) -> bool {
-        self.fate() == Fate::Committed
+        self.outcome() == InferredOutcome::Committed
     }
 
     /// Whether the client or the coordinator reports a heuristic outcome.
     pub fn is_reported_heuristic(&self) -> bool {
-        self.told_heuristic || self.known == Some(&Known::Heuristic)
+        self.reported_heuristic || self.known == Some(&Known::Heuristic)
     }
 
     /// Whether somebody ended its branch at this process by hand.

@@ -14,10 +14,10 @@ use tokio_postgres::{Client, NoTls, Statement};
 use crate::display::Display;
 use crate::error::BenchError;
 use crate::ledger::{Order, sql};
-use crate::limits::{RIVAL_CONNECTIONS_SPARED, RIVAL_TAKES_A_SECOND};
+use crate::limits::{BASELINE_CONNECTIONS_SPARED, BASELINE_TAKES_PER_SECOND};
 use crate::load::{Load, LoadClient};
 use crate::noise::Noise;
-use crate::work::Turn;
+use crate::work::Iteration;
 
 const SCHEMA: &str = "handfast_bench_rival";
 const INSERT: &str = "insert into target(body) values ($1)";
@@ -26,7 +26,7 @@ const TAKE: &str = "delete from source where id = \
 
 /// The operation that the baseline runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Rivalry {
+pub enum BaselineWorkload {
     /// Inserts a message.
     Send,
     /// Dequeues a message.
@@ -41,35 +41,39 @@ pub enum Rivalry {
     RowsPrepared,
 }
 
-impl Rivalry {
+impl BaselineWorkload {
     pub fn name(self) -> &'static str {
         match self {
-            Rivalry::Send | Rivalry::Receive | Rivalry::Transfer | Rivalry::Pair => "tables",
-            Rivalry::Rows => "rows",
-            Rivalry::RowsPrepared => "rows-prepared",
+            BaselineWorkload::Send
+            | BaselineWorkload::Receive
+            | BaselineWorkload::Transfer
+            | BaselineWorkload::Pair => "tables",
+            BaselineWorkload::Rows => "rows",
+            BaselineWorkload::RowsPrepared => "rows-prepared",
         }
     }
 
     pub fn what(self) -> &'static str {
         match self {
-            Rivalry::Send | Rivalry::Receive | Rivalry::Transfer | Rivalry::Pair => {
-                "queues as tables of the same PostgreSQL, one local commit"
-            }
-            Rivalry::Rows => "only the row changes, one local commit, no queue",
-            Rivalry::RowsPrepared => "only the row changes, PREPARE TRANSACTION and COMMIT PREPARED, no queue",
+            BaselineWorkload::Send
+            | BaselineWorkload::Receive
+            | BaselineWorkload::Transfer
+            | BaselineWorkload::Pair => "queues as tables of the same PostgreSQL, one local commit",
+            BaselineWorkload::Rows => "only the row changes, one local commit, no queue",
+            BaselineWorkload::RowsPrepared => "only the row changes, PREPARE TRANSACTION and COMMIT PREPARED, no queue",
         }
     }
 
     /// Whether the workload consumes messages, which must then be preloaded.
     fn takes(self) -> bool {
-        matches!(self, Rivalry::Receive | Rivalry::Transfer | Rivalry::Pair)
+        matches!(self, BaselineWorkload::Receive | BaselineWorkload::Transfer | BaselineWorkload::Pair)
     }
 }
 
 /// A PostgreSQL database that is set up for a baseline workload.
 #[derive(Debug)]
-pub struct Rival {
-    rivalry: Rivalry,
+pub struct PostgresBaseline {
+    workload: BaselineWorkload,
     workers: Vec<Worker>,
     next_order: AtomicU64,
     noise: Noise,
@@ -92,9 +96,14 @@ pub async fn describe(url: &str) -> Result<String, BenchError> {
     Ok(connect(url).await?.query_one(row, &[]).await?.try_get(0)?)
 }
 
-impl Rival {
+impl PostgresBaseline {
     /// Makes the tables, with the messages that will be taken. Tables that a killed run left are dropped first.
-    pub async fn prepare(url: &str, rivalry: Rivalry, load: &Load, display: &Display) -> Result<Rival, BenchError> {
+    pub async fn prepare(
+        url: &str,
+        workload: BaselineWorkload,
+        load: &Load,
+        display: &Display,
+    ) -> Result<PostgresBaseline, BenchError> {
         let setup = connect(url).await?;
         let tables = format!(
             "drop schema if exists {SCHEMA} cascade; create schema {SCHEMA}; set search_path to {SCHEMA}; \
@@ -107,15 +116,15 @@ impl Rival {
         );
         setup.batch_execute(&tables).await?;
         let noise = Noise::new(load.size);
-        if rivalry.takes() {
-            fill(&setup, load, rivalry, &noise, display).await?;
+        if workload.takes() {
+            fill(&setup, load, workload, &noise, display).await?;
         }
         setup.batch_execute("analyze").await?;
         let mut workers = Vec::new();
         for _ in 0..load.concurrency.min(connections_free(&setup).await?).max(1) {
             workers.push(Worker::new(url).await?);
         }
-        Ok(Rival { rivalry, workers, next_order: AtomicU64::new(0), noise, size: load.size })
+        Ok(PostgresBaseline { workload, workers, next_order: AtomicU64::new(0), noise, size: load.size })
     }
 
     /// The number of worker connections: fewer than the clients if the database has too few free connections.
@@ -123,8 +132,8 @@ impl Rival {
         self.workers.len()
     }
 
-    pub fn clients(&self) -> Vec<RivalClient<'_>> {
-        self.workers.iter().map(|worker| RivalClient { rival: self, worker }).collect()
+    pub fn clients(&self) -> Vec<BaselineClient<'_>> {
+        self.workers.iter().map(|worker| BaselineClient { baseline: self, worker }).collect()
     }
 
     /// Drops the schema, if it exists. The workers must be gone by then.
@@ -149,7 +158,7 @@ impl Worker {
         Ok(Worker { client, insert, take, insert_order, update_balance })
     }
 
-    async fn enter(&self, order: &Order) -> Result<(), BenchError> {
+    async fn apply(&self, order: &Order) -> Result<(), BenchError> {
         self.client.execute(&self.insert_order, &[&order.id, &order.account, &order.cents]).await?;
         self.client.execute(&self.update_balance, &[&order.cents, &order.account]).await?;
         Ok(())
@@ -164,47 +173,50 @@ impl Worker {
 
 /// A logical client that uses one worker's connection.
 #[derive(Debug, Clone, Copy)]
-pub struct RivalClient<'r> {
-    rival: &'r Rival,
+pub struct BaselineClient<'r> {
+    baseline: &'r PostgresBaseline,
     worker: &'r Worker,
 }
 
-impl LoadClient for RivalClient<'_> {
-    async fn turn(&mut self) -> Result<Turn, BenchError> {
-        let (Rival { rivalry, noise, size, .. }, Worker { client, insert, .. }) = (self.rival, self.worker);
-        match rivalry {
-            Rivalry::Send => {
+impl LoadClient for BaselineClient<'_> {
+    async fn turn(&mut self) -> Result<Iteration, BenchError> {
+        let (PostgresBaseline { workload, noise, size, .. }, Worker { client, insert, .. }) =
+            (self.baseline, self.worker);
+        match workload {
+            BaselineWorkload::Send => {
                 client.execute(insert, &[&&noise.piece(*size)[..]]).await?;
             }
-            Rivalry::Receive => return Ok(self.worker.take().await?.map_or(Turn::Dry, |_| Turn::Done)),
-            Rivalry::Transfer | Rivalry::Pair => {
+            BaselineWorkload::Receive => {
+                return Ok(self.worker.take().await?.map_or(Iteration::Exhausted, |_| Iteration::Done));
+            }
+            BaselineWorkload::Transfer | BaselineWorkload::Pair => {
                 client.batch_execute("begin").await?;
                 let Some(body) = self.worker.take().await? else {
                     client.batch_execute("rollback").await?;
-                    return Ok(Turn::Dry);
+                    return Ok(Iteration::Exhausted);
                 };
-                if *rivalry == Rivalry::Pair {
+                if *workload == BaselineWorkload::Pair {
                     let order: Order = serde_json::from_slice(&body).map_err(BenchError::RivalOrder)?;
-                    self.worker.enter(&order).await?;
+                    self.worker.apply(&order).await?;
                 }
                 client.execute(insert, &[&body]).await?;
                 client.batch_execute("commit").await?;
             }
-            Rivalry::Rows => {
+            BaselineWorkload::Rows => {
                 client.batch_execute("begin").await?;
-                self.worker.enter(&self.rival.order()).await?;
+                self.worker.apply(&self.baseline.order()).await?;
                 client.batch_execute("commit").await?;
             }
-            Rivalry::RowsPrepared => {
-                let order = self.rival.order();
+            BaselineWorkload::RowsPrepared => {
+                let order = self.baseline.order();
                 let name = format!("{SCHEMA}-{}", order.id);
                 client.batch_execute("begin").await?;
-                self.worker.enter(&order).await?;
+                self.worker.apply(&order).await?;
                 client.batch_execute(&format!("prepare transaction '{name}'")).await?;
                 client.batch_execute(&format!("commit prepared '{name}'")).await?;
             }
         }
-        Ok(Turn::Done)
+        Ok(Iteration::Done)
     }
 }
 
@@ -219,26 +231,26 @@ async fn connections_free(setup: &Client) -> Result<usize, BenchError> {
     let free =
         "select current_setting('max_connections')::bigint - count(*) from pg_stat_activity where datid is not null";
     let free: i64 = setup.query_one(free, &[]).await?.try_get(0)?;
-    Ok(usize::try_from(free).unwrap_or(0).saturating_sub(RIVAL_CONNECTIONS_SPARED))
+    Ok(usize::try_from(free).unwrap_or(0).saturating_sub(BASELINE_CONNECTIONS_SPARED))
 }
 
 /// Inserts the messages that the run will take.
 async fn fill(
     setup: &Client,
     load: &Load,
-    rivalry: Rivalry,
+    workload: BaselineWorkload,
     noise: &Noise,
     display: &Display,
 ) -> Result<(), BenchError> {
-    let wanted = load.messages(RIVAL_TAKES_A_SECOND);
+    let wanted = load.messages(BASELINE_TAKES_PER_SECOND);
     let sink = setup.copy_in("copy source(body) from stdin binary").await?;
     let mut writer = pin!(BinaryCopyInWriter::new(sink, &[Type::BYTEA]));
     for number in 0..wanted {
-        match rivalry {
-            Rivalry::Pair => writer.as_mut().write(&[&Order::body(number, load.size, noise)]).await?,
+        match workload {
+            BaselineWorkload::Pair => writer.as_mut().write(&[&Order::body(number, load.size, noise)]).await?,
             _ => writer.as_mut().write(&[&&noise.piece(load.size)[..]]).await?,
         }
-        display.say(|| format!("{number} of {wanted} rows preloaded"));
+        display.show(|| format!("{number} of {wanted} rows preloaded"));
     }
     writer.finish().await?;
     Ok(())

@@ -12,9 +12,9 @@ use serde_json::json;
 use tokio::process::{Child, Command};
 
 use crate::audit;
-use crate::chronicle::Chronicle;
 use crate::error::CrashTestError;
-use crate::program::Program;
+use crate::launcher::Launcher;
+use crate::recorder::Chronicle;
 use crate::remote::{REMOTE, Remote};
 
 /// The names of the server and the database in the history.
@@ -55,7 +55,7 @@ pub struct TriggerProcess {
     pub file: PathBuf,
     pub workers: u16,
     /// The directory for the histories of its workers.
-    pub witnesses: PathBuf,
+    pub worker_histories: PathBuf,
     /// The table in which its workers leave their rows.
     pub table: String,
     /// As in [`crate::Settings`].
@@ -66,8 +66,8 @@ pub struct TriggerProcess {
 
 impl TriggerProcess {
     /// Returns the history file of one generation of the trigger process.
-    fn witness(&self, life: u32) -> PathBuf {
-        self.witnesses.join(format!("{}.jsonl", trigger_name(life)))
+    fn witness(&self, generation: u32) -> PathBuf {
+        self.worker_histories.join(format!("{}.jsonl", trigger_name(generation)))
     }
 }
 
@@ -81,33 +81,43 @@ pub struct Worker {
 }
 
 #[derive(Debug)]
-pub struct Stage {
-    pub program: Program,
+pub struct Supervisor {
+    pub program: Launcher,
     pub kills: Kills,
-    pub chronicle: Chronicle,
+    pub recorder: Chronicle,
     server: Child,
     trigger_process: TriggerProcess,
     trigger: Child,
     remote: Option<Remote>,
     /// The number of times that the trigger was started.
-    lives: u32,
+    generation: u32,
     crash_database: Option<String>,
 }
 
-impl Stage {
+impl Supervisor {
     /// Starts the trigger beside a server that is ready.
-    pub fn enter(
-        program: Program,
+    pub fn start(
+        program: Launcher,
         server: Child,
         remote: Option<Remote>,
-        mut chronicle: Chronicle,
+        mut recorder: Chronicle,
         trigger_process: TriggerProcess,
         crash_database: Option<String>,
-    ) -> Result<Stage, CrashTestError> {
-        chronicle.tell(SERVER, EventKind::Ok(Op::Start));
+    ) -> Result<Supervisor, CrashTestError> {
+        recorder.tell(SERVER, EventKind::Ok(Op::Start));
         let trigger = start_trigger(&program, &trigger_process, 1, false)?;
         let kills = Kills::default();
-        Ok(Stage { program, kills, chronicle, server, trigger_process, trigger, remote, lives: 1, crash_database })
+        Ok(Supervisor {
+            program,
+            kills,
+            recorder,
+            server,
+            trigger_process,
+            trigger,
+            remote,
+            generation: 1,
+            crash_database,
+        })
     }
 
     pub fn serves(&mut self) -> bool {
@@ -119,8 +129,8 @@ impl Stage {
     }
 
     /// Returns the events recorded so far.
-    pub fn take_chronicle(&mut self) -> Chronicle {
-        self.chronicle.take()
+    pub fn take_recorder(&mut self) -> Chronicle {
+        self.recorder.take()
     }
 
     /// Checks that no process has ended by itself.
@@ -139,7 +149,7 @@ impl Stage {
 
     /// Waits up to `within` until the trigger has a commit request in flight.
     pub async fn trigger_commits(&self, within: Duration) {
-        let history = self.trigger_process.witness(self.lives);
+        let history = self.trigger_process.witness(self.generation);
         let began = Instant::now();
         while !last_line(&history).is_ok_and(|line| line.contains(r#""invoke","op":{"commit""#))
             && began.elapsed() < within
@@ -164,18 +174,18 @@ impl Stage {
     }
 
     async fn kill_server(&mut self, again: &[Duration]) -> Result<(), CrashTestError> {
-        strike(SERVER, &self.program, &mut self.server, &mut self.chronicle, again).await?;
+        kill_and_restart(SERVER, &self.program, &mut self.server, &mut self.recorder, again).await?;
         let starts_again = u32::try_from(again.len()).unwrap_or(u32::MAX);
         self.kills.server += 1 + starts_again;
         self.kills.while_starting += starts_again;
         let recovered = audit::recovered(&Handfast::connect(&self.program.url()).await?).await?;
-        self.chronicle.tell(SERVER, EventKind::Info(recovered));
+        self.recorder.tell(SERVER, EventKind::Info(recovered));
         Ok(())
     }
 
     async fn kill_remote(&mut self, again: &[Duration]) -> Result<(), CrashTestError> {
         let Some(Remote { program, server }) = &mut self.remote else { return Ok(()) };
-        strike(REMOTE, program, server, &mut self.chronicle, again).await?;
+        kill_and_restart(REMOTE, program, server, &mut self.recorder, again).await?;
         self.kills.remote += 1 + u32::try_from(again.len()).unwrap_or(u32::MAX);
         Ok(())
     }
@@ -183,27 +193,27 @@ impl Stage {
     async fn kill_trigger(&mut self) -> Result<(), CrashTestError> {
         self.trigger.kill().await.map_err(CrashTestError::Process)?;
         self.kills.trigger += 1;
-        let name = trigger_name(self.lives);
-        self.chronicle.tell(&name, EventKind::Info(Fact::Crashed { how: "killed".to_owned() }));
+        let name = trigger_name(self.generation);
+        self.recorder.tell(&name, EventKind::Info(Fact::Crashed { how: "killed".to_owned() }));
         self.restart_trigger(false)
     }
 
     fn restart_trigger(&mut self, until_empty: bool) -> Result<(), CrashTestError> {
-        self.lives += 1;
-        self.trigger = start_trigger(&self.program, &self.trigger_process, self.lives, until_empty)?;
+        self.generation += 1;
+        self.trigger = start_trigger(&self.program, &self.trigger_process, self.generation, until_empty)?;
         Ok(())
     }
 
     async fn kill_database(&mut self) -> Result<(), CrashTestError> {
         let Some(command) = &self.crash_database else { return Ok(()) };
-        self.chronicle.tell(DATABASE, EventKind::Info(Fact::Away));
-        self.chronicle.tell(DATABASE, EventKind::Info(Fact::Crashed { how: "by its command".to_owned() }));
+        self.recorder.tell(DATABASE, EventKind::Info(Fact::Unavailable));
+        self.recorder.tell(DATABASE, EventKind::Info(Fact::Crashed { how: "by its command".to_owned() }));
         let status = Command::new("sh").args(["-c", command]).status().await.map_err(CrashTestError::Process)?;
         if !status.success() {
             return Err(CrashTestError::CrashDatabase { command: command.clone(), status });
         }
         self.kills.database += 1;
-        self.chronicle.tell(DATABASE, EventKind::Info(Fact::Back));
+        self.recorder.tell(DATABASE, EventKind::Info(Fact::Available));
         Ok(())
     }
 
@@ -232,40 +242,40 @@ fn last_line(path: &Path) -> std::io::Result<String> {
     Ok(String::from_utf8_lossy(&end).lines().next_back().unwrap_or_default().to_owned())
 }
 
-fn trigger_name(life: u32) -> String {
-    format!("trigger-{life}")
+fn trigger_name(generation: u32) -> String {
+    format!("trigger-{generation}")
 }
 
 /// Kills and restarts a server. For each delay in `again`, it is killed once more that long after its restart.
-async fn strike(
+async fn kill_and_restart(
     name: &str,
-    program: &Program,
+    program: &Launcher,
     server: &mut Child,
-    chronicle: &mut Chronicle,
+    recorder: &mut Chronicle,
     again: &[Duration],
 ) -> Result<(), CrashTestError> {
-    chronicle.tell(name, EventKind::Info(Fact::Away));
+    recorder.tell(name, EventKind::Info(Fact::Unavailable));
     for within in again.iter().map(Some).chain([None]) {
         server.kill().await.map_err(CrashTestError::Process)?;
-        chronicle.tell(name, EventKind::Info(Fact::Crashed { how: "killed".to_owned() }));
-        chronicle.tell(name, EventKind::Invoke(Op::Start));
+        recorder.tell(name, EventKind::Info(Fact::Crashed { how: "killed".to_owned() }));
+        recorder.tell(name, EventKind::Invoke(Op::Start));
         *server = program.serve()?;
         let Some(within) = within else { break };
         tokio::time::sleep(*within).await;
     }
     program.ready(server).await?;
-    chronicle.tell(name, EventKind::Ok(Op::Start));
-    chronicle.tell(name, EventKind::Info(Fact::Back));
+    recorder.tell(name, EventKind::Ok(Op::Start));
+    recorder.tell(name, EventKind::Info(Fact::Available));
     Ok(())
 }
 
 fn start_trigger(
-    program: &Program,
+    program: &Launcher,
     process: &TriggerProcess,
-    life: u32,
+    generation: u32,
     until_empty: bool,
 ) -> Result<Child, CrashTestError> {
-    let witness = process.witness(life);
+    let witness = process.witness(generation);
     if let Some(Worker { command, database, orders }) = &process.worker {
         let TriggerProcess { workers, table, .. } = process;
         let config = json!({

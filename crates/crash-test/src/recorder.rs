@@ -34,16 +34,17 @@ impl Chronicle {
 
     /// Merges the workers' files from `worker_histories` and sorts all events by time. Timestamps become relative to
     /// the start of the run.
-    pub fn into_history(mut self, witnesses: &Path) -> Result<History, CrashTestError> {
-        let entries = std::fs::read_dir(witnesses).map_err(CrashTestError::file(witnesses))?;
+    pub fn into_history(mut self, worker_histories: &Path) -> Result<History, CrashTestError> {
+        let entries = std::fs::read_dir(worker_histories).map_err(CrashTestError::file(worker_histories))?;
         for entry in entries {
-            let path = entry.map_err(CrashTestError::file(witnesses))?.path();
+            let path = entry.map_err(CrashTestError::file(worker_histories))?.path();
             let text = std::fs::read_to_string(&path).map_err(CrashTestError::file(&path))?;
             // A process that is killed in mid-write leaves a partial line. It had not acted on that line yet.
             let whole = text.rfind('\n').map_or("", |end| &text[..end]);
-            let told = History::of_text(whole);
-            let told = told.map_err(|error| CrashTestError::History { path, what: error.to_string() })?;
-            self.events.extend(told.events);
+            let worker_history = History::of_text(whole);
+            let worker_history =
+                worker_history.map_err(|error| CrashTestError::History { path, what: error.to_string() })?;
+            self.events.extend(worker_history.events);
         }
         // The findings come last, even if an event has a later time.
         self.events.sort_by_key(|event| (matches!(event.what, EventKind::Audit(_)), event.at));

@@ -13,7 +13,7 @@ use crate::display::Display;
 use crate::error::BenchError;
 use crate::ledger::{Database, Ledger, Order, Registered};
 use crate::limits::{
-    BATCH_BYTES_MAX, BATCH_MESSAGES, BATCHES_UNDER_WAY, JOURNAL_AGE, PAIRED_A_SECOND, RECEIVED_A_SECOND,
+    BATCH_BYTES_MAX, BATCH_MESSAGES, BATCHES_IN_FLIGHT, JOURNAL_AGE, PAIRED_PER_SECOND, RECEIVED_PER_SECOND,
 };
 use crate::load::Load;
 use crate::noise::Noise;
@@ -21,18 +21,18 @@ use crate::work::{Kind, Work};
 
 /// Tracks everything a benchmark creates on the server, so that it can be removed even if the run stops halfway.
 #[derive(Debug)]
-pub struct Ground {
+pub struct Fixture {
     handfast: Handfast,
     kind: Kind,
     queues: Vec<String>,
     /// The destination server and queue of the delivery benchmark.
     there: Option<(Handfast, String)>,
-    ledger: Option<Begun>,
+    ledger: Option<DatabaseSetup>,
 }
 
 /// The benchmark's database and how far its setup got.
 #[derive(Debug)]
-struct Begun {
+struct DatabaseSetup {
     ledger: Ledger,
     registered: Registered,
     /// The database file, if this run creates it.
@@ -41,14 +41,14 @@ struct Begun {
     has_tables: bool,
 }
 
-impl Ground {
-    pub fn new(handfast: Handfast, kind: Kind) -> Ground {
-        Ground { handfast, kind, queues: Vec::new(), there: None, ledger: None }
+impl Fixture {
+    pub fn new(handfast: Handfast, kind: Kind) -> Fixture {
+        Fixture { handfast, kind, queues: Vec::new(), there: None, ledger: None }
     }
 
     /// Creates everything the run needs. If the future is dropped halfway, [`Self::clear`] still removes what was
     /// created.
-    pub async fn lay(&mut self, load: &Load, display: &Display) -> Result<Work, BenchError> {
+    pub async fn prepare(&mut self, load: &Load, display: &Display) -> Result<Work, BenchError> {
         match self.kind.clone() {
             Kind::Send => {
                 let to = self.queue("to").await?;
@@ -70,18 +70,18 @@ impl Ground {
                 if journal {
                     self.handfast.set_queue(&from, Settings::new().journal(JOURNAL_AGE)).await?;
                 }
-                self.fill(&from, load, RECEIVED_A_SECOND, display).await?;
+                self.fill(&from, load, RECEIVED_PER_SECOND, display).await?;
                 Ok(Work::Receive { from })
             }
             Kind::Transfer => {
                 let (from, to) = (self.queue("from").await?, self.queue("to").await?);
-                self.fill(&from, load, RECEIVED_A_SECOND, display).await?;
+                self.fill(&from, load, RECEIVED_PER_SECOND, display).await?;
                 Ok(Work::Transfer { from, to })
             }
             Kind::Pair(database) => {
                 let (from, to) = (self.queue("from").await?, self.queue("to").await?);
                 let ledger = self.ledger(&database).await?;
-                self.fill(&from, load, PAIRED_A_SECOND, display).await?;
+                self.fill(&from, load, PAIRED_PER_SECOND, display).await?;
                 Ok(Work::Pair { from, to, ledger })
             }
         }
@@ -90,8 +90,8 @@ impl Ground {
     /// Removes everything. If a part cannot be removed, it continues with the others and returns the first error.
     pub async fn clear(self) -> Result<(), BenchError> {
         let mut result = Ok(());
-        if let Some(begun) = &self.ledger {
-            result = result.and(begun.clear(&self.handfast).await);
+        if let Some(setup) = &self.ledger {
+            result = result.and(setup.clear(&self.handfast).await);
         }
         if let Some((there, queue)) = &self.there {
             result = result.and(there.delete_queue(queue, Fate::Discard).await.map_err(BenchError::from));
@@ -120,33 +120,33 @@ impl Ground {
     async fn ledger(&mut self, database: &Database) -> Result<Ledger, BenchError> {
         let (ledger, registered) = Ledger::find(&self.handfast, database).await?;
         let file = ledger.missing_file();
-        let begun = self.ledger.insert(Begun { ledger: ledger.clone(), registered, file, has_tables: false });
+        let setup = self.ledger.insert(DatabaseSetup { ledger: ledger.clone(), registered, file, has_tables: false });
         if registered == Registered::Now {
             ledger.add(&self.handfast).await?;
         }
         ledger.attached(&self.handfast).await?;
-        begun.has_tables = true;
+        setup.has_tables = true;
         ledger.make_tables(&self.handfast).await?;
         Ok(ledger)
     }
 
     /// Preloads the messages that the run will receive.
-    async fn fill(&self, queue: &str, load: &Load, a_second: u64, display: &Display) -> Result<(), BenchError> {
-        let wanted = load.messages(a_second);
+    async fn fill(&self, queue: &str, load: &Load, per_second: u64, display: &Display) -> Result<(), BenchError> {
+        let wanted = load.messages(per_second);
         let batch = (BATCH_BYTES_MAX / load.size.max(1)).clamp(1, BATCH_MESSAGES) as u64;
         let noise = Noise::new(load.size);
         let mut first = 0;
         let mut sent = 0;
-        let mut under_way = FuturesUnordered::new();
+        let mut in_flight = FuturesUnordered::new();
         while sent < wanted {
-            while first < wanted && under_way.len() < BATCHES_UNDER_WAY {
+            while first < wanted && in_flight.len() < BATCHES_IN_FLIGHT {
                 let numbers = first..wanted.min(first + batch);
                 first = numbers.end;
-                under_way.push(self.send(queue, numbers, load.size, &noise));
+                in_flight.push(self.send(queue, numbers, load.size, &noise));
             }
-            let Some(count) = under_way.next().await else { break };
+            let Some(count) = in_flight.next().await else { break };
             sent += count?;
-            display.say(|| format!("{sent} of {wanted} messages preloaded"));
+            display.show(|| format!("{sent} of {wanted} messages preloaded"));
         }
         Ok(())
     }
@@ -164,7 +164,7 @@ impl Ground {
     }
 }
 
-impl Begun {
+impl DatabaseSetup {
     async fn clear(&self, handfast: &Handfast) -> Result<(), BenchError> {
         if self.has_tables {
             self.ledger.drop_tables(handfast).await?;

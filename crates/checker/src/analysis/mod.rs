@@ -1,15 +1,15 @@
 //! Indexes a history by transaction, queue and database. The properties read this index instead of the raw events.
 
-mod absences;
-mod deeds;
+mod downtime;
 mod reading;
+mod transaction;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{DeadLetter, Fact, Finding, Journaled, Message, Row, Terms};
 
-pub use absences::Absences;
-pub use deeds::{Answer, Deeds, Fate, Moment, Receive, Send, Step, Write};
+pub use downtime::Downtime;
+pub use transaction::{InferredOutcome, Moment, OpResult, Receive, Send, Step, TransactionRecord, Write};
 
 /// A fact or finding, with the process and the position at which it was recorded.
 #[derive(Debug, Clone)]
@@ -23,16 +23,16 @@ pub struct Seen<'h, T> {
 #[derive(Debug, Clone)]
 pub struct Start<'h> {
     pub process: &'h str,
-    pub asked: Moment,
-    pub answered: Moment,
-    pub answer: Answer,
+    pub invoked: Moment,
+    pub completed: Moment,
+    pub result: OpResult,
 }
 
 #[derive(Debug, Default)]
-pub struct Account<'h> {
+pub struct Analysis<'h> {
     pub terms: Option<&'h Terms>,
     pub events: usize,
-    pub transactions: BTreeMap<&'h str, Deeds<'h>>,
+    pub transactions: BTreeMap<&'h str, TransactionRecord<'h>>,
     /// Every acknowledged transaction start.
     pub begun: Vec<Seen<'h, String>>,
     /// Sends outside any transaction.
@@ -40,38 +40,38 @@ pub struct Account<'h> {
     /// Every message that was handed out, in that order.
     pub receives: Vec<Receive<'h>>,
     /// For each queue, the first event after which a message may have been delivered without being recorded.
-    pub untold: BTreeMap<&'h str, usize>,
+    pub unrecorded_since: BTreeMap<&'h str, usize>,
     pub starts: Vec<Start<'h>>,
     pub facts: Vec<Seen<'h, Fact>>,
     pub findings: Vec<Seen<'h, Finding>>,
-    pub away: Absences<'h>,
+    pub downtime: Downtime<'h>,
     /// The process that hosts each queue.
-    pub homes: BTreeMap<&'h str, &'h str>,
+    pub hosts: BTreeMap<&'h str, &'h str>,
     /// The messages that are left in each queue, in its order.
     pub left: BTreeMap<&'h str, &'h [Message]>,
     /// Queues that had a quota at any time.
     pub limited: BTreeSet<&'h str>,
-    pub letters: Vec<&'h DeadLetter>,
+    pub dead_letters: Vec<&'h DeadLetter>,
     pub journals: BTreeMap<&'h str, &'h [Journaled]>,
     pub rows: BTreeMap<&'h str, &'h [Row]>,
 }
 
-impl<'h> Account<'h> {
+impl<'h> Analysis<'h> {
     pub fn is_committed(&self, transaction: &str) -> bool {
-        self.transactions.get(transaction).is_some_and(Deeds::is_committed)
+        self.transactions.get(transaction).is_some_and(TransactionRecord::is_committed)
     }
 
     /// The rows at a database, without those of transactions that somebody ended there by hand.
     pub fn rows_of(&self, resource: &str) -> impl Iterator<Item = &'h Row> {
         let rows = self.rows.get(resource).copied().unwrap_or_default();
         let is_forced =
-            |row: &Row| self.transactions.get(row.by.as_str()).is_some_and(|deeds| deeds.is_forced_at(resource));
+            |row: &Row| self.transactions.get(row.by.as_str()).is_some_and(|record| record.is_forced_at(resource));
         rows.iter().filter(move |row| !is_forced(row))
     }
 
     /// Every send, with or without a transaction, in no order.
     pub fn sends(&self) -> impl Iterator<Item = &Send<'h>> {
-        self.plain_sends.iter().chain(self.transactions.values().flat_map(|deeds| &deeds.sends))
+        self.plain_sends.iter().chain(self.transactions.values().flat_map(|record| &record.sends))
     }
 
     /// Messages that left the queue for good, in the order in which they were handed out.
@@ -94,7 +94,7 @@ impl<'h> Account<'h> {
     /// All observable messages: delivered, still queued or dead-lettered.
     pub fn visible(&self) -> impl Iterator<Item = &'h Message> {
         let left = self.left.values().flat_map(|messages| messages.iter());
-        let dead = self.letters.iter().map(|letter| &letter.message);
-        self.receives.iter().map(|receive| receive.message).chain(left).chain(dead)
+        let dead_lettered = self.dead_letters.iter().map(|dead_letter| &dead_letter.message);
+        self.receives.iter().map(|receive| receive.message).chain(left).chain(dead_lettered)
     }
 }

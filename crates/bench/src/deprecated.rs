@@ -1,0 +1,45 @@
+//! Deprecated aliases for names that `handfast::bench` has released.
+
+use crate::ledger::Order;
+use crate::work::Work;
+use crate::{BaselineWorkload, BenchError, Display, Fixture, Ledger, Load, PostgresBaseline, SqliteBaseline};
+
+#[deprecated(note = "renamed to `Fixture`")]
+pub type Ground = Fixture;
+
+#[deprecated(note = "renamed to `PostgresBaseline`")]
+pub type Rival = PostgresBaseline;
+
+#[deprecated(note = "renamed to `BaselineWorkload`")]
+pub type Rivalry = BaselineWorkload;
+
+#[deprecated(note = "renamed to `SqliteBaseline`")]
+pub type SqliteRival = SqliteBaseline;
+
+impl Fixture {
+    #[deprecated(note = "renamed to `prepare`")]
+    pub async fn lay(&mut self, load: &Load, display: &Display) -> Result<Work, BenchError> {
+        self.prepare(load, display).await
+    }
+}
+
+impl Display {
+    #[deprecated(note = "renamed to `show`")]
+    pub fn say(&self, what: impl FnOnce() -> String) {
+        self.show(what);
+    }
+}
+
+impl Load {
+    #[deprecated(note = "renamed to `in_flight`")]
+    pub fn under_way(&self) -> usize {
+        self.in_flight()
+    }
+}
+
+impl Ledger {
+    #[deprecated(note = "renamed to `apply`")]
+    pub async fn enter(&self, transaction: &mut handfast_client::Delegated, order: &Order) -> Result<(), BenchError> {
+        self.apply(transaction, order).await
+    }
+}
