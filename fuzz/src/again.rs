@@ -1,4 +1,4 @@
-//! Checks that a value stays the same when it is written and read again.
+//! The round-trip assertion that the targets share.
 
 use std::fmt::Debug;
 

@@ -1,5 +1,5 @@
-//! Any bytes as the certificate of a database, as its authority, and as a revocation list. The authority has signed two certificates
-//! for `localhost`, of version 1 and of version 3. No other signed content may pass.
+//! Fuzzes certificate verification, using the input as a database's certificate, as the CA and as a revocation list.
+//! Only the two `localhost` certificates that the test CA signed (X.509 v1 and v3) may be accepted.
 
 use std::time::Duration;
 

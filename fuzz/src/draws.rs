@@ -1,4 +1,4 @@
-//! Choices drawn from bytes, one after the other. Behind the end everything is 0, so that a shorter input means something too.
+//! Reads structured choices from fuzz input. Reads past the end return 0, so every input is valid.
 
 #[derive(Debug, Clone, Copy)]
 pub struct Draws<'a> {

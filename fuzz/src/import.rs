@@ -1,6 +1,5 @@
-//! Any bytes as an input of many messages. Lines come out unchanged to the byte. Fields of CSV equal those of another
-//! reader of RFC 4180, and numbers keep their digits. The result does not depend on the size of the reads, or on the
-//! place where an import resumes.
+//! Fuzzes the import parsers. Lines must pass through unchanged, CSV fields must match an independent RFC 4180 reader,
+//! and numbers must keep their digits. The result must not depend on read sizes or on where an import resumes.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};

@@ -1,9 +1,9 @@
-//! The fuzz targets: one function each, which takes any bytes and panics when something is wrong.
+//! The fuzz targets. Each is a function that accepts arbitrary bytes and panics on a bug.
 //!
-//! - libFuzzer calls it from `fuzz_targets/`. It derives new inputs from the code that earlier ones reached.
-//! - `tests/replay.rs` calls it on any toolchain, with the kept inputs of `corpus/` and mutations of them from a fixed seed.
+//! - libFuzzer calls them from `fuzz_targets/` for coverage-guided fuzzing.
+//! - `tests/replay` calls them on any toolchain, with the inputs in `corpus/` and deterministic mutations of those.
 //!
-//! The targets do not test the meaning of valid input. The tests beside the code that reads it do.
+//! The meaning of valid input is tested next to the code that parses it, not here.
 
 mod again;
 pub mod certificate;

@@ -1,7 +1,5 @@
-//! Any bytes as the log's content: entries of the machine, and commands of each core. If they can be read, the result
-//! must stay the same when it is written and read again.
-//!
-//! No command is applied. Commands come from our own log, where checksums protect them.
+//! Fuzzes the decoders of log entries and commands. Whatever decodes must survive a round trip. Commands are not
+//! applied, because real ones come from the server's own checksummed log.
 
 use bytes::Bytes;
 use handfast_access as access;

@@ -1,8 +1,7 @@
-//! Any bytes as the files of a log. The log opens or is refused, with the same result each time. All that it returns
-//! stands in the files, and is still there after a crash.
+//! Fuzzes log recovery with arbitrary segment files. The log must open or be rejected consistently, return only records
+//! that are in the files, and keep them across a crash.
 //!
-//! Nothing here checks that a log which our own code wrote returns all that was durable. The log's own tests and the
-//! simulation do.
+//! The log's own tests and the simulation check that a valid log recovers everything that was durable.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! Any text as the names that we give to others and find again there: in a database's list of prepared transactions, on
-//! a command line, in a message. Each thing has one name only: a name that was read must be written in the same way.
+//! Fuzzes the parsers of names, ids, keys and settings. Each name must have one canonical form, so a parsed name must
+//! print as the same text.
 
 use std::fmt::Display;
 
@@ -18,7 +18,7 @@ pub fn check(bytes: &[u8]) {
         assert_eq!(id.to_bytes(), bytes);
         same(id.to_string().parse(), &id);
     }
-    // Strangers send this header, and nobody has judged them yet.
+    // This header comes from unauthenticated clients.
     ShownKey::read(bytes);
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     assert!(!is_key(text) || text.len() == 68, "{text:?}");

@@ -1,23 +1,23 @@
-//! Turns any bytes into a plan of the simulation, runs it and judges it. A plan is a small scene with up to five
-//! strikes.
-//!
-//! The swarm draws such plans blindly. Here the fuzzer derives new plans from those that reached new code.
+//! Decodes the input as a simulation plan with up to five faults, runs it and checks the history. Unlike the swarm, the
+//! fuzzer steers plans towards new code coverage.
 
-use handfast_simulation::exhaustive::{DISK_ENDINGS, endings, victims};
-use handfast_simulation::plan::{Back, Messages, Moment, Plan, Scene, Sizes, Strike, Trouble, Way, Worded};
+use handfast_simulation::exhaustive::{DISK_FAILURE_MODES, modes, victims};
+use handfast_simulation::plan::{
+    CommitMode, InjectedFault, Keyword, Messages, Moment, Plan, RandomFaults, Recovery, Scenario, Sizes,
+};
 use handfast_simulation::trial::try_plan;
 
 use crate::draws::Draws;
 
-/// Small scenes: a run takes about a millisecond, and more than six orders would show nothing new.
+/// Small scenarios: a run takes about a millisecond, and more than six orders would show nothing new.
 const ORDERS_MAX: usize = 6;
 const CLIENTS_MAX: usize = 3;
 const ONWARD_MAX: usize = 2;
 /// Bytes: three orders or so fill a segment of the log.
-const BALLAST_STEP: u32 = 6;
+const PADDING_STEP: u32 = 6;
 
 /// More than the simulation's other tests put into one plan on purpose.
-const STRIKES_MAX: usize = 5;
+const FAULTS_MAX: usize = 5;
 
 /// Runs the plan of these bytes.
 pub fn check(bytes: &[u8]) {
@@ -29,44 +29,44 @@ pub fn check(bytes: &[u8]) {
 /// Any bytes are a plan.
 pub fn plan(bytes: &[u8]) -> Plan {
     let mut draws = Draws::new(bytes);
-    let way: Way = word(&mut draws);
+    let commit_mode: CommitMode = keyword(&mut draws);
     let orders = 1 + draws.below(ORDERS_MAX) as u32;
     // At most one order in three is poisonous, and at most one in three expires, so that some can be done.
     let poisons = draws.below(3) as u32;
     let expiring = draws.below(3) as u32;
-    let mut scene = Scene {
-        way,
+    let mut scenario = Scenario {
+        commit_mode,
         orders,
         poisons: poisons.min(orders / 3),
         expiring: expiring.min(orders / 3),
-        ballast: u32::from(draws.byte()) * BALLAST_STEP,
+        padding: u32::from(draws.byte()) * PADDING_STEP,
         clients: 1 + draws.below(CLIENTS_MAX) as u32,
         onward: draws.below(ONWARD_MAX + 1) as u32,
         imported: draws.below(orders as usize + 1) as u32,
         sizes: Sizes::chosen(|count| draws.below(count)),
-        ..Scene::default()
+        ..Scenario::default()
     };
     if draws.coin() {
-        scene.trouble = Some(Trouble::of_seed(draws.u64()));
+        scenario.random_faults = Some(RandomFaults::of_seed(draws.u64()));
     }
-    let victims = victims(&scene);
-    let mut plan = Plan::new(scene);
+    let victims = victims(&scenario);
+    let mut plan = Plan::new(scenario);
     let mut step = 0;
-    while !draws.is_empty() && plan.strikes.len() < STRIKES_MAX {
+    while !draws.is_empty() && plan.faults.len() < FAULTS_MAX {
         let victim = one_of(&victims, &mut draws);
-        let (moment, ending) = if draws.coin() {
-            (Moment::Change(u64::from(draws.u16())), one_of(&DISK_ENDINGS, &mut draws))
+        let (moment, mode) = if draws.coin() {
+            (Moment::Change(u64::from(draws.u16())), one_of(&DISK_FAILURE_MODES, &mut draws))
         } else {
             step += u64::from(draws.byte());
-            (Moment::Step(step), one_of(endings(victim), &mut draws))
+            (Moment::Step(step), one_of(modes(victim), &mut draws))
         };
-        let (messages, back): (Messages, Back) = (word(&mut draws), word(&mut draws));
-        plan.strikes.push(Strike { moment, victim, ending, messages, back });
+        let (messages, back): (Messages, Recovery) = (keyword(&mut draws), keyword(&mut draws));
+        plan.faults.push(InjectedFault { moment, victim, mode, messages, back });
     }
     plan
 }
 
-fn word<T: Worded>(draws: &mut Draws<'_>) -> T {
+fn keyword<T: Keyword>(draws: &mut Draws<'_>) -> T {
     one_of(&T::all().collect::<Vec<T>>(), draws)
 }
 

@@ -1,6 +1,5 @@
-//! Any text as a trigger file, as one of its statements, and as the message that the statement takes its values from.
-//!
-//! SQLite must find as many parameters in a statement as we do. PostgreSQL is not asked.
+//! Fuzzes trigger files, their SQL statements and the messages that supply parameter values. Parameter counts are
+//! compared with SQLite's, but not with PostgreSQL's.
 
 use std::path::Path;
 

@@ -1,5 +1,5 @@
-//! Any bytes as messages of the wire protocol, which are then converted to our own types. If they can be read, the
-//! result must stay the same when it is written and read again.
+//! Fuzzes the decoding of wire protocol messages and their conversion to domain types. Whatever decodes must survive a
+//! round trip.
 
 use std::fmt::Debug;
 

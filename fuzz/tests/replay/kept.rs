@@ -1,4 +1,4 @@
-//! The kept inputs: those that `seeds` makes with the product's own code, and those that fuzzing found.
+//! Checks the corpus: the generated seeds and the inputs that fuzzing found.
 
 use std::collections::BTreeMap;
 use std::fs;

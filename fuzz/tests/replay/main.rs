@@ -1,5 +1,5 @@
-//! Runs each target on its kept inputs, and on mutations of them from a fixed seed. Any stable toolchain can do that.
-//! libFuzzer is guided by the code that its inputs reach, and finds much more (`.ci/fuzz.sh`).
+//! Runs each fuzz target on its corpus and on deterministic mutations of it, on a stable toolchain. Coverage-guided
+//! fuzzing (`.ci/fuzz.sh`) finds much more.
 #![allow(clippy::unwrap_used, reason = "a test that cannot read its corpus fails")]
 
 mod kept;
@@ -82,16 +82,16 @@ fn schedule() {
 fn schedules_are_what_they_say() {
     for (target, name, bytes) in seeds::all() {
         let (what, _) = name.split_once('_').unwrap_or_default();
-        let strikes = match (target, what) {
+        let faults = match (target, what) {
             ("schedule", "calm") => 0,
             ("schedule", "struck") => 5,
             _ => continue,
         };
         let plan = schedule::plan(&bytes);
-        assert_eq!((plan.strikes.len(), &plan.scene.trouble), (strikes, &None), "{name}: {plan}");
-        assert_eq!((plan.scene.orders, plan.scene.imported, plan.scene.clients), (3, 1, 2), "{name}: {plan}");
-        let victims: BTreeSet<_> = plan.strikes.iter().map(|strike| strike.victim).collect();
-        assert!(strikes == 0 || victims.len() >= 4, "{name}: {plan}");
+        assert_eq!((plan.faults.len(), &plan.scenario.random_faults), (faults, &None), "{name}: {plan}");
+        assert_eq!((plan.scenario.orders, plan.scenario.imported, plan.scenario.clients), (3, 1, 2), "{name}: {plan}");
+        let victims: BTreeSet<_> = plan.faults.iter().map(|fault| fault.victim).collect();
+        assert!(faults == 0 || victims.len() >= 4, "{name}: {plan}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Blind mutations: a few bytes of a kept input changed, left out, doubled, or joined to another one's.
+//! Random mutations of corpus inputs: bytes are changed, removed, duplicated or spliced in from another input.
 
 use handfast_wal::disk::SplitMix64;
 

@@ -1,6 +1,6 @@
-//! The steps that parties can take: a message arrives, a write reaches the disk, a party gives up waiting, a party crashes.
+//! The model's actions: message deliveries, disk syncs, timeouts and crashes.
 
-use crate::state::{Entry, Message, OfWhole, Slot};
+use crate::state::{Entry, Message, Slot, TransactionMessage};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Party {
@@ -14,9 +14,9 @@ pub enum Party {
 /// The steps of a leader that was deposed and does not know it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeposedStep {
-    Hears(Message),
+    Receives(Message),
     LetsTimePass,
-    AsksAgain,
+    Retries,
     CatchesUp,
     Learns,
 }
@@ -30,7 +30,7 @@ pub enum Action {
     ClientStarts,
     /// The client gives up waiting for an answer.
     ClientGivesUp,
-    ClientAsksAgain,
+    ClientRetries,
     Append(Entry),
     SyncLog,
     /// The transaction's time is up (D6), or its client's connection is lost.
@@ -38,19 +38,19 @@ pub enum Action {
     /// The client got `Go` and does not report, or its connection is lost.
     Silence,
     /// Calls that were not answered are made again.
-    CoordinatorAsksAgain,
+    CoordinatorRetries,
     ForgetOutcome,
     SyncBranch(Slot),
     /// The resource rolls back a branch that is not prepared, after its timeout (D6) or because its connection is lost.
     Abandon(Slot),
     /// A scan, or the resource manager's own question, finds the branch in doubt (P8, P20).
-    AskAbout(Slot),
+    QueryInDoubt(Slot),
     FlushRow,
     /// The client's connection to the last resource is lost.
     AbandonRow,
     DeleteQueue,
     /// Somebody who knows the transaction's name pretends to be its client, over another session (P11).
-    StrangerSays(OfWhole),
+    ImpostorSends(TransactionMessage),
     /// `kept`: the number of writes that were not synced and are there afterwards.
     Crash(Party, u8),
     Restart(Party),
@@ -65,22 +65,22 @@ impl Action {
         match self {
             Action::DeliverToRefusal(_)
             | Action::DeleteQueue
-            | Action::StrangerSays(_)
+            | Action::ImpostorSends(_)
             | Action::Crash(..)
             | Action::ChangeLeader(_) => true,
             Action::Deliver(_)
             | Action::ClientStarts
             | Action::ClientGivesUp
-            | Action::ClientAsksAgain
+            | Action::ClientRetries
             | Action::Append(_)
             | Action::SyncLog
             | Action::Deadline
             | Action::Silence
-            | Action::CoordinatorAsksAgain
+            | Action::CoordinatorRetries
             | Action::ForgetOutcome
             | Action::SyncBranch(_)
             | Action::Abandon(_)
-            | Action::AskAbout(_)
+            | Action::QueryInDoubt(_)
             | Action::FlushRow
             | Action::AbandonRow
             | Action::Restart(_)

@@ -1,11 +1,11 @@
-//! Applies synced entries to the durable state, and tells the leader that proposed them. Nothing acts on an entry before it is
-//! synced (D3, P17).
+//! Applies synced log entries to the durable state and notifies the leader that proposed them. Nothing acts on an entry
+//! before it is synced (D3, P17).
 //!
-//! The code also compares the epoch in a transaction's id with the current one before it makes a record. The model has only the
-//! check of P2: the epoch of the entry alone keeps a late command out.
+//! The implementation also compares the epoch in a transaction id with the current epoch. The model has only the check
+//! of P2, to show that the entry's epoch alone keeps out stale commands.
 
 use crate::state::{Command, Entry, Mode, Outcome, Record, State};
-use crate::{Mistake, Protocol};
+use crate::{Mutant, Protocol};
 
 /// The result of applying a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -13,7 +13,7 @@ enum Applied {
     Done,
     /// The state forbids the command. This result is the outcome (P17).
     Refused,
-    /// The command was judged in another epoch, so it is skipped (P2).
+    /// The command was checked in another epoch, so it is skipped (P2).
     Stale,
 }
 
@@ -37,7 +37,7 @@ impl Protocol {
         if entry.command == Command::BeginEpoch {
             return self.begin_epoch(state, entry);
         }
-        let applied = if entry.epoch != state.log.epoch && !self.makes(Mistake::AppliesStaleCommands) {
+        let applied = if entry.epoch != state.log.epoch && !self.has_mutant(Mutant::AppliesStaleCommands) {
             Applied::Stale
         } else {
             self.apply(state, entry.command)
@@ -70,7 +70,7 @@ impl Protocol {
             (Command::Conclude(outcome), Record::Delegated) => self.settle(state, outcome),
             (Command::Acknowledge(slot), Record::Decided { outcome, open }) => {
                 let open = open.without(slot);
-                state.log.record = if self.makes(Mistake::ForgetsBeforeAllAcknowledged) {
+                state.log.record = if self.has_mutant(Mutant::ForgetsBeforeAllAcknowledged) {
                     Record::Forgotten
                 } else if open.is_empty() {
                     Record::Ended(outcome)
@@ -95,7 +95,7 @@ impl Protocol {
     }
 
     fn settle(&self, state: &mut State, outcome: Outcome) -> Applied {
-        let open = if self.makes(Mistake::TellsReadOnlyVoters) {
+        let open = if self.has_mutant(Mutant::TellsReadOnlyVoters) {
             self.configuration.slots()
         } else {
             self.configuration.writers()

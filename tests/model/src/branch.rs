@@ -1,22 +1,22 @@
-//! A branch at a two-phase resource, which is a queue manager or a database. It votes when its prepare record is synced. It then
-//! commits or rolls back as it is told, acknowledges when that is synced, and is forgotten (P1). A database keeps the marker row.
-//! If a branch is gone, the row tells whether it had committed (P7).
+//! A branch at a two-phase resource: a queue manager or a database. The branch votes once its prepare record is synced,
+//! applies the decision, acknowledges once that is synced, and is then forgotten (P1). A database keeps the marker row,
+//! which shows whether a missing branch committed (P7).
 
-use crate::state::{Branch, Message, OfBranch, OfWhole, Slot, State};
-use crate::{Kind, Mistake, Protocol};
+use crate::state::{Branch, BranchMessage, Message, Slot, State, TransactionMessage};
+use crate::{Kind, Mutant, Protocol};
 
 impl Protocol {
-    pub(crate) fn branch_hears(&self, state: &mut State, word: OfBranch, slot: Slot) {
-        match word {
-            OfBranch::Prepare => self.prepare(state, slot),
-            OfBranch::Commit => self.commit(state, slot),
-            OfBranch::Rollback => roll_back(state, slot),
-            OfBranch::VoteCommit
-            | OfBranch::VoteReadOnly
-            | OfBranch::VoteRollback
-            | OfBranch::DoneCommit
-            | OfBranch::DoneRollback
-            | OfBranch::InDoubt => unreachable!("{word:?} is for who asked"),
+    pub(crate) fn branch_receives(&self, state: &mut State, kind: BranchMessage, slot: Slot) {
+        match kind {
+            BranchMessage::Prepare => self.prepare(state, slot),
+            BranchMessage::Commit => self.commit(state, slot),
+            BranchMessage::Rollback => roll_back(state, slot),
+            BranchMessage::VoteCommit
+            | BranchMessage::VoteReadOnly
+            | BranchMessage::VoteRollback
+            | BranchMessage::DoneCommit
+            | BranchMessage::DoneRollback
+            | BranchMessage::InDoubt => unreachable!("{kind:?} is for who asked"),
         }
     }
 
@@ -26,15 +26,15 @@ impl Protocol {
             (Branch::Working, Kind::ReadOnly) => {
                 state.set_branch(slot, Branch::ReadOnly);
                 state.history.voted = state.history.voted.with(slot);
-                state.network.tell(OfBranch::VoteReadOnly, slot);
+                state.network.send_branch(BranchMessage::VoteReadOnly, slot);
             }
             (Branch::Working, Kind::Service | Kind::Database) => {
                 state.set_branch(slot, Branch::Preparing);
-                if self.makes(Mistake::VotesBeforeDurable) {
-                    state.network.tell(OfBranch::VoteCommit, slot);
+                if self.has_mutant(Mutant::VotesBeforeDurable) {
+                    state.network.send_branch(BranchMessage::VoteCommit, slot);
                 }
             }
-            (Branch::Prepared, _) => state.network.tell(OfBranch::VoteCommit, slot),
+            (Branch::Prepared, _) => state.network.send_branch(BranchMessage::VoteCommit, slot),
             (
                 Branch::Preparing
                 | Branch::Committing
@@ -43,7 +43,7 @@ impl Protocol {
                 | Branch::RolledBack
                 | Branch::ReadOnly,
                 _,
-            ) => state.network.tell(OfBranch::VoteRollback, slot),
+            ) => state.network.send_branch(BranchMessage::VoteRollback, slot),
         }
     }
 
@@ -51,32 +51,32 @@ impl Protocol {
     pub(crate) fn refuse(&self, state: &mut State, slot: Slot) {
         if state.branch(slot) == Branch::Working {
             state.set_branch(slot, Branch::RolledBack);
-            state.network.tell(OfBranch::VoteRollback, slot);
+            state.network.send_branch(BranchMessage::VoteRollback, slot);
         }
     }
 
     pub(crate) fn refuse_one_phase(&self, state: &mut State) {
         state.set_branch(Slot(0), Branch::RolledBack);
-        state.network.say(OfWhole::OnePhaseRolledBack);
+        state.network.send_global(TransactionMessage::OnePhaseRolledBack);
     }
 
     fn commit(&self, state: &mut State, slot: Slot) {
         match (state.branch(slot), self.configuration.kind(slot)) {
             (Branch::Prepared, _) => {
                 state.set_branch(slot, Branch::Committing);
-                if self.makes(Mistake::AcknowledgesBeforeDurable) {
-                    state.network.tell(OfBranch::DoneCommit, slot);
+                if self.has_mutant(Mutant::AcknowledgesBeforeDurable) {
+                    state.network.send_branch(BranchMessage::DoneCommit, slot);
                 }
             }
-            (Branch::Committed, _) => state.network.tell(OfBranch::DoneCommit, slot),
+            (Branch::Committed, _) => state.network.send_branch(BranchMessage::DoneCommit, slot),
             // There is no marker row, so somebody else has rolled the branch back (P7).
             (Branch::Working | Branch::RolledBack | Branch::ReadOnly, Kind::Database) => {
                 state.history.hazard = true;
-                state.network.tell(OfBranch::DoneCommit, slot);
+                state.network.send_branch(BranchMessage::DoneCommit, slot);
             }
             // A branch that is not known has ended as it was told (`branch 3`).
             (Branch::RolledBack | Branch::ReadOnly, Kind::Service | Kind::ReadOnly) => {
-                state.network.tell(OfBranch::DoneCommit, slot);
+                state.network.send_branch(BranchMessage::DoneCommit, slot);
             }
             // A branch that is not prepared refuses, and is asked again. A branch that is writing does not answer yet.
             (Branch::Working | Branch::Preparing | Branch::Committing | Branch::RollingBack, _) => {}
@@ -89,19 +89,19 @@ impl Protocol {
             Branch::Preparing => {
                 state.set_branch(slot, Branch::Prepared);
                 state.history.voted = state.history.voted.with(slot);
-                state.network.tell(OfBranch::VoteCommit, slot);
+                state.network.send_branch(BranchMessage::VoteCommit, slot);
             }
             Branch::Committing if self.configuration.one_phase => {
                 state.set_branch(slot, Branch::Committed);
-                state.network.say(OfWhole::OnePhaseCommitted);
+                state.network.send_global(TransactionMessage::OnePhaseCommitted);
             }
             Branch::Committing => {
                 state.set_branch(slot, Branch::Committed);
-                state.network.tell(OfBranch::DoneCommit, slot);
+                state.network.send_branch(BranchMessage::DoneCommit, slot);
             }
             Branch::RollingBack => {
                 state.set_branch(slot, Branch::RolledBack);
-                state.network.tell(OfBranch::DoneRollback, slot);
+                state.network.send_branch(BranchMessage::DoneRollback, slot);
             }
             Branch::Working | Branch::Prepared | Branch::Committed | Branch::RolledBack | Branch::ReadOnly => {}
         }
@@ -115,15 +115,17 @@ impl Protocol {
                 state.set_branch(slot, Branch::Committing);
                 state.history.voted = state.history.voted.with(slot);
             }
-            Branch::Committed | Branch::RolledBack => state.network.say(OfWhole::OnePhaseNotKnown),
+            Branch::Committed | Branch::RolledBack => state.network.send_global(TransactionMessage::OnePhaseNotKnown),
             Branch::Preparing | Branch::Prepared | Branch::Committing | Branch::RollingBack | Branch::ReadOnly => {}
         }
     }
 
     /// Whether the message is a vote for the client. Databases vote to the client, services to the coordinator.
     pub(crate) fn votes_to_client(&self, message: Message) -> bool {
-        let vote = |word| matches!(word, OfBranch::VoteCommit | OfBranch::VoteReadOnly | OfBranch::VoteRollback);
-        matches!(message, Message::Of(word, slot) if vote(word) && self.configuration.kind(slot) == Kind::Database)
+        let vote = |kind| {
+            matches!(kind, BranchMessage::VoteCommit | BranchMessage::VoteReadOnly | BranchMessage::VoteRollback)
+        };
+        matches!(message, Message::Of(kind, slot) if vote(kind) && self.configuration.kind(slot) == Kind::Database)
     }
 }
 
@@ -134,9 +136,11 @@ fn roll_back(state: &mut State, slot: Slot) {
         Branch::Prepared => state.set_branch(slot, Branch::RollingBack),
         Branch::Working => {
             state.set_branch(slot, Branch::RolledBack);
-            state.network.tell(OfBranch::DoneRollback, slot);
+            state.network.send_branch(BranchMessage::DoneRollback, slot);
         }
-        Branch::Committed | Branch::RolledBack | Branch::ReadOnly => state.network.tell(OfBranch::DoneRollback, slot),
+        Branch::Committed | Branch::RolledBack | Branch::ReadOnly => {
+            state.network.send_branch(BranchMessage::DoneRollback, slot)
+        }
         Branch::Preparing | Branch::Committing | Branch::RollingBack => {}
     }
 }

@@ -1,9 +1,8 @@
-//! The program that leads the transaction. It prepares databases and asks for the commit. When it is told to go, it commits at
-//! the last resource and reports. If it loses track, it asks for the outcome by the gtrid (P21). After a crash the gtrid is all
-//! that it knows.
+//! The application that drives the transaction. It prepares the databases and requests the commit; on `Go` it commits
+//! at the last resource and reports the result. After a timeout or a crash it queries the outcome by gtrid (P21).
 
-use crate::state::{Client, Message, OfBranch, OfWhole, Outcome, Report, Slot, Slots, State};
-use crate::{Kind, Mistake, Protocol};
+use crate::state::{BranchMessage, Client, Message, Outcome, Report, Slot, Slots, State, TransactionMessage};
+use crate::{Kind, Mutant, Protocol};
 
 impl Protocol {
     /// The work is done at every resource.
@@ -17,33 +16,35 @@ impl Protocol {
         }
         state.client = Client::Preparing(Slots::default());
         for slot in databases.iter() {
-            state.network.tell(OfBranch::Prepare, slot);
+            state.network.send_branch(BranchMessage::Prepare, slot);
         }
     }
 
-    pub(crate) fn client_hears(&self, state: &mut State, message: Message) {
+    pub(crate) fn client_receives(&self, state: &mut State, message: Message) {
         match message {
-            Message::Of(OfBranch::VoteCommit, slot) => self.database_voted(state, slot),
+            Message::Of(BranchMessage::VoteCommit, slot) => self.database_voted(state, slot),
             // PostgreSQL answers ROLLBACK without an error (P6).
-            Message::Of(OfBranch::VoteRollback, slot) if self.makes(Mistake::TakesSilentRollbackForVote) => {
+            Message::Of(BranchMessage::VoteRollback, slot) if self.has_mutant(Mutant::TakesSilentRollbackForVote) => {
                 self.database_voted(state, slot);
             }
-            Message::Of(OfBranch::VoteRollback, _) => cancel(state),
-            Message::Whole(OfWhole::Go) if state.client == Client::Asked => {
+            Message::Of(BranchMessage::VoteRollback, _) => cancel(state),
+            Message::Whole(TransactionMessage::Go) if state.client == Client::Asked => {
                 state.client = Client::Going;
-                state.network.say(OfWhole::CommitRow);
+                state.network.send_global(TransactionMessage::CommitRow);
             }
-            Message::Whole(OfWhole::RowCommitted) if state.client == Client::Going => {
+            Message::Whole(TransactionMessage::RowCommitted) if state.client == Client::Going => {
                 state.client = Client::Reporting(Report::Committed);
-                state.network.say(OfWhole::ReportCommitted);
+                state.network.send_global(TransactionMessage::ReportCommitted);
             }
             // The key is taken, because the fence was faster. The transaction is over at the database (P21).
-            Message::Whole(OfWhole::RowRefused) if state.client == Client::Going => {
-                hear(state, Some(Outcome::RolledBack));
+            Message::Whole(TransactionMessage::RowRefused) if state.client == Client::Going => {
+                learn_outcome(state, Some(Outcome::RolledBack));
             }
-            Message::Whole(OfWhole::ToldCommitted) => answered(state, Some(Outcome::Committed)),
-            Message::Whole(OfWhole::ToldRolledBack) => answered(state, Some(Outcome::RolledBack)),
-            Message::Whole(OfWhole::ToldForgotten | OfWhole::ToldUnknown) => answered(state, None),
+            Message::Whole(TransactionMessage::OutcomeCommitted) => answered(state, Some(Outcome::Committed)),
+            Message::Whole(TransactionMessage::OutcomeRolledBack) => answered(state, Some(Outcome::RolledBack)),
+            Message::Whole(TransactionMessage::OutcomeForgotten | TransactionMessage::OutcomeUnknown) => {
+                answered(state, None)
+            }
             // The message is too late to matter.
             Message::Of(..) | Message::Whole(_) => {}
         }
@@ -65,26 +66,26 @@ impl Protocol {
             Client::Preparing(_) => cancel(state),
             Client::Asked | Client::Reporting(_) => {
                 state.client = Client::Asking;
-                state.network.say(OfWhole::OutcomeAsked);
+                state.network.send_global(TransactionMessage::OutcomeRequest);
             }
-            Client::Going if self.makes(Mistake::TakesUnansweredForNone) => {
-                state.network.say(OfWhole::RollbackAsked);
-                hear(state, Some(Outcome::RolledBack));
+            Client::Going if self.has_mutant(Mutant::TakesUnansweredForNone) => {
+                state.network.send_global(TransactionMessage::RollbackRequest);
+                learn_outcome(state, Some(Outcome::RolledBack));
             }
             Client::Going => {
                 state.client = Client::Reporting(Report::Uncertain);
-                state.network.say(OfWhole::ReportUncertain);
+                state.network.send_global(TransactionMessage::ReportUncertain);
             }
             Client::Working | Client::Asking | Client::Ended | Client::Down => {}
         }
     }
 
-    pub(crate) fn client_asks_again(&self, state: &mut State) {
+    pub(crate) fn client_retries(&self, state: &mut State) {
         match state.client {
-            Client::Asked => state.network.say(OfWhole::CommitAsked),
-            Client::Reporting(Report::Committed) => state.network.say(OfWhole::ReportCommitted),
-            Client::Reporting(Report::Uncertain) => state.network.say(OfWhole::ReportUncertain),
-            Client::Asking => state.network.say(OfWhole::OutcomeAsked),
+            Client::Asked => state.network.send_global(TransactionMessage::CommitRequest),
+            Client::Reporting(Report::Committed) => state.network.send_global(TransactionMessage::ReportCommitted),
+            Client::Reporting(Report::Uncertain) => state.network.send_global(TransactionMessage::ReportUncertain),
+            Client::Asking => state.network.send_global(TransactionMessage::OutcomeRequest),
             Client::Working | Client::Preparing(_) | Client::Going | Client::Ended | Client::Down => {}
         }
     }
@@ -92,31 +93,31 @@ impl Protocol {
 
 fn ask_commit(state: &mut State) {
     state.client = Client::Asked;
-    state.network.say(OfWhole::CommitAsked);
+    state.network.send_global(TransactionMessage::CommitRequest);
 }
 
 /// Rolls back before any request to commit, so the client knows the outcome by itself (P21).
 fn cancel(state: &mut State) {
     if let Client::Preparing(_) = state.client {
-        state.network.say(OfWhole::RollbackAsked);
-        hear(state, Some(Outcome::RolledBack));
+        state.network.send_global(TransactionMessage::RollbackRequest);
+        learn_outcome(state, Some(Outcome::RolledBack));
     }
 }
 
 /// The client was told to go, and rolls back at the last resource instead. Its row will never be there (P11).
 pub(crate) fn give_back(state: &mut State) {
     state.last.open = false;
-    state.network.say(OfWhole::RollbackAsked);
-    hear(state, Some(Outcome::RolledBack));
+    state.network.send_global(TransactionMessage::RollbackRequest);
+    learn_outcome(state, Some(Outcome::RolledBack));
 }
 
 fn answered(state: &mut State, outcome: Option<Outcome>) {
     if matches!(state.client, Client::Asked | Client::Reporting(_) | Client::Asking) {
-        hear(state, outcome);
+        learn_outcome(state, outcome);
     }
 }
 
-fn hear(state: &mut State, outcome: Option<Outcome>) {
+fn learn_outcome(state: &mut State, outcome: Option<Outcome>) {
     state.client = Client::Ended;
     match outcome {
         Some(Outcome::Committed) => state.history.told_committed = true,

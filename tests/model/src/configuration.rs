@@ -1,4 +1,4 @@
-//! The parties of a run and the faults that may happen, as data.
+//! The parameters of a model: its resources and the number of faults allowed.
 
 use crate::state::{SLOTS_MAX, Slot, Slots};
 

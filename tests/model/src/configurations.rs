@@ -1,7 +1,5 @@
-//! The configurations that are explored completely, one in each row.
-//!
-//! In all of them the network loses, copies and reorders messages. The more parties there are, the fewer crashes and changes of
-//! the leader there can be.
+//! The configurations that the tests explore exhaustively. In all of them the network loses, duplicates and reorders
+//! messages. Configurations with more parties allow fewer faults, to bound the state space.
 
 use crate::{Configuration, Kind};
 

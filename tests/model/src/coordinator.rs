@@ -7,10 +7,10 @@ mod ending;
 mod inquiry;
 
 use crate::state::{
-    Command, Coordinator, Entry, FIRST_EPOCH, Message, Mode, OfBranch, OfWhole, Outcome, Phase, Record, SLOTS_MAX,
-    Stage, State,
+    BranchMessage, Command, Coordinator, Entry, FIRST_EPOCH, Message, Mode, Outcome, Phase, Record, SLOTS_MAX, Stage,
+    State, TransactionMessage,
 };
-use crate::{Mistake, Protocol};
+use crate::{Mutant, Protocol};
 
 impl Coordinator {
     /// The first leadership, in which the transaction is active.
@@ -41,12 +41,12 @@ impl Protocol {
     /// Begins to lead, and continues with a transaction that earlier epochs left open.
     pub(crate) fn lead(&self, state: &mut State) {
         state.coordinator.mode = Mode::Leading;
-        if self.makes(Mistake::ProposesAgainInNewEpoch) {
+        if self.has_mutant(Mutant::ProposesAgainInNewEpoch) {
             let before: Vec<Entry> = state.log.proposals().collect();
             before.iter().for_each(|entry| self.propose(state, entry.command));
         }
         match state.log.record {
-            Record::Delegated if self.makes(Mistake::PresumesDelegatedRolledBack) => {}
+            Record::Delegated if self.has_mutant(Mutant::PresumesDelegatedRolledBack) => {}
             Record::Delegated => self.doubt(state),
             Record::Decided { .. } => self.end(state),
             Record::None | Record::Ended(_) | Record::Forgotten => {}
@@ -75,45 +75,50 @@ impl Protocol {
         match state.coordinator.mode {
             Mode::Leading => true,
             Mode::Electing => {
-                self.makes(Mistake::ServesBeforeEpoch) && matches!(message, Message::Of(OfBranch::InDoubt, _))
+                self.has_mutant(Mutant::ServesBeforeEpoch) && matches!(message, Message::Of(BranchMessage::InDoubt, _))
             }
             Mode::Down => false,
         }
     }
 
-    pub(crate) fn coordinator_hears(&self, state: &mut State, message: Message) {
+    pub(crate) fn coordinator_receives(&self, state: &mut State, message: Message) {
         match message {
-            Message::Of(OfBranch::VoteCommit, slot) => self.voted(state, slot, Stage::Prepared),
-            Message::Of(OfBranch::VoteReadOnly, slot) => self.voted(state, slot, Stage::ReadOnly),
-            Message::Of(OfBranch::VoteRollback, slot) => self.refused(state, slot),
-            Message::Of(OfBranch::DoneCommit, slot) => self.done(state, slot, Outcome::Committed),
-            Message::Of(OfBranch::DoneRollback, slot) => self.done(state, slot, Outcome::RolledBack),
-            Message::Of(OfBranch::InDoubt, slot) => self.asked_about(state, slot),
-            Message::Whole(OfWhole::CommitAsked) => self.commit_asked(state),
-            Message::Whole(OfWhole::RollbackAsked) => self.rollback_asked(state),
-            Message::Whole(OfWhole::ReportCommitted) => self.reported_committed(state),
-            Message::Whole(OfWhole::ReportUncertain) => self.silent(state),
-            Message::Whole(OfWhole::OutcomeAsked) => self.outcome_asked(state),
-            Message::Whole(OfWhole::FencedCommitted) => self.fenced(state, Outcome::Committed),
-            Message::Whole(OfWhole::FencedRolledBack) => self.fenced(state, Outcome::RolledBack),
-            Message::Whole(OfWhole::OnePhaseCommitted) => self.one_phase_ended(state, Some(Outcome::Committed)),
-            Message::Whole(OfWhole::OnePhaseRolledBack) => self.one_phase_ended(state, Some(Outcome::RolledBack)),
-            Message::Whole(OfWhole::OnePhaseNotKnown) => self.one_phase_ended(state, None),
-            Message::Of(OfBranch::Prepare | OfBranch::Commit | OfBranch::Rollback, _) | Message::Whole(_) => {
+            Message::Of(BranchMessage::VoteCommit, slot) => self.voted(state, slot, Stage::Prepared),
+            Message::Of(BranchMessage::VoteReadOnly, slot) => self.voted(state, slot, Stage::ReadOnly),
+            Message::Of(BranchMessage::VoteRollback, slot) => self.refused(state, slot),
+            Message::Of(BranchMessage::DoneCommit, slot) => self.done(state, slot, Outcome::Committed),
+            Message::Of(BranchMessage::DoneRollback, slot) => self.done(state, slot, Outcome::RolledBack),
+            Message::Of(BranchMessage::InDoubt, slot) => self.on_in_doubt_query(state, slot),
+            Message::Whole(TransactionMessage::CommitRequest) => self.on_commit_request(state),
+            Message::Whole(TransactionMessage::RollbackRequest) => self.on_rollback_request(state),
+            Message::Whole(TransactionMessage::ReportCommitted) => self.reported_committed(state),
+            Message::Whole(TransactionMessage::ReportUncertain) => self.silent(state),
+            Message::Whole(TransactionMessage::OutcomeRequest) => self.on_outcome_request(state),
+            Message::Whole(TransactionMessage::FencedCommitted) => self.fenced(state, Outcome::Committed),
+            Message::Whole(TransactionMessage::FencedRolledBack) => self.fenced(state, Outcome::RolledBack),
+            Message::Whole(TransactionMessage::OnePhaseCommitted) => {
+                self.one_phase_ended(state, Some(Outcome::Committed))
+            }
+            Message::Whole(TransactionMessage::OnePhaseRolledBack) => {
+                self.one_phase_ended(state, Some(Outcome::RolledBack))
+            }
+            Message::Whole(TransactionMessage::OnePhaseNotKnown) => self.one_phase_ended(state, None),
+            Message::Of(BranchMessage::Prepare | BranchMessage::Commit | BranchMessage::Rollback, _)
+            | Message::Whole(_) => {
                 unreachable!("{message:?} is for another party")
             }
         }
     }
 
     /// Repeats the question or order that has no answer yet.
-    pub(crate) fn coordinator_asks_again(&self, state: &mut State) {
-        if state.coordinator.mode != Mode::Leading || self.makes(Mistake::NeverTellsAgain) {
+    pub(crate) fn coordinator_retries(&self, state: &mut State) {
+        if state.coordinator.mode != Mode::Leading || self.has_mutant(Mutant::NeverTellsAgain) {
             return;
         }
         match state.coordinator.phase {
-            Phase::InDoubt => state.network.say(OfWhole::Fence),
+            Phase::InDoubt => state.network.send_global(TransactionMessage::Fence),
             Phase::Ending => self.tell(state),
-            Phase::OnePhase => state.network.say(OfWhole::CommitOnePhase),
+            Phase::OnePhase => state.network.send_global(TransactionMessage::CommitOnePhase),
             Phase::Active
             | Phase::Preparing
             | Phase::Deciding

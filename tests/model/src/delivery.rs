@@ -1,23 +1,21 @@
-//! Delivery to a queue of a remote as a model of its own: the rules P32 to P37, P40 and P42, and the part of P38 that
-//! lets a far side take nothing for now.
+//! A model of forwarding to a remote queue: rules P32 to P37, P40, P42, and the backpressure part of P38.
 //!
-//! The model has one queue and one priority. A delivery has one message, and each message is a transaction of its own.
-//! A durable change is one step here, because the tests of the log show that an entry is written whole or not at all.
+//! There is one queue and one priority, and each message is its own transaction and delivery. A durable change is a
+//! single step, because the log's tests show that entries are atomic.
 //!
-//! - [`Delivery`]: the model, with a [`DeliveryConfiguration`] and, in tests of the properties, some
-//!   [`DeliveryMistake`]s.
-//! - `world`: the state of both queue managers. `links`: the connections between them.
-//! - `source`, `far_side`: the steps of both. `faults`: crashes, lost connections, and machines that are set back.
-//! - [`properties`]: the rules that every state must keep, and the rare states that must be reached.
+//! - [`Delivery`]: a [`DeliveryConfiguration`] and, to test the properties themselves, some [`DeliveryMutant`]s.
+//! - `world`: the state of both queue managers. `links`: their connections.
+//! - `source`, `destination`: the steps of each side. `faults`: crashes, lost connections and restores.
+//! - [`properties`]: the invariants, and the rare states that must be reachable.
 //!
-//! Left out: routers, which lose, copy and reorder messages, because the product has only connections. Also whole
-//! transactions (P39), copies (P41), held sends (P43), ages (P44), and the operator who says `adopt`.
+//! Not modelled: loss, duplication and reordering within a connection, multi-message transactions (P39), copies (P41),
+//! held sends (P43), message ages (P44), and the operator's `adopt`.
 
 pub mod configurations;
-mod far_side;
+mod destination;
 mod faults;
 mod links;
-pub mod mistake;
+pub mod mutant;
 pub mod properties;
 mod source;
 mod step;
@@ -26,29 +24,29 @@ mod world;
 use stateright::{Model, Property};
 
 pub use configurations::{DeliveryConfiguration, Faults};
-pub use mistake::DeliveryMistake;
+pub use mutant::DeliveryMutant;
 pub use step::Step;
 pub use world::World;
 
 use world::Contact;
 
-/// The delivery from a source to a far side. Both keep the rules, except for the mistakes.
+/// The delivery from a source to a destination. Both keep the rules, except for the mutants.
 #[derive(Debug, Clone, Copy)]
 pub struct Delivery {
     pub configuration: DeliveryConfiguration,
-    pub mistakes: &'static [DeliveryMistake],
+    pub mutants: &'static [DeliveryMutant],
 }
 
 impl Delivery {
     pub fn new(configuration: DeliveryConfiguration) -> Delivery {
-        Delivery { configuration, mistakes: &[] }
+        Delivery { configuration, mutants: &[] }
     }
 
-    fn makes(&self, mistake: DeliveryMistake) -> bool {
-        self.mistakes.contains(&mistake)
+    fn has_mutant(&self, mutant: DeliveryMutant) -> bool {
+        self.mutants.contains(&mutant)
     }
 
-    /// Whether no message waits any more. After a loss at the far side, the rest waits for an operator (P42).
+    /// Whether no message waits any more. After a loss at the destination, the rest waits for an operator (P42).
     pub fn has_ended(&self, world: &World) -> bool {
         let has_stopped = world.source.contact == Contact::Stopped && !world.lost.is_empty();
         world.sent == self.configuration.messages && (world.source.queue.is_empty() || has_stopped)
@@ -65,7 +63,7 @@ impl Model for Delivery {
 
     fn actions(&self, world: &World, steps: &mut Vec<Step>) {
         self.source_steps(world, steps);
-        self.far_side_steps(world, steps);
+        self.destination_steps(world, steps);
         self.faults(world, steps);
     }
 
@@ -78,18 +76,18 @@ impl Model for Delivery {
             Step::Expire(message) => next.source.expire(message),
             Step::Connect => next.connect(),
             Step::Send => self.send(&mut next),
-            Step::Hear => self.hear(&mut next),
-            Step::CreateQueue => next.far_side.has_queue = true,
+            Step::ReadResponse => self.read_response(&mut next),
+            Step::CreateQueue => next.destination.has_queue = true,
             Step::Read(link) => self.read(&mut next, link),
             Step::ReadWhileFull(link) => next.read_while_full(link),
-            Step::DieHalfWay(link) => self.die_half_way(&mut next, link),
+            Step::CrashBetweenEntries(link) => self.crash_between_entries(&mut next, link),
             Step::LoseConnection => next.lose_connection(),
-            Step::SourceDies => next.source_dies(),
-            Step::FarSideDies => next.far_side_dies(),
+            Step::SourceCrashes => next.source_crashes(),
+            Step::DestinationCrashes => next.destination_crashes(),
             Step::CopySource => next.source_copy = Some((next.source.clone(), next.sent)),
             Step::SetSourceBack => self.set_source_back(&mut next),
-            Step::CopyFarSide => next.far_side_copy = Some(next.far_side.clone()),
-            Step::RestoreFarSide => next.restore_far_side(),
+            Step::CopyDestination => next.destination_copy = Some(next.destination.clone()),
+            Step::RestoreDestination => next.restore_destination(),
         }
         Some(next)
     }

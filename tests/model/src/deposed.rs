@@ -1,8 +1,7 @@
-//! A leader that was deposed and does not know it, because it is cut off or slow to apply its successor's log. It goes on with
-//! the record that it knew. It answers questions, lets time pass, and sooner or later learns of its end. Its proposals carry its
-//! own epoch (P2).
+//! A stale leader that does not know it was deposed, because it is partitioned or slow to apply the log. It keeps
+//! serving from its old record until it finds out, and its proposals carry its old epoch (P2).
 //!
-//! It uses the same code as its successor: during a step it takes the successor's place in the state.
+//! It runs the same code as the current leader, by temporarily taking that leader's place in the state.
 
 use crate::Protocol;
 use crate::action::DeposedStep;
@@ -24,12 +23,12 @@ impl Protocol {
         let successor = (state.coordinator, state.log.record);
         (state.coordinator, state.log.record) = (coordinator, record);
         match step {
-            DeposedStep::Hears(message) => self.coordinator_hears(state, message),
+            DeposedStep::Receives(message) => self.coordinator_receives(state, message),
             DeposedStep::LetsTimePass => {
                 self.deadline(state);
                 self.silent(state);
             }
-            DeposedStep::AsksAgain => self.coordinator_asks_again(state),
+            DeposedStep::Retries => self.coordinator_retries(state),
             DeposedStep::CatchesUp => self.catch_up(state, successor.1),
             DeposedStep::Learns => unreachable!("it ended above"),
         }

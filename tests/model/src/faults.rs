@@ -5,7 +5,7 @@ use crate::action::{Action, Party};
 use crate::branch::crashed;
 use crate::deposed::depose;
 use crate::state::{Branch, Client, Mode, Row, State, TAIL_MAX};
-use crate::{Configuration, Mistake, Protocol};
+use crate::{Configuration, Mutant, Protocol};
 
 impl Protocol {
     pub(crate) fn crash(&self, state: &mut State, party: Party, kept: u8) {
@@ -18,7 +18,7 @@ impl Protocol {
             Party::Client => state.client = Client::Down,
             Party::Resource(slot) => {
                 state.down = state.down.with(slot);
-                if state.branch(slot) == Branch::Working && self.makes(Mistake::StartsLostBranchAgain) {
+                if state.branch(slot) == Branch::Working && self.has_mutant(Mutant::StartsLostBranchAgain) {
                     state.history.lost = state.history.lost.with(slot);
                     return;
                 }

@@ -1,12 +1,11 @@
-//! The last resource is a database with a marker row. The client writes the row and commits there, and that commit is the
-//! decision (`marker 6`). The coordinator's one statement, the fence, inserts the opposite row or reads the one that is there.
-//! Its own flush makes that row durable (P12).
+//! The last resource: a database in which the client's commit of the marker row is the decision (`marker 6`). The
+//! coordinator's fence inserts the opposite row or reads the existing one, and makes it durable (P12).
 //!
-//! A row may be visible before it is durable, and stay so if nobody flushes it: after a kill it is still in the page cache. The
-//! model does not show that the fence waits for a commit in flight, because the client's insert and COMMIT are one step.
+//! A row can be visible without being durable, for example in the page cache after a kill. The model does not show the
+//! fence waiting for a commit in flight, because the client's insert and COMMIT are one step.
 
-use crate::state::{LastResource, OfWhole, Outcome, Row, State};
-use crate::{Mistake, Protocol};
+use crate::state::{LastResource, Outcome, Row, State, TransactionMessage};
+use crate::{Mutant, Protocol};
 
 impl Protocol {
     /// The client's COMMIT arrives. If the key is taken, the transaction has rolled back (P21).
@@ -18,25 +17,29 @@ impl Protocol {
         if state.last.row == Row::Absent {
             state.last.row = Row::Visible(Outcome::Committed);
             state.last.client_waits = true;
-            if self.makes(Mistake::CommitsWithoutSync) {
+            if self.has_mutant(Mutant::CommitsWithoutSync) {
                 state.last.client_waits = false;
-                state.network.say(OfWhole::RowCommitted);
+                state.network.send_global(TransactionMessage::RowCommitted);
             }
         } else {
-            state.network.say(OfWhole::RowRefused);
+            state.network.send_global(TransactionMessage::RowRefused);
         }
     }
 
     pub(crate) fn fence(&self, state: &mut State) {
         match state.last.row {
-            Row::Absent if self.makes(Mistake::LooksWithoutFence) => state.network.say(OfWhole::FencedRolledBack),
+            Row::Absent if self.has_mutant(Mutant::LooksWithoutFence) => {
+                state.network.send_global(TransactionMessage::FencedRolledBack)
+            }
             Row::Absent => {
                 state.last.row = Row::Visible(Outcome::RolledBack);
                 state.last.fence_waits = true;
             }
-            Row::Visible(outcome) if self.makes(Mistake::TrustsVisibleRow) => state.network.say(fenced(outcome)),
+            Row::Visible(outcome) if self.has_mutant(Mutant::TrustsVisibleRow) => {
+                state.network.send_global(fenced(outcome))
+            }
             Row::Visible(_) => state.last.fence_waits = true,
-            Row::Durable(outcome) => state.network.say(fenced(outcome)),
+            Row::Durable(outcome) => state.network.send_global(fenced(outcome)),
         }
     }
 
@@ -47,10 +50,10 @@ impl Protocol {
         let Row::Visible(outcome) = state.last.row else { return };
         state.last.row = Row::Durable(outcome);
         if std::mem::take(&mut state.last.fence_waits) {
-            state.network.say(fenced(outcome));
+            state.network.send_global(fenced(outcome));
         }
         if std::mem::take(&mut state.last.client_waits) {
-            state.network.say(OfWhole::RowCommitted);
+            state.network.send_global(TransactionMessage::RowCommitted);
         }
     }
 }
@@ -71,9 +74,9 @@ impl LastResource {
     }
 }
 
-fn fenced(outcome: Outcome) -> OfWhole {
+fn fenced(outcome: Outcome) -> TransactionMessage {
     match outcome {
-        Outcome::Committed => OfWhole::FencedCommitted,
-        Outcome::RolledBack => OfWhole::FencedRolledBack,
+        Outcome::Committed => TransactionMessage::FencedCommitted,
+        Outcome::RolledBack => TransactionMessage::FencedRolledBack,
     }
 }

@@ -1,12 +1,11 @@
-//! The properties that every state must keep, and the rare states that must be reached. Without those states the properties would
-//! mean little.
-//!
-//! Each property is judged from the state, or from the [`History`](crate::state::History) of the way to it, which no party reads.
+//! The invariants that must hold in every state, and the rare states that must be reachable so that the invariants are
+//! not vacuous. Both read only the state and its [`History`](crate::state::History) variables.
 
 use stateright::Property;
 
 use crate::state::{
-    Branch, Client, Command, Deposed, Entry, Mode, OfBranch, OfWhole, Outcome, Phase, Record, Row, Stage, State,
+    Branch, BranchMessage, Client, Command, Deposed, Entry, Mode, Outcome, Phase, Record, Row, Stage, State,
+    TransactionMessage,
 };
 use crate::{Kind, Protocol};
 
@@ -44,7 +43,7 @@ pub(crate) fn of(protocol: &Protocol) -> Vec<Property<Protocol>> {
         Property::always(QUIET, |protocol: &Protocol, state| !protocol.is_quiet(state) || protocol.has_ended(state)),
         Property::always(SETTLES, Protocol::settles),
     ];
-    if protocol.mistake.is_none() {
+    if protocol.mutant.is_none() {
         properties.extend(reached(protocol));
     }
     properties
@@ -97,7 +96,8 @@ fn row(protocol: &Protocol, state: &State) -> bool {
 
 fn read_only(protocol: &Protocol, state: &State) -> bool {
     let named = |slot| matches!(state.log.record, Record::Decided { open, .. } if open.has(slot));
-    let told = |slot| state.network.has(OfBranch::Commit, slot) || state.network.has(OfBranch::Rollback, slot);
+    let told =
+        |slot| state.network.has(BranchMessage::Commit, slot) || state.network.has(BranchMessage::Rollback, slot);
     protocol
         .configuration
         .slots()
@@ -122,12 +122,20 @@ fn reached(protocol: &Protocol) -> Vec<Property<Protocol>> {
         (configuration.leader_changes > 0 && !configuration.one_phase, "a command of an ended epoch is skipped", stale),
         (configuration.local, "the log refuses the first record", refused),
         (configuration.leader_changes > 0 && configuration.last, "a deposed leader says go", late_go),
-        (configuration.forgets, "an outcome is forgotten", |_, state| state.network.hears(OfWhole::ToldForgotten)),
+        (configuration.forgets, "an outcome is forgotten", |_, state| {
+            state.network.has_global(TransactionMessage::OutcomeForgotten)
+        }),
         (!configuration.of_kind(Kind::ReadOnly).is_empty(), "a read-only vote is taken", read_only_vote),
-        (configuration.one_phase, "committed in one phase", |_, state| state.network.hears(OfWhole::OnePhaseCommitted)),
-        (configuration.one_phase, "nobody can tell", |_, state| state.network.hears(OfWhole::ToldUnknown)),
-        (configuration.last, "the fence wins", |_, state| state.network.hears(OfWhole::RowRefused)),
-        (configuration.last, "the fence loses", |_, state| state.network.hears(OfWhole::FencedCommitted)),
+        (configuration.one_phase, "committed in one phase", |_, state| {
+            state.network.has_global(TransactionMessage::OnePhaseCommitted)
+        }),
+        (configuration.one_phase, "nobody can tell", |_, state| {
+            state.network.has_global(TransactionMessage::OutcomeUnknown)
+        }),
+        (configuration.last, "the fence wins", |_, state| state.network.has_global(TransactionMessage::RowRefused)),
+        (configuration.last, "the fence loses", |_, state| {
+            state.network.has_global(TransactionMessage::FencedCommitted)
+        }),
         (configuration.last, "a commit arrives after the fence", late_commit),
         (configuration.last, "delegated and in doubt", |_, state| state.coordinator.phase == Phase::InDoubt),
         (configuration.last && crashes, "visible and not durable, and its client gone", orphaned_row),
@@ -146,7 +154,7 @@ fn in_doubt_alone(protocol: &Protocol, state: &State) -> bool {
 
 /// The next step can presume a rollback, and nobody has done so before.
 fn presumed(protocol: &Protocol, state: &State) -> bool {
-    let asks = |slot| state.branch(slot) == Branch::Prepared && state.network.has(OfBranch::InDoubt, slot);
+    let asks = |slot| state.branch(slot) == Branch::Prepared && state.network.has(BranchMessage::InDoubt, slot);
     state.coordinator.mode == Mode::Leading
         && state.coordinator.phase == Phase::Gone
         && state.log.record == Record::None
@@ -155,7 +163,7 @@ fn presumed(protocol: &Protocol, state: &State) -> bool {
 }
 
 fn told_again(protocol: &Protocol, state: &State) -> bool {
-    let told = |slot| state.branch(slot) == Branch::Prepared && state.network.has(OfBranch::Commit, slot);
+    let told = |slot| state.branch(slot) == Branch::Prepared && state.network.has(BranchMessage::Commit, slot);
     state.log.epoch.0 > 1 && state.coordinator.phase == Phase::Ending && protocol.configuration.slots().iter().any(told)
 }
 
@@ -170,7 +178,7 @@ fn late_go(_: &Protocol, state: &State) -> bool {
     state.log.epoch.0 > 1
         && state.log.record == Record::Delegated
         && state.deposed.is_some_and(delegates)
-        && !state.network.hears(OfWhole::Go)
+        && !state.network.has_global(TransactionMessage::Go)
 }
 
 fn refused(_: &Protocol, state: &State) -> bool {
@@ -184,7 +192,9 @@ fn read_only_vote(protocol: &Protocol, state: &State) -> bool {
 }
 
 fn late_commit(_: &Protocol, state: &State) -> bool {
-    state.last.open && state.last.row == Row::Durable(Outcome::RolledBack) && state.network.hears(OfWhole::CommitRow)
+    state.last.open
+        && state.last.row == Row::Durable(Outcome::RolledBack)
+        && state.network.has_global(TransactionMessage::CommitRow)
 }
 
 fn orphaned_row(_: &Protocol, state: &State) -> bool {

@@ -1,36 +1,36 @@
-//! The model for the checker: the steps that are possible in a state, and the next state after each.
+//! Implements Stateright's `Model`: the enabled actions of a state and the transition for each.
 
 use stateright::{Model, Property};
 
 use crate::action::{Action, DeposedStep, Party};
 use crate::branch::abandon;
 use crate::client::give_back;
+use crate::impostor::IMPOSTOR_MESSAGES;
 use crate::state::{
-    Branch, Client, Coordinator, EPOCHS_MAX, History, LastResource, Log, Message, Mode, Network, OfBranch, OfWhole,
-    Record, SLOTS_MAX, Slot, Slots, State,
+    Branch, BranchMessage, Client, Coordinator, EPOCHS_MAX, History, LastResource, Log, Message, Mode, Network, Record,
+    SLOTS_MAX, Slot, Slots, State, TransactionMessage,
 };
-use crate::stranger::STRANGERS_WORDS;
-use crate::{Configuration, Mistake, properties};
+use crate::{Configuration, Mutant, properties};
 
-/// The protocol. All parties keep it, except for one mistake if there is one.
+/// The protocol. All parties keep it, except for one mutant if there is one.
 #[derive(Debug, Clone, Copy)]
 pub struct Protocol {
     pub configuration: Configuration,
-    pub mistake: Option<Mistake>,
+    pub mutant: Option<Mutant>,
 }
 
 impl Protocol {
     pub fn new(configuration: Configuration) -> Protocol {
         assert!(configuration.leaderships() <= EPOCHS_MAX, "an entry has room for that many epochs");
-        Protocol { configuration, mistake: None }
+        Protocol { configuration, mutant: None }
     }
 
-    pub fn with(mistake: Mistake) -> Protocol {
-        Protocol { mistake: Some(mistake), ..Protocol::new(mistake.configuration()) }
+    pub fn with(mutant: Mutant) -> Protocol {
+        Protocol { mutant: Some(mutant), ..Protocol::new(mutant.configuration()) }
     }
 
-    pub(crate) fn makes(&self, mistake: Mistake) -> bool {
-        self.mistake == Some(mistake)
+    pub(crate) fn has_mutant(&self, mutant: Mutant) -> bool {
+        self.mutant == Some(mutant)
     }
 
     /// The transaction has begun, and its work is done at every resource.
@@ -64,41 +64,43 @@ impl Protocol {
 
     fn receiver(&self, message: Message) -> Party {
         match message {
-            Message::Of(OfBranch::Prepare | OfBranch::Commit | OfBranch::Rollback, slot) => Party::Resource(slot),
+            Message::Of(BranchMessage::Prepare | BranchMessage::Commit | BranchMessage::Rollback, slot) => {
+                Party::Resource(slot)
+            }
             Message::Of(..) if self.votes_to_client(message) => Party::Client,
             Message::Of(..) => Party::Coordinator,
-            Message::Whole(word) => match word {
-                OfWhole::CommitAsked
-                | OfWhole::RollbackAsked
-                | OfWhole::ReportCommitted
-                | OfWhole::ReportUncertain
-                | OfWhole::OutcomeAsked
-                | OfWhole::FencedCommitted
-                | OfWhole::FencedRolledBack
-                | OfWhole::OnePhaseCommitted
-                | OfWhole::OnePhaseRolledBack
-                | OfWhole::OnePhaseNotKnown => Party::Coordinator,
-                OfWhole::Go
-                | OfWhole::ToldCommitted
-                | OfWhole::ToldRolledBack
-                | OfWhole::ToldForgotten
-                | OfWhole::ToldUnknown
-                | OfWhole::RowCommitted
-                | OfWhole::RowRefused => Party::Client,
-                OfWhole::CommitRow | OfWhole::Fence => Party::LastResource,
-                OfWhole::CommitOnePhase => Party::Resource(Slot(0)),
+            Message::Whole(kind) => match kind {
+                TransactionMessage::CommitRequest
+                | TransactionMessage::RollbackRequest
+                | TransactionMessage::ReportCommitted
+                | TransactionMessage::ReportUncertain
+                | TransactionMessage::OutcomeRequest
+                | TransactionMessage::FencedCommitted
+                | TransactionMessage::FencedRolledBack
+                | TransactionMessage::OnePhaseCommitted
+                | TransactionMessage::OnePhaseRolledBack
+                | TransactionMessage::OnePhaseNotKnown => Party::Coordinator,
+                TransactionMessage::Go
+                | TransactionMessage::OutcomeCommitted
+                | TransactionMessage::OutcomeRolledBack
+                | TransactionMessage::OutcomeForgotten
+                | TransactionMessage::OutcomeUnknown
+                | TransactionMessage::RowCommitted
+                | TransactionMessage::RowRefused => Party::Client,
+                TransactionMessage::CommitRow | TransactionMessage::Fence => Party::LastResource,
+                TransactionMessage::CommitOnePhase => Party::Resource(Slot(0)),
             },
         }
     }
 
     fn deliver(&self, state: &mut State, message: Message) {
         match (self.receiver(message), message) {
-            (Party::Resource(slot), Message::Of(word, _)) => self.branch_hears(state, word, slot),
+            (Party::Resource(slot), Message::Of(kind, _)) => self.branch_receives(state, kind, slot),
             (Party::Resource(slot), Message::Whole(_)) => self.commit_one_phase(state, slot),
-            (Party::LastResource, Message::Whole(OfWhole::Fence)) => self.fence(state),
+            (Party::LastResource, Message::Whole(TransactionMessage::Fence)) => self.fence(state),
             (Party::LastResource, _) => self.commit_row(state),
-            (Party::Coordinator, _) => self.coordinator_hears(state, message),
-            (Party::Client, _) => self.client_hears(state, message),
+            (Party::Coordinator, _) => self.coordinator_receives(state, message),
+            (Party::Client, _) => self.client_receives(state, message),
         }
     }
 
@@ -106,29 +108,29 @@ impl Protocol {
         match action {
             Action::Deliver(message) => self.deliver(state, message),
             Action::DeliverToRefusal(Message::Of(_, slot)) => self.refuse(state, slot),
-            Action::DeliverToRefusal(Message::Whole(OfWhole::Go)) => give_back(state),
+            Action::DeliverToRefusal(Message::Whole(TransactionMessage::Go)) => give_back(state),
             Action::DeliverToRefusal(Message::Whole(_)) => self.refuse_one_phase(state),
             Action::ClientStarts => self.client_starts(state),
             Action::ClientGivesUp => self.client_gives_up(state),
-            Action::ClientAsksAgain => self.client_asks_again(state),
+            Action::ClientRetries => self.client_retries(state),
             Action::Append(entry) => state.log.append(entry),
             Action::SyncLog => self.sync_log(state),
             Action::Deadline => self.deadline(state),
             Action::Silence => self.silent(state),
-            Action::CoordinatorAsksAgain => self.coordinator_asks_again(state),
+            Action::CoordinatorRetries => self.coordinator_retries(state),
             Action::ForgetOutcome => self.forget_outcome(state),
             Action::SyncBranch(slot) => self.sync_branch(state, slot),
             Action::Abandon(slot) => abandon(state, slot),
-            Action::AskAbout(slot) => {
+            Action::QueryInDoubt(slot) => {
                 let asks = state.branch(slot) == Branch::Prepared && !state.down.has(slot);
-                if asks && !self.makes(Mistake::NeverSweeps) {
-                    state.network.tell(OfBranch::InDoubt, slot);
+                if asks && !self.has_mutant(Mutant::NeverSweeps) {
+                    state.network.send_branch(BranchMessage::InDoubt, slot);
                 }
             }
             Action::FlushRow => self.flush_row(state),
             Action::AbandonRow => state.last.open = false,
             Action::DeleteQueue => state.queue_is_gone = true,
-            Action::StrangerSays(word) => self.stranger_says(state, word),
+            Action::ImpostorSends(kind) => self.impostor_sends(state, kind),
             Action::Crash(party, kept) => self.crash(state, party, kept),
             Action::Restart(party) => self.restart(state, party),
             Action::ChangeLeader(kept) => self.change_leader(state, kept),
@@ -145,37 +147,36 @@ impl Protocol {
                 }
             }
             if state.deposed.is_some() && self.receiver(message) == Party::Coordinator {
-                actions.push(Action::Deposed(DeposedStep::Hears(message)));
+                actions.push(Action::Deposed(DeposedStep::Receives(message)));
             }
         }
     }
 
     fn may_refuse(&self, state: &State, message: Message) -> bool {
         match (self.receiver(message), message) {
-            (Party::Resource(slot), Message::Of(OfBranch::Prepare, _) | Message::Whole(_)) => {
+            (Party::Resource(slot), Message::Of(BranchMessage::Prepare, _) | Message::Whole(_)) => {
                 state.branch(slot) == Branch::Working
             }
-            (Party::Client, Message::Whole(OfWhole::Go)) => state.client == Client::Asked,
+            (Party::Client, Message::Whole(TransactionMessage::Go)) => state.client == Client::Asked,
             _ => false,
         }
     }
 
     /// Steps that need no message. The list may have steps that change nothing; `next_state` drops those.
     fn own_steps(&self, state: &State, actions: &mut Vec<Action>) {
-        actions.extend([Action::ClientStarts, Action::ClientGivesUp, Action::ClientAsksAgain]);
+        actions.extend([Action::ClientStarts, Action::ClientGivesUp, Action::ClientRetries]);
         actions.extend(state.log.proposals().map(Action::Append));
-        actions.extend([Action::SyncLog, Action::CoordinatorAsksAgain, Action::Deadline, Action::Silence]);
+        actions.extend([Action::SyncLog, Action::CoordinatorRetries, Action::Deadline, Action::Silence]);
         actions.push(Action::ForgetOutcome);
         for slot in self.configuration.slots().iter() {
-            actions.extend([Action::SyncBranch(slot), Action::Abandon(slot), Action::AskAbout(slot)]);
+            actions.extend([Action::SyncBranch(slot), Action::Abandon(slot), Action::QueryInDoubt(slot)]);
             actions.push(Action::Restart(Party::Resource(slot)));
         }
         if self.configuration.last {
             actions.extend([Action::FlushRow, Action::AbandonRow, Action::Restart(Party::LastResource)]);
         }
         if state.deposed.is_some() {
-            let steps =
-                [DeposedStep::LetsTimePass, DeposedStep::AsksAgain, DeposedStep::CatchesUp, DeposedStep::Learns];
+            let steps = [DeposedStep::LetsTimePass, DeposedStep::Retries, DeposedStep::CatchesUp, DeposedStep::Learns];
             actions.extend(steps.map(Action::Deposed));
         }
         // A queue with a branch in doubt cannot be deleted (P17).
@@ -183,7 +184,7 @@ impl Protocol {
             actions.push(Action::DeleteQueue);
         }
         actions.extend([Action::Restart(Party::Coordinator), Action::Restart(Party::Client)]);
-        actions.extend(STRANGERS_WORDS.map(Action::StrangerSays));
+        actions.extend(IMPOSTOR_MESSAGES.map(Action::ImpostorSends));
     }
 }
 

@@ -8,7 +8,7 @@ mod network;
 mod slot;
 
 pub use log::{Command, EPOCHS_MAX, Entry, Epoch, FIRST_EPOCH, Log, Outcome, Record, TAIL_MAX};
-pub use message::{Message, OfBranch, OfWhole};
+pub use message::{BranchMessage, Message, TransactionMessage};
 pub use network::Network;
 pub use slot::{SLOTS_MAX, Slot, Slots};
 
@@ -107,7 +107,7 @@ pub enum Branch {
 }
 
 impl Branch {
-    /// Whether a write is on its way to the disk. Meanwhile the resource answers nothing about the branch.
+    /// Whether a write is in flight to the disk. Meanwhile the resource answers nothing about the branch.
     pub fn is_writing(self) -> bool {
         matches!(self, Branch::Preparing | Branch::Committing | Branch::RollingBack)
     }
@@ -159,7 +159,7 @@ pub struct History {
     pub decided_rolled_back: bool,
     /// Branches that prepared durably, or voted read-only.
     pub voted: Slots,
-    /// Branches that lost their work and go on all the same, which is a mistake.
+    /// Branches that lost their work and go on all the same, which is a mutant.
     pub lost: Slots,
     /// A branch ended differently from what it was told (P7).
     pub hazard: bool,

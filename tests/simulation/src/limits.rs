@@ -1,4 +1,4 @@
-//! The bounds of a run, each with its reason. All times are simulated ones.
+//! The limits and timeouts of a run, each with its reason. All times are simulated.
 
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ pub const CLIENT_PAUSE_DOUBLINGS: u32 = 5;
 /// The wait of a receive, of an opening and of a question for an outcome. The real trigger and client have the same one.
 pub const CLIENT_WAIT: Duration = Duration::from_secs(5);
 
-/// The time between two signs of life of a client with an exclusive reader. Three of them fit into the lease (P23).
+/// The time between two keep-alives of a client with an exclusive reader. Three of them fit into the lease (P23).
 pub const KEEP_ALIVE: Duration = Duration::from_secs(3);
 
 /// The timeout of a client's transactions (D6). It outlasts a server's standstill. Every third client has the short timeout,
@@ -51,10 +51,11 @@ const _: () = assert!(TRANSACTION_TIMEOUT.as_secs() < FORGOTTEN.as_secs());
 /// run still needs them.
 pub const CLOCK_ERROR_MAX: Duration = Duration::from_secs(23 * 3600);
 
-/// A client may vanish with the same message this many times (P22). No run has so many strikes.
+/// A client may vanish with the same message this many times (P22). No run has so many faults.
 pub const ABANDONED_MAX: u32 = 1_000;
 
-/// The lifetime of an order that expires. Some of these orders are received in time, and some expire while a server stands still.
+/// The lifetime of an order that expires. Some of these orders are received in time, and some expire while a server is
+/// paused.
 pub const LIFETIME: Duration = Duration::from_secs(15);
 
 /// Prepared branches on one page of a scan. The limit is low, so that a scan takes several pages.

@@ -13,12 +13,12 @@ use std::ops::Range;
 use std::process::ExitCode;
 
 use handfast_checker::judge;
-use handfast_simulation::pace::Pace;
 use handfast_simulation::plan::Plan;
 use handfast_simulation::probes::Probes;
 use handfast_simulation::reduce::reduce;
+use handfast_simulation::throughput::Throughput;
 use handfast_simulation::trial::try_plan;
-use handfast_simulation::world::Noted;
+use handfast_simulation::world::Tracing;
 use handfast_simulation::{swarm, trial};
 
 /// Seeds between two reports of progress.
@@ -31,8 +31,8 @@ fn main() -> ExitCode {
         ["soak", first, count] => seeds(first, count).map(|seeds| soak(seeds, swarm::plan)),
         ["storm", first, count] => seeds(first, count).map(|seeds| soak(seeds, swarm::storm)),
         ["reduce", plan @ ..] => read(plan).map(|plan| reduced(&plan)),
-        ["history", plan @ ..] => read(plan).map(|plan| tell(&plan, Noted::Nothing)),
-        plan => read(plan).map(|plan| tell(&plan, Noted::Steps)),
+        ["history", plan @ ..] => read(plan).map(|plan| print_run(&plan, Tracing::Nothing)),
+        plan => read(plan).map(|plan| print_run(&plan, Tracing::Steps)),
     };
     done.unwrap_or(ExitCode::from(2))
 }
@@ -54,14 +54,14 @@ fn seeds(first: &str, count: &str) -> Option<Range<u64>> {
 }
 
 fn soak(seeds: Range<u64>, plan: fn(u64) -> Plan) -> ExitCode {
-    let (mut pace, mut probes) = (Pace::default(), Probes::default());
+    let (mut throughput, mut probes) = (Throughput::default(), Probes::default());
     let mut first = seeds.start;
     while first < seeds.end {
         let end = seeds.end.min(first + SEEDS_A_ROUND);
         match swarm::run(first..end, plan) {
             Ok(round) => {
                 probes.add(&round.probes);
-                pace.add(round.pace);
+                throughput.add(round.throughput);
             }
             Err(failed) => {
                 println!("{failed}");
@@ -69,7 +69,7 @@ fn soak(seeds: Range<u64>, plan: fn(u64) -> Plan) -> ExitCode {
             }
         }
         first = end;
-        eprintln!("up to seed {end}: {pace}");
+        eprintln!("up to seed {end}: {throughput}");
     }
     println!("{probes}");
     ExitCode::SUCCESS
@@ -83,14 +83,14 @@ fn reduced(plan: &Plan) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-fn tell(plan: &Plan, noted: Noted) -> ExitCode {
-    match trial::run(plan, noted) {
+fn print_run(plan: &Plan, tracing: Tracing) -> ExitCode {
+    match trial::run(plan, tracing) {
         Err((stuck, trace)) => {
             print!("{trace}");
             println!("{plan}\n{stuck}");
             ExitCode::FAILURE
         }
-        Ok(ran) if noted == Noted::Nothing => {
+        Ok(ran) if tracing == Tracing::Nothing => {
             print!("{}", ran.history.to_text());
             ExitCode::SUCCESS
         }
@@ -99,8 +99,8 @@ fn tell(plan: &Plan, noted: Noted) -> ExitCode {
             println!("{plan}\n{}", ran.probes);
             let report = judge(&ran.history);
             for verdict in &report.verdicts {
-                let (id, name, judged, wrong) = (verdict.id, verdict.name, verdict.checks, verdict.wrong.len());
-                println!("{id:4} {name:12} {judged} judged, {wrong} wrong");
+                let (id, name, checked, wrong) = (verdict.id, verdict.name, verdict.checks, verdict.wrong.len());
+                println!("{id:4} {name:12} {checked} judged, {wrong} wrong");
             }
             report.violations().for_each(|violation| println!("{violation}"));
             if report.is_good() { ExitCode::SUCCESS } else { ExitCode::FAILURE }

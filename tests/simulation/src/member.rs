@@ -1,4 +1,4 @@
-//! One queue manager with its log and its store.
+//! A queue manager with an in-memory log and store, for the `delivery` and `times` simulations.
 
 use std::collections::VecDeque;
 
@@ -69,8 +69,8 @@ impl Member {
         Entry { index, position: Bytes::from(index.to_be_bytes().to_vec()), payload: Some(self.log[at].clone()) }
     }
 
-    /// The process dies and starts again. Of the proposed entries, the first `more` reach the log. The store keeps `kept` of its
-    /// last writes.
+    /// The process crashes and starts again. Of the proposed entries, the first `more` reach the log. The store keeps
+    /// `kept` of its last writes.
     pub fn crash(&mut self, now: Timestamp, more: usize, kept: usize) {
         let more = more.min(self.proposed.len());
         self.log.extend(self.proposed.drain(..more));

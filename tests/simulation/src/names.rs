@@ -1,4 +1,4 @@
-//! The queues and resources of the main job.
+//! The names of the queues and resources in a scenario.
 
 use handfast_coordinator::Resource;
 use handfast_protocol::{ProducerName, QueueName, ResourceName};
@@ -19,12 +19,12 @@ pub fn delivered() -> QueueName {
 }
 
 /// The queue to which operators move shipments aside.
-pub fn siding() -> QueueName {
+pub fn parked() -> QueueName {
     QueueName::new("siding").expect("it is a queue's name")
 }
 
 /// The queue that takes the dead letters of the orders, until somebody deletes it.
-pub fn spoiled() -> QueueName {
+pub fn dead_orders() -> QueueName {
     QueueName::new("spoiled").expect("it is a queue's name")
 }
 

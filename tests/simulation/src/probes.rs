@@ -1,4 +1,5 @@
-//! Counts the rare states that runs have reached. A set of runs in which nothing interesting happens proves nothing.
+//! Coverage probes: counters for the rare states that runs reach. Tests assert on them, because a run in which nothing
+//! interesting happens proves nothing.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,7 +9,7 @@ use std::ops::{Index, IndexMut};
 pub enum Probe {
     Runs,
     Steps,
-    Strikes,
+    Faults,
     /// A server or a coordinator that had ended came back, and recovered what its disk kept.
     ServerRecoveries,
     DatabaseRecoveries,
@@ -31,16 +32,16 @@ pub enum Probe {
     VisibleEarly,
     /// Power that failed while a row was seen and not durable.
     Unplugged,
-    ToldCommitted,
+    ReportedCommitted,
     /// Transactions that received a message, whether or not they committed.
     Worked,
-    ToldRolledBack,
-    ToldUnknown,
+    ReportedRolledBack,
+    ReportedUnknown,
     /// Questions for an outcome, by clients that did not learn it from their commit.
     OutcomesAsked,
     /// Processes that ended by themselves, because their disk failed.
     Poisoned,
-    /// Servers that stood still.
+    /// Servers that was paused.
     Stalls,
     MarkersCleared,
     /// PREPAREs beyond `max_prepared_transactions` (P9).
@@ -48,7 +49,7 @@ pub enum Probe {
     /// Leaderships that ended while their process went on.
     Deposed,
     /// Logs that were damaged below what was synced.
-    Rotted,
+    LogsCorrupted,
     /// Requests that were refused because space ran low (P18).
     NoSpace,
     /// Sends that a full queue refused (Q1).
@@ -59,8 +60,8 @@ pub enum Probe {
     ReadOnlyVotes,
     /// Prepared branches that an operator ended at their database.
     Forced,
-    /// Transactions whose client was told that they ended in more than one way.
-    ToldHeuristic,
+    /// Transactions whose client was told that they had a heuristic outcome.
+    ReportedHeuristic,
     /// Bodies that were staged with their work (P26) and read after it was committed.
     BodiesRead,
     /// Times that a resource turned away a copy of its coordinator (P3).
@@ -74,7 +75,7 @@ pub enum Probe {
     /// Last resources that did their work after the coordinator had delegated the decision to them.
     DelegatedBefore,
     /// Clients that went on after the last resource had committed, without waiting for the queues.
-    WentOn,
+    SkippedPhaseTwo,
     /// Logs that ended in a part of a batch, which was cut.
     TornTails,
     /// Changes to a log's next segment: all of them, and those while a branch was prepared.
@@ -82,7 +83,7 @@ pub enum Probe {
     RolledWhilePrepared,
     /// Prepared branches that a restart found in the store while their prepare was still in the log.
     StoredAndLogged,
-    /// Recoveries that were repeated, because the server was struck before it served.
+    /// Recoveries that were repeated, because the server was hit by a fault before it served.
     RecoveriesAgain,
     /// Outcomes that were told because there was no record (presumed abort).
     Presumed,
@@ -105,10 +106,10 @@ pub enum Probe {
     CallsOverdue,
     /// Changes to a server's clock.
     ClocksSet,
-    /// Requests of a stranger who pretended to lead a client's transaction (P11).
-    Meddled,
-    /// Requests of a user who had lost its rights (A50).
-    Trespassed,
+    /// Requests of an impostor who pretended to lead a client's transaction (P11).
+    ImpostorRequests,
+    /// Requests of a user who had lost its permissions (A50).
+    UnauthorizedRequests,
     /// Statements that were cancelled while they ran.
     Cancelled,
     /// COMMITs and PREPAREs of a failed block, answered ROLLBACK (P6).
@@ -124,7 +125,7 @@ impl Probe {
     pub const ALL: [(Probe, &'static str); 62] = [
         (Probe::Runs, "runs"),
         (Probe::Steps, "steps"),
-        (Probe::Strikes, "strikes"),
+        (Probe::Faults, "strikes"),
         (Probe::ServerRecoveries, "recoveries of servers"),
         (Probe::DatabaseRecoveries, "recoveries of databases"),
         (Probe::EntriesReplayed, "entries replayed"),
@@ -138,30 +139,30 @@ impl Probe {
         (Probe::Blocked, "waited for a commit"),
         (Probe::VisibleEarly, "visible before durable"),
         (Probe::Unplugged, "power lost under a visible row"),
-        (Probe::ToldCommitted, "told: committed"),
+        (Probe::ReportedCommitted, "told: committed"),
         (Probe::Worked, "transactions with a message"),
-        (Probe::ToldRolledBack, "told: rolled back"),
-        (Probe::ToldUnknown, "told: unknown"),
+        (Probe::ReportedRolledBack, "told: rolled back"),
+        (Probe::ReportedUnknown, "told: unknown"),
         (Probe::OutcomesAsked, "outcomes asked for"),
         (Probe::Poisoned, "disks failed"),
         (Probe::Stalls, "servers stood still"),
         (Probe::MarkersCleared, "marker rows cleared"),
         (Probe::NoSlot, "no slot to prepare"),
         (Probe::Deposed, "leaderships ended"),
-        (Probe::Rotted, "logs damaged"),
+        (Probe::LogsCorrupted, "logs damaged"),
         (Probe::NoSpace, "refused for want of space"),
         (Probe::QueueFull, "refused by a full queue"),
         (Probe::TimedOut, "given up for their timeout"),
         (Probe::ReadOnlyVotes, "read-only votes"),
         (Probe::Forced, "branches ended by hand"),
-        (Probe::ToldHeuristic, "told: heuristic"),
+        (Probe::ReportedHeuristic, "told: heuristic"),
         (Probe::BodiesRead, "staged bodies read"),
         (Probe::CopiesBarred, "copies kept out"),
         (Probe::Repeated, "sends repeated"),
         (Probe::BegunWithMessage, "transactions begun with their first message"),
         (Probe::JoinedWithCommit, "last resources that joined with the commit"),
         (Probe::DelegatedBefore, "work done after it was delegated"),
-        (Probe::WentOn, "told: decided, the queues follow"),
+        (Probe::SkippedPhaseTwo, "told: decided, the queues follow"),
         (Probe::TornTails, "torn tails cut"),
         (Probe::Rolled, "segments changed"),
         (Probe::RolledWhilePrepared, "segments changed beside a prepared branch"),
@@ -178,8 +179,8 @@ impl Probe {
         (Probe::CallsCutOff, "calls cut off"),
         (Probe::CallsOverdue, "calls later than any transaction"),
         (Probe::ClocksSet, "clocks set"),
-        (Probe::Meddled, "requests of strangers"),
-        (Probe::Trespassed, "requests without a right"),
+        (Probe::ImpostorRequests, "requests of strangers"),
+        (Probe::UnauthorizedRequests, "requests without a right"),
         (Probe::Cancelled, "statements cancelled"),
         (Probe::FailedBlocks, "failed blocks ended"),
         (Probe::LostTransactions, "commits of lost transactions"),

@@ -1,22 +1,22 @@
-//! Makes a failed plan smaller: leaves out the blows, strikes, orders and clients without which it still fails.
+//! Shrinks a failing plan by removing the faults, orders and clients that the failure does not need.
 
 use std::collections::BTreeSet;
 
-use crate::plan::{Plan, Scene, Trouble};
+use crate::plan::{Plan, RandomFaults, Scenario};
 use crate::trial::{Failed, try_plan};
 
-/// No run draws this many blows.
-const BLOWS_MAX: u64 = 4_096;
+/// No run draws this many random faults.
+const RANDOM_FAULTS_MAX: u64 = 4_096;
 
 /// The smallest plan found that fails only in ways in which the original failed.
 pub fn reduce(failed: Failed) -> Failed {
     let mut failed = failed;
     loop {
         let before = failed.plan.clone();
-        for scene in smaller(&failed.plan.scene) {
-            failed = or_smaller(failed, |plan| plan.scene = scene.clone());
+        for scenario in smaller(&failed.plan.scenario) {
+            failed = or_smaller(failed, |plan| plan.scenario = scenario.clone());
         }
-        failed = fewer_strikes(fewer_blows(failed));
+        failed = fewer_faults(fewer_random_faults(failed));
         if failed.plan == before {
             return failed;
         }
@@ -34,40 +34,41 @@ fn or_smaller(failed: Failed, change: impl FnOnce(&mut Plan)) -> Failed {
     smaller.filter(|smaller| smaller.kinds.is_subset(&failed.kinds)).unwrap_or(failed)
 }
 
-fn smaller(scene: &Scene) -> Vec<Scene> {
-    let orders = scene.orders;
-    let mut smaller: Vec<Scene> = [1, 2, orders / 2, orders - 1]
+fn smaller(scenario: &Scenario) -> Vec<Scenario> {
+    let orders = scenario.orders;
+    let mut smaller: Vec<Scenario> = [1, 2, orders / 2, orders - 1]
         .into_iter()
         .filter(|fewer| (1..orders).contains(fewer))
-        .map(|orders| Scene { orders, ..scene.clone() })
+        .map(|orders| Scenario { orders, ..scenario.clone() })
         .collect();
-    smaller.push(Scene { poisons: 0, ..scene.clone() });
-    smaller.push(Scene { attempts: 0, ..scene.clone() });
-    smaller.push(Scene { expiring: 0, ..scene.clone() });
-    smaller.push(Scene { imported: 0, ..scene.clone() });
-    smaller.push(Scene { ballast: 0, ..scene.clone() });
-    smaller.push(Scene { onward: 0, ..scene.clone() });
-    smaller.push(Scene { combined: 0, ..scene.clone() });
-    smaller.push(Scene { invoices: 0, ..scene.clone() });
-    smaller.push(Scene { settings: 0, ..scene.clone() });
-    smaller.push(Scene { moves: 0, ..scene.clone() });
-    smaller.push(Scene { dead_letters: 0, ..scene.clone() });
-    smaller.push(Scene { journal: 0, ..scene.clone() });
-    smaller.push(Scene { clients: 1, ..scene.clone() });
-    smaller.extend(scene.sizes.plainer().map(|sizes| Scene { sizes, ..scene.clone() }));
+    smaller.push(Scenario { poisons: 0, ..scenario.clone() });
+    smaller.push(Scenario { attempts: 0, ..scenario.clone() });
+    smaller.push(Scenario { expiring: 0, ..scenario.clone() });
+    smaller.push(Scenario { imported: 0, ..scenario.clone() });
+    smaller.push(Scenario { padding: 0, ..scenario.clone() });
+    smaller.push(Scenario { onward: 0, ..scenario.clone() });
+    smaller.push(Scenario { combined: 0, ..scenario.clone() });
+    smaller.push(Scenario { invoices: 0, ..scenario.clone() });
+    smaller.push(Scenario { settings: 0, ..scenario.clone() });
+    smaller.push(Scenario { moves: 0, ..scenario.clone() });
+    smaller.push(Scenario { dead_letters: 0, ..scenario.clone() });
+    smaller.push(Scenario { journal: 0, ..scenario.clone() });
+    smaller.push(Scenario { clients: 1, ..scenario.clone() });
+    smaller.extend(scenario.sizes.plainer().map(|sizes| Scenario { sizes, ..scenario.clone() }));
     smaller
 }
 
-/// Leaves out series of consecutive blows, long series first.
-fn fewer_blows(failed: Failed) -> Failed {
-    let Some(Trouble { only, .. }) = &failed.plan.scene.trouble else { return failed };
-    let all = only.clone().unwrap_or_else(|| (1..=BLOWS_MAX).collect());
+/// Leaves out series of consecutive random faults, long series first.
+fn fewer_random_faults(failed: Failed) -> Failed {
+    let Some(RandomFaults { only, .. }) = &failed.plan.scenario.random_faults else { return failed };
+    let all = only.clone().unwrap_or_else(|| (1..=RANDOM_FAULTS_MAX).collect());
     let mut failed = or_smaller(failed, |plan| keep(plan, all.clone()));
     let mut length = all.len();
     while length > 0 {
         let kept: Vec<u64> = kept(&failed.plan).into_iter().collect();
         for run in kept.chunks(length) {
-            let rest: BTreeSet<u64> = self::kept(&failed.plan).into_iter().filter(|blow| !run.contains(blow)).collect();
+            let rest: BTreeSet<u64> =
+                self::kept(&failed.plan).into_iter().filter(|fault_key| !run.contains(fault_key)).collect();
             failed = or_smaller(failed, |plan| keep(plan, rest));
         }
         length /= 2;
@@ -76,20 +77,20 @@ fn fewer_blows(failed: Failed) -> Failed {
 }
 
 fn keep(plan: &mut Plan, only: BTreeSet<u64>) {
-    if let Some(trouble) = &mut plan.scene.trouble {
-        trouble.only = Some(only);
+    if let Some(random_faults) = &mut plan.scenario.random_faults {
+        random_faults.only = Some(only);
     }
 }
 
 fn kept(plan: &Plan) -> BTreeSet<u64> {
-    plan.scene.trouble.as_ref().and_then(|trouble| trouble.only.clone()).unwrap_or_default()
+    plan.scenario.random_faults.as_ref().and_then(|random_faults| random_faults.only.clone()).unwrap_or_default()
 }
 
-fn fewer_strikes(failed: Failed) -> Failed {
+fn fewer_faults(failed: Failed) -> Failed {
     let mut failed = failed;
-    for at in (0..failed.plan.strikes.len()).rev() {
+    for at in (0..failed.plan.faults.len()).rev() {
         failed = or_smaller(failed, |plan| {
-            plan.strikes.remove(at);
+            plan.faults.remove(at);
         });
     }
     failed
@@ -101,16 +102,16 @@ mod tests {
     use crate::plan::Mutant;
     use crate::swarm;
 
-    /// Takes the first plans that fail with each mistake, and makes them smaller.
+    /// Takes the first plans that fail with each mutant, and makes them smaller.
     #[test]
     fn a_smaller_plan_fails_in_the_same_way() {
         for mutant in [Mutant::AnswersBeforeSync, Mutant::ForgetsToRollBack, Mutant::TakesUnknownForRolledBack] {
             let failing = (0..2_000).filter_map(|seed| swarm::try_seed(seed, mutant).err());
             for failed in failing.take(3) {
-                let (kinds, orders) = (failed.kinds.clone(), failed.plan.scene.orders);
+                let (kinds, orders) = (failed.kinds.clone(), failed.plan.scenario.orders);
                 let reduced = reduce(failed);
                 assert!(reduced.kinds.is_subset(&kinds), "{:?} became {:?}: {reduced}", kinds, reduced.kinds);
-                assert!(reduced.plan.scene.orders <= orders, "{reduced}");
+                assert!(reduced.plan.scenario.orders <= orders, "{reduced}");
                 let again = try_plan(&reduced.plan).expect_err("it fails again");
                 assert_eq!(again, reduced);
             }

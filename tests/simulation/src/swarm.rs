@@ -1,4 +1,5 @@
-//! Runs that are drawn from seeds: the scene, its sizes and all its trouble.
+//! Swarm testing: generates a random scenario, sizes and fault schedule from each seed, and runs many seeds in
+//! parallel.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,37 +7,38 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use handfast_test_checkout::commit;
 use handfast_wal::disk::SplitMix64;
 
-use crate::pace::{Pace, ThreadClock};
-use crate::plan::{Mutant, Plan, Scene, Sizes, Trouble, Way, Worded};
+use crate::plan::{CommitMode, Keyword, Mutant, Plan, RandomFaults, Scenario, Sizes};
 use crate::probes::Probes;
 use crate::reduce::reduce;
+use crate::throughput::{ThreadClock, Throughput};
 use crate::trial::{Failed, try_plan};
-use crate::world::Ran;
+use crate::world::RunResult;
 
 /// The plan of a seed. A third of the runs are short, so that their faults come close together. Each option is absent from a
 /// third of the runs.
 pub fn plan(seed: u64) -> Plan {
     let mut generator = SplitMix64::new(seed);
-    let ways: Vec<Way> = Way::all().filter(|way| *way != Way::MarkerMysql).collect();
-    let way = match ways[generator.below(ways.len() as u64) as usize] {
+    let commit_modes: Vec<CommitMode> =
+        CommitMode::all().filter(|commit_mode| *commit_mode != CommitMode::MarkerMysql).collect();
+    let commit_mode = match commit_modes[generator.below(commit_modes.len() as u64) as usize] {
         // MariaDB has half of PostgreSQL's seeds. So the seeds of all other ways keep the plans that they had before it joined.
-        Way::MarkerPostgres if seed.is_multiple_of(2) => Way::MarkerMysql,
-        way => way,
+        CommitMode::MarkerPostgres if seed.is_multiple_of(2) => CommitMode::MarkerMysql,
+        commit_mode => commit_mode,
     };
     let mut some = |most: u64| if generator.below(3) == 0 { 0 } else { generator.below(most + 1) as u32 };
     let orders = 1 + some(SHORT).max(some(LONG) * (some(1) + 1) / 2);
-    Plan::new(Scene {
-        way,
+    Plan::new(Scenario {
+        commit_mode,
         orders,
         poisons: some(3).min(orders / 3),
         expiring: some(6).min(orders / 3),
         imported: some(u64::from(orders)),
-        ballast: some(BALLAST),
+        padding: some(PADDING),
         clients: 1 + some(2),
         onward: some(2),
         sizes: Sizes::drawn(&mut generator),
         mutant: Mutant::None,
-        trouble: Some(Trouble::of_seed(generator.next_u64())),
+        random_faults: Some(RandomFaults::of_seed(generator.next_u64())),
         combined: generator.below(5) as u32,
         invoices: u32::from(generator.below(3) == 0),
         attempts: generator.below(6) as u32,
@@ -52,15 +54,15 @@ const SHORT: u64 = 5;
 const LONG: u64 = 125;
 
 /// Bytes. About three orders of this size fill a segment of the log.
-const BALLAST: u64 = 1_500;
+const PADDING: u64 = 1_500;
 
-/// A storm: a short run in which servers die and recover again and again, and little else happens.
+/// A storm: a short run in which servers crash and recover again and again, and little else happens.
 pub fn storm(seed: u64) -> Plan {
-    let calm = plan(seed).scene;
-    let (orders, trouble) = (1 + seed as u32 % STORM_ORDERS, Some(Trouble::storm(seed)));
-    let sizes = Sizes { flush_every: calm.sizes.flush_every, ..Sizes::default() };
-    let Scene { way, clients, combined, .. } = calm;
-    Plan::new(Scene { way, clients, combined, orders, trouble, sizes, ..Scene::default() })
+    let fault_free = plan(seed).scenario;
+    let (orders, random_faults) = (1 + seed as u32 % STORM_ORDERS, Some(RandomFaults::storm(seed)));
+    let sizes = Sizes { flush_every: fault_free.sizes.flush_every, ..Sizes::default() };
+    let Scenario { commit_mode, clients, combined, .. } = fault_free;
+    Plan::new(Scenario { commit_mode, clients, combined, orders, random_faults, sizes, ..Scenario::default() })
 }
 
 const STORM_ORDERS: u32 = 12;
@@ -69,7 +71,7 @@ const STORM_ORDERS: u32 = 12;
 #[derive(Debug, Default)]
 pub struct Swarm {
     pub probes: Probes,
-    pub pace: Pace,
+    pub throughput: Throughput,
 }
 
 /// Runs the plans of these seeds, on one thread for each processor. Stops at the first failure, and makes its plan as small as it
@@ -87,7 +89,7 @@ pub fn run(seeds: Range<u64>, plan: fn(u64) -> Plan) -> Result<Swarm, Box<Failed
     for result in results {
         let part = result.map_err(|failed| Box::new(reduce(*failed)))?;
         all.probes.add(&part.probes);
-        all.pace.add(part.pace);
+        all.throughput.add(part.throughput);
     }
     Ok(all)
 }
@@ -97,7 +99,7 @@ fn run_shared(next: &AtomicU64, end: u64, plan: fn(u64) -> Plan) -> Result<Swarm
     loop {
         let seed = next.fetch_add(1, Ordering::Relaxed);
         if seed >= end {
-            return Ok(Swarm { pace: clock.pace(&probes), probes });
+            return Ok(Swarm { throughput: clock.throughput(&probes), probes });
         }
         match try_plan(&plan(seed)) {
             Ok(ran) => probes.add(&ran.probes),
@@ -110,9 +112,9 @@ fn run_shared(next: &AtomicU64, end: u64, plan: fn(u64) -> Plan) -> Result<Swarm
     }
 }
 
-/// Runs the plan of a seed with this mistake.
-pub fn try_seed(seed: u64, mutant: Mutant) -> Result<Ran, Failed> {
+/// Runs the plan of a seed with this mutant.
+pub fn try_seed(seed: u64, mutant: Mutant) -> Result<RunResult, Failed> {
     let mut plan = plan(seed);
-    plan.scene.mutant = mutant;
+    plan.scenario.mutant = mutant;
     try_plan(&plan)
 }

@@ -1,7 +1,7 @@
-//! Messages for later, cancels, and sends with an id, at one queue manager. Its clock is set back, it dies, its queue is full at
-//! times, and everybody repeats sends over two sessions.
+//! Simulates scheduled messages, cancellation and idempotent sends on one queue manager. The clock jumps backwards, the
+//! server crashes, the queue fills up, and senders retry over two sessions.
 //!
-//! Each message is a number, and is sent under that number as its id.
+//! Each message is a number, which is also its idempotency id.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use handfast_queue::manager::{self, Deliver, NewBody, NewMessage};
 use handfast_state_machine::{Answer, Clock, Event, Refusal, Request};
 use handfast_wal::disk::SplitMix64;
 
-use crate::delivery::Fault;
+use crate::delivery::Violation;
 use crate::member::Member;
 
-/// Steps of a run before its trouble ends.
+/// Steps of a run before its faults stop.
 const STEPS: u64 = 300;
 /// After that, everything has to arrive within so many rounds.
 const ROUNDS: u64 = 400;
@@ -57,7 +57,7 @@ pub struct Times {
 }
 
 /// Plays the run of this seed, and returns the first fault.
-pub fn play(seed: u64) -> Result<(), Fault> {
+pub fn play(seed: u64) -> Result<(), Violation> {
     let mut world = Times::new(seed);
     for _ in 0..STEPS {
         world.step()?;
@@ -70,8 +70,8 @@ fn orders() -> QueueName {
     QueueName::new("orders").expect("it is a name")
 }
 
-fn fault<T>(property: &'static str, fact: String) -> Result<T, Fault> {
-    Err(Fault { property, fact })
+fn violation<T>(property: &'static str, fact: String) -> Result<T, Violation> {
+    Err(Violation { property, fact })
 }
 
 impl Times {
@@ -102,7 +102,7 @@ impl Times {
         self.random.below(below)
     }
 
-    fn step(&mut self) -> Result<(), Fault> {
+    fn step(&mut self) -> Result<(), Violation> {
         match self.draw(24) {
             0..=2 if self.sent.len() < 20 => {
                 let after = [0, 0, 100, 10_000, 600_000][self.draw(5) as usize];
@@ -138,7 +138,7 @@ impl Times {
             }
             _ => self.receive(),
         }
-        self.hear()
+        self.read_responses()
     }
 
     fn commit(&mut self) -> bool {
@@ -231,8 +231,8 @@ impl Times {
         self.receives.push(request);
     }
 
-    /// Reads the answers, and judges them: A20, A47.
-    fn hear(&mut self) -> Result<(), Fault> {
+    /// Reads the answers, and checks them: A20, A47.
+    fn read_responses(&mut self) -> Result<(), Violation> {
         for (number, sent) in self.sent.iter_mut().enumerate() {
             for request in std::mem::take(&mut sent.open) {
                 match self.server.answer(request) {
@@ -240,14 +240,14 @@ impl Times {
                     Some(Ok(Answer::Queue(manager::Answer::Sent { ids, .. }))) => {
                         sent.told.extend(ids.iter().copied());
                         if ids.len() != 1 || sent.told.iter().any(|told| *told != ids[0]) {
-                            return fault(
+                            return violation(
                                 "A47",
                                 format!("message {number} was sent under {:?} and {ids:?}", sent.told),
                             );
                         }
                     }
                     Some(Err(Refusal::Queue(refused))) if refused.is_full() => {}
-                    Some(other) => return fault("A47", format!("message {number} was answered with {other:?}")),
+                    Some(other) => return violation("A47", format!("message {number} was answered with {other:?}")),
                 }
             }
         }
@@ -265,14 +265,14 @@ impl Times {
             let (passed, sent) = (self.passed, &mut self.sent[number]);
             sent.received += 1;
             if sent.received > 1 {
-                return fault("A47", format!("message {number} was received {} times", sent.received));
+                return violation("A47", format!("message {number} was received {} times", sent.received));
             }
             if sent.cancel != Cancel::None {
-                return fault("A20", format!("message {number} was received, and its cancel is {:?}", sent.cancel));
+                return violation("A20", format!("message {number} was received, and its cancel is {:?}", sent.cancel));
             }
             if passed < sent.at + sent.after {
                 let early = sent.at + sent.after - passed;
-                return fault("A20", format!("message {number} was received {early:?} too early"));
+                return violation("A20", format!("message {number} was received {early:?} too early"));
             }
         }
         Ok(())
@@ -280,7 +280,7 @@ impl Times {
 
     /// The consumers of one more message always fail without a known cause, or time out. It has to be dead-lettered after
     /// `max-abandoned` deliveries, and not before (P103).
-    fn fail_without_cause(&mut self) -> Result<(), Fault> {
+    fn fail_without_cause(&mut self) -> Result<(), Violation> {
         let allowed = 1 + self.draw(4);
         self.set_queue("max-abandoned", &allowed.to_string());
         let body = NewBody::Inline(Bytes::from_static(b"poison"));
@@ -306,7 +306,10 @@ impl Times {
         }
         let dead = self.server.messages("dead-letter").len();
         if (deliveries, dead) != (allowed, 1) {
-            return fault("A9", format!("{deliveries} of {allowed} allowed deliveries have left {dead} dead letters"));
+            return violation(
+                "A9",
+                format!("{deliveries} of {allowed} allowed deliveries have left {dead} dead letters"),
+            );
         }
         Ok(())
     }
@@ -316,13 +319,14 @@ impl Times {
         Xid { format_id: 9, gtrid, bqual: Bqual::new(vec![1]).expect("one byte") }
     }
 
-    /// The trouble is over. Each sender repeats its send until it is answered, and each message has to arrive, unless it was cancelled.
-    fn settle(&mut self) -> Result<(), Fault> {
+    /// The faults have stopped. Each sender repeats its send until it is answered, and each message has to arrive,
+    /// unless it was cancelled.
+    fn settle(&mut self) -> Result<(), Violation> {
         self.set_queue("quota-messages", "none");
         for _ in 0..ROUNDS {
             while self.commit() {}
             self.end_cancels(true);
-            self.hear()?;
+            self.read_responses()?;
             for number in 0..self.sent.len() {
                 if self.sent[number].told.is_empty() && self.sent[number].open.is_empty() {
                     self.send(number);
@@ -331,13 +335,13 @@ impl Times {
             self.pass(20_000);
             self.receive();
         }
-        self.hear()?;
+        self.read_responses()?;
         let missing: Vec<usize> = (0..self.sent.len())
             .filter(|number| self.sent[*number].received == 0 && self.sent[*number].cancel != Cancel::Committed)
             .collect();
         if missing.len() > self.unheard {
-            return fault("A47", format!("messages {missing:?} were sent, and nobody ever received them"));
+            return violation("A47", format!("messages {missing:?} were sent, and nobody ever received them"));
         }
-        self.server.node.check_invariants().or_else(|broken| fault("invariant", broken.to_string()))
+        self.server.node.check_invariants().or_else(|broken| violation("invariant", broken.to_string()))
     }
 }

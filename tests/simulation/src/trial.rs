@@ -1,4 +1,4 @@
-//! One plan, run and judged.
+//! Runs one plan and checks its history.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -6,8 +6,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use handfast_checker::judge;
 use handfast_test_checkout::commit;
 
-use crate::plan::{Plan, Scene, Strike};
-use crate::world::{Noted, Ran, Stuck, Visited, World};
+use crate::plan::{InjectedFault, Plan, Scenario};
+use crate::world::{RunError, RunResult, Tracing, Visited, World};
 
 /// A run that failed. Its text is enough to repeat it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -19,28 +19,32 @@ pub struct Failed {
     pub kinds: BTreeSet<&'static str>,
 }
 
-/// Runs the plan and judges it.
-pub fn try_plan(plan: &Plan) -> Result<Ran, Failed> {
-    judged(run(plan, Noted::Nothing), || plan.clone())
+/// Runs the plan and checks it.
+pub fn try_plan(plan: &Plan) -> Result<RunResult, Failed> {
+    checked(run(plan, Tracing::Nothing), || plan.clone())
 }
 
-/// The same, and notes the effect that further strikes could have had.
-pub fn try_exposed(plan: &Plan) -> Result<Ran, Failed> {
-    judged(run(plan, Noted::Exposure), || plan.clone())
+/// The same, and notes the effect that further faults could have had.
+pub fn try_exposed(plan: &Plan) -> Result<RunResult, Failed> {
+    checked(run(plan, Tracing::Exposure), || plan.clone())
 }
 
-/// Adds one strike to the world's plan, continues from the world's present state, and judges the run.
-pub fn try_struck(world: &World, strike: Strike) -> Result<Ran, Failed> {
-    judged(caught(&world.plan().scene, || world.struck(strike).finish()), || world.plan().struck(strike))
+/// Adds one fault to the world's plan, continues from the world's present state, and checks the run.
+pub fn try_with_fault(world: &World, fault: InjectedFault) -> Result<RunResult, Failed> {
+    checked(caught(&world.plan().scenario, || world.with_fault(fault).finish()), || world.plan().with_fault(fault))
 }
 
-/// The same, but returns `None` when the run reaches a state from which another run has already come right.
-pub fn try_unless_visited(world: &World, strike: Strike, visited: &mut Visited) -> Result<Option<Ran>, Failed> {
-    let ran = caught(&world.plan().scene, || world.struck(strike).finish_unless_visited(visited)).transpose();
-    ran.map(|ran| judged(ran, || world.plan().struck(strike))).transpose()
+/// Like [`try_with_fault`], but returns `None` when the run reaches a state from which another run has already passed.
+pub fn try_unless_visited(
+    world: &World,
+    fault: InjectedFault,
+    visited: &mut Visited,
+) -> Result<Option<RunResult>, Failed> {
+    let ran = caught(&world.plan().scenario, || world.with_fault(fault).finish_unless_visited(visited)).transpose();
+    ran.map(|ran| checked(ran, || world.plan().with_fault(fault))).transpose()
 }
 
-fn judged(ran: Result<Ran, (Stuck, String)>, plan: impl Fn() -> Plan) -> Result<Ran, Failed> {
+fn checked(ran: Result<RunResult, (RunError, String)>, plan: impl Fn() -> Plan) -> Result<RunResult, Failed> {
     let ran = ran.map_err(|(stuck, _)| {
         let kinds = BTreeSet::from([stuck.kind()]);
         Failed { plan: Box::new(plan()), why: vec![stuck.to_string()], kinds }
@@ -57,22 +61,25 @@ fn judged(ran: Result<Ran, (Stuck, String)>, plan: impl Fn() -> Plan) -> Result<
     })
 }
 
-pub fn run(plan: &Plan, noted: Noted) -> Result<Ran, (Stuck, String)> {
-    caught(&plan.scene, || World::begin(plan, noted).finish())
+pub fn run(plan: &Plan, tracing: Tracing) -> Result<RunResult, (RunError, String)> {
+    caught(&plan.scenario, || World::begin(plan, tracing).finish())
 }
 
 /// Turns a panic into a result, like any other failure.
-fn caught<T>(scene: &Scene, run: impl FnOnce() -> Result<T, (Stuck, String)>) -> Result<T, (Stuck, String)> {
+fn caught<T>(
+    scenario: &Scenario,
+    run: impl FnOnce() -> Result<T, (RunError, String)>,
+) -> Result<T, (RunError, String)> {
     #[cfg(feature = "mutants")]
-    handfast_mutants::choose(match scene.mutant {
+    handfast_mutants::choose(match scenario.mutant {
         crate::plan::Mutant::Core(mutant) => Some(mutant),
         _ => None,
     });
     #[cfg(not(feature = "mutants"))]
-    let _ = scene;
+    let _ = scenario;
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-        Err((Stuck::Panicked(text.unwrap_or_else(|| "it panicked".to_owned())), String::new()))
+        Err((RunError::Panicked(text.unwrap_or_else(|| "it panicked".to_owned())), String::new()))
     })
 }

@@ -1,5 +1,5 @@
-//! Watches a server's log. The watcher applies every durable entry, one at a time, to a state of its own. So it knows each step
-//! of each transaction, and the state that the server must have.
+//! Observes a server's log by applying each durable entry to a shadow state. This yields every step of every
+//! transaction, and the state that the server must have.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -30,13 +30,13 @@ pub struct Watcher {
     /// The entry in which each branch was prepared.
     prepared: BTreeMap<Xid, u64>,
     /// Descriptions of the faults that were found.
-    pub complaints: Vec<String>,
+    pub errors: Vec<String>,
 }
 
 /// The other fields follow from these two.
 impl Hash for Watcher {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        (&self.entries, &self.complaints).hash(state);
+        (&self.entries, &self.errors).hash(state);
     }
 }
 
@@ -44,7 +44,7 @@ impl Default for Watcher {
     fn default() -> Watcher {
         let store = MemStore::default();
         let state = State::open(&store).expect("an empty store is a state");
-        Watcher { state, store, entries: BTreeMap::new(), prepared: BTreeMap::new(), complaints: Vec::new() }
+        Watcher { state, store, entries: BTreeMap::new(), prepared: BTreeMap::new(), errors: Vec::new() }
     }
 }
 
@@ -62,7 +62,7 @@ impl Watcher {
         let digest = crc32c::crc32c(entry.payload.as_deref().unwrap_or_default());
         if let Some(before) = self.entries.get(&entry.index) {
             if *before != digest {
-                self.complaints.push(format!("entry {} of the log is another than it was", entry.index));
+                self.errors.push(format!("entry {} of the log is another than it was", entry.index));
             }
             return Vec::new();
         }
@@ -70,7 +70,7 @@ impl Watcher {
         let (epoch, commands) = match entry.payload.as_ref().map(decode_batch) {
             Some(Ok(batch)) => (batch.epoch, batch.commands),
             Some(Err(unreadable)) => {
-                self.complaints.push(format!("entry {} of the log cannot be read: {unreadable}", entry.index));
+                self.errors.push(format!("entry {} of the log cannot be read: {unreadable}", entry.index));
                 return Vec::new();
             }
             None => (0, Vec::new()),
@@ -86,7 +86,7 @@ impl Watcher {
                 steps.map(|(transaction, stage)| TransactionStep { transaction, stage, epoch }).collect()
             }
             Err(fatal) => {
-                self.complaints.push(format!("entry {} of the log cannot be applied: {fatal}", entry.index));
+                self.errors.push(format!("entry {} of the log cannot be applied: {fatal}", entry.index));
                 Vec::new()
             }
         }

@@ -43,7 +43,7 @@ pub enum Fact {
     /// The client continued once the transaction was decided, before the queue managers had applied it.
     #[serde(rename = "went_on")]
     SkippedPhaseTwo { transaction: String },
-    /// The client lost its session with a server, and the requests that were on their way.
+    /// The client lost its session with a server, and the requests that were in flight.
     SessionLost,
     /// The coordinator gave the transaction up because of its timeout.
     TimedOut { transaction: String },

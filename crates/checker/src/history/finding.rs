@@ -19,7 +19,8 @@ pub enum Finding {
     Rows { resource: String, rows: Vec<Row> },
     /// Branches that are still prepared at the process, and branches that still hold something there.
     Branches { prepared: Vec<String>, holding: Vec<String> },
-    /// The transactions that the process's coordinator has not ended, and those that it reports as ended in more than one way.
+    /// The transactions that the process's coordinator has not ended, and those that it reports as had a heuristic
+    /// outcome.
     Transactions { open: Vec<String>, heuristic: Vec<String> },
     /// The outcome that the process's coordinator reports for a transaction.
     Outcome { transaction: String, outcome: Known },

@@ -98,7 +98,7 @@ fn place(analysis: &Analysis<'_>, send: &Send<'_>) -> Option<usize> {
 /// Checks that a sender's messages are handed out in order. When a message is handed out, the sender's previous one must have
 /// been handed out or be dead, if it was visible by then.
 fn delivery_order(analysis: &Analysis<'_>, sends: &[&Send<'_>], verdict: &mut Verdict) {
-    // The events of the request and of the answer. Both are needed, because answers on their way can overtake each other.
+    // The events of the request and of the answer. Both are needed, because answers in flight can overtake each other.
     let mut first: BTreeMap<(&str, &str, Option<&str>), (usize, usize)> = BTreeMap::new();
     for receive in &analysis.receives {
         let place = (receive.queue, receive.message.key.as_str(), receive.message.by.as_deref());

@@ -1,4 +1,4 @@
-//! Entries and commands of the machine's log.
+//! Seeds for `log_entry`: encoded log entries and commands.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Logs as the log itself leaves them behind.
+//! Seeds for `log_recovery`: segment files written by the real log.
 
 use bytes::Bytes;
 use handfast_fuzz::log_recovery::{REPAIRED, UNCACHED, input_of};

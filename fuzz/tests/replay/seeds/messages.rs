@@ -1,4 +1,4 @@
-//! Frames as clients and servers send them.
+//! Seeds for `wire`: client and server frames.
 
 use std::time::Duration;
 

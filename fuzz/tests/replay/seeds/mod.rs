@@ -30,16 +30,16 @@ fn id() -> GlobalId {
     }
 }
 
-/// Each way to commit: three orders, one of them poisonous, two clients; then a strike at each victim.
+/// Each commit mode: three orders, one of them poisonous, two clients; then a fault at each victim.
 fn schedules() -> Vec<Seed> {
     const SIZES: [u8; 10] = [0; 10];
-    // Orders, poisons, expiring, ballast, clients, onward, imported, the sizes, no turmoil.
-    let scene = |way: u8| [&[way, 2, 1, 0, 40, 1, 1, 1], &SIZES[..], &[0]].concat();
-    let strike = |victim: u8| [victim, 0, 12, 1, 0, 0];
-    let calm = (0..6).map(|way| seed("schedule", &format!("calm_{way}"), scene(way)));
-    let struck = (0..6).map(|way| {
-        let bytes = scene(way).into_iter().chain((0..5).flat_map(strike));
-        seed("schedule", &format!("struck_{way}"), bytes.collect::<Vec<_>>())
+    // Orders, poisons, expiring, padding, clients, onward, imported, the sizes, no nemesis.
+    let scenario = |commit_mode: u8| [&[commit_mode, 2, 1, 0, 40, 1, 1, 1], &SIZES[..], &[0]].concat();
+    let fault = |victim: u8| [victim, 0, 12, 1, 0, 0];
+    let fault_free = (0..6).map(|commit_mode| seed("schedule", &format!("calm_{commit_mode}"), scenario(commit_mode)));
+    let with_fault = (0..6).map(|commit_mode| {
+        let bytes = scenario(commit_mode).into_iter().chain((0..5).flat_map(fault));
+        seed("schedule", &format!("struck_{commit_mode}"), bytes.collect::<Vec<_>>())
     });
-    calm.chain(struck).collect()
+    fault_free.chain(with_fault).collect()
 }

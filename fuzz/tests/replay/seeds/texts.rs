@@ -1,4 +1,4 @@
-//! Names as they are written.
+//! Seeds for `names`: valid names, ids, keys and settings.
 
 use handfast_protocol::{MessageId, PreparedName, ResourceName};
 use handfast_state_machine::local_branch;

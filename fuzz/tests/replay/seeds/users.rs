@@ -1,4 +1,4 @@
-//! Files and statements as users write them.
+//! Seeds for `import` and `trigger`: input files and SQL statements.
 
 use super::{Seed, seed};
 

@@ -1,19 +1,19 @@
-//! The way to a decision. The coordinator collects votes and then writes one entry to the log (`one-log 4`, `standalone 4` and
-//! `5`, `marker 4`). Or the only branch decides alone (`branch 4`).
+//! How the coordinator reaches a decision: it collects votes and writes one log entry (`one-log 4`, `standalone 4` and
+//! `5`, `marker 4`), or lets a single branch commit in one phase (`branch 4`).
 
-use crate::state::{Command, Mode, OfBranch, OfWhole, Outcome, Phase, Slot, Stage, State};
-use crate::{Kind, Mistake, Protocol};
+use crate::state::{BranchMessage, Command, Mode, Outcome, Phase, Slot, Stage, State, TransactionMessage};
+use crate::{Kind, Mutant, Protocol};
 
 impl Protocol {
     /// Begins the commit of an active transaction. If the transaction is over, the client is told its outcome, and nothing is
     /// created (P5).
-    pub(crate) fn commit_asked(&self, state: &mut State) {
+    pub(crate) fn on_commit_request(&self, state: &mut State) {
         if state.coordinator.phase != Phase::Active {
-            return self.outcome_asked(state);
+            return self.on_outcome_request(state);
         }
         if self.configuration.one_phase {
             state.coordinator.phase = Phase::OnePhase;
-            return state.network.say(OfWhole::CommitOnePhase);
+            return state.network.send_global(TransactionMessage::CommitOnePhase);
         }
         state.coordinator.phase = Phase::Preparing;
         for slot in self.configuration.slots().iter() {
@@ -22,7 +22,7 @@ impl Protocol {
                 Kind::Database => state.set_stage(slot, Stage::Prepared),
                 Kind::Service | Kind::ReadOnly => {
                     state.set_stage(slot, Stage::Preparing);
-                    state.network.tell(OfBranch::Prepare, slot);
+                    state.network.send_branch(BranchMessage::Prepare, slot);
                 }
             }
         }
@@ -36,7 +36,7 @@ impl Protocol {
             state.set_stage(slot, stage);
             self.decide_if_prepared(state);
         } else if stage == Stage::Prepared {
-            self.asked_about(state, slot);
+            self.on_in_doubt_query(state, slot);
         }
     }
 
@@ -49,21 +49,21 @@ impl Protocol {
     fn decide_if_prepared(&self, state: &mut State) {
         let voted = |slot: Slot| matches!(state.stage(slot), Stage::Prepared | Stage::ReadOnly);
         let mut slots = self.configuration.slots().iter();
-        let prepared = if self.makes(Mistake::CommitsBeforeAllVotes) { slots.any(voted) } else { slots.all(voted) };
+        let prepared = if self.has_mutant(Mutant::CommitsBeforeAllVotes) { slots.any(voted) } else { slots.all(voted) };
         if !prepared {
             return;
         }
         if self.configuration.last {
             state.coordinator.phase = Phase::Delegating;
             self.propose(state, Command::Delegate);
-            if self.makes(Mistake::SendsGoBeforeDelegated) {
-                state.network.say(OfWhole::Go);
+            if self.has_mutant(Mutant::SendsGoBeforeDelegated) {
+                state.network.send_global(TransactionMessage::Go);
             }
         } else {
             state.coordinator.phase = Phase::Deciding;
             self.propose(state, Command::Decide);
-            if self.makes(Mistake::AnswersBeforeDecided) {
-                state.network.say(OfWhole::ToldCommitted);
+            if self.has_mutant(Mutant::AnswersBeforeDecided) {
+                state.network.send_global(TransactionMessage::OutcomeCommitted);
             }
         }
     }
@@ -77,7 +77,7 @@ impl Protocol {
     }
 
     /// Rolls back at the client's request. If the transaction is delegated, the log has to record that.
-    pub(super) fn rollback_asked(&self, state: &mut State) {
+    pub(super) fn on_rollback_request(&self, state: &mut State) {
         match state.coordinator.phase {
             Phase::Active => self.roll_back(state),
             Phase::Delegated => self.conclude(state, Outcome::RolledBack),
@@ -90,13 +90,13 @@ impl Protocol {
     pub(super) fn roll_back(&self, state: &mut State) {
         for slot in self.configuration.slots().iter() {
             match state.stage(slot) {
-                Stage::Enlisted | Stage::Prepared => state.network.tell(OfBranch::Rollback, slot),
+                Stage::Enlisted | Stage::Prepared => state.network.send_branch(BranchMessage::Rollback, slot),
                 Stage::Preparing | Stage::ReadOnly => {}
             }
         }
         state.history.decided_rolled_back = true;
         state.coordinator.is_lost(Mode::Leading);
-        state.network.say(OfWhole::ToldRolledBack);
+        state.network.send_global(TransactionMessage::OutcomeRolledBack);
     }
 
     /// The only branch has decided. If its resource does not know the branch, it may have committed or lost it. There is no
@@ -109,14 +109,16 @@ impl Protocol {
         match outcome {
             Some(Outcome::Committed) => {
                 state.history.decided_committed = true;
-                state.network.say(OfWhole::ToldCommitted);
+                state.network.send_global(TransactionMessage::OutcomeCommitted);
             }
             Some(Outcome::RolledBack) => {
                 state.history.decided_rolled_back = true;
-                state.network.say(OfWhole::ToldRolledBack);
+                state.network.send_global(TransactionMessage::OutcomeRolledBack);
             }
-            None if self.makes(Mistake::TakesNotKnownForCommitted) => state.network.say(OfWhole::ToldCommitted),
-            None => state.network.say(OfWhole::ToldUnknown),
+            None if self.has_mutant(Mutant::TakesNotKnownForCommitted) => {
+                state.network.send_global(TransactionMessage::OutcomeCommitted)
+            }
+            None => state.network.send_global(TransactionMessage::OutcomeUnknown),
         }
     }
 }

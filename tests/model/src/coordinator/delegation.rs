@@ -1,14 +1,14 @@
-//! Delegated transactions: only the last resource's row decides (P11). The client reports it. Otherwise the coordinator asks the
-//! database, with the statement that also prevents a later commit (P12).
+//! Delegated transactions, which the last resource's marker row decides (P11). If the client does not report the
+//! result, the coordinator queries the database with a statement that also fences out a late commit (P12).
 
-use crate::state::{Command, FIRST_EPOCH, Mode, OfWhole, Outcome, Phase, State};
-use crate::{Mistake, Protocol};
+use crate::state::{Command, FIRST_EPOCH, Mode, Outcome, Phase, State, TransactionMessage};
+use crate::{Mutant, Protocol};
 
 impl Protocol {
     /// The record `Delegated` is durable, so the client may go (`marker 5`).
     pub(super) fn delegated(&self, state: &mut State) {
         state.coordinator.phase = Phase::Delegated;
-        state.network.say(OfWhole::Go);
+        state.network.send_global(TransactionMessage::Go);
     }
 
     /// The client is uncertain, silent or gone.
@@ -16,7 +16,7 @@ impl Protocol {
         if state.coordinator.mode != Mode::Leading || state.coordinator.phase != Phase::Delegated {
             return;
         }
-        if self.makes(Mistake::TakesSilenceForRollback) {
+        if self.has_mutant(Mutant::TakesSilenceForRollback) {
             self.conclude(state, Outcome::RolledBack);
         } else {
             self.doubt(state);
@@ -25,7 +25,7 @@ impl Protocol {
 
     pub(super) fn doubt(&self, state: &mut State) {
         state.coordinator.phase = Phase::InDoubt;
-        state.network.say(OfWhole::Fence);
+        state.network.send_global(TransactionMessage::Fence);
     }
 
     /// A report counts only in the leadership in which the transaction began. Later leaderships have lost the session of its

@@ -1,7 +1,7 @@
-//! The end of a decided transaction. The coordinator tells every branch, again and again until it has acknowledged. It keeps the
-//! record until then (`one-log 6` and `7`, `standalone 6` and `7`).
+//! Phase two: the coordinator resends the decision to each branch until it is acknowledged, and keeps the record until
+//! then (`one-log 6` and `7`, `standalone 6` and `7`).
 
-use crate::state::{Command, Mode, OfBranch, OfWhole, Outcome, Phase, Record, Slot, State};
+use crate::state::{BranchMessage, Command, Mode, Outcome, Phase, Record, Slot, State, TransactionMessage};
 use crate::{Kind, Protocol};
 
 impl Protocol {
@@ -14,7 +14,7 @@ impl Protocol {
     pub(super) fn tell(&self, state: &mut State) {
         let Record::Decided { outcome, open } = state.log.record else { return };
         for slot in open.iter() {
-            state.network.tell(phase_two(outcome), slot);
+            state.network.send_branch(phase_two(outcome), slot);
         }
     }
 
@@ -37,7 +37,7 @@ impl Protocol {
             Record::None | Record::Delegated | Record::Ended(_) | Record::Forgotten => false,
         };
         if let Some(outcome) = state.log.record.outcome().filter(|_| !open_at_services) {
-            state.network.say(told(outcome));
+            state.network.send_global(told(outcome));
         }
         if !matches!(state.log.record, Record::Decided { .. }) {
             state.coordinator.is_lost(Mode::Leading);
@@ -45,16 +45,16 @@ impl Protocol {
     }
 }
 
-pub(super) fn phase_two(outcome: Outcome) -> OfBranch {
+pub(super) fn phase_two(outcome: Outcome) -> BranchMessage {
     match outcome {
-        Outcome::Committed => OfBranch::Commit,
-        Outcome::RolledBack => OfBranch::Rollback,
+        Outcome::Committed => BranchMessage::Commit,
+        Outcome::RolledBack => BranchMessage::Rollback,
     }
 }
 
-pub(super) fn told(outcome: Outcome) -> OfWhole {
+pub(super) fn told(outcome: Outcome) -> TransactionMessage {
     match outcome {
-        Outcome::Committed => OfWhole::ToldCommitted,
-        Outcome::RolledBack => OfWhole::ToldRolledBack,
+        Outcome::Committed => TransactionMessage::OutcomeCommitted,
+        Outcome::RolledBack => TransactionMessage::OutcomeRolledBack,
     }
 }

@@ -1,19 +1,18 @@
-//! Answers to two questions (P20): what must a prepared branch do, and how did a transaction end? The sweep is the first
-//! question, asked by the coordinator itself (P8). A leader judges the findings of a scan when they arrive, and only after its
-//! `BeginEpoch` was applied.
+//! Outcome queries from in-doubt branches and from the client (P20). The sweep is modelled as a branch's query (P8). A
+//! leader evaluates scan results when they arrive, and only after its `BeginEpoch` is applied.
 
 use super::ending::{phase_two, told};
-use crate::state::{Command, Mode, OfBranch, OfWhole, Phase, Record, Slot, State};
-use crate::{Mistake, Protocol};
+use crate::state::{BranchMessage, Command, Mode, Phase, Record, Slot, State, TransactionMessage};
+use crate::{Mutant, Protocol};
 
 impl Protocol {
     /// A branch waits if its transaction is live, or still has an open record. If the transaction has ended, the branch is told
     /// its outcome. If there is no record, it is presumed rolled back.
-    pub(super) fn asked_about(&self, state: &mut State, slot: Slot) {
+    pub(super) fn on_in_doubt_query(&self, state: &mut State, slot: Slot) {
         let undecided = matches!(state.coordinator.phase, Phase::Active | Phase::Preparing | Phase::Deciding);
-        if undecided && self.makes(Mistake::SweepsLiveBranches) {
+        if undecided && self.has_mutant(Mutant::SweepsLiveBranches) {
             state.history.decided_rolled_back = true;
-            return state.network.tell(OfBranch::Rollback, slot);
+            return state.network.send_branch(BranchMessage::Rollback, slot);
         }
         if state.coordinator.phase != Phase::Gone {
             return;
@@ -21,33 +20,35 @@ impl Protocol {
         match state.log.record {
             Record::None => {
                 state.history.decided_rolled_back = true;
-                state.network.tell(OfBranch::Rollback, slot);
+                state.network.send_branch(BranchMessage::Rollback, slot);
             }
-            Record::Delegated if self.makes(Mistake::PresumesDelegatedRolledBack) => {
+            Record::Delegated if self.has_mutant(Mutant::PresumesDelegatedRolledBack) => {
                 state.history.decided_rolled_back = true;
-                state.network.tell(OfBranch::Rollback, slot);
+                state.network.send_branch(BranchMessage::Rollback, slot);
             }
             Record::Delegated | Record::Decided { .. } => {}
-            Record::Ended(outcome) => state.network.tell(phase_two(outcome), slot),
+            Record::Ended(outcome) => state.network.send_branch(phase_two(outcome), slot),
             // A transaction is forgotten only after its branches have acknowledged. So this answer does not end any branch.
-            Record::Forgotten => state.network.tell(OfBranch::Rollback, slot),
+            Record::Forgotten => state.network.send_branch(BranchMessage::Rollback, slot),
         }
     }
 
-    pub(super) fn outcome_asked(&self, state: &mut State) {
+    pub(super) fn on_outcome_request(&self, state: &mut State) {
         match (state.coordinator.phase, state.log.record) {
-            (Phase::Gone, Record::None) if self.configuration.one_phase => state.network.say(OfWhole::ToldUnknown),
+            (Phase::Gone, Record::None) if self.configuration.one_phase => {
+                state.network.send_global(TransactionMessage::OutcomeUnknown)
+            }
             (Phase::Gone, Record::None) => {
                 state.history.decided_rolled_back = true;
-                state.network.say(OfWhole::ToldRolledBack);
+                state.network.send_global(TransactionMessage::OutcomeRolledBack);
             }
             (Phase::Gone | Phase::Ending, Record::Decided { outcome, .. } | Record::Ended(outcome)) => {
-                state.network.say(told(outcome));
+                state.network.send_global(told(outcome));
             }
-            (Phase::Gone, Record::Forgotten) if self.makes(Mistake::TellsRolledBackBelowHorizon) => {
-                state.network.say(OfWhole::ToldRolledBack);
+            (Phase::Gone, Record::Forgotten) if self.has_mutant(Mutant::TellsRolledBackBelowHorizon) => {
+                state.network.send_global(TransactionMessage::OutcomeRolledBack);
             }
-            (Phase::Gone, Record::Forgotten) => state.network.say(OfWhole::ToldForgotten),
+            (Phase::Gone, Record::Forgotten) => state.network.send_global(TransactionMessage::OutcomeForgotten),
             // The transaction is not decided yet, or in doubt. The client waits.
             _ => {}
         }

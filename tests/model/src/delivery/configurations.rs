@@ -1,5 +1,5 @@
-//! The configurations that are explored completely. In each of them the far side may read a request of a lost
-//! connection late, after any other step, or never.
+//! The delivery configurations that the tests explore exhaustively. In each, the destination may read a request from a
+//! lost connection at any later time, or never.
 
 /// The messages of a run, and the faults that may happen, as data.
 #[derive(Debug, Clone, Copy)]
@@ -8,7 +8,7 @@ pub struct DeliveryConfiguration {
     pub messages: u8,
     /// Whether messages may end at their source (P32).
     pub expiry: bool,
-    /// Whether the far queue exists from the beginning. Otherwise somebody creates it at any time.
+    /// Whether the destination queue exists from the beginning. Otherwise somebody creates it at any time.
     pub has_queue: bool,
     pub faults: Faults,
 }
@@ -17,23 +17,23 @@ pub struct DeliveryConfiguration {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Faults {
     pub connection_lost: u8,
-    pub source_dies: u8,
-    pub far_side_dies: u8,
-    /// The far side takes a message later, because it has no room (P38).
-    pub far_side_full: u8,
-    /// The source's machine is set back to a snapshot, with its disks (P33).
+    pub source_crashes: u8,
+    pub destination_crashes: u8,
+    /// The destination takes a message later, because it has no room (P38).
+    pub destination_full: u8,
+    /// The source's host is set back to a snapshot, with its disks (P33).
     pub source_set_back: u8,
-    /// The far side is restored from a backup (P42).
-    pub far_side_restored: u8,
+    /// The destination is restored from a backup (P42).
+    pub destination_restored: u8,
 }
 
 const NO_FAULTS: Faults = Faults {
     connection_lost: 0,
-    source_dies: 0,
-    far_side_dies: 0,
-    far_side_full: 0,
+    source_crashes: 0,
+    destination_crashes: 0,
+    destination_full: 0,
     source_set_back: 0,
-    far_side_restored: 0,
+    destination_restored: 0,
 };
 
 pub const CRASHES: DeliveryConfiguration = DeliveryConfiguration {
@@ -41,20 +41,20 @@ pub const CRASHES: DeliveryConfiguration = DeliveryConfiguration {
     messages: 2,
     expiry: true,
     has_queue: true,
-    faults: Faults { connection_lost: 1, source_dies: 1, far_side_dies: 1, ..NO_FAULTS },
+    faults: Faults { connection_lost: 1, source_crashes: 1, destination_crashes: 1, ..NO_FAULTS },
 };
 
 pub const LATE_QUEUE: DeliveryConfiguration = DeliveryConfiguration {
     name: "the queue comes late",
     expiry: false,
     has_queue: false,
-    faults: Faults { connection_lost: 1, source_dies: 1, ..NO_FAULTS },
+    faults: Faults { connection_lost: 1, source_crashes: 1, ..NO_FAULTS },
     ..CRASHES
 };
 
 pub const FULL_QUEUE: DeliveryConfiguration = DeliveryConfiguration {
     name: "the queue is full",
-    faults: Faults { connection_lost: 1, source_dies: 1, far_side_full: 1, ..NO_FAULTS },
+    faults: Faults { connection_lost: 1, source_crashes: 1, destination_full: 1, ..NO_FAULTS },
     ..CRASHES
 };
 
@@ -66,9 +66,9 @@ pub const SOURCE_SET_BACK: DeliveryConfiguration = DeliveryConfiguration {
     ..CRASHES
 };
 
-pub const FAR_SIDE_RESTORED: DeliveryConfiguration = DeliveryConfiguration {
-    name: "the far side is restored",
-    faults: Faults { far_side_restored: 1, ..NO_FAULTS },
+pub const DESTINATION_RESTORED: DeliveryConfiguration = DeliveryConfiguration {
+    name: "the destination is restored",
+    faults: Faults { destination_restored: 1, ..NO_FAULTS },
     ..SOURCE_SET_BACK
 };
 
@@ -81,4 +81,4 @@ pub const LARGE: DeliveryConfiguration = DeliveryConfiguration {
 };
 
 pub const ALL: [DeliveryConfiguration; 6] =
-    [CRASHES, LATE_QUEUE, FULL_QUEUE, SOURCE_SET_BACK, FAR_SIDE_RESTORED, LARGE];
+    [CRASHES, LATE_QUEUE, FULL_QUEUE, SOURCE_SET_BACK, DESTINATION_RESTORED, LARGE];

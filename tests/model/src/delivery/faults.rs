@@ -1,8 +1,7 @@
-//! Lost connections, crashes, and machines that are set back to an earlier state. The configuration limits their
-//! number.
+//! The faults of the delivery model: lost connections, crashes, and restores from a snapshot or backup.
 
 use super::world::{Contact, Shipment, World};
-use super::{Delivery, DeliveryMistake, Step};
+use super::{Delivery, DeliveryMutant, Step};
 
 impl Delivery {
     pub(super) fn faults(&self, world: &World, steps: &mut Vec<Step>) {
@@ -10,20 +9,20 @@ impl Delivery {
         if left.connection_lost > 0 && !matches!(world.source.contact, Contact::Away | Contact::Stopped) {
             steps.push(Step::LoseConnection);
         }
-        if left.source_dies > 0 {
-            steps.push(Step::SourceDies);
+        if left.source_crashes > 0 {
+            steps.push(Step::SourceCrashes);
         }
-        if left.far_side_dies > 0 {
-            steps.push(Step::FarSideDies);
+        if left.destination_crashes > 0 {
+            steps.push(Step::DestinationCrashes);
         }
         if left.source_set_back > 0 {
             steps.push(if world.source_copy.is_none() { Step::CopySource } else { Step::SetSourceBack });
         }
-        if left.far_side_restored > 0 {
+        if left.destination_restored > 0 {
             // A backup that lacks no message is like a crash.
-            match &world.far_side_copy {
-                None => steps.push(Step::CopyFarSide),
-                Some(copy) if copy.queue != world.far_side.queue => steps.push(Step::RestoreFarSide),
+            match &world.destination_copy {
+                None => steps.push(Step::CopyDestination),
+                Some(copy) if copy.queue != world.destination.queue => steps.push(Step::RestoreDestination),
                 Some(_) => {}
             }
         }
@@ -33,7 +32,7 @@ impl Delivery {
     pub(super) fn set_source_back(&self, world: &mut World) {
         let Some((copy, sent)) = world.source_copy.take() else { return };
         world.faults_left.source_set_back -= 1;
-        let leadership = if self.makes(DeliveryMistake::NumbersWithoutLeadership) {
+        let leadership = if self.has_mutant(DeliveryMutant::NumbersWithoutLeadership) {
             copy.leadership
         } else {
             world.source.leadership + 1
@@ -51,8 +50,8 @@ impl World {
         self.links.leave();
     }
 
-    pub(super) fn source_dies(&mut self) {
-        self.faults_left.source_dies -= 1;
+    pub(super) fn source_crashes(&mut self) {
+        self.faults_left.source_crashes -= 1;
         self.source_begins(self.source.leadership + 1);
     }
 
@@ -64,22 +63,22 @@ impl World {
         self.links.leave();
     }
 
-    pub(super) fn far_side_dies(&mut self) {
-        self.faults_left.far_side_dies -= 1;
-        self.far_side_begins();
+    pub(super) fn destination_crashes(&mut self) {
+        self.faults_left.destination_crashes -= 1;
+        self.destination_restarts();
     }
 
-    fn far_side_begins(&mut self) {
-        self.far_side.hears = 0;
+    fn destination_restarts(&mut self) {
+        self.destination.current_link = 0;
         self.source.contact = Contact::Away;
         self.links.cut();
     }
 
-    pub(super) fn restore_far_side(&mut self) {
-        let Some(copy) = self.far_side_copy.take() else { return };
-        self.faults_left.far_side_restored -= 1;
-        let before = std::mem::replace(&mut self.far_side, copy);
-        self.far_side_begins();
-        self.lost = before.queue.into_iter().filter(|message| !self.far_side.queue.contains(message)).collect();
+    pub(super) fn restore_destination(&mut self) {
+        let Some(copy) = self.destination_copy.take() else { return };
+        self.faults_left.destination_restored -= 1;
+        let before = std::mem::replace(&mut self.destination, copy);
+        self.destination_restarts();
+        self.lost = before.queue.into_iter().filter(|message| !self.destination.queue.contains(message)).collect();
     }
 }

@@ -1,5 +1,5 @@
-//! The connections from the source to the far side. Each keeps the order of its requests and answers. The source hears
-//! only the newest one. The far side may still read from older ones.
+//! The connections from the source to the destination, each of which preserves order. The source reads responses only
+//! from the newest connection; the destination may still read requests from older ones.
 
 use std::collections::VecDeque;
 
@@ -16,31 +16,31 @@ pub enum Request {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Answer {
+pub enum Response {
     Attached,
-    /// The message has reached the far side, now or earlier.
+    /// The message has reached the destination, now or earlier.
     Reached {
         place: Place,
         refused: bool,
     },
-    /// The place before the message has not reached the far side, so nothing was taken (P36).
+    /// The place before the message has not reached the destination, so nothing was taken (P36).
     Gap,
     /// Nothing was taken for now (P38).
-    Later,
+    Backpressure,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Link {
     number: u8,
     requests: VecDeque<Request>,
-    answers: VecDeque<Answer>,
+    responses: VecDeque<Response>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Links {
     /// The source's present connection.
     open: Option<Link>,
-    /// Connections that the source has given up, with the requests that the far side has not read.
+    /// Connections that the source has given up, with the requests that the destination has not read.
     older: Vec<Link>,
     /// The number of connections so far.
     count: u8,
@@ -50,16 +50,16 @@ impl Links {
     pub(super) fn open(&mut self) {
         self.count += 1;
         let requests = VecDeque::from([Request::Attach]);
-        self.open = Some(Link { number: self.count, requests, answers: VecDeque::new() });
+        self.open = Some(Link { number: self.count, requests, responses: VecDeque::new() });
     }
 
     /// The source hears no more answers. Its requests may still arrive.
     pub(super) fn leave(&mut self) {
         let left = self.open.take().filter(|link| !link.requests.is_empty());
-        self.older.extend(left.map(|link| Link { answers: VecDeque::new(), ..link }));
+        self.older.extend(left.map(|link| Link { responses: VecDeque::new(), ..link }));
     }
 
-    /// The far side reads nothing more from any connection.
+    /// The destination reads nothing more from any connection.
     pub(super) fn cut(&mut self) {
         (self.open, self.older) = (None, Vec::new());
     }
@@ -68,9 +68,9 @@ impl Links {
         self.open.iter_mut().for_each(|link| link.requests.push_back(request));
     }
 
-    pub(super) fn answer(&mut self, number: u8, answer: Answer) {
+    pub(super) fn response(&mut self, number: u8, response: Response) {
         let heard = self.open.iter_mut().filter(|link| link.number == number);
-        heard.for_each(|link| link.answers.push_back(answer));
+        heard.for_each(|link| link.responses.push_back(response));
     }
 
     /// The next request of each connection, with the connection's number.
@@ -86,16 +86,16 @@ impl Links {
         request
     }
 
-    pub(super) fn has_answer(&self) -> bool {
-        self.open.as_ref().is_some_and(|link| !link.answers.is_empty())
+    pub(super) fn has_response(&self) -> bool {
+        self.open.as_ref().is_some_and(|link| !link.responses.is_empty())
     }
 
-    pub(super) fn hear(&mut self) -> Option<Answer> {
-        self.open.as_mut()?.answers.pop_front()
+    pub(super) fn read_response(&mut self) -> Option<Response> {
+        self.open.as_mut()?.responses.pop_front()
     }
 
     /// Whether every request on the present connection has been answered, and every answer heard.
     pub(super) fn is_answered(&self) -> bool {
-        self.open.iter().all(|link| link.requests.is_empty() && link.answers.is_empty())
+        self.open.iter().all(|link| link.requests.is_empty() && link.responses.is_empty())
     }
 }

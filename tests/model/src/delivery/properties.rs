@@ -1,4 +1,4 @@
-//! The properties that every state of a delivery must keep, and the rare states that must be reached.
+//! The invariants of the delivery model, and the rare states that must be reachable.
 
 use stateright::Property;
 
@@ -13,7 +13,7 @@ pub const SAFE: &str = "no message is lost";
 /// P36.
 pub const ORDER: &str = "messages arrive in the order of their commits";
 /// P42.
-pub const NO_LEAP: &str = "nothing arrives behind a message that the far side has lost";
+pub const NO_LEAP: &str = "nothing arrives behind a message that the destination has lost";
 
 /// The properties that every state must keep.
 pub const ALWAYS: [&str; 4] = [ONE_PLACE, SAFE, ORDER, NO_LEAP];
@@ -25,7 +25,7 @@ pub(super) fn of(delivery: &Delivery) -> Vec<Property<Delivery>> {
         Property::always(ORDER, ordered),
         Property::always(NO_LEAP, no_leap),
     ];
-    if delivery.mistakes.is_empty() {
+    if delivery.mutants.is_empty() {
         properties.extend(reached(&delivery.configuration));
     }
     properties
@@ -43,47 +43,48 @@ fn safe(_: &Delivery, world: &World) -> bool {
 
 /// Messages that a source does not know any more may arrive late.
 fn ordered(_: &Delivery, world: &World) -> bool {
-    world.far_side.queue.iter().filter(|message| !world.undone.contains(message)).is_sorted()
+    world.destination.queue.iter().filter(|message| !world.undone.contains(message)).is_sorted()
 }
 
 fn no_leap(_: &Delivery, world: &World) -> bool {
-    let last = world.far_side.queue.iter().max();
+    let last = world.destination.queue.iter().max();
     world.lost.iter().all(|message| world.is_somewhere(*message) || last < Some(message))
 }
 
-type Judge = fn(&Delivery, &World) -> bool;
+type Condition = fn(&Delivery, &World) -> bool;
 
 /// The rare states that are possible in this configuration.
 fn reached(configuration: &DeliveryConfiguration) -> Vec<Property<Delivery>> {
     let faults = &configuration.faults;
-    let conditions: [(bool, &'static str, Judge); 7] = [
+    let conditions: [(bool, &'static str, Condition); 7] = [
         (true, "everything has arrived", |delivery, world| {
-            world.far_side.queue.len() == usize::from(delivery.configuration.messages)
+            world.destination.queue.len() == usize::from(delivery.configuration.messages)
         }),
         (faults.connection_lost > 0, "an old connection still has messages, and a newer one is heard", late),
-        (faults.source_dies > 0, "a message that has arrived is sent again", repeated),
+        (faults.source_crashes > 0, "a message that has arrived is sent again", repeated),
         (configuration.expiry, "a message has expired", |_, world| !world.source.dead.is_empty()),
         (!configuration.has_queue, "a refused message is dead, and its queue exists now", |_, world| {
-            world.far_side.has_queue && !world.source.dead.is_empty()
+            world.destination.has_queue && !world.source.dead.is_empty()
         }),
-        (faults.far_side_full > 0, "the source waits for room", |_, world| {
+        (faults.destination_full > 0, "the source waits for room", |_, world| {
             matches!(world.source.contact, Contact::Attached { halted: true, .. })
         }),
-        (faults.far_side_restored > 0, "delivery has stopped", |_, world| world.source.contact == Contact::Stopped),
+        (faults.destination_restored > 0, "delivery has stopped", |_, world| world.source.contact == Contact::Stopped),
     ];
     let wanted = conditions.into_iter().filter(|(possible, ..)| *possible);
-    wanted.map(|(_, name, judge)| Property::sometimes(name, judge)).collect()
+    wanted.map(|(_, name, validate)| Property::sometimes(name, validate)).collect()
 }
 
 fn late(_: &Delivery, world: &World) -> bool {
-    let delivers = |(link, request)| link < world.far_side.hears && matches!(request, Request::Deliver { .. });
+    let delivers =
+        |(link, request)| link < world.destination.current_link && matches!(request, Request::Deliver { .. });
     world.links.requests().any(delivers)
 }
 
 fn repeated(_: &Delivery, world: &World) -> bool {
     let is_known =
-        |request| matches!(request, Request::Deliver { message, .. } if world.far_side.has_reached(message.place));
-    world.links.requests().any(|(link, request)| link == world.far_side.hears && is_known(request))
+        |request| matches!(request, Request::Deliver { message, .. } if world.destination.has_reached(message.place));
+    world.links.requests().any(|(link, request)| link == world.destination.current_link && is_known(request))
 }
 
 impl World {
@@ -93,7 +94,7 @@ impl World {
 
     /// The number of times that the message has arrived or died.
     fn ends(&self, message: Shipment) -> usize {
-        let arrived = self.far_side.queue.iter().filter(|found| **found == message).count();
+        let arrived = self.destination.queue.iter().filter(|found| **found == message).count();
         arrived + usize::from(self.source.dead.contains(&message))
     }
 

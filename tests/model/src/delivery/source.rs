@@ -1,8 +1,8 @@
-//! The source: it places messages, sends them, and writes down the answers.
+//! The source's steps: it assigns positions to messages, transmits them and records the responses.
 
-use super::links::{Answer, Request};
+use super::links::{Request, Response};
 use super::world::{Contact, Place, Placed, Shipment, Source, World};
-use super::{Delivery, DeliveryMistake, Step};
+use super::{Delivery, DeliveryMutant, Step};
 
 impl Delivery {
     pub(super) fn source_steps(&self, world: &World, steps: &mut Vec<Step>) {
@@ -10,7 +10,7 @@ impl Delivery {
         if world.sent < self.configuration.messages {
             steps.push(Step::Commit);
         }
-        let clears = source.is_attached() && !self.makes(DeliveryMistake::NeverClearsLater);
+        let clears = source.is_attached() && !self.has_mutant(DeliveryMutant::NeverClearsLater);
         if clears && source.cleared < source.next {
             steps.push(Step::Clear);
         }
@@ -19,7 +19,7 @@ impl Delivery {
                 steps.push(Step::TakeBack);
             }
             let may_end = |waiting: &&Placed| {
-                waiting.place.sequence >= source.cleared || self.makes(DeliveryMistake::EndsWhatIsOnItsWay)
+                waiting.place.sequence >= source.cleared || self.has_mutant(DeliveryMutant::EndsWhatIsOnItsWay)
             };
             steps.extend(source.queue.iter().filter(may_end).map(|waiting| Step::Expire(waiting.message)));
         }
@@ -29,8 +29,8 @@ impl Delivery {
         if self.next_to_leave(source).is_some() {
             steps.push(Step::Send);
         }
-        if world.links.has_answer() {
-            steps.push(Step::Hear);
+        if world.links.has_response() {
+            steps.push(Step::ReadResponse);
         }
     }
 
@@ -51,7 +51,7 @@ impl Delivery {
         let Contact::Attached { last, halted: false } = source.contact else { return None };
         let next =
             source.queue.iter().find(|waiting| last.is_none_or(|last| waiting.place.sequence > last.sequence))?;
-        let may_leave = next.place.sequence < source.cleared || self.makes(DeliveryMistake::LeavesUncleared);
+        let may_leave = next.place.sequence < source.cleared || self.has_mutant(DeliveryMutant::LeavesUncleared);
         may_leave.then_some((last, *next))
     }
 
@@ -63,36 +63,36 @@ impl Delivery {
         world.links.send(Request::Deliver { follows, message });
     }
 
-    pub(super) fn hear(&self, world: &mut World) {
+    pub(super) fn read_response(&self, world: &mut World) {
         let source = &mut world.source;
-        match (world.links.hear(), source.contact) {
-            (Some(Answer::Attached), _) => {
+        match (world.links.read_response(), source.contact) {
+            (Some(Response::Attached), _) => {
                 source.begin();
-                if self.makes(DeliveryMistake::TakesBackUnanswered) {
+                if self.has_mutant(DeliveryMutant::TakesBackUnanswered) {
                     source.left = source.first_unconfirmed();
                 }
             }
-            (Some(Answer::Reached { place, refused }), _) => source.confirm(place, refused),
-            (Some(Answer::Later), Contact::Attached { last, .. }) => {
+            (Some(Response::Reached { place, refused }), _) => source.confirm(place, refused),
+            (Some(Response::Backpressure), Contact::Attached { last, .. }) => {
                 source.contact = Contact::Attached { last, halted: true };
             }
             // The message follows one that was not taken for now.
-            (Some(Answer::Gap), Contact::Attached { halted: true, .. }) => {}
-            // The message follows one that was confirmed, so the far side has lost that one (P42).
-            (Some(Answer::Gap), _) if self.makes(DeliveryMistake::SkipsLoss) => {
+            (Some(Response::Gap), Contact::Attached { halted: true, .. }) => {}
+            // The message follows one that was confirmed, so the destination has lost that one (P42).
+            (Some(Response::Gap), _) if self.has_mutant(DeliveryMutant::SkipsLoss) => {
                 source.confirmed = None;
                 source.contact = Contact::Away;
                 world.links.leave();
             }
-            (Some(Answer::Gap), _) => {
+            (Some(Response::Gap), _) => {
                 source.contact = Contact::Stopped;
                 world.links.leave();
             }
-            (Some(Answer::Later) | None, _) => {}
+            (Some(Response::Backpressure) | None, _) => {}
         }
         if matches!(source.contact, Contact::Attached { halted: true, .. }) && world.links.is_answered() {
             source.begin();
-            if self.makes(DeliveryMistake::TakesBackRefusedForNow) {
+            if self.has_mutant(DeliveryMutant::TakesBackRefusedForNow) {
                 source.left = source.first_unconfirmed();
             }
         }

@@ -15,22 +15,22 @@ pub enum Step {
     Connect,
     Send,
     /// The source hears the next answer on its connection.
-    Hear,
+    ReadResponse,
     CreateQueue,
-    /// The far side reads the next request on this connection.
+    /// The destination reads the next request on this connection.
     Read(u8),
-    /// The far side has no room, and takes the next message on this connection later (P38).
+    /// The destination has no room, and takes the next message on this connection later (P38).
     ReadWhileFull(u8),
-    /// The far side dies between two entries that should be one. This is a mistake (P35).
-    DieHalfWay(u8),
-    /// The source gives up its connection. The far side may still read everything that was sent over it.
+    /// The destination crashes between two entries that should be one. This is a mutant (P35).
+    CrashBetweenEntries(u8),
+    /// The source gives up its connection. The destination may still read everything that was sent over it.
     LoseConnection,
-    SourceDies,
-    FarSideDies,
-    /// Somebody makes a snapshot of the source's machine.
+    SourceCrashes,
+    DestinationCrashes,
+    /// Somebody makes a snapshot of the source's host.
     CopySource,
     SetSourceBack,
-    /// Somebody makes a backup of the far side.
-    CopyFarSide,
-    RestoreFarSide,
+    /// Somebody makes a backup of the destination.
+    CopyDestination,
+    RestoreDestination,
 }

@@ -1,6 +1,5 @@
-//! The coordinator's log. It has the proposals, the entries that are appended and not synced, and the durable state that the
-//! synced entries made. A proposal is like a message to the log. It may arrive out of order, even after the leadership that
-//! judged it has ended (P2). An entry that is appended and not synced may be lost.
+//! The coordinator's log: proposals, appended but unsynced entries, and the durable state. Proposals may be appended
+//! out of order, even after their epoch has ended (P2), and unsynced entries may be lost.
 
 use super::bits;
 use super::slot::{Slot, Slots};
@@ -57,7 +56,7 @@ pub const FIRST_EPOCH: Epoch = Epoch(1);
 
 pub const EPOCHS_MAX: u8 = 4;
 
-/// A command and the epoch in which it was judged (P2).
+/// A command and the epoch in which it was checked (P2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Entry {
     pub epoch: Epoch,

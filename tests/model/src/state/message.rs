@@ -5,7 +5,7 @@ use super::slot::{SLOTS_MAX, Slot};
 /// Messages about one branch. The client prepares a database, so `Prepare` and the votes go between the client and the database.
 /// A service gets `Prepare` from the coordinator and votes to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum OfBranch {
+pub enum BranchMessage {
     Prepare,
     VoteCommit,
     VoteReadOnly,
@@ -20,17 +20,17 @@ pub enum OfBranch {
 
 /// Messages about the whole transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum OfWhole {
-    CommitAsked,
-    RollbackAsked,
+pub enum TransactionMessage {
+    CommitRequest,
+    RollbackRequest,
     ReportCommitted,
     ReportUncertain,
-    OutcomeAsked,
+    OutcomeRequest,
     Go,
-    ToldCommitted,
-    ToldRolledBack,
-    ToldForgotten,
-    ToldUnknown,
+    OutcomeCommitted,
+    OutcomeRolledBack,
+    OutcomeForgotten,
+    OutcomeUnknown,
     /// The client's own COMMIT at the last resource, with the marker row before it (`marker 6`).
     CommitRow,
     RowCommitted,
@@ -48,43 +48,43 @@ pub enum OfWhole {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Message {
-    Of(OfBranch, Slot),
-    Whole(OfWhole),
+    Of(BranchMessage, Slot),
+    Whole(TransactionMessage),
 }
 
-const OF_BRANCH: [OfBranch; 9] = [
-    OfBranch::Prepare,
-    OfBranch::VoteCommit,
-    OfBranch::VoteReadOnly,
-    OfBranch::VoteRollback,
-    OfBranch::Commit,
-    OfBranch::Rollback,
-    OfBranch::DoneCommit,
-    OfBranch::DoneRollback,
-    OfBranch::InDoubt,
+const OF_BRANCH: [BranchMessage; 9] = [
+    BranchMessage::Prepare,
+    BranchMessage::VoteCommit,
+    BranchMessage::VoteReadOnly,
+    BranchMessage::VoteRollback,
+    BranchMessage::Commit,
+    BranchMessage::Rollback,
+    BranchMessage::DoneCommit,
+    BranchMessage::DoneRollback,
+    BranchMessage::InDoubt,
 ];
 
-const OF_WHOLE: [OfWhole; 20] = [
-    OfWhole::CommitAsked,
-    OfWhole::RollbackAsked,
-    OfWhole::ReportCommitted,
-    OfWhole::ReportUncertain,
-    OfWhole::OutcomeAsked,
-    OfWhole::Go,
-    OfWhole::ToldCommitted,
-    OfWhole::ToldRolledBack,
-    OfWhole::ToldForgotten,
-    OfWhole::ToldUnknown,
-    OfWhole::CommitRow,
-    OfWhole::RowCommitted,
-    OfWhole::RowRefused,
-    OfWhole::Fence,
-    OfWhole::FencedCommitted,
-    OfWhole::FencedRolledBack,
-    OfWhole::CommitOnePhase,
-    OfWhole::OnePhaseCommitted,
-    OfWhole::OnePhaseRolledBack,
-    OfWhole::OnePhaseNotKnown,
+const OF_WHOLE: [TransactionMessage; 20] = [
+    TransactionMessage::CommitRequest,
+    TransactionMessage::RollbackRequest,
+    TransactionMessage::ReportCommitted,
+    TransactionMessage::ReportUncertain,
+    TransactionMessage::OutcomeRequest,
+    TransactionMessage::Go,
+    TransactionMessage::OutcomeCommitted,
+    TransactionMessage::OutcomeRolledBack,
+    TransactionMessage::OutcomeForgotten,
+    TransactionMessage::OutcomeUnknown,
+    TransactionMessage::CommitRow,
+    TransactionMessage::RowCommitted,
+    TransactionMessage::RowRefused,
+    TransactionMessage::Fence,
+    TransactionMessage::FencedCommitted,
+    TransactionMessage::FencedRolledBack,
+    TransactionMessage::CommitOnePhase,
+    TransactionMessage::OnePhaseCommitted,
+    TransactionMessage::OnePhaseRolledBack,
+    TransactionMessage::OnePhaseNotKnown,
 ];
 
 /// The number of bits for messages about branches in a network.
@@ -96,8 +96,8 @@ impl Message {
     /// Each message has a bit of its own.
     pub(super) fn bit(self) -> u8 {
         match self {
-            Message::Of(word, slot) => word as u8 * SLOTS_MAX + slot.0,
-            Message::Whole(word) => BRANCH_BITS + word as u8,
+            Message::Of(kind, slot) => kind as u8 * SLOTS_MAX + slot.0,
+            Message::Whole(kind) => BRANCH_BITS + kind as u8,
         }
     }
 

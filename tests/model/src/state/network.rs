@@ -1,12 +1,11 @@
-//! The set of all messages that were ever sent. Each may arrive at any time, any number of times, or never. So the network can
-//! lose, copy and reorder every message.
+//! The network, modelled as the set of all messages ever sent. Each may be delivered at any time, any number of times,
+//! or never, which covers loss, duplication and reordering.
 //!
-//! A network that also knows which messages are still on their way would need thirty times as many states, and would show nothing
-//! new. Every message that arrives from such a network was sent, so it can arrive from this one too. Every message that arrives
-//! from this one could be a copy in such a network.
+//! Tracking which messages are still in flight would take thirty times as many states and allow exactly the same
+//! deliveries.
 
 use super::bits;
-use super::message::{Message, OfBranch, OfWhole};
+use super::message::{BranchMessage, Message, TransactionMessage};
 use super::slot::Slot;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -17,24 +16,24 @@ impl Network {
         self.0 |= 1 << message.bit();
     }
 
-    pub fn tell(&mut self, word: OfBranch, slot: Slot) {
-        self.send(Message::Of(word, slot));
+    pub fn send_branch(&mut self, kind: BranchMessage, slot: Slot) {
+        self.send(Message::Of(kind, slot));
     }
 
-    pub fn say(&mut self, word: OfWhole) {
-        self.send(Message::Whole(word));
+    pub fn send_global(&mut self, kind: TransactionMessage) {
+        self.send(Message::Whole(kind));
     }
 
     pub fn remove(&mut self, message: Message) {
         self.0 &= !(1 << message.bit());
     }
 
-    pub fn has(&self, word: OfBranch, slot: Slot) -> bool {
-        self.carries(Message::Of(word, slot))
+    pub fn has(&self, kind: BranchMessage, slot: Slot) -> bool {
+        self.carries(Message::Of(kind, slot))
     }
 
-    pub fn hears(&self, word: OfWhole) -> bool {
-        self.carries(Message::Whole(word))
+    pub fn has_global(&self, kind: TransactionMessage) -> bool {
+        self.carries(Message::Whole(kind))
     }
 
     pub fn is_empty(&self) -> bool {

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use handfast_model::delivery::configurations::{ALL, LARGE, LATE_QUEUE};
 use handfast_model::delivery::properties::ALWAYS;
-use handfast_model::delivery::{Delivery, DeliveryConfiguration, DeliveryMistake, World, mistake};
+use handfast_model::delivery::{Delivery, DeliveryConfiguration, DeliveryMutant, World, mutant};
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
 /// Each configuration with the number of its states.
@@ -17,7 +17,7 @@ const EXPLORED: [(&str, usize); 6] = [
     ("the queue comes late", 7_561),
     ("the queue is full", 8_687),
     ("the source is set back", 3_119),
-    ("the far side is restored", 665),
+    ("the destination is restored", 665),
     ("three messages", 612_275),
 ];
 
@@ -90,32 +90,32 @@ fn digest(world: &World) -> u64 {
 }
 
 #[test]
-fn every_harmful_mistake_is_found_by_its_property() {
-    for (mistakes, configuration, expected) in mistake::HARMFUL {
+fn every_harmful_mutant_is_found_by_its_property() {
+    for (mutants, configuration, expected) in mutant::HARMFUL {
         let found_expected = HasDiscoveries::AnyOf(BTreeSet::from([expected]));
-        let checker = Delivery { configuration, mistakes }.checker().finish_when(found_expected).spawn_bfs().join();
+        let checker = Delivery { configuration, mutants }.checker().finish_when(found_expected).spawn_bfs().join();
         let steps = checker.discovery(expected).map(|path| path.into_actions());
-        println!("{mistakes:?}: \"{expected}\" after {steps:?}");
-        assert!(steps.is_some(), "{mistakes:?} is not found where {}", configuration.name);
+        println!("{mutants:?}: \"{expected}\" after {steps:?}");
+        assert!(steps.is_some(), "{mutants:?} is not found where {}", configuration.name);
     }
 }
 
 #[test]
-fn every_property_has_a_mistake_that_violates_it() {
-    let violated = BTreeSet::from(mistake::HARMFUL.map(|(_, _, property)| property));
+fn every_property_has_a_mutant_that_violates_it() {
+    let violated = BTreeSet::from(mutant::HARMFUL.map(|(_, _, property)| property));
     assert_eq!(violated, BTreeSet::from(ALWAYS));
-    let mistakes = &[DeliveryMistake::NeverClearsLater];
-    assert_ne!(walk(&Delivery { configuration: LATE_QUEUE, mistakes }).stuck, 0, "a message waits for ever");
+    let mutants = &[DeliveryMutant::NeverClearsLater];
+    assert_ne!(walk(&Delivery { configuration: LATE_QUEUE, mutants }).stuck, 0, "a message waits for ever");
 }
 
 #[test]
-fn a_harmless_mistake_is_made_up_for_by_another_rule() {
-    for (mistakes, configurations) in mistake::HARMLESS {
+fn a_harmless_mutant_is_covered_by_another_rule() {
+    for (mutants, configurations) in mutant::HARMLESS {
         for configuration in configurations {
-            let delivery = Delivery { configuration: *configuration, mistakes };
+            let delivery = Delivery { configuration: *configuration, mutants };
             let found = delivery.checker().spawn_bfs().join().discoveries();
-            assert!(found.is_empty(), "{mistakes:?} does harm where {}: {:?}", configuration.name, found.keys());
-            assert_eq!(walk(&delivery).stuck, 0, "{mistakes:?} stops a message where {}", configuration.name);
+            assert!(found.is_empty(), "{mutants:?} does harm where {}: {:?}", configuration.name, found.keys());
+            assert_eq!(walk(&delivery).stuck, 0, "{mutants:?} stops a message where {}", configuration.name);
         }
     }
 }

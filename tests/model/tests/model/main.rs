@@ -4,7 +4,7 @@
 
 mod configurations;
 mod delivery;
-mod mistakes;
+mod mutants;
 mod network;
 
 /// Each state takes a few small pieces of memory, which this allocator handles faster.

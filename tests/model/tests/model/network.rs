@@ -51,7 +51,7 @@ fn with_one_message_less(state: &State) -> Vec<State> {
     state.network.iter().map(without).collect()
 }
 
-/// The states of the parties, without the messages on their way.
+/// The states of the parties, without the messages in flight.
 fn parties(states: &HashSet<State>) -> HashSet<State> {
     states.iter().map(|state| State { network: Network::default(), ..*state }).collect()
 }

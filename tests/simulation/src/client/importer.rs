@@ -1,40 +1,40 @@
-//! A client that sends a file of orders under a producer's name (P24). It sends them one after the other, and repeats each with
-//! the same sequence until it is answered. After a restart it asks the queue manager for its position and continues there. At the
-//! end it sends a message of another file under the same name and the last sequence, which the queue manager must refuse.
+//! A simulated client that imports orders with a producer sequence (P24). It retries each send until it gets a
+//! response, and after a restart resumes at the position that the queue manager reports. Finally it sends different
+//! content under the last sequence number, which must be refused.
 
 use handfast_protocol::ProducerSequence;
 use handfast_queue::manager::{self, NewBody, NewMessage, RequestRefused};
 use handfast_queue::{Load, Refused};
 use handfast_state_machine::{Answer, Refusal, Request};
 
-use super::order::{Heard, Order};
+use super::action::{ClientAction, RequestResult};
 use crate::limits::{CLIENT_PAUSE, CLIENT_PAUSE_DOUBLINGS, CLIENT_WAIT};
 use crate::names;
 use crate::server::ServerId;
 
 #[derive(Debug, Clone)]
 pub struct Importer {
-    /// All messages, including those that an earlier life has sent.
+    /// All messages, including those that an earlier generation has sent.
     messages: Vec<NewMessage>,
     /// The sequence of the next message. It is `None` until the queue manager has answered the question for it.
     next: Option<u64>,
     /// Pauses in a row.
-    setbacks: u32,
-    orders: Vec<Order>,
+    retries: u32,
+    actions: Vec<ClientAction>,
     is_finished: bool,
 }
 
 impl Importer {
     pub fn new(messages: Vec<NewMessage>) -> Importer {
-        Importer { messages, next: None, setbacks: 0, orders: Vec::new(), is_finished: false }
+        Importer { messages, next: None, retries: 0, actions: Vec::new(), is_finished: false }
     }
 
     pub fn is_finished(&self) -> bool {
         self.is_finished
     }
 
-    pub fn take_orders(&mut self) -> Vec<Order> {
-        std::mem::take(&mut self.orders)
+    pub fn take_actions(&mut self) -> Vec<ClientAction> {
+        std::mem::take(&mut self.actions)
     }
 
     pub fn wake(&mut self) {
@@ -55,49 +55,53 @@ impl Importer {
         self.ask(manager::Request::Send { xid: None, producer, messages: vec![message] });
     }
 
-    pub fn heard(&mut self, heard: &Heard) {
+    pub fn on_result(&mut self, heard: &RequestResult) {
         let is_another = self.next == Some(self.messages.len() as u64);
         match (heard, self.next) {
-            // If the queue manager accepts the message of the other file, `World::importer_hears` reports it.
+            // If the queue manager accepts the message of the other file, `World::record_importer_result` reports it.
             (
-                Heard::Answer(Ok(_) | Err(Refusal::Queue(RequestRefused::Refused(Refused::ProducerDiverged { .. })))),
+                RequestResult::Answer(
+                    Ok(_) | Err(Refusal::Queue(RequestRefused::Refused(Refused::ProducerDiverged { .. }))),
+                ),
                 _,
             ) if is_another => {
                 self.is_finished = true;
-                self.orders.push(Order::Leave);
+                self.actions.push(ClientAction::Leave);
             }
-            (Heard::Answer(Ok(Answer::Queue(manager::Answer::Sent { .. }))), Some(sequence)) => {
+            (RequestResult::Answer(Ok(Answer::Queue(manager::Answer::Sent { .. }))), Some(sequence)) => {
                 self.goes_on(sequence + 1);
             }
-            (Heard::Answer(Ok(Answer::Queue(manager::Answer::Producer(place)))), None) => self.goes_on(place.next),
-            (Heard::Answer(Ok(Answer::Queue(manager::Answer::UnknownProducer))), None) => self.goes_on(0),
-            (Heard::Answer(Err(Refusal::Queue(refused))), Some(sequence)) if refused.is_full() => {
+            (RequestResult::Answer(Ok(Answer::Queue(manager::Answer::Producer(place)))), None) => {
+                self.goes_on(place.next)
+            }
+            (RequestResult::Answer(Ok(Answer::Queue(manager::Answer::UnknownProducer))), None) => self.goes_on(0),
+            (RequestResult::Answer(Err(Refusal::Queue(refused))), Some(sequence)) if refused.is_full() => {
                 let NewMessage { queue, properties, body, deliver: _ } = &self.messages[sequence as usize];
                 let NewBody::Inline(body) = body else { unreachable!("an importer stages no bodies") };
                 let load = Load::of(properties.size() + body.len() as u64);
                 self.ask(manager::Request::AskRoom { queue: queue.clone(), load, wait: CLIENT_WAIT });
             }
             // There is room now.
-            (Heard::Answer(Ok(Answer::Queue(manager::Answer::Done))), Some(_)) => self.wake(),
-            (Heard::Answer(Err(refusal)), _) if !may_pass(refusal) => panic!("P24: {refusal}"),
-            (Heard::Answer(Err(_)) | Heard::Lost | Heard::Unreachable, _) => self.pause(),
-            (Heard::Answer(Ok(answer)), next) => panic!("{answer:?} does not answer the importer at {next:?}"),
+            (RequestResult::Answer(Ok(Answer::Queue(manager::Answer::Done))), Some(_)) => self.wake(),
+            (RequestResult::Answer(Err(refusal)), _) if !may_pass(refusal) => panic!("P24: {refusal}"),
+            (RequestResult::Answer(Err(_)) | RequestResult::Lost | RequestResult::Unreachable, _) => self.pause(),
+            (RequestResult::Answer(Ok(answer)), next) => panic!("{answer:?} does not answer the importer at {next:?}"),
         }
     }
 
     fn goes_on(&mut self, next: u64) {
         self.next = Some(next);
-        self.setbacks = 0;
+        self.retries = 0;
         self.wake();
     }
 
     fn pause(&mut self) {
-        self.orders.push(Order::Sleep(CLIENT_PAUSE * 2_u32.pow(self.setbacks.min(CLIENT_PAUSE_DOUBLINGS))));
-        self.setbacks += 1;
+        self.actions.push(ClientAction::Sleep(CLIENT_PAUSE * 2_u32.pow(self.retries.min(CLIENT_PAUSE_DOUBLINGS))));
+        self.retries += 1;
     }
 
     fn ask(&mut self, ask: manager::Request) {
-        self.orders.push(Order::Ask { server: ServerId::Queues, ask: Request::Queue(ask) });
+        self.actions.push(ClientAction::Ask { server: ServerId::Queues, ask: Request::Queue(ask) });
     }
 }
 

@@ -1,14 +1,14 @@
-//! The clients of the servers, each a process of its own.
+//! The simulated clients: workers and an importer, each modelled as a separate process.
 
+mod action;
 mod importer;
-mod order;
 mod worker;
 
 use crate::database::Reply;
 use crate::plan::Mutant;
 use crate::server::ServerId;
+pub use action::{ClientAction, ClientOutcome, Job, RequestResult, Role};
 use importer::Importer;
-pub use order::{ClientOutcome, Heard, Job, Order, Role};
 use worker::{Attempt, Worker};
 
 #[derive(Debug, Clone)]
@@ -46,10 +46,10 @@ impl Client {
         matches!(self, Client::Worker(worker) if worker.holds)
     }
 
-    pub fn take_orders(&mut self) -> Vec<Order> {
+    pub fn take_actions(&mut self) -> Vec<ClientAction> {
         match self {
-            Client::Worker(worker) => worker.take_orders(),
-            Client::Importer(importer) => importer.take_orders(),
+            Client::Worker(worker) => worker.take_actions(),
+            Client::Importer(importer) => importer.take_actions(),
         }
     }
 
@@ -63,13 +63,13 @@ impl Client {
 
     /// Takes the answer to the client's request, or the failure that came in its place. `is_last` means that nobody sends to its
     /// queue any more.
-    pub fn heard(&mut self, heard: Heard, is_last: bool) {
+    pub fn on_result(&mut self, heard: RequestResult, is_last: bool) {
         match self {
             Client::Worker(worker) => {
                 worker.is_last = is_last;
-                worker.heard(heard);
+                worker.on_result(heard);
             }
-            Client::Importer(importer) => importer.heard(&heard),
+            Client::Importer(importer) => importer.on_result(&heard),
         }
     }
 

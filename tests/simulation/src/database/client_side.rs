@@ -3,7 +3,7 @@
 use handfast_protocol::{GlobalId, Xid};
 
 use super::{Answered, Block, Blocked, Change, Connection, Database, OrderRow, Undone, Written};
-use crate::goods;
+use crate::payload;
 use crate::plan::Mutant;
 use crate::probes::Probe;
 use crate::server::ServerId;
@@ -62,7 +62,7 @@ impl Database {
         }
         match statement {
             Statement::Insert(row) => {
-                if self.manners.is_embedded && self.is_locked_for(connection) {
+                if self.profile.is_embedded && self.is_locked_for(connection) {
                     return self.reply(connection, Reply::Busy);
                 }
                 let reply = self.insert(connection, row);
@@ -109,8 +109,8 @@ impl Database {
     pub fn cancel(&mut self, connection: Connection, statement: Statement) {
         if self.is_up && (matches!(statement, Statement::Insert(_)) || self.blocks.contains_key(&connection)) {
             self.seen[Probe::Cancelled] += 1;
-            self.undo(connection, self.manners.stopped);
-            if let (Undone::Everything, Statement::Insert(row)) = (self.manners.stopped, &statement) {
+            self.undo(connection, self.profile.stopped);
+            if let (Undone::Everything, Statement::Insert(row)) = (self.profile.stopped, &statement) {
                 return self.handle_deadlock(connection, row.clone());
             }
         }
@@ -135,8 +135,8 @@ impl Database {
         if block.has_failed {
             return Reply::Failed;
         }
-        if goods::is_poison(&row.order) {
-            self.undo(connection, self.manners.refused);
+        if payload::is_poison(&row.order) {
+            self.undo(connection, self.profile.refused);
             return Reply::Refused;
         }
         block.rows.push(row);
@@ -200,7 +200,7 @@ impl Database {
         let is_open = self.has_begun(connection);
         let is_marked = self.live.markers.contains_key(&id);
         if !is_open {
-            self.seen[Probe::LostTransactions] += u64::from(self.manners.stopped == Undone::Everything);
+            self.seen[Probe::LostTransactions] += u64::from(self.profile.stopped == Undone::Everything);
             self.blocks.remove(&connection);
             self.reply(connection, Reply::NoTransaction);
         } else if is_marked {
@@ -267,7 +267,7 @@ impl Database {
     }
 
     fn leave_written(&mut self, is_of: impl Fn(&Answered) -> bool) {
-        if !self.manners.is_embedded {
+        if !self.profile.is_embedded {
             return;
         }
         for written in self.written.iter_mut().filter(|written| written.waiting.as_ref().is_some_and(&is_of)) {

@@ -1,5 +1,5 @@
-//! Runs the drivers' conformance tables (`databases/common/src/conformance`) on the simulated databases, as other tests do on
-//! PostgreSQL, SQLite and MariaDB. So the simulated databases answer like the real ones.
+//! Runs the drivers' conformance suite (`crates/db/src/conformance`) against the simulated databases, to show that they
+//! behave like PostgreSQL, SQLite and MariaDB.
 
 #![allow(clippy::unwrap_used, reason = "in a test")]
 
@@ -12,10 +12,10 @@ use handfast_db::conformance::{self, Case, Client, Written};
 use handfast_protocol::{Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, Outcome, ResourceKind, ResourceName, Xid};
 use uuid::Uuid;
 
-use super::ask::BUSY;
+use super::driver::BUSY;
 use super::image::Change;
 use super::{Answered, Connection, Database, OrderRow, Reply, Statement};
-use crate::goods;
+use crate::payload;
 use crate::plan::Mutant;
 use crate::server::{Caller, ServerId};
 
@@ -89,7 +89,7 @@ impl Driver for Simulated {
             let caller = {
                 let mut world = self.world();
                 world.calls += 1;
-                let caller = Caller { server: ServerId::Queues, life: 1, call: CallId(world.calls) };
+                let caller = Caller { server: ServerId::Queues, generation: 1, call: CallId(world.calls) };
                 world.database.ask(caller, &ask);
                 caller
             };
@@ -141,7 +141,7 @@ impl Client for Simulated {
     async fn fail(&self) {
         let Identity { coordinator, incarnation, epoch } = IDENTITY;
         let id = GlobalId { coordinator, incarnation, epoch, sequence: 0 };
-        let row = OrderRow { order: goods::body(1, true, 0), id };
+        let row = OrderRow { order: payload::body(1, true, 0), id };
         assert_eq!(self.world().execute(Statement::Insert(row)), Reply::Refused);
     }
 
@@ -168,7 +168,7 @@ impl Client for Simulated {
     }
 
     async fn awaited(&self) {
-        let waits = |world: &World| world.database.manners.is_embedded || !world.database.blocked.is_empty();
+        let waits = |world: &World| world.database.profile.is_embedded || !world.database.blocked.is_empty();
         while !waits(&self.world()) {
             tokio::task::yield_now().await;
         }

@@ -1,4 +1,4 @@
-//! The content of a database at one moment.
+//! A snapshot of a simulated database's contents, and the log records that change it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ pub struct OrderRow {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Image {
     /// The last visit of each coordinator (P3).
-    pub visitors: BTreeMap<CoordinatorId, Identity>,
+    pub attachments: BTreeMap<CoordinatorId, Identity>,
     pub markers: BTreeMap<GlobalId, Outcome>,
     /// Transactions whose marker row was cleared. A question that comes later inserts the opposite row, which nobody reads (P14).
     cleared: BTreeSet<GlobalId>,
@@ -29,7 +29,7 @@ pub struct Image {
 /// One record of the write-ahead log: a transaction of the database that has committed or prepared.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    Visit(Identity),
+    Attach(Identity),
     /// A statement of a client that committed by itself, outside of any transaction (P48).
     Insert(OrderRow),
     /// A client's commit, with the marker row as its last statement.
@@ -70,7 +70,7 @@ impl Image {
                 let is_new = !self.markers.contains_key(id) && !self.cleared.contains(id);
                 is_new.then_some((*id, Stage::RolledBack))
             }
-            Change::Visit(_) | Change::Insert(_) | Change::RollbackPrepared { .. } | Change::Clear { .. } => None,
+            Change::Attach(_) | Change::Insert(_) | Change::RollbackPrepared { .. } | Change::Clear { .. } => None,
         }
     }
 
@@ -85,7 +85,7 @@ impl Image {
 
     pub fn apply(&mut self, change: &Change) {
         match change {
-            Change::Visit(identity) => drop(self.visitors.insert(identity.coordinator, *identity)),
+            Change::Attach(identity) => drop(self.attachments.insert(identity.coordinator, *identity)),
             Change::Insert(row) => self.orders.push(row.clone()),
             Change::Decide { id, rows } => {
                 self.orders.extend(rows.iter().cloned());
@@ -120,7 +120,7 @@ impl Change {
         match self {
             Change::Decide { id, .. } | Change::CommitPrepared { id, .. } | Change::Fence { id } => Some(*id),
             Change::Prepare { xid, .. } | Change::RollbackPrepared { xid } => GlobalId::try_from(xid).ok(),
-            Change::Visit(_) | Change::Insert(_) | Change::Clear { .. } => None,
+            Change::Attach(_) | Change::Insert(_) | Change::Clear { .. } => None,
         }
     }
 }

@@ -1,20 +1,21 @@
-//! A database of the simulated world. It behaves like PostgreSQL, SQLite and MariaDB in the points that matter here:
+//! A simulated database that reproduces the relevant behaviour of PostgreSQL, SQLite and MariaDB:
 //!
-//! - A commit is written, then flushed, then visible and answered. A row may be visible before it is durable.
+//! - A commit is written, then flushed, then made visible and acknowledged. A row may be visible before it is durable.
 //! - Prepared branches survive every crash. The marker row has a primary key.
-//! - A PostgreSQL backend may go on after its client is gone.
-//! - PostgreSQL rolls back a block in which a statement failed, also on COMMIT, and answers that COMMIT without an error.
-//! - SQLite has one writer and runs in its client's process. It answers BUSY to everybody else.
-//! - A deadlock at MariaDB ends the whole transaction, and a client may not hear of it. Its commits are not always flushed.
+//! - A PostgreSQL backend may keep running after its client disconnects.
+//! - PostgreSQL answers COMMIT of a failed transaction block with a rollback, not an error.
+//! - SQLite runs in its client's process, allows one writer, and returns BUSY to the others.
+//! - A MariaDB deadlock ends the whole transaction, possibly without the client noticing. Commits are not always
+//!   flushed.
 //!
-//! It is no model of SQL: it has one table of orders, and no isolation between transactions.
+//! It does not model SQL: there is one table of orders and no isolation between transactions.
 
-mod ask;
 mod client_side;
 #[cfg(test)]
 mod conformance_test;
+mod driver;
 mod image;
-mod manners;
+mod profile;
 
 use std::collections::BTreeMap;
 
@@ -26,12 +27,12 @@ use crate::plan::Mutant;
 use crate::probes::Probes;
 use crate::server::Caller;
 
-use ask::SLOTS;
 pub use client_side::{Reply, Statement};
+use driver::SLOTS;
 use image::Change;
 pub use image::{Image, OrderRow};
-pub use manners::Manners;
-use manners::Undone;
+pub use profile::DatabaseProfile;
+use profile::Undone;
 
 /// A client's connection. Each has a number of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,7 +77,7 @@ enum Blocked {
 #[derive(Debug, Clone)]
 pub struct Database {
     pub resource: Resource,
-    pub manners: Manners,
+    pub profile: DatabaseProfile,
     /// `max_prepared_transactions` (P9).
     slots: u32,
     mutant: Mutant,
@@ -100,9 +101,9 @@ impl Database {
     /// The database after `resource add`: it has its tables and knows the coordinator (P3).
     pub fn new(resource: Resource, installed_by: Identity, mutant: Mutant) -> Database {
         let mut image = Image::default();
-        image.apply(&Change::Visit(installed_by));
+        image.apply(&Change::Attach(installed_by));
         Database {
-            manners: Manners::of(resource.kind),
+            profile: DatabaseProfile::of(resource.kind),
             resource,
             slots: SLOTS,
             mutant,
@@ -134,7 +135,7 @@ impl Database {
         std::mem::take(&mut self.steps)
     }
 
-    fn endure(&mut self, change: &Change) {
+    fn make_durable(&mut self, change: &Change) {
         self.steps.extend(self.durable.step(change));
         self.durable.apply(change);
     }
@@ -161,7 +162,7 @@ impl Database {
     pub fn flush(&mut self) {
         self.flush_is_due = false;
         for Written { change, is_visible, waiting } in std::mem::take(&mut self.written) {
-            self.endure(&change);
+            self.make_durable(&change);
             if !is_visible {
                 self.live.apply(&change);
             }
@@ -189,7 +190,7 @@ impl Database {
     }
 
     /// Whether there are visible rows that nobody is about to make durable, because their writer is gone (P12).
-    pub fn has_ghosts(&self) -> bool {
+    pub fn has_undurable_rows(&self) -> bool {
         self.written.iter().any(|written| written.is_visible)
     }
 
@@ -201,7 +202,7 @@ impl Database {
         open.chain(self.blocked.iter().map(|blocked| format!("{blocked:?}"))).collect()
     }
 
-    /// The number of records that a loss of power could take now.
+    /// The number of records that a power loss could take now.
     pub fn unflushed(&self) -> usize {
         self.written.len()
     }
@@ -210,7 +211,7 @@ impl Database {
     /// durable before anybody can connect.
     pub fn crash(&mut self, kept: usize) {
         let written = std::mem::take(&mut self.written);
-        written.iter().take(kept).for_each(|written| self.endure(&written.change));
+        written.iter().take(kept).for_each(|written| self.make_durable(&written.change));
         self.live = self.durable.clone();
         self.flush_is_due = false;
         self.blocks.clear();

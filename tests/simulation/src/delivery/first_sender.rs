@@ -1,4 +1,4 @@
-//! A user without any grant is the first to send to a queue of the remote. It gets no further permission by that (S25, A50).
+//! Checks that a user without grants gains no permissions by being the first to send to a remote queue (S25, A50).
 
 use bytes::Bytes;
 use handfast_access as access;
@@ -6,10 +6,10 @@ use handfast_protocol::{ConnectionId, Properties, UserId, UserName};
 use handfast_queue::manager::{self, NewBody, NewMessage};
 use handfast_state_machine::Request;
 
-use super::{Fault, TwoServers, queue};
+use super::{TwoServers, Violation, queue};
 
 impl TwoServers {
-    pub(super) fn judge_first_sender(&mut self) -> Result<(), Fault> {
+    pub(super) fn check_first_sender(&mut self) -> Result<(), Violation> {
         let name = UserName::new("guest").expect("it is a name");
         let add = access::Request::Add { name: name.clone(), kind: access::Kind::User, groups: Vec::new(), key: None };
         self.is_accepted(UserId::ADMINISTRATOR, Request::Access(add));
@@ -30,7 +30,10 @@ impl TwoServers {
         if first && later == [true, false, false] {
             return Ok(());
         }
-        Err(Fault { property: "A50", fact: format!("the first send: {first}; a send, a peek and a purge: {later:?}") })
+        Err(Violation {
+            property: "A50",
+            fact: format!("the first send: {first}; a send, a peek and a purge: {later:?}"),
+        })
     }
 
     fn is_accepted(&mut self, user: UserId, ask: Request) -> bool {

@@ -1,10 +1,11 @@
-//! Delivery between two queue managers: `plant` sends, and `berlin` has the queue. Connections break with words still in them, both
-//! die, messages expire and are purged, the queue comes late, takes nothing for a while, or `plant` is set back.
+//! Simulates forwarding from the queue manager `plant` to the queue manager `berlin`. Connections break with data in
+//! flight, both servers crash, messages expire or are purged, the destination queue is created late or applies
+//! backpressure, and `plant` is restored from a snapshot.
 //!
-//! Each message is a number. They count up in the order of their commits.
+//! Each message is a number, assigned in commit order.
 
+mod checks;
 mod first_sender;
-mod judge;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -18,10 +19,10 @@ use handfast_state_machine::{Answer, Event, RemoteOrder, RemoteRequest, RemoteWo
 use uuid::Uuid;
 
 use crate::member::Member;
-pub use judge::Fault;
-use judge::Sent;
+use checks::Sent;
+pub use checks::Violation;
 
-/// Steps of a run before its trouble ends.
+/// Steps of a run before its faults stop.
 const STEPS: u64 = 400;
 /// After that, everything has to arrive within so many rounds.
 const ROUNDS: u64 = 4_000;
@@ -46,22 +47,22 @@ pub struct TwoServers {
     /// With the sends that were certain then.
     snapshot: Option<(Member, Vec<bool>)>,
     random: u64,
-    /// The number of times that each kind of trouble may still come.
+    /// The number of times that each kind of fault may still come.
     crashes: u64,
     purges: u64,
     set_backs: u64,
 }
 
 /// Plays the run of this seed, and returns the first fault.
-pub fn play(seed: u64) -> Result<(), Fault> {
+pub fn play(seed: u64) -> Result<(), Violation> {
     let mut world = TwoServers::new(seed);
     for _ in 0..STEPS {
         world.step();
-        world.judge_on_the_way()?;
+        world.check_in_flight()?;
     }
     world.settle()?;
-    world.judge_end()?;
-    world.judge_first_sender()
+    world.check_final_state()?;
+    world.check_first_sender()
 }
 
 fn berlin() -> RemoteName {
@@ -124,7 +125,7 @@ impl TwoServers {
             5..=12 => drop(self.plant.commit(self.now)),
             13..=20 => drop(self.berlin.commit(self.now)),
             21..=26 => self.read_at_berlin(),
-            27..=31 => self.hear_at_plant(),
+            27..=31 => self.read_at_plant(),
             32 => self.lose_wire(),
             33 | 34 => self.pass(60),
             35 if self.crashes > 0 => {
@@ -244,7 +245,7 @@ impl TwoServers {
         };
         self.set_backs -= 1;
         // Messages that ended here since then are back, but `berlin` may have passed over their places.
-        let ended: Vec<u64> = self.plant.messages("dead-letter").iter().map(judge::number).collect();
+        let ended: Vec<u64> = self.plant.messages("dead-letter").iter().map(checks::number).collect();
         self.plant.set_back(self.now, &earlier);
         self.forget_requests();
         for (at, sent) in self.sent.iter_mut().enumerate() {
@@ -271,7 +272,7 @@ impl TwoServers {
         }
     }
 
-    fn hear_at_plant(&mut self) {
+    fn read_at_plant(&mut self) {
         let Some(link) = self.pick(|wire| wire.is_open && !wire.to_plant.is_empty()) else { return };
         let word = self.wires.get_mut(&link).and_then(|wire| wire.to_plant.pop_front());
         word.into_iter().for_each(|word| self.say(link, word));
@@ -316,8 +317,8 @@ impl TwoServers {
         }
     }
 
-    /// The trouble is over. An operator adopts what is stopped, and everything has to arrive.
-    fn settle(&mut self) -> Result<(), Fault> {
+    /// The faults have stopped. An operator adopts what is stopped, and everything has to arrive.
+    fn settle(&mut self) -> Result<(), Violation> {
         self.create_queue();
         self.carry_answers();
         while self.berlin.commit(self.now) {}
@@ -327,7 +328,7 @@ impl TwoServers {
             self.carry_orders();
             self.carry_answers();
             self.read_at_berlin();
-            self.hear_at_plant();
+            self.read_at_plant();
             let is_busy = self.plant.commit(self.now) | self.berlin.commit(self.now);
             let words = |wire: &Wire| wire.to_berlin.len() + if wire.is_open { wire.to_plant.len() } else { 0 };
             if is_busy || self.wires.values().map(words).sum::<usize>() > 0 || !self.plant.orders.is_empty() {

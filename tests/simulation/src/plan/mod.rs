@@ -1,56 +1,59 @@
-//! The input of a run: the scene, the seed of its choices, and the strikes with their moments. A plan's text is enough to repeat
-//! the run.
+//! A plan is the complete input of a run: the scenario, the random seed and the injected faults. Its text form is
+//! enough to reproduce the run.
 
+mod commit_mode;
+mod fault;
+mod keyword;
 mod mutant;
-mod scene;
+mod scenario;
 mod sizes;
-mod strike;
-mod way;
-mod word;
 
+pub use commit_mode::CommitMode;
+pub use fault::{FAILURE_GROUPS, FailureMode, InjectedFault, Messages, Moment, Recovery, Victim};
+pub use keyword::Keyword;
 pub use mutant::Mutant;
-pub use scene::{Scene, Trouble};
+pub use scenario::{RandomFaults, Scenario};
 pub use sizes::Sizes;
-pub use strike::{Back, Ending, KINDS_OF_ENDING, Messages, Moment, Strike, Victim};
-pub use way::Way;
-pub use word::Worded;
 
-/// See the module.
+/// A scenario and the faults to inject into it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
-    pub scene: Scene,
-    /// The strikes, in the order in which they come down.
-    pub strikes: Vec<Strike>,
+    pub scenario: Scenario,
+    /// The faults, in the order in which they are injected.
+    pub faults: Vec<InjectedFault>,
 }
 
 /// The text is not a plan.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{word:?} has no place in a plan; a plan is a line such as: {example}")]
+#[error("{keyword:?} has no place in a plan; a plan is a line such as: {example}")]
 pub struct PlanError {
-    word: String,
+    keyword: String,
     example: String,
 }
 
 impl Plan {
-    pub fn new(scene: Scene) -> Plan {
-        Plan { scene, strikes: Vec::new() }
+    pub fn new(scenario: Scenario) -> Plan {
+        Plan { scenario, faults: Vec::new() }
     }
 
     #[must_use]
-    pub fn struck(&self, strike: Strike) -> Plan {
+    pub fn with_fault(&self, fault: InjectedFault) -> Plan {
         let mut plan = self.clone();
-        plan.strikes.push(strike);
+        plan.faults.push(fault);
         plan
     }
 
     /// Reads what `Display` prints.
     pub fn of_text(text: &str) -> Result<Plan, PlanError> {
-        let mut plan = Plan::new(Scene::default());
-        for word in text.split_whitespace() {
-            if let Some(strike) = Strike::of_text(word) {
-                plan.strikes.push(strike);
-            } else if !plan.scene.set(word) {
-                return Err(PlanError { word: word.to_owned(), example: Plan::new(Scene::default()).to_string() });
+        let mut plan = Plan::new(Scenario::default());
+        for keyword in text.split_whitespace() {
+            if let Some(fault) = InjectedFault::of_text(keyword) {
+                plan.faults.push(fault);
+            } else if !plan.scenario.set(keyword) {
+                return Err(PlanError {
+                    keyword: keyword.to_owned(),
+                    example: Plan::new(Scenario::default()).to_string(),
+                });
             }
         }
         Ok(plan)
@@ -59,8 +62,8 @@ impl Plan {
 
 impl std::fmt::Display for Plan {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}", self.scene)?;
-        self.strikes.iter().try_for_each(|strike| write!(f, " {strike}"))
+        write!(f, "{}", self.scenario)?;
+        self.faults.iter().try_for_each(|fault| write!(f, " {fault}"))
     }
 }
 
@@ -70,30 +73,38 @@ mod tests {
 
     #[test]
     fn a_plan_reads_back_as_it_is_printed() {
-        let strike = Strike {
+        let fault = InjectedFault {
             moment: Moment::Change(9),
             victim: Victim::Host,
-            ending: Ending::Torn,
+            mode: FailureMode::Torn,
             messages: Messages::Lost,
-            back: Back::Late,
+            back: Recovery::Late,
         };
-        for way in Way::all() {
-            for (mutant, trouble) in [
+        for commit_mode in CommitMode::all() {
+            for (mutant, random_faults) in [
                 (Mutant::None, None),
-                (Mutant::SkipsReplay, Some(Trouble { only: Some([3, 17].into()), ..Trouble::storm(77) })),
+                (Mutant::SkipsReplay, Some(RandomFaults { only: Some([3, 17].into()), ..RandomFaults::storm(77) })),
             ] {
-                let scene =
-                    Scene { way, mutant, trouble, orders: 5, poisons: 1, ballast: 7, clients: 2, ..Scene::default() };
-                let later = Strike { moment: Moment::Step(40), ..strike };
-                let plan = Plan::new(scene).struck(strike).struck(later);
+                let scenario = Scenario {
+                    commit_mode,
+                    mutant,
+                    random_faults,
+                    orders: 5,
+                    poisons: 1,
+                    padding: 7,
+                    clients: 2,
+                    ..Scenario::default()
+                };
+                let later = InjectedFault { moment: Moment::Step(40), ..fault };
+                let plan = Plan::new(scenario).with_fault(fault).with_fault(later);
                 assert_eq!(Plan::of_text(&plan.to_string()), Ok(plan));
             }
         }
     }
 
     #[test]
-    fn a_word_without_a_place_is_named() {
+    fn an_unknown_keyword_is_reported() {
         let refused = Plan::of_text("local 17:server:kill:arrive").unwrap_err();
-        assert_eq!(refused.word, "17:server:kill:arrive");
+        assert_eq!(refused.keyword, "17:server:kill:arrive");
     }
 }

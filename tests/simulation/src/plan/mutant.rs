@@ -1,10 +1,10 @@
-//! Mistakes that a run can be told to make. Each breaks one rule, and the checker must notice it. The mistakes here are in the
-//! simulation's own servers, databases and clients. Those of the cores and the log are in tests/proof/simulation/mutants, and exist only in
-//! builds with the feature `mutants`.
+//! Mutants: deliberate bugs that each break one rule and that the checker must detect. Those listed here are in the
+//! simulated servers, databases and clients. Mutants of the real state machines and log are in `crates/mutants` and
+//! need the feature `mutants`.
 
 use handfast_mutants::Mutant as CoreMutant;
 
-use super::word::{Word, Worded};
+use super::keyword::{Keyword, KeywordEntry};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mutant {
@@ -54,12 +54,12 @@ pub enum Mutant {
     BlamesForOutages,
     /// After a restart the log's entries are replayed although the store already has them.
     AppliesTwice,
-    /// A mistake of the cores or the log.
+    /// A mutant of the cores or the log.
     Core(CoreMutant),
 }
 
 impl Mutant {
-    /// All mistakes of both kinds, without `None`.
+    /// All mutants of both kinds, without `None`.
     pub fn every() -> impl Iterator<Item = Mutant> {
         let shell = Mutant::all().filter(|mutant| *mutant != Mutant::None);
         shell.chain(CoreMutant::ALL.iter().map(|(_, mutant)| Mutant::Core(*mutant)))
@@ -69,20 +69,20 @@ impl Mutant {
         match self {
             Mutant::Core(core) => {
                 let named = CoreMutant::ALL.iter().find(|(_, mutant)| *mutant == core);
-                named.map(|(word, _)| *word).expect("every mutant has its word in the table")
+                named.map(|(keyword, _)| *keyword).expect("every mutant has its word in the table")
             }
-            shell => shell.word(),
+            shell => shell.keyword(),
         }
     }
 
     pub fn of_name(name: &str) -> Option<Mutant> {
-        let core = CoreMutant::ALL.iter().find(|(word, _)| *word == name);
-        Mutant::of_word(name).or(core.map(|(_, mutant)| Mutant::Core(*mutant)))
+        let core = CoreMutant::ALL.iter().find(|(keyword, _)| *keyword == name);
+        Mutant::from_keyword(name).or(core.map(|(_, mutant)| Mutant::Core(*mutant)))
     }
 }
 
-impl Worded for Mutant {
-    const WORDS: &'static [Word<Mutant>] = &[
+impl Keyword for Mutant {
+    const KEYWORDS: &'static [KeywordEntry<Mutant>] = &[
         ("none", Mutant::None),
         ("answers-before-sync", Mutant::AnswersBeforeSync),
         ("purges-before-flush", Mutant::PurgesBeforeFlush),

@@ -1,4 +1,4 @@
-//! The sizes of a run's servers. The same promises hold with all sizes.
+//! Buffer, batch and segment sizes of the simulated servers. The guarantees must hold for all of them.
 
 use handfast_queue::manager;
 use handfast_state_machine::limits::ENTRIES_IN_FLIGHT_MAX;

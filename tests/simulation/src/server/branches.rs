@@ -1,5 +1,5 @@
-//! A queue manager as a resource of another coordinator. This translates the questions of `ResourceManager` into requests to the
-//! machine, and the answers back, as the real driver and the real server do together.
+//! Lets a queue manager act as a resource of another coordinator. Translates the coordinator's requests into state
+//! machine requests and the responses back, as the real driver and server do together.
 
 use handfast_coordinator::{Ask, CallFailed, Identity, Told};
 use handfast_protocol::{CoordinatorId, GlobalId, Outcome, PrepareVote, Xid};

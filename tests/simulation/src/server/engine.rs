@@ -1,4 +1,4 @@
-//! The parts of a server's process: its node and its log, over the disk and the store of its machine.
+//! A server's state machine and log, opened on its simulated disk and store.
 
 use std::fmt;
 

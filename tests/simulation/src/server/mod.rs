@@ -1,5 +1,5 @@
-//! A server of the simulated world: a real node over a real log, on a simulated disk and a store in memory. Raft is not
-//! simulated: the group has one voter, so an entry is committed as soon as it is synced.
+//! A simulated server: the real state machine and log on a simulated disk and an in-memory store. Raft is not
+//! simulated; with a single voter, an entry is committed as soon as it is fsynced.
 
 mod branches;
 mod engine;
@@ -14,11 +14,11 @@ use handfast_state_machine::{Answer, Refusal};
 use handfast_wal::disk::{Crash, Disk, DiskFile, Fault, SimulatedDisk, Survival};
 use uuid::Uuid;
 
-use crate::bequest::Bequest;
+use crate::fixture::ServerFixture;
 use crate::names;
 use crate::plan::{Mutant, Sizes};
 use crate::watcher;
-use crate::world::{FrameId, SessionId, Visit};
+use crate::world::{FrameId, GuestStep, SessionId};
 
 pub use branches::{Next, Progress, asked_of_queues, next};
 use engine::Engine;
@@ -46,11 +46,11 @@ impl ServerId {
     }
 }
 
-/// A question on its way, and the life of the server that waits for the answer.
+/// A question in flight, and the life of the server that waits for the answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Caller {
     pub server: ServerId,
-    pub life: u64,
+    pub generation: u64,
     pub call: CallId,
 }
 
@@ -67,17 +67,17 @@ pub enum Waiter {
         ask: Ask,
         progress: Progress,
     },
-    /// Somebody who ignores the answer: an operator or a stranger.
+    /// Somebody who ignores the answer: an operator or an impostor.
     Operator,
     /// The user whose rights are taken away.
-    Guest(Visit),
-    /// The world itself, which sets the scene and audits the end.
+    Guest(GuestStep),
+    /// The world itself, which sets up the scenario and audits the end.
     Auditor,
 }
 
-/// One piece of work of a server's thread. The server may die between any two of them.
+/// One piece of work of a server's thread. The server may crash between any two of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Chore {
+pub enum Task {
     Append,
     Sync,
     Apply,
@@ -89,19 +89,19 @@ pub enum Effect {
     Answer { waiter: Waiter, answer: Result<Answer, Refusal> },
     Call { call: CallId, resource: Resource, ask: Ask },
     Barrier { barrier: u64 },
-    Chore(Chore),
+    Task(Task),
 }
 
 /// Why a process ended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
-    /// The disk stands still because the plan struck it.
+    /// The disk is paused because the plan struck it.
     #[error("the disk stands still")]
     Halted,
     /// A write or a sync failed, or the disk is full. The log accepts nothing more, and the process ends (D12).
     #[error("the disk failed")]
     Poisoned,
-    /// The process ended without a strike. The run fails, unless the log was damaged on purpose.
+    /// The process ended without a fault. The run fails, unless the log was damaged on purpose.
     #[error("{0}")]
     Broken(String),
 }
@@ -113,11 +113,11 @@ pub struct Server {
     incarnation: Incarnation,
     mutant: Mutant,
     sizes: Sizes,
-    /// The wall clock of the server's machine is ahead by this many milliseconds.
+    /// The wall clock of the server's host is ahead by this many milliseconds.
     wall_error: i64,
-    /// The disk stands still before the change with this number.
+    /// The disk is paused before the change with this number.
     halts_before: Option<u64>,
-    pub life: u64,
+    pub generation: u64,
     pub process: Option<Process>,
 }
 
@@ -137,24 +137,24 @@ impl Server {
             sizes,
             wall_error: 0,
             halts_before: None,
-            life: 0,
+            generation: 0,
             process: None,
         }
     }
 
-    pub fn bequest(&self) -> Bequest {
-        Bequest::of(&self.disk, &self.store).expect("the disk of who lives can be read")
+    pub fn fixture(&self) -> ServerFixture {
+        ServerFixture::of(&self.disk, &self.store).expect("the disk of who lives can be read")
     }
 
     /// A server that starts with the log and the store of another.
-    pub fn heir(id: ServerId, bequest: &Bequest, sizes: Sizes) -> Server {
-        let disk = bequest.disk().expect("an empty disk takes it");
-        let store = bequest.store().expect("an empty store takes it");
+    pub fn from_fixture(id: ServerId, fixture: &ServerFixture, sizes: Sizes) -> Server {
+        let disk = fixture.disk().expect("an empty disk takes it");
+        let store = fixture.store().expect("an empty store takes it");
         // This number is higher than that of any life of the other server.
-        Server { disk, store, life: 1 << 32, ..Server::new(id, Mutant::None, sizes) }
+        Server { disk, store, generation: 1 << 32, ..Server::new(id, Mutant::None, sizes) }
     }
 
-    /// A copy of the server as a loss of power would leave it, on another machine and with a new incarnation (P3).
+    /// A copy of the server as a power loss would leave it, on another machine and with a new incarnation (P3).
     pub fn copied(&self) -> Server {
         let (mut disk, store) = (self.disk.fork(), self.store.crashed(0));
         disk.crash(Crash::PowerLoss(Survival::Nothing));
@@ -163,11 +163,11 @@ impl Server {
     }
 
     pub fn start(&mut self, now: Timestamp) -> Result<(), Failure> {
-        self.life += 1;
+        self.generation += 1;
         let start = Start {
             now,
             wall_error: self.wall_error,
-            life: self.life,
+            generation: self.generation,
             manager_id: self.manager_id,
             incarnation: self.incarnation,
             mutant: self.mutant,
@@ -177,7 +177,7 @@ impl Server {
         Ok(())
     }
 
-    /// Sets the clock of the server's machine ahead by this many milliseconds.
+    /// Sets the clock of the server's host ahead by this many milliseconds.
     pub fn set_clock(&mut self, wall_error: i64) {
         self.wall_error = wall_error;
         self.process.iter_mut().for_each(|process| process.wall_error = wall_error);
@@ -213,7 +213,7 @@ impl Server {
     }
 
     /// Hashes the disk and the store as a new process would find them now.
-    pub fn hash_ground(&self, hasher: &mut impl Hasher) {
+    pub fn hash_storage(&self, hasher: &mut impl Hasher) {
         (&self.disk, watcher::digest(&self.store)).hash(hasher);
     }
 
@@ -223,7 +223,7 @@ impl Server {
         self.store.hash_at_risk(hasher);
     }
 
-    /// The number of changes of the disk that a loss of power could take now.
+    /// The number of changes of the disk that a power loss could take now.
     pub fn pending_changes(&self) -> usize {
         self.disk.pending_changes()
     }
@@ -232,7 +232,7 @@ impl Server {
         self.store.unflushed()
     }
 
-    /// For each change of the disk: the number of earlier changes that a loss of power could have taken just before it.
+    /// For each change of the disk: the number of earlier changes that a power loss could have taken just before it.
     pub fn pending_before(&self) -> Vec<usize> {
         self.disk.pending_before()
     }
@@ -252,7 +252,7 @@ impl Server {
         self.disk.set_capacity(Some(0));
     }
 
-    /// Lets the disk stand still before the change with this number, even if the server ends and starts again before that.
+    /// Lets the disk pause before the change with this number, even if the server ends and starts again before that.
     pub fn halt_before(&mut self, change: Option<u64>) {
         if self.halts_before != change {
             self.halts_before = change;
@@ -267,12 +267,12 @@ impl Server {
     }
 }
 
-/// A clone has its own machine and is independent of the original.
+/// A clone has its own host and is independent of the original.
 impl Clone for Server {
     fn clone(&self) -> Server {
         let process = self.process.clone();
-        let ground = process.as_ref().map(Process::ground);
-        let (disk, store) = ground.unwrap_or_else(|| (self.disk.fork(), self.store.fork()));
+        let storage = process.as_ref().map(Process::storage);
+        let (disk, store) = storage.unwrap_or_else(|| (self.disk.fork(), self.store.fork()));
         Server { disk, store, process, ..*self }
     }
 }

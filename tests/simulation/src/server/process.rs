@@ -1,6 +1,5 @@
-//! One life of a server: the node, the log, and the work between them. The steps have the same order as in the real server. The
-//! core thread steps the node and proposes entries. The log's thread writes all waiting entries and syncs them once. Synced
-//! entries are committed and return to the node, and only then does an answer leave.
+//! One server process, from start to crash. It follows the real server's order: the state machine proposes entries, the
+//! log writes and fsyncs them in a batch, the state machine applies them, and only then are responses sent.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,27 +13,27 @@ use handfast_wal::disk::{Cause, SimulatedDisk};
 use handfast_wal::{LogError, LogOptions, OpenError, Record};
 use uuid::Uuid;
 
-use super::{Chore, Effect, Engine, Failure, FlushedStore, Waiter};
+use super::{Effect, Engine, Failure, FlushedStore, Task, Waiter};
 use crate::plan::{Mutant, Sizes};
 
 /// `None` is the empty entry at the beginning of a term.
 type Payload = Option<Bytes>;
 
-/// A clone has its own machine and is independent of the original.
+/// A clone has its own host and is independent of the original.
 #[derive(Debug, Clone)]
 pub struct Process {
     engine: Engine,
     clock: Clock,
-    /// The wall clock of the server's machine is ahead by this many milliseconds.
+    /// The wall clock of the server's host is ahead by this many milliseconds.
     pub wall_error: i64,
     /// The index at which the last batch begins. All entries below `settled_end` are below a synced position that is itself
     /// durable (P28).
     batch_first: u64,
     settled_end: u64,
-    life: u64,
+    generation: u64,
     manager_id: Uuid,
     incarnation: Incarnation,
-    /// Counts the leaderships of this life.
+    /// Counts the leaderships of this generation.
     leads: u128,
     mutant: Mutant,
     sizes: Sizes,
@@ -75,7 +74,7 @@ pub struct Start {
     pub now: Timestamp,
     pub wall_error: i64,
     /// Counts the starts of this server.
-    pub life: u64,
+    pub generation: u64,
     pub manager_id: Uuid,
     pub incarnation: Incarnation,
     pub mutant: Mutant,
@@ -87,7 +86,7 @@ impl Process {
     pub fn start(disk: &SimulatedDisk, store: &FlushedStore, start: Start) -> Result<Process, Failure> {
         let sizes = start.sizes;
         let options =
-            LogOptions { segment_bytes: sizes.segment, cache_bytes: sizes.log_cache as usize, salt: start.life };
+            LogOptions { segment_bytes: sizes.segment, cache_bytes: sizes.log_cache as usize, salt: start.generation };
         let engine = Engine::open(disk.clone(), store.clone(), options)?;
         let engine = Engine { node: engine.node.with_sizes(node_sizes(sizes)), ..engine };
         let stored_branches = engine.node.state().queue.branches().cloned().collect();
@@ -97,7 +96,7 @@ impl Process {
             batch_first: engine.log.last_index() + 1,
             settled_end: engine.log.last_index() + 1,
             engine,
-            life: start.life,
+            generation: start.generation,
             manager_id: start.manager_id,
             incarnation: start.incarnation,
             leads: 0,
@@ -196,7 +195,7 @@ impl Process {
 
     fn lead(&mut self, now: Timestamp) -> Result<(), Failure> {
         self.leads += 1;
-        let leadership = Uuid::from_u128(u128::from(self.life) << 64 | self.leads);
+        let leadership = Uuid::from_u128(u128::from(self.generation) << 64 | self.leads);
         self.step(now, Event::Lead { leadership, manager_id: self.manager_id, incarnation: self.incarnation })
     }
 
@@ -233,8 +232,8 @@ impl Process {
         Timestamp(now.0.saturating_add_signed(self.wall_error))
     }
 
-    /// The disk and the store of its machine.
-    pub fn ground(&self) -> (SimulatedDisk, FlushedStore) {
+    /// The disk and the store of its host.
+    pub fn storage(&self) -> (SimulatedDisk, FlushedStore) {
         (self.engine.disk.clone(), self.engine.store.clone())
     }
 
@@ -272,7 +271,7 @@ impl Process {
         self.waiters.values()
     }
 
-    /// The process's requests to the outside, and the chores that it can do now.
+    /// The process's requests to the outside, and the tasks that it can do now.
     pub fn take_effects(&mut self) -> Vec<Effect> {
         let mut effects = Vec::new();
         for action in std::mem::take(&mut self.actions) {
@@ -288,15 +287,15 @@ impl Process {
         let has_work = !self.proposed.is_empty() || self.purge.is_some();
         if has_work && !self.log_is_busy {
             self.log_is_busy = true;
-            effects.push(Effect::Chore(Chore::Append));
+            effects.push(Effect::Task(Task::Append));
         }
         if !self.committed.is_empty() && !self.apply_is_due {
             self.apply_is_due = true;
-            effects.push(Effect::Chore(Chore::Apply));
+            effects.push(Effect::Task(Task::Apply));
         }
         if self.unflushed >= self.sizes.flush_every && !self.flush_is_due {
             self.flush_is_due = true;
-            effects.push(Effect::Chore(Chore::FlushStore));
+            effects.push(Effect::Task(Task::FlushStore));
         }
         effects
     }
@@ -306,21 +305,21 @@ impl Process {
         Effect::Answer { waiter, answer }
     }
 
-    /// Does one chore. Returns the next one, if it follows on the same thread.
-    pub fn carry_out(&mut self, now: Timestamp, chore: Chore) -> Result<Option<Chore>, Failure> {
-        match chore {
-            Chore::Append => {
+    /// Does one task. Returns the next one, if it follows on the same thread.
+    pub fn carry_out(&mut self, now: Timestamp, task: Task) -> Result<Option<Task>, Failure> {
+        match task {
+            Task::Append => {
                 self.append()?;
-                // With this mistake the log is synced only after its entries are answered.
+                // With this mutant the log is synced only after its entries are answered.
                 let answers_first = self.mutant == Mutant::AnswersBeforeSync && !self.committed.is_empty();
-                Ok((!answers_first).then_some(Chore::Sync))
+                Ok((!answers_first).then_some(Task::Sync))
             }
-            Chore::Sync => self.sync().map(|()| None),
-            Chore::Apply => {
+            Task::Sync => self.sync().map(|()| None),
+            Task::Apply => {
                 self.apply(now)?;
-                Ok((self.mutant == Mutant::AnswersBeforeSync).then_some(Chore::Sync))
+                Ok((self.mutant == Mutant::AnswersBeforeSync).then_some(Task::Sync))
             }
-            Chore::FlushStore => self.flush_store().map(|()| None),
+            Task::FlushStore => self.flush_store().map(|()| None),
         }
     }
 

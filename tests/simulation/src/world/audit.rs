@@ -1,4 +1,4 @@
-//! Audits the end of a run, mostly with requests that users have too.
+//! Audits the final state of a run, mostly through the same requests that users have.
 
 use handfast_checker::history::{DeadLetter, EventKind, Fact, Finding, Journaled, Known, Message, Op, Size};
 use handfast_coordinator::{self as coordinator, KnownOutcome};
@@ -6,22 +6,22 @@ use handfast_protocol::{self as protocol, GlobalId, QueueName, QueuePart};
 use handfast_queue::manager;
 use handfast_state_machine::{Answer, Request};
 
-use super::scenery::queues;
-use super::{Ran, World, telling};
-use crate::goods;
+use super::setup::queues;
+use super::{RunResult, World, recording};
 use crate::names;
+use crate::payload;
 use crate::probes::Probe;
 use crate::server::ServerId;
 use crate::watcher::{self, outcome_of};
 
-/// No queue of a scene has this many messages.
+/// No queue of a scenario has this many messages.
 const ALL: usize = 1_000;
 
 /// No body is longer than this.
 const BODY_BYTES: usize = 100_000;
 
 impl World {
-    pub(super) fn end(mut self) -> Ran {
+    pub(super) fn end(mut self) -> RunResult {
         self.drop_copy();
         // This closes the connections of the last client.
         self.drain();
@@ -31,9 +31,9 @@ impl World {
         if let Some(database) = &self.database {
             self.probes.add(&database.seen);
         }
-        Ran {
+        RunResult {
             pending_before: self.servers.iter().map(|(id, server)| (*id, server.pending_before())).collect(),
-            struck_at: self.struck_at,
+            injected_at: self.injected_at,
             history: self.history,
             exposed: self.exposed.unwrap_or_default(),
             probes: self.probes,
@@ -54,7 +54,7 @@ impl World {
     }
 
     pub(super) fn found(&mut self, process: &str, finding: Finding) {
-        self.tell(process, EventKind::Audit(finding));
+        self.record(process, EventKind::Audit(finding));
     }
 
     fn audit(&mut self) {
@@ -63,7 +63,7 @@ impl World {
         self.forget_heuristics();
         if let Some(database) = &self.database {
             let image = database.image();
-            let rows = image.orders.iter().map(goods::row).collect();
+            let rows = image.orders.iter().map(payload::row).collect();
             let prepared = image.prepared.iter().map(|(xid, _)| xid.to_string()).collect();
             let holding = database.holding();
             self.found(names::LEDGER, Finding::Rows { resource: names::LEDGER.to_owned(), rows });
@@ -74,7 +74,7 @@ impl World {
     }
 
     pub(super) fn audit_queues(&mut self) {
-        let aside = self.look(names::siding());
+        let aside = self.look(names::parked());
         for name in queues() {
             let Some((mut messages, mut held, mut counted)) = self.look(name.clone()) else {
                 self.found(ServerId::Queues.name(), Finding::Broken { what: format!("queue {name} is gone") });
@@ -92,15 +92,15 @@ impl World {
             self.found(ServerId::Queues.name(), Finding::Counted { queue, counted, recounted });
         }
         self.audit_journal();
-        let spoiled = self.look(names::spoiled()).map(|(messages, ..)| messages).unwrap_or_default();
-        let dead_letters = self.peek(QueueName::dead_letter()).iter().chain(&spoiled).filter_map(dead).collect();
+        let dead_orders = self.look(names::dead_orders()).map(|(messages, ..)| messages).unwrap_or_default();
+        let dead_letters = self.peek(QueueName::dead_letter()).iter().chain(&dead_orders).filter_map(dead).collect();
         self.found(ServerId::Queues.name(), Finding::DeadLetters { dead_letters });
     }
 
     /// The messages that can be received, the number of those that are held, and the number of all. `None`: there is no such queue.
     fn look(&mut self, name: QueueName) -> Option<(Vec<protocol::Message>, u64, u64)> {
         let show = Request::Queue(manager::Request::ShowQueue { name: name.clone() });
-        match self.audit_asks(ServerId::Queues, show) {
+        match self.audit_request(ServerId::Queues, show) {
             Ok(Answer::Queue(manager::Answer::Queue(view))) => {
                 Some((self.peek(name), view.locked + view.in_doubt, view.messages))
             }
@@ -114,7 +114,7 @@ impl World {
             let (_, transaction) = received.journaled.clone().expect("a message of a journal was received");
             messages.push(Journaled { message: told(&self.whole(received)), transaction });
         }
-        if !messages.is_empty() || self.plan.scene.journal > 0 {
+        if !messages.is_empty() || self.plan.scenario.journal > 0 {
             let queue = names::orders().to_string();
             self.found(ServerId::Queues.name(), Finding::Journal { queue, messages });
         }
@@ -126,7 +126,7 @@ impl World {
 
     fn peeked(&mut self, queue: QueueName) -> Vec<manager::Received> {
         let peek = manager::Request::Peek { queue, after: None, limit: ALL, body_bytes: BODY_BYTES, held: false };
-        match self.audit_asks(ServerId::Queues, Request::Queue(peek)) {
+        match self.audit_request(ServerId::Queues, Request::Queue(peek)) {
             Ok(Answer::Queue(manager::Answer::Peeked(messages))) => messages,
             other => panic!("a queue of the scene can be peeked at: {other:?}"),
         }
@@ -136,7 +136,7 @@ impl World {
         let mut message = received.message;
         if let Some((body, _)) = received.apart {
             let read = manager::Request::ReadBody { body, part: 0 };
-            message.body = match self.audit_asks(ServerId::Queues, Request::Queue(read)) {
+            message.body = match self.audit_request(ServerId::Queues, Request::Queue(read)) {
                 Ok(Answer::Queue(manager::Answer::BodyPart(part))) => part,
                 other => panic!("the body of a message can be read: {other:?}"),
             };
@@ -162,7 +162,7 @@ impl World {
             let id: GlobalId = transaction.parse().expect("it is the name that the coordinator gave");
             let coordinator = self.who_named(id);
             let ask = coordinator::Request::Outcome { id, wait: std::time::Duration::ZERO };
-            let outcome = match self.audit_asks(coordinator, Request::Coordinator(ask)) {
+            let outcome = match self.audit_request(coordinator, Request::Coordinator(ask)) {
                 Ok(Answer::Coordinator(coordinator::Answer::Outcome(known))) => known_of(&known),
                 Ok(other) => Known::Open(format!("{other:?}")),
                 Err(refusal) => Known::Open(refusal.to_string()),
@@ -171,7 +171,7 @@ impl World {
         }
     }
 
-    /// An operator dismisses the transactions that ended in more than one way. Nothing must be left of them.
+    /// An operator dismisses the transactions that had a heuristic outcome. Nothing must be left of them.
     fn forget_heuristics(&mut self) {
         for server in self.servers.keys().copied().collect::<Vec<ServerId>>() {
             // A planned fault of the disk may come only now. The server then starts again, and gets the request a second time.
@@ -194,7 +194,7 @@ impl World {
 
     fn transactions_at(&mut self, server: ServerId) -> Vec<coordinator::TransactionView> {
         let list = coordinator::Request::ListTransactions { in_doubt: false, after: None, limit: ALL };
-        match self.audit_asks(server, Request::Coordinator(list)) {
+        match self.audit_request(server, Request::Coordinator(list)) {
             Ok(Answer::Coordinator(coordinator::Answer::Transactions(views))) => views,
             other => panic!("a coordinator lists its transactions: {other:?}"),
         }
@@ -231,16 +231,16 @@ impl World {
             digest,
             replayed: watcher.digest(),
         };
-        let complaints = std::mem::take(&mut watcher.complaints);
+        let errors = std::mem::take(&mut watcher.errors);
         self.found(id.name(), log);
-        for what in complaints.into_iter().chain(broken.map(|broken| broken.to_string())) {
+        for what in errors.into_iter().chain(broken.map(|broken| broken.to_string())) {
             self.found(id.name(), Finding::Broken { what });
         }
     }
 }
 
 fn told(message: &protocol::Message) -> Message {
-    telling::message(&message.body, &message.properties.label)
+    recording::message(&message.body, &message.properties.label)
 }
 
 fn dead(message: &protocol::Message) -> Option<DeadLetter> {

@@ -1,23 +1,23 @@
-//! A copy of the coordinator's data directory, started on another machine while the original goes on. An example is a staging
-//! machine that can reach production's resources (P3). The copy must leave them alone, whatever its log says about them.
+//! Starts a copy of the coordinator's data directory while the original keeps running, like a staging host that can
+//! reach production (P3). The copy must not touch the original's resources.
 
 use handfast_coordinator::{CallFailed, Told};
 
 use super::World;
-use crate::plan::Way;
+use crate::plan::CommitMode;
 use crate::probes::Probe;
 use crate::server::ServerId;
 
 impl World {
-    /// Starts a copy of the coordinator, as a loss of power would leave it now. There is at most one copy at a time.
+    /// Starts a copy of the coordinator, as a power loss would leave it now. There is at most one copy at a time.
     pub(super) fn copy_coordinator(&mut self) {
-        if self.servers.contains_key(&ServerId::Copy) || self.plan.scene.way == Way::Local {
+        if self.servers.contains_key(&ServerId::Copy) || self.plan.scenario.commit_mode == CommitMode::Local {
             return;
         }
         let (now, original) = (self.now, self.coordinator());
         let mut copy = self.servers[&original].copied();
         if let Err(failure) = copy.start(now) {
-            assert!(self.rotten.contains_key(&original), "a copy of what is sound starts: {failure}");
+            assert!(self.corrupted.contains_key(&original), "a copy of what is sound starts: {failure}");
             return;
         }
         self.note(|| "      a copy of the coordinator starts".to_owned());
@@ -35,7 +35,7 @@ impl World {
     /// The staging machine is switched off.
     pub(super) fn drop_copy(&mut self) {
         if self.servers.remove(&ServerId::Copy).is_some() {
-            self.pending.retain(|happening| !happening.is_inside(ServerId::Copy));
+            self.pending.retain(|event| !event.is_inside(ServerId::Copy));
         }
     }
 }

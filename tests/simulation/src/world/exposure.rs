@@ -1,29 +1,29 @@
-//! The possible effects of a strike at one moment: the members that it would find, the messages that it could lose, and the
-//! writes that a loss of power could take. If there is nothing to lose, all ways of dying are alike.
+//! Records what a fault could affect at each step: running processes, in-flight messages and unsynced writes. The
+//! exhaustive search uses this to skip equivalent faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::happening::Happening;
-use super::{Desk, Ran, SessionId, World};
+use super::event::SimEvent;
+use super::{ClientSlot, RunResult, SessionId, World};
 use crate::client::Role;
 use crate::names;
-use crate::plan::{Back, Ending, Messages, Strike, Victim, Worded};
+use crate::plan::{FailureMode, InjectedFault, Keyword, Messages, Recovery, Victim};
 use crate::server::{Server, ServerId};
 
-/// The possible effects of a strike before one step.
+/// The possible effects of a fault before one step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Exposure {
     servers: BTreeMap<ServerId, AtRisk>,
     /// The number of changes that each server's disk was asked for so far.
     changes: BTreeMap<ServerId, u64>,
     database: AtRisk,
-    /// The victims that a strike would find.
+    /// The victims that a fault would find.
     living: BTreeSet<Victim>,
-    /// Those of them with messages on their way that could be lost.
+    /// Those of them with messages in flight that could be lost.
     talking: BTreeSet<Victim>,
 }
 
-/// The unsynced writes that a loss of power could take.
+/// The unsynced writes that a power loss could take.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 struct AtRisk {
     /// Changes of a log's disk.
@@ -34,31 +34,31 @@ struct AtRisk {
     records: usize,
 }
 
-/// Whether other strikes follow. A kill leaves writes in the page cache, where a later loss of power can still take them. After
-/// the last strike they are as good as durable.
+/// Whether other faults follow. A kill leaves writes in the page cache, where a later power loss can still take them.
+/// After the last fault they are as good as durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Turn {
+pub enum FaultOrder {
     Last,
     BeforeOthers,
 }
 
 impl AtRisk {
-    /// Whether this ending of a server has a different effect from all endings that are listed before it.
-    fn tells_apart(self, ending: Ending, turn: Turn) -> bool {
+    /// Whether this failure mode of a server has a different effect from all failure modes that are listed before it.
+    fn is_distinct(self, mode: FailureMode, turn: FaultOrder) -> bool {
         let AtRisk { changes, writes, records } = self;
-        match ending {
-            Ending::Everything => writes + records > 0 || (changes > 0 && turn == Turn::BeforeOthers),
+        match mode {
+            FailureMode::Everything => writes + records > 0 || (changes > 0 && turn == FaultOrder::BeforeOthers),
             // Without unsynced changes these are like a kill. `Half` needs two, because half of one change is none.
-            Ending::Nothing | Ending::Torn | Ending::Sectors => changes + records > 0,
-            Ending::Half => changes > 1 || writes > 1 || records > 1,
-            Ending::Kill
-            | Ending::Pause
-            | Ending::SyncError
-            | Ending::ShortWrite
-            | Ending::WriteError
-            | Ending::DiskFull
-            | Ending::ReadError
-            | Ending::Deposed => true,
+            FailureMode::Nothing | FailureMode::Torn | FailureMode::Sectors => changes + records > 0,
+            FailureMode::Half => changes > 1 || writes > 1 || records > 1,
+            FailureMode::Kill
+            | FailureMode::Pause
+            | FailureMode::SyncError
+            | FailureMode::ShortWrite
+            | FailureMode::WriteError
+            | FailureMode::DiskFull
+            | FailureMode::ReadError
+            | FailureMode::Deposed => true,
         }
     }
 }
@@ -72,22 +72,22 @@ impl Exposure {
         self.changes.get(&id).copied().unwrap_or_default()
     }
 
-    /// Whether the strike has an effect, and a different one from all strikes that are listed before it.
-    pub fn tells_apart(&self, strike: &Strike, turn: Turn) -> bool {
-        if self.living.contains(&strike.victim) {
-            let is_heard = strike.messages == Messages::Arrive || self.talking.contains(&strike.victim);
-            return is_heard && self.ends_apart(strike.victim, strike.ending, turn);
+    /// Whether the fault has an effect, and a different one from all faults that are listed before it.
+    pub fn is_distinct(&self, fault: &InjectedFault, turn: FaultOrder) -> bool {
+        if self.living.contains(&fault.victim) {
+            let is_heard = fault.messages == Messages::Arrive || self.talking.contains(&fault.victim);
+            return is_heard && self.is_distinct_mode(fault.victim, fault.mode, turn);
         }
-        // The process has ended and will restart. Only a power loss still matters, so other strikes are left out.
-        let is_machine = matches!(strike.victim, Victim::Server | Victim::Coordinator);
-        let is_first = (strike.messages, strike.back) == (Messages::Arrive, Back::AtOnce);
-        is_machine && is_first && strike.ending.takes_power() && self.ends_apart(strike.victim, strike.ending, turn)
+        // The process has ended and will restart. Only a power loss still matters, so other faults are left out.
+        let is_machine = matches!(fault.victim, Victim::Server | Victim::Coordinator);
+        let is_first = (fault.messages, fault.back) == (Messages::Arrive, Recovery::AtOnce);
+        is_machine && is_first && fault.mode.takes_power() && self.is_distinct_mode(fault.victim, fault.mode, turn)
     }
 
-    fn ends_apart(&self, victim: Victim, ending: Ending, turn: Turn) -> bool {
+    fn is_distinct_mode(&self, victim: Victim, mode: FailureMode, turn: FaultOrder) -> bool {
         match victim {
-            Victim::Server => self.of(ServerId::Queues).tells_apart(ending, turn),
-            Victim::Coordinator => self.of(ServerId::Coordinator).tells_apart(ending, turn),
+            Victim::Server => self.of(ServerId::Queues).is_distinct(mode, turn),
+            Victim::Coordinator => self.of(ServerId::Coordinator).is_distinct(mode, turn),
             Victim::Client
             | Victim::Importer
             | Victim::Session
@@ -96,30 +96,30 @@ impl Exposure {
             | Victim::Guest
             | Victim::Manager => true,
             // `Nothing` is the first of their endings.
-            Victim::Database | Victim::Host if ending == Ending::Nothing => true,
-            Victim::Database => self.database.tells_apart(ending, turn),
+            Victim::Database | Victim::Host if mode == FailureMode::Nothing => true,
+            Victim::Database => self.database.is_distinct(mode, turn),
             Victim::Host => {
                 let (server, records) = (self.of(ServerId::Queues), self.database.records);
-                let is_more = match ending {
-                    Ending::Everything => server.changes > 0,
-                    Ending::Half => server.changes + records > 1,
+                let is_more = match mode {
+                    FailureMode::Everything => server.changes > 0,
+                    FailureMode::Half => server.changes + records > 1,
                     _ => false,
                 };
-                is_more || AtRisk { records, ..server }.tells_apart(ending, turn)
+                is_more || AtRisk { records, ..server }.is_distinct(mode, turn)
             }
         }
     }
 }
 
-impl Ran {
+impl RunResult {
     /// The number of changes of the server's disk in the whole run.
     pub fn changes(&self, id: ServerId) -> u64 {
         self.pending_before.get(&id).map_or(0, |pending| pending.len() as u64)
     }
 
-    /// Whether this ending, before this change of the server's disk, has a different effect from all earlier ones in the same
-    /// step.
-    pub fn tells_apart(&self, id: ServerId, change: u64, ending: Ending, turn: Turn) -> bool {
+    /// Whether this failure mode, before this change of the server's disk, has a different effect from all earlier ones
+    /// in the same step.
+    pub fn is_distinct(&self, id: ServerId, change: u64, mode: FailureMode, turn: FaultOrder) -> bool {
         let pending = |change: u64| self.pending_before[&id][change as usize];
         // A step does not write to the store before it changes the disk. So the risk to the store is the same as before the step.
         let step = self.exposed.partition_point(|exposed| exposed.changes(id) <= change).saturating_sub(1);
@@ -128,13 +128,13 @@ impl Ran {
         let previous = change.checked_sub(1).filter(|previous| *previous >= before.changes(id));
         // A write adds an unsynced change. After a sync there are fewer or none.
         let is_after_write = previous.is_some_and(|previous| pending(change) > pending(previous));
-        let is_repeated = match ending {
-            Ending::Kill => previous.is_some() && !is_after_write && turn == Turn::Last,
-            Ending::Nothing => is_after_write,
-            Ending::Half => is_after_write && pending(change) % 2 == 1,
+        let is_repeated = match mode {
+            FailureMode::Kill => previous.is_some() && !is_after_write && turn == FaultOrder::Last,
+            FailureMode::Nothing => is_after_write,
+            FailureMode::Half => is_after_write && pending(change) % 2 == 1,
             _ => false,
         };
-        !is_repeated && at_risk.tells_apart(ending, turn)
+        !is_repeated && at_risk.is_distinct(mode, turn)
     }
 }
 
@@ -164,41 +164,41 @@ impl World {
         }
     }
 
-    /// The victims that a strike would find. The plan's strikes on a client hit the first one.
+    /// The victims that a fault would find. The plan's faults on a client hit the first one.
     fn living(&self) -> BTreeSet<Victim> {
-        let works = |desk: &Desk| desk.is_up && !desk.client.is_finished();
-        let imports = |desk: &Desk| matches!(desk.role, Role::Import(_)) && works(desk);
+        let works = |slot: &ClientSlot| slot.is_up && !slot.client.is_finished();
+        let imports = |slot: &ClientSlot| matches!(slot.role, Role::Import(_)) && works(slot);
         let serves = |id: ServerId| self.servers.get(&id).is_some_and(|server| server.process.is_some());
         let lives = |victim: &Victim| match victim {
             Victim::Server => serves(ServerId::Queues),
             Victim::Coordinator => serves(ServerId::Coordinator),
             Victim::Database => self.database.as_ref().is_some_and(|database| database.is_up),
-            Victim::Client => works(&self.desks[0]),
-            Victim::Importer => self.desks.iter().any(imports),
+            Victim::Client => works(&self.slots[0]),
+            Victim::Importer => self.slots.iter().any(imports),
             Victim::Host => true,
-            Victim::Session => !self.desks[0].links.is_empty(),
-            Victim::Claim | Victim::Doubt => self.desks[0].client.open_attempt().is_some(),
+            Victim::Session => !self.slots[0].links.is_empty(),
+            Victim::Claim | Victim::Doubt => self.slots[0].client.open_attempt().is_some(),
             Victim::Guest | Victim::Manager => serves(ServerId::Queues),
         };
         Victim::all().filter(lives).collect()
     }
 
-    /// Whether a message is on its way that would be lost with the victim's messages.
+    /// Whether a message is in flight that would be lost with the victim's messages.
     fn talks(&self, victim: Victim) -> bool {
         let server = |session: &SessionId| self.sessions.get(session).map(|session| session.server);
-        let is_first = |session: &SessionId| self.desks[0].links.values().any(|link| link == session);
-        self.pending.values().any(|happening| match (victim, happening) {
-            (Victim::Session, Happening::Answer { session, .. }) => is_first(session),
-            (Victim::Client | Victim::Session, Happening::Frame { session, .. } | Happening::KeepAlive { session }) => {
+        let is_first = |session: &SessionId| self.slots[0].links.values().any(|link| link == session);
+        self.pending.values().any(|event| match (victim, event) {
+            (Victim::Session, SimEvent::Answer { session, .. }) => is_first(session),
+            (Victim::Client | Victim::Session, SimEvent::Frame { session, .. } | SimEvent::KeepAlive { session }) => {
                 is_first(session)
             }
-            (Victim::Client, Happening::Statement { connection, .. }) => self.desks[0].connection == Some(*connection),
-            (Victim::Server, Happening::Answer { session, .. }) => server(session) == Some(ServerId::Queues),
-            (Victim::Coordinator, Happening::Answer { session, .. }) => server(session) == Some(ServerId::Coordinator),
-            (Victim::Server, Happening::Call { caller, .. }) => caller.server == ServerId::Queues,
-            (Victim::Coordinator, Happening::Call { caller, .. }) => caller.server == ServerId::Coordinator,
-            (Victim::Database, Happening::Reply { .. }) => true,
-            (Victim::Database, Happening::Called { from, .. }) => *from == names::LEDGER,
+            (Victim::Client, SimEvent::Statement { connection, .. }) => self.slots[0].connection == Some(*connection),
+            (Victim::Server, SimEvent::Answer { session, .. }) => server(session) == Some(ServerId::Queues),
+            (Victim::Coordinator, SimEvent::Answer { session, .. }) => server(session) == Some(ServerId::Coordinator),
+            (Victim::Server, SimEvent::Call { caller, .. }) => caller.server == ServerId::Queues,
+            (Victim::Coordinator, SimEvent::Call { caller, .. }) => caller.server == ServerId::Coordinator,
+            (Victim::Database, SimEvent::Reply { .. }) => true,
+            (Victim::Database, SimEvent::Called { from, .. }) => *from == names::LEDGER,
             (Victim::Host | Victim::Importer, _) => true,
             _ => false,
         })

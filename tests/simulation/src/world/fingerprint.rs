@@ -1,18 +1,19 @@
-//! Worlds with the same fingerprint have the same future, so only one of them has to go on.
+//! State fingerprints for pruning the exhaustive search: worlds with the same fingerprint have the same future, so only
+//! one has to continue.
 //!
-//! The fingerprint covers the members' state, the messages between them, every byte on the disks, and the history so far, because
-//! the checker judges all of these. It leaves out the number of steps, and differences that only another crash would show. The
-//! numbers of streams, frames, connections and requests are arbitrary, so only the order counts in which they first appear.
+//! A fingerprint covers process state, in-flight messages, disk contents and the history so far. It omits the step
+//! count and differences that only another crash would reveal. Session, frame, connection and request ids are
+//! renumbered in order of appearance.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use handfast_checker::history::{EventKind, Fact};
 
-use super::happening::Happening;
-use super::strikes::server_of;
-use super::{Stuck, World};
-use crate::plan::{Ending, Moment, Strike};
+use super::event::SimEvent;
+use super::faults::server_of;
+use super::{RunError, World};
+use crate::plan::{FailureMode, InjectedFault, Moment};
 
 /// Types whose values are arbitrary numbers.
 const NUMBERED: [&str; 5] = ["SessionId", "FrameId", "Connection", "ConnectionId", "RequestId"];
@@ -20,24 +21,24 @@ const NUMBERED: [&str; 5] = ["SessionId", "FrameId", "Connection", "ConnectionId
 /// The number of times that a run is compared with earlier ones. Later comparisons hardly ever find an equal state.
 const COMPARED: u32 = 2;
 
-/// The fingerprints of states that earlier runs of the scene have reached. All these runs came right.
+/// The fingerprints of states that earlier runs of the scenario have reached. All these runs passed.
 #[derive(Debug, Default)]
 pub struct Visited(BTreeSet<u64>);
 
-/// A strike on a world. Equal blows have the same consequences.
+/// Identifies a fault injected into a particular state. Equal keys have the same consequences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Blow {
+pub struct FaultKey {
     /// The world's [`World::at_risk`].
     at_risk: u64,
-    /// The strike. Its moment is relative to the world's present one.
-    strike: Strike,
-    /// The world's step, if the strike takes its random choices from that.
+    /// The fault. Its moment is relative to the world's present one.
+    fault: InjectedFault,
+    /// The world's step, if the fault takes its random choices from that.
     step: Option<u64>,
 }
 
 impl World {
-    /// Runs on for a while after the last strike. Returns true if the run reaches the state of an earlier one.
-    pub(super) fn comes_to_visited(&mut self, visited: &mut Visited) -> Result<bool, Stuck> {
+    /// Runs on for a while after the last fault. Returns true if the run reaches the state of an earlier one.
+    pub(super) fn comes_to_visited(&mut self, visited: &mut Visited) -> Result<bool, RunError> {
         let (mut own, mut compared) = (Vec::new(), None);
         for _ in 0..COMPARED {
             if !self.go_on(|world| world.is_turning() && compared != Some(world.steps))? {
@@ -57,22 +58,22 @@ impl World {
 
     /// Checks the servers' invariants, as the rest of the run would have done. The fingerprint does not cover the copies of the
     /// stores that servers keep in memory.
-    fn check_servers(&self) -> Result<(), Stuck> {
+    fn check_servers(&self) -> Result<(), RunError> {
         for (id, server) in &self.servers {
             if let Some(process) = &server.process {
                 let checked = process.node().check_invariants();
-                checked.map_err(|broken| Stuck::Invariant(*id, broken.to_string()))?;
+                checked.map_err(|broken| RunError::Invariant(*id, broken.to_string()))?;
             }
         }
         Ok(())
     }
 
-    /// Whether all strikes have come down, and a struck member is about to come back or time is about to pass. Few messages are
-    /// on their way then, so equal states are likely.
+    /// Whether all faults have been injected, and a failed member is about to come back or time is about to pass. Few
+    /// messages are in flight then, so equal states are likely.
     fn is_turning(&self) -> bool {
-        use Happening::{RestartClient, RestartDatabase, RestartServer};
-        let next = self.oldest().map(|(_, happening)| happening);
-        self.struck_at.len() == self.plan.strikes.len()
+        use SimEvent::{RestartClient, RestartDatabase, RestartServer};
+        let next = self.oldest().map(|(_, event)| event);
+        self.injected_at.len() == self.plan.faults.len()
             && matches!(next, None | Some(RestartServer { .. } | RestartDatabase | RestartClient { .. }))
     }
 
@@ -84,32 +85,32 @@ impl World {
         hasher.finish()
     }
 
-    /// The blow of a strike that comes down at once or within the next step.
-    pub fn blow(&self, at_risk: u64, strike: Strike) -> Blow {
-        let moment = match strike.moment {
+    /// The blow of a fault that is injected at once or within the next step.
+    pub fn fault_key(&self, at_risk: u64, fault: InjectedFault) -> FaultKey {
+        let moment = match fault.moment {
             Moment::Step(step) => Moment::Step(step - self.steps),
             Moment::Change(change) => {
-                let server = server_of(strike.victim).and_then(|id| self.servers.get(&id));
+                let server = server_of(fault.victim).and_then(|id| self.servers.get(&id));
                 Moment::Change(change - server.map_or(0, |server| server.changes()))
             }
         };
-        let draws = matches!(strike.ending, Ending::Sectors | Ending::ReadError);
-        Blow { at_risk, strike: Strike { moment, ..strike }, step: draws.then_some(self.steps) }
+        let draws = matches!(fault.mode, FailureMode::Sectors | FailureMode::ReadError);
+        FaultKey { at_risk, fault: InjectedFault { moment, ..fault }, step: draws.then_some(self.steps) }
     }
 
     fn fingerprint(&self) -> u64 {
-        assert!(self.turmoil.is_none(), "a turmoil goes by the steps");
+        assert!(self.nemesis.is_none(), "a turmoil goes by the steps");
         let mut hasher = DefaultHasher::new();
         self.hash_history(&mut hasher);
         self.watchers.hash(&mut hasher);
-        self.servers.values().for_each(|server| server.hash_ground(&mut hasher));
-        let servers: Vec<_> = self.servers.values().map(|server| (server.life, &server.process)).collect();
-        let due: Vec<_> = self.due.iter().map(|((at, _), happening)| (at, happening)).collect();
+        self.servers.values().for_each(|server| server.hash_storage(&mut hasher));
+        let servers: Vec<_> = self.servers.values().map(|server| (server.generation, &server.process)).collect();
+        let due: Vec<_> = self.due.iter().map(|((at, _), event)| (at, event)).collect();
         let pending: Vec<_> = self.pending.values().collect();
-        let troubles = (&self.rotten, &self.stalled, &self.cuts, &self.cramped, &self.starting);
-        let so_far = (self.now, self.last_trouble, self.is_purged, self.must_recover, &self.preparing);
-        let members = (servers, &self.database, &self.desks, &self.sessions);
-        hash_renumbered(&format!("{:?}", (so_far, troubles, pending, due, members)), &mut hasher);
+        let active_faults = (&self.corrupted, &self.stalled, &self.cuts, &self.low_on_space, &self.starting);
+        let so_far = (self.now, self.last_fault_at, self.is_purged, self.must_recover, &self.preparing);
+        let members = (servers, &self.database, &self.slots, &self.sessions);
+        hash_renumbered(&format!("{:?}", (so_far, active_faults, pending, due, members)), &mut hasher);
         hasher.finish()
     }
 

@@ -1,16 +1,16 @@
-//! Links that are cut for a while, in one direction or both. Nobody dies, and neither end is told.
+//! Network partitions: a link is cut for a while in one or both directions, without either end being notified.
 //!
-//! A link heals by itself. A stream holds back its messages until then, and delivers them or breaks. A question to a resource, or
-//! its answer, is lost, and the coordinator's call times out.
+//! A stream holds its messages until the partition heals, then delivers them or breaks. A coordinator's request to a
+//! resource, or the response, is lost and the call times out.
 
 use handfast_coordinator::CallFailed;
 
-use super::happening::{Happening, Lane};
+use super::event::{Channel, SimEvent};
 use super::{ClientId, SessionId, World};
 use crate::database::{Connection, Reply};
 use crate::limits::{AWAY, CALL_TIMEOUT};
 use crate::names;
-use crate::plan::{Back, Messages};
+use crate::plan::{Messages, Recovery};
 use crate::probes::Probe;
 use crate::server::ServerId;
 
@@ -43,20 +43,20 @@ pub struct Cut {
 }
 
 impl World {
-    /// Every link of the scene.
+    /// Every link of the scenario.
     pub(super) fn links(&self) -> Vec<Link> {
         let mut links = Vec::new();
-        if self.plan.scene.way.is_standalone() {
+        if self.plan.scenario.commit_mode.is_standalone() {
             links.push(Link::Queues);
         }
         // SQLite is on its server's host.
         if self.database.is_some() && !self.is_embedded() {
             links.push(Link::Database);
         }
-        for (at, desk) in self.desks.iter().enumerate() {
-            links.extend(desk.links.keys().map(|server| Link::Server(ClientId(at), *server)));
+        for (at, slot) in self.slots.iter().enumerate() {
+            links.extend(slot.links.keys().map(|server| Link::Server(ClientId(at), *server)));
             // SQLite is inside its client.
-            let connection = desk.connection.filter(|_| !self.is_embedded());
+            let connection = slot.connection.filter(|_| !self.is_embedded());
             links.extend(connection.map(|_| Link::Connection(ClientId(at))));
         }
         links
@@ -70,40 +70,39 @@ impl World {
         self.note(|| format!("      {cut:?}"));
         self.probes[Probe::Cuts] += 1;
         let name = self.behind(cut.link);
-        self.goes_away(&name);
-        self.last_trouble = self.last_trouble.max(heals);
+        self.record_unavailable(&name);
+        self.last_fault_at = self.last_fault_at.max(heals);
         self.cuts.push((cut, heals));
-        self.push_at(heals, Happening::Healed { cut });
+        self.push_at(heals, SimEvent::Healed { cut });
     }
 
     pub(super) fn heal(&mut self, cut: Cut) {
         self.cuts.retain(|(other, _)| *other != cut);
         match cut.link {
             Link::Server(client, server) if cut.breaks => {
-                let broken = self.desks[client.0].links.get(&server).copied();
-                broken.into_iter().for_each(|session| self.break_session(session, Messages::Lost, Back::AtOnce));
+                let broken = self.slots[client.0].links.get(&server).copied();
+                broken.into_iter().for_each(|session| self.break_session(session, Messages::Lost, Recovery::AtOnce));
             }
             Link::Connection(client) if cut.breaks => self.break_connection(client),
             _ => {}
         }
         let name = self.behind(cut.link);
-        self.is_back(&name);
+        self.record_available(&name);
     }
 
     /// Loses the messages between a client and the database, and the connection with them. An idle connection survives.
     fn break_connection(&mut self, client: ClientId) {
-        let Some(broken) = self.desks[client.0].connection else { return };
-        let is_of = |happening: &Happening| match happening {
-            Happening::Statement { connection, .. } | Happening::Reply { connection, .. } => *connection == broken,
+        let Some(broken) = self.slots[client.0].connection else { return };
+        let is_of = |event: &SimEvent| match event {
+            SimEvent::Statement { connection, .. } | SimEvent::Reply { connection, .. } => *connection == broken,
             _ => false,
         };
-        let lost: Vec<u64> =
-            self.pending.iter().filter(|(_, happening)| is_of(happening)).map(|(number, _)| *number).collect();
+        let lost: Vec<u64> = self.pending.iter().filter(|(_, event)| is_of(event)).map(|(number, _)| *number).collect();
         for number in &lost {
-            self.pending.insert(*number, Happening::Reply { connection: broken, reply: Reply::Lost });
+            self.pending.insert(*number, SimEvent::Reply { connection: broken, reply: Reply::Lost });
         }
         if !lost.is_empty() {
-            self.push(Happening::HungUp { connection: broken });
+            self.push(SimEvent::HungUp { connection: broken });
         }
     }
 
@@ -118,22 +117,22 @@ impl World {
     }
 
     /// Whether this is a message of a stream that waits for its link.
-    pub(super) fn is_cut_off(&self, happening: &Happening) -> bool {
+    pub(super) fn is_cut_off(&self, event: &SimEvent) -> bool {
         let of = |session: SessionId| self.sessions.get(&session).map(|of| Link::Server(of.client, of.server));
         let at = |connection: Connection| {
-            self.desks
+            self.slots
                 .iter()
-                .position(|desk| desk.connection == Some(connection))
+                .position(|slot| slot.connection == Some(connection))
                 .map(|at| Link::Connection(ClientId(at)))
         };
-        let way = match happening.lane() {
-            Some(Lane::ToServer(session)) => of(session).map(|link| (link, Direction::There)),
-            Some(Lane::ToClient(session)) => of(session).map(|link| (link, Direction::Back)),
-            Some(Lane::ToDatabase(connection)) => at(connection).map(|link| (link, Direction::There)),
-            Some(Lane::FromDatabase(connection)) => at(connection).map(|link| (link, Direction::Back)),
-            Some(Lane::Log(_)) | None => None,
+        let route = match event.channel() {
+            Some(Channel::ToServer(session)) => of(session).map(|link| (link, Direction::There)),
+            Some(Channel::ToClient(session)) => of(session).map(|link| (link, Direction::Back)),
+            Some(Channel::ToDatabase(connection)) => at(connection).map(|link| (link, Direction::There)),
+            Some(Channel::FromDatabase(connection)) => at(connection).map(|link| (link, Direction::Back)),
+            Some(Channel::Log(_)) | None => None,
         };
-        way.is_some_and(|(link, direction)| self.is_cut(link, direction).is_some())
+        route.is_some_and(|(link, direction)| self.is_cut(link, direction).is_some())
     }
 
     fn is_cut(&self, link: Link, direction: Direction) -> Option<handfast_protocol::Timestamp> {
@@ -142,10 +141,10 @@ impl World {
     }
 
     /// Whether this question or answer is lost in a cut link. If so, the coordinator that asked hears of a timeout later.
-    pub(super) fn lost_in_cut(&mut self, happening: &Happening) -> bool {
-        let (caller, from, direction) = match happening {
-            Happening::Call { caller, resource, .. } => (*caller, names::of(resource), Direction::There),
-            Happening::Called { caller, from, result: Ok(_) } => (*caller, *from, Direction::Back),
+    pub(super) fn lost_in_cut(&mut self, event: &SimEvent) -> bool {
+        let (caller, from, direction) = match event {
+            SimEvent::Call { caller, resource, .. } => (*caller, names::of(resource), Direction::There),
+            SimEvent::Called { caller, from, result: Ok(_) } => (*caller, *from, Direction::Back),
             _ => return false,
         };
         let link = if from == names::QUEUES { Link::Queues } else { Link::Database };
@@ -156,7 +155,7 @@ impl World {
         let result = Err(CallFailed::TimedOut { resource });
         self.probes[Probe::CallsCutOff] += 1;
         let at = self.now.after(CALL_TIMEOUT).min(heals);
-        self.push_at(at, Happening::Called { from, caller, result });
+        self.push_at(at, SimEvent::Called { from, caller, result });
         true
     }
 }

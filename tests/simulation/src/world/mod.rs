@@ -1,25 +1,25 @@
-//! A world runs one plan. It has members and messages between them, and lets one event happen after the other. Nothing here reads
-//! a clock, and every choice comes from the plan, so the same plan gives the same run.
+//! The simulator. A `World` holds the servers, database, clients and in-flight messages of one run and processes one
+//! event at a time. It reads no clock and takes every choice from the plan, so the same plan always gives the same run.
 
 mod audit;
-mod carry;
 mod copies;
+mod coverage;
+mod dispatch;
+mod event;
 mod exposure;
+mod faults;
 mod fingerprint;
 mod guest;
-mod happening;
-mod heritage;
+mod impostor;
 mod links;
-mod noticing;
+mod nemesis;
 mod operator;
 mod pending;
+mod random_faults;
+mod recording;
 mod run;
-mod scenery;
-mod stir;
-mod stranger;
-mod strikes;
-mod telling;
-mod turmoil;
+mod setup;
+mod upgrade;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,14 +35,14 @@ use crate::plan::Plan;
 use crate::probes::Probes;
 use crate::server::{Caller, Server, ServerId};
 use crate::watcher::Watcher;
-pub use exposure::{Exposure, Turn};
-pub use fingerprint::{Blow, Visited};
-pub use guest::Visit;
-use happening::Happening;
+use event::SimEvent;
+pub use exposure::{Exposure, FaultOrder};
+pub use fingerprint::{FaultKey, Visited};
+pub use guest::GuestStep;
 use links::Cut;
+use nemesis::Nemesis;
 use pending::Pending;
-pub use run::Noted;
-use turmoil::Turmoil;
+pub use run::Tracing;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SessionId(pub u64);
@@ -64,10 +64,10 @@ struct Session {
 
 /// A client's process, with what connects it to the others.
 #[derive(Debug, Clone)]
-struct Desk {
+struct ClientSlot {
     client: Client,
     role: Role,
-    life: u64,
+    generation: u64,
     is_up: bool,
     is_paused: bool,
     links: BTreeMap<ServerId, SessionId>,
@@ -75,15 +75,15 @@ struct Desk {
     awaited: Option<(SessionId, FrameId)>,
     /// The client's open request, as the history has it.
     asked: Option<Op>,
-    /// The number of the importer's sends in the history. A send that a later life repeats counts once.
-    imports_told: u64,
+    /// The number of the importer's sends in the history. A send that a later generation repeats counts once.
+    imports_recorded: u64,
     /// The label of a received message whose body the client has yet to read.
     awaiting_body: Option<String>,
 }
 
-/// The reason why a run failed before the checker could judge it.
+/// The reason why a run failed before the checker could check it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Stuck {
+pub enum RunError {
     #[error("{0:?} could not go on: {1}")]
     Broken(ServerId, String),
     #[error("after the last trouble {0:?} have passed, and not all orders are done")]
@@ -96,15 +96,15 @@ pub enum Stuck {
     Panicked(String),
 }
 
-impl Stuck {
+impl RunError {
     /// A short name for the reason.
     pub fn kind(&self) -> &'static str {
         match self {
-            Stuck::Broken(..) => "broken",
-            Stuck::NotDone(_) => "not done",
-            Stuck::TooManySteps(_) => "too many steps",
-            Stuck::Invariant(..) => "invariant",
-            Stuck::Panicked(_) => "panicked",
+            RunError::Broken(..) => "broken",
+            RunError::NotDone(_) => "not done",
+            RunError::TooManySteps(_) => "too many steps",
+            RunError::Invariant(..) => "invariant",
+            RunError::Panicked(_) => "panicked",
         }
     }
 }
@@ -125,32 +125,32 @@ pub struct World {
     /// A server ended while its log had something in doubt.
     must_recover: bool,
     /// Servers whose log was damaged, with the entry that was hit.
-    rotten: BTreeMap<ServerId, Bytes>,
-    /// Servers that stand still.
+    corrupted: BTreeMap<ServerId, Bytes>,
+    /// Servers that pause.
     stalled: BTreeSet<ServerId>,
     /// The cut links, with the times at which they heal.
     cuts: Vec<(Cut, Timestamp)>,
     /// Servers whose space is low (P18).
-    cramped: BTreeSet<ServerId>,
-    desks: Vec<Desk>,
+    low_on_space: BTreeSet<ServerId>,
+    slots: Vec<ClientSlot>,
     sessions: BTreeMap<SessionId, Session>,
     pending: Pending,
     /// Events that happen later, with their times.
-    due: BTreeMap<(Timestamp, u64), Happening>,
+    due: BTreeMap<(Timestamp, u64), SimEvent>,
     /// The votes that coordinators have asked for.
     preparing: Vec<(Caller, Xid)>,
     /// Numbers everything that needs one.
     last_number: u64,
-    /// The number of steps since the scene was set.
+    /// The number of steps since setup.
     steps: u64,
-    /// For each of the plan's strikes that have come down: the number of steps before it.
-    struck_at: Vec<u64>,
-    last_trouble: Timestamp,
-    heard_by_auditor: Option<Result<Answer, Refusal>>,
+    /// For each of the plan's faults that have been injected: the number of steps before it.
+    injected_at: Vec<u64>,
+    last_fault_at: Timestamp,
+    auditor_response: Option<Result<Answer, Refusal>>,
     pub history: History,
     pub probes: Probes,
     trace: Option<String>,
-    turmoil: Option<Turmoil>,
+    nemesis: Option<Nemesis>,
     /// The choices of the operator who changes settings, if there is one.
     operator: Option<SplitMix64>,
     exposed: Option<Vec<Exposure>>,
@@ -158,15 +158,16 @@ pub struct World {
 
 /// The result of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Ran {
+pub struct RunResult {
     pub history: History,
     pub probes: Probes,
     pub steps: u64,
-    /// For each change of a server's disk: the number of earlier changes that a loss of power could have taken just before it.
+    /// For each change of a server's disk: the number of earlier changes that a power loss could have taken just before
+    /// it.
     pub pending_before: BTreeMap<ServerId, Vec<usize>>,
-    /// For each of the plan's strikes that came down: the number of steps before it.
-    pub struck_at: Vec<u64>,
-    /// The possible effects of a strike before each step and at the end, if the run took notes on them.
+    /// For each of the plan's faults that were injected: the number of steps before it.
+    pub injected_at: Vec<u64>,
+    /// The possible effects of a fault before each step and at the end, if the run took notes on them.
     pub exposed: Vec<Exposure>,
     pub trace: String,
 }
@@ -177,14 +178,14 @@ impl World {
         self.last_number
     }
 
-    fn push(&mut self, happening: Happening) {
+    fn push(&mut self, event: SimEvent) {
         let number = self.number();
-        self.pending.insert(number, happening);
+        self.pending.insert(number, event);
     }
 
-    fn push_at(&mut self, at: Timestamp, happening: Happening) {
+    fn push_at(&mut self, at: Timestamp, event: SimEvent) {
         let number = self.number();
-        self.due.insert((at, number), happening);
+        self.due.insert((at, number), event);
     }
 
     fn note(&mut self, line: impl FnOnce() -> String) {
@@ -198,12 +199,12 @@ impl World {
         self.servers.get_mut(&id).expect("only servers of the scene are named")
     }
 
-    /// The servers of the scene, without a copy.
+    /// The servers of the scenario, without a copy.
     fn originals(&self) -> Vec<ServerId> {
         self.servers.keys().copied().filter(|id| *id != ServerId::Copy).collect()
     }
 
     fn coordinator(&self) -> ServerId {
-        if self.plan.scene.way.is_standalone() { ServerId::Coordinator } else { ServerId::Queues }
+        if self.plan.scenario.commit_mode.is_standalone() { ServerId::Coordinator } else { ServerId::Queues }
     }
 }

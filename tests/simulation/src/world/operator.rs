@@ -1,4 +1,4 @@
-//! The queue manager's operator, who intervenes in the middle of a run.
+//! A simulated operator who purges, moves, deletes and reconfigures queues during a run.
 
 use handfast_checker::history::Fact;
 use handfast_protocol::{QueueName, Settings};
@@ -6,13 +6,14 @@ use handfast_queue::manager;
 use handfast_state_machine::Request;
 
 use super::World;
-use super::scenery::{AUDITOR, queues};
-use super::turmoil::Turmoil;
+use super::nemesis::Nemesis;
+use super::setup::{AUDITOR, queues};
 use crate::names;
 use crate::probes::Probe;
 use crate::server::{ServerId, Waiter};
 
-/// The approximate number of steps between two changes of settings, and that between two looks at quotas after the turmoil.
+/// The approximate number of steps between two changes of settings, and that between two looks at quotas after the
+/// nemesis.
 const SETTINGS_EVERY: u64 = 40;
 const LOOKS_EVERY: u64 = 16;
 
@@ -26,16 +27,16 @@ impl World {
         let queue = &process.node().state().queue;
         let is_held = queue.queue_named(&names::orders()).is_some_and(|orders| queue.in_doubt_on(orders.id) > 0);
         // The purge waits for the first commit, because a run that loses all its orders shows nothing.
-        let has_shown = self.probes[Probe::ToldCommitted] > 0;
+        let has_shown = self.probes[Probe::ReportedCommitted] > 0;
         if !is_held || !has_shown || self.stalled.contains(&ServerId::Queues) {
             return;
         }
         if !std::mem::replace(&mut self.is_purged, true) {
-            (1..=self.plan.scene.orders).for_each(|order| self.doom(order, "Purged", true));
+            (1..=self.plan.scenario.orders).for_each(|order| self.expect_dead_letter(order, "Purged", true));
         }
         self.note(|| "      an operator purges the orders".to_owned());
         self.probes[Probe::Purged] += 1;
-        self.operator_asks(manager::Request::Purge { name: names::orders(), to_dead_letter: true });
+        self.operator_request(manager::Request::Purge { name: names::orders(), to_dead_letter: true });
     }
 
     /// Changes a random setting of a random queue (A18, Q1).
@@ -46,7 +47,7 @@ impl World {
         }
         let queue = queues()[operator.below(3) as usize].clone();
         let (number, what) = (operator.below(4), operator.below(6));
-        if !self.turmoil.as_mut().is_some_and(Turmoil::falls) {
+        if !self.nemesis.as_mut().is_some_and(Nemesis::admit_fault) {
             return;
         }
         let (name, value) = match what {
@@ -57,8 +58,8 @@ impl World {
         self.set_queue(queue, name, &value);
     }
 
-    /// The turmoil is over, and nobody may wait for room for ever. An operator looks now and then, because a server that is
-    /// about to end may not hear him.
+    /// The nemesis is over, and nobody may wait for room for ever. An operator looks now and then, because a server
+    /// that is about to end may not hear him.
     pub(super) fn lift_quotas(&mut self) {
         if self.operator.is_none() || !self.steps.is_multiple_of(LOOKS_EVERY) {
             return;
@@ -72,21 +73,21 @@ impl World {
     }
 
     /// Moves all shipments that nobody holds to another queue (Q9), unless somebody reads them.
-    pub(super) fn move_shipments_aside(&mut self) {
-        let moves = self.plan.scene.moves > 0 && self.plan.scene.onward == 0;
+    pub(super) fn park_shipments(&mut self) {
+        let moves = self.plan.scenario.moves > 0 && self.plan.scenario.onward == 0;
         if moves && self.steps.is_multiple_of(MOVES_EVERY) && self.has(&names::shipments()) {
             self.note(|| "      an operator moves the shipments aside".to_owned());
-            let (name, to) = (names::shipments(), names::siding());
-            self.operator_asks(manager::Request::MoveQueue { name, to, count: None, since: None, before: None });
+            let (name, to) = (names::shipments(), names::parked());
+            self.operator_request(manager::Request::MoveQueue { name, to, count: None, since: None, before: None });
         }
     }
 
     /// Deletes the queue of the orders' dead letters as soon as it has one. That one dies again, and later ones find no queue (Q10).
-    pub(super) fn delete_spoiled(&mut self) {
-        if self.plan.scene.dead_letters > 0 && self.has(&names::spoiled()) {
+    pub(super) fn delete_dead_orders(&mut self) {
+        if self.plan.scenario.dead_letters > 0 && self.has(&names::dead_orders()) {
             self.note(|| "      an operator deletes the queue of dead letters".to_owned());
-            self.operator_asks(manager::Request::DeleteQueue {
-                name: names::spoiled(),
+            self.operator_request(manager::Request::DeleteQueue {
+                name: names::dead_orders(),
                 discard: false,
                 journal: false,
             });
@@ -95,7 +96,7 @@ impl World {
 
     /// Turns the journal of the orders on or off while a transaction is in doubt that has received one.
     pub(super) fn turn_journal(&mut self) {
-        if self.plan.scene.journal != 2 || !self.steps.is_multiple_of(LOOKS_EVERY) || !self.has(&names::orders()) {
+        if self.plan.scenario.journal != 2 || !self.steps.is_multiple_of(LOOKS_EVERY) || !self.has(&names::orders()) {
             return;
         }
         let state = self.servers[&ServerId::Queues].process.as_ref().map(|process| &process.node().state().queue);
@@ -122,13 +123,13 @@ impl World {
         }
         self.note(|| format!("      an operator sets {name} of {queue} to {value}"));
         if name == "quota-messages" {
-            self.inform(ServerId::Queues.name(), Fact::Limited { queue: queue.to_string() });
+            self.record_fact(ServerId::Queues.name(), Fact::Limited { queue: queue.to_string() });
         }
         let changes = Settings::new().set(name, value).expect("it is a value of this setting");
-        self.operator_asks(manager::Request::SetQueue { name: queue, changes });
+        self.operator_request(manager::Request::SetQueue { name: queue, changes });
     }
 
-    fn operator_asks(&mut self, ask: manager::Request) {
+    fn operator_request(&mut self, ask: manager::Request) {
         let now = self.now;
         let process = self.server(ServerId::Queues).process.as_mut().expect("he asks who is up");
         let result = process.request(now, AUDITOR, Request::Queue(ask), Waiter::Operator);

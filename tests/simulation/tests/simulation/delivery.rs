@@ -1,24 +1,27 @@
-//! Two queue managers, of which one sends to the other. `cargo test -p handfast-simulation --features mutants --test delivery`
+//! Tests forwarding between two queue managers.
+//!
+//! `cargo test -p handfast-simulation --features mutants --test simulation delivery::`
 
-use handfast_simulation::delivery::{Fault, play};
+use handfast_simulation::delivery::{Violation, play};
 
 const SEEDS: u64 = 1_000;
 
 #[test]
 fn each_message_arrives_once_and_in_order() {
-    let faults: Vec<(u64, Fault)> = (0..SEEDS).filter_map(|seed| Some((seed, play(seed).err()?))).take(3).collect();
-    assert_eq!(faults, []);
+    let violations: Vec<(u64, Violation)> =
+        (0..SEEDS).filter_map(|seed| Some((seed, play(seed).err()?))).take(3).collect();
+    assert_eq!(violations, []);
 }
 
 #[cfg(feature = "mutants")]
-mod mistakes {
+mod mutants {
     use std::panic::{AssertUnwindSafe, catch_unwind};
 
     use handfast_mutants::{Mutant, choose};
 
     use super::*;
 
-    /// Each mistake, with the property that notices it.
+    /// Each mutant, with the property that notices it.
     const EXPECTED: [(Mutant, &str); 9] = [
         (Mutant::GivesOutgoingToSender, "A50"),
         (Mutant::EndsWhatIsOnItsWay, "A30"),
@@ -32,13 +35,13 @@ mod mistakes {
     ];
 
     #[test]
-    fn each_planted_mistake_is_seen() {
+    fn each_mutant_is_detected() {
         let is_seen = |mutant, property: &str| {
             choose(Some(mutant));
             let mut seeds = 0..SEEDS;
             let seen = seeds.find(|seed| {
                 let played = catch_unwind(AssertUnwindSafe(|| play(*seed)));
-                matches!(&played, Ok(Err(fault)) if fault.property == property)
+                matches!(&played, Ok(Err(violation)) if violation.property == property)
             });
             choose(None);
             println!("{mutant:?}: seed {seen:?}");

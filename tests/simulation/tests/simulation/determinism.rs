@@ -3,11 +3,11 @@
 use std::process::Command;
 
 use handfast_simulation::plan::Plan;
-use handfast_simulation::world::Noted;
+use handfast_simulation::world::Tracing;
 use handfast_simulation::{swarm, trial};
 
 fn assert_same(plan: &Plan) {
-    let trace = || trial::run(plan, Noted::Steps).map(|ran| ran.trace);
+    let trace = || trial::run(plan, Tracing::Steps).map(|ran| ran.trace);
     let (one, other) = (trace(), trace());
     assert!(one.as_ref().is_ok_and(|trace| trace.lines().count() > 30), "{plan} tells too little");
     assert_eq!(one, other, "{plan} runs differently when it runs again");
@@ -24,7 +24,7 @@ fn the_same_plan_gives_the_same_trace() {
 
 /// A run must not depend on its process: not on its addresses, its id or its time.
 #[test]
-fn two_processes_tell_the_same_to_the_last_byte() {
+fn two_processes_print_the_same_trace() {
     let told = |plan: &Plan| {
         let program = env!("CARGO_BIN_EXE_handfast-simulation");
         let ran = Command::new(program).args(plan.to_string().split(' ')).output().expect("it is built for this test");
@@ -44,16 +44,16 @@ fn two_processes_tell_the_same_to_the_last_byte() {
 fn a_plan_read_back_gives_the_same_trace() {
     let plan = swarm::plan(7);
     let again = Plan::of_text(&plan.to_string()).expect("a plan prints itself");
-    assert_eq!(trial::run(&plan, Noted::Steps), trial::run(&again, Noted::Steps));
+    assert_eq!(trial::run(&plan, Tracing::Steps), trial::run(&again, Tracing::Steps));
 }
 
 /// A run with a trace must be the same as one without.
 #[test]
-fn an_untold_run_is_the_same_run() {
+fn tracing_does_not_change_a_run() {
     for seed in 0..20 {
         let plan = swarm::plan(seed);
-        let told = trial::run(&plan, Noted::Steps).expect("these seeds come right");
-        let untold = trial::run(&plan, Noted::Nothing).expect("these seeds come right");
+        let told = trial::run(&plan, Tracing::Steps).expect("these seeds come right");
+        let untold = trial::run(&plan, Tracing::Nothing).expect("these seeds come right");
         assert_eq!((told.history, told.steps), (untold.history, untold.steps));
     }
 }

@@ -1,54 +1,53 @@
-//! Tries every single crash of the main job, in each way to commit. The scenes have two orders, two clients that want the same
-//! order, an order that becomes a dead letter, a checkpoint after every entry, orders that fill the log's segments, and a next
-//! stage, which needs no database and must not wait for one (A24). `HANDFAST_NIGHTLY` runs all scenes, `.ci/run` the most
-//! productive ones.
+//! Injects every single fault in each commit mode. The scenarios cover two orders, two competing clients, a dead
+//! letter, a checkpoint after every entry, log segment rollover, and a second stage that must not wait for the database
+//! (A24). `.ci/run` runs the most productive scenarios, and `HANDFAST_NIGHTLY` enables all.
 
 use handfast_simulation::exhaustive::single;
-use handfast_simulation::plan::{Scene, Sizes, Way};
+use handfast_simulation::plan::{CommitMode, Scenario, Sizes};
 use handfast_simulation::probes::Probe::{self, *};
 use handfast_simulation::probes::Probes;
 
-/// Tries all single crashes of the way's scenes. Some of them must reach the states in `rare`.
-fn all(way: Way, rare: &[Probe]) {
-    let scene = Scene { way, ..Scene::default() };
+/// Tries all single crashes of the way's scenarios. Some of them must reach the states in `rare`.
+fn all(commit_mode: CommitMode, rare: &[Probe]) {
+    let scenario = Scenario { commit_mode, ..Scenario::default() };
     // A standalone coordinator and its queue manager get separate requests, so nothing is combined there. A last resource adds
     // the level at which it gets the decision before it has done its work.
-    let levels = match way.database() {
-        _ if way.is_standalone() => 0..0,
+    let levels = match commit_mode.database() {
+        _ if commit_mode.is_standalone() => 0..0,
         Some(kind) if kind.is_last_resource() => 3..5,
         _ => 3..4,
     };
-    let combined: Vec<Scene> =
-        levels.map(|combined| Scene { orders: 1, clients: 2, combined, ..scene.clone() }).collect();
-    let mut scenes = vec![
-        Scene { orders: 1, clients: 2, ..scene.clone() },
-        Scene { poisons: 1, ..scene.clone() },
-        Scene { imported: 1, ..scene.clone() },
+    let combined: Vec<Scenario> =
+        levels.map(|combined| Scenario { orders: 1, clients: 2, combined, ..scenario.clone() }).collect();
+    let mut scenarios = vec![
+        Scenario { orders: 1, clients: 2, ..scenario.clone() },
+        Scenario { poisons: 1, ..scenario.clone() },
+        Scenario { imported: 1, ..scenario.clone() },
     ];
     if std::env::var_os("HANDFAST_NIGHTLY").is_some() {
-        scenes.extend([
-            scene.clone(),
-            Scene { orders: 1, sizes: Sizes { flush_every: 1, ..Sizes::default() }, ..scene.clone() },
-            Scene { ballast: 1_500, ..scene.clone() },
-            Scene { orders: 1, onward: 1, ..scene },
+        scenarios.extend([
+            scenario.clone(),
+            Scenario { orders: 1, sizes: Sizes { flush_every: 1, ..Sizes::default() }, ..scenario.clone() },
+            Scenario { padding: 1_500, ..scenario.clone() },
+            Scenario { orders: 1, onward: 1, ..scenario },
         ]);
     }
     let mut probes = Probes::default();
-    for scene in scenes.into_iter().chain(combined.clone()) {
-        let exhausted = single(&scene);
-        if let Some(failed) = &exhausted.failed {
+    for scenario in scenarios.into_iter().chain(combined.clone()) {
+        let search = single(&scenario);
+        if let Some(failed) = &search.failed {
             panic!("{failed}");
         }
-        let runs = exhausted.probes[Probe::Runs];
+        let runs = search.probes[Probe::Runs];
         println!(
-            "{scene}: {} steps, {runs} runs, {} like another, {}",
-            exhausted.steps, exhausted.alike, exhausted.pace
+            "{scenario}: {} steps, {runs} runs, {} like another, {}",
+            search.steps, search.alike, search.throughput
         );
-        assert!(runs > 10 * exhausted.steps, "every step has many ways to be struck in");
-        assert!(scene.ballast == 0 || exhausted.probes[Probe::Rolled] > 0, "the log fills no segment");
-        probes.add(&exhausted.probes);
+        assert!(runs > 10 * search.steps, "every step has many ways to be struck in");
+        assert!(scenario.padding == 0 || search.probes[Probe::Rolled] > 0, "the log fills no segment");
+        probes.add(&search.probes);
     }
-    println!("{way:?}: {probes}");
+    println!("{commit_mode:?}: {probes}");
     for probe in rare.iter().chain(&[Repeated]).chain(combined.first().map(|_| &BegunWithMessage)) {
         assert!(probes[*probe] > 0, "no crash reached {probe:?}: {probes}");
     }
@@ -57,41 +56,41 @@ fn all(way: Way, rare: &[Probe]) {
 /// Steps `local 1` to `6`.
 #[test]
 fn together_local() {
-    all(Way::Local, &[EntriesReplayed, OutcomesAsked]);
+    all(CommitMode::Local, &[EntriesReplayed, OutcomesAsked]);
 }
 
 /// Steps `marker 1` to `8`.
 #[test]
 fn together_marker_postgres() {
-    all(Way::MarkerPostgres, &[InDoubtRecovered, FencedCommitted, FencedRolledBack, LateDecisions]);
+    all(CommitMode::MarkerPostgres, &[InDoubtRecovered, FencedCommitted, FencedRolledBack, LateDecisions]);
 }
 
 /// The same steps, with the file, its client and the server on one machine (P15).
 #[test]
 fn together_marker_sqlite() {
-    all(Way::MarkerSqlite, &[InDoubtRecovered, FencedCommitted, FencedRolledBack, VisibleEarly]);
+    all(CommitMode::MarkerSqlite, &[InDoubtRecovered, FencedCommitted, FencedRolledBack, VisibleEarly]);
 }
 
 /// The same steps at MariaDB.
 #[test]
 fn together_marker_mysql() {
-    all(Way::MarkerMysql, &[InDoubtRecovered, FencedCommitted, FencedRolledBack, LateDecisions]);
+    all(CommitMode::MarkerMysql, &[InDoubtRecovered, FencedCommitted, FencedRolledBack, LateDecisions]);
 }
 
 /// Steps `one-log 1` to `7`.
 #[test]
 fn together_two_phase() {
-    all(Way::TwoPhase, &[InDoubtRecovered, CommittedBefore, PreparedRolledBack]);
+    all(CommitMode::TwoPhase, &[InDoubtRecovered, CommittedBefore, PreparedRolledBack]);
 }
 
 /// Steps `standalone 1` to `7`, with a last resource in `standalone 5`, and the steps of `branch` at the queue manager.
 #[test]
 fn standalone_marker() {
-    all(Way::StandaloneMarker, &[InDoubtRecovered, FencedCommitted, FencedRolledBack, BranchesRecovered]);
+    all(CommitMode::StandaloneMarker, &[InDoubtRecovered, FencedCommitted, FencedRolledBack, BranchesRecovered]);
 }
 
 /// The same steps, but the coordinator decides.
 #[test]
 fn standalone_two_phase() {
-    all(Way::StandaloneTwoPhase, &[InDoubtRecovered, CommittedBefore, PreparedRolledBack, BranchesRecovered]);
+    all(CommitMode::StandaloneTwoPhase, &[InDoubtRecovered, CommittedBefore, PreparedRolledBack, BranchesRecovered]);
 }

@@ -1,6 +1,5 @@
-//! Limits the number of instructions of a crash-recovery. `storm.rs` measures its time. If that is too long, this test shows
-//! whether the code or the machine is slow. It is a test binary of its own, because valgrind would slow down the tests that
-//! measure time.
+//! Limits the CPU instructions per simulated crash recovery. When the timing test in `storm.rs` fails, this test shows
+//! whether the code or the host is slow.
 
 use handfast_test_instructions::instructions;
 

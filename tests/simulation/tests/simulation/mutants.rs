@@ -1,7 +1,6 @@
-//! Proves that the simulation notices each mistake that the code can be told to make. A run must fail within `SEEDS` seeds, and
-//! for the right reason.
+//! Proves that the simulation detects every mutant within `SEEDS` seeds, and for the expected reason.
 //!
-//! `cargo test -p handfast-simulation --features mutants --test mutants`
+//! `cargo test -p handfast-simulation --features mutants --test simulation mutants::`
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -12,15 +11,15 @@ use handfast_simulation::trial::{Failed, try_plan};
 
 const SEEDS: u64 = 10_000;
 
-/// A run that notices the one mistake which the seeds find too late.
+/// A run that notices the one mutant which the seeds find too late.
 const KNOWN: &str = "two-phase orders=20 clients=2 flush-every=13 segment=12288 replay=1 batch=200 window=1 ready=5 delayed=2 work=0 \
                      attempts=4 ballast=459 onward=1 combined=4 settings=1 mutant=serves-behind seed=7004690006301208175";
 
-/// The threads share the search for each mistake, because a few mistakes take a hundred times as many seeds as most.
+/// The threads share the search for each mutant, because a few mutants take a hundred times as many seeds as most.
 const THREADS: usize = 2;
 
-/// Each mistake with its expected failure: the property that does not hold or the way in which the run gets stuck, and sometimes
-/// words of the message.
+/// Each mutant with its expected failure: the property that does not hold or the way in which the run gets stuck, and
+/// sometimes words of the message.
 const EXPECTED: [(&str, &str); 75] = [
     ("answers-before-sync", "A11"),
     ("purges-before-flush", "broken"),
@@ -99,7 +98,7 @@ const EXPECTED: [(&str, &str); 75] = [
     ("forgets-a-right", "A50"),
 ];
 
-/// Other worlds notice these: those of `tests/delivery.rs`, `tests/times.rs` and `tests/strangers.rs`.
+/// These mutants are covered by `delivery.rs`, `times.rs` and `impostors.rs`.
 const OF_OTHERS: [&str; 13] = [
     "ends-for-anybody",
     "gives-outgoing-to-sender",
@@ -121,7 +120,7 @@ fn is_caught(mutant: Mutant) -> bool {
     let (kind, words) = expected.split_once(": ").unwrap_or((expected, ""));
     let is_it = |failed: &Failed| failed.kinds.contains(kind) && failed.why.iter().any(|why| why.contains(words));
     let known = Plan::of_text(KNOWN).expect("it is a plan");
-    if known.scene.mutant == mutant && try_plan(&known).err().filter(is_it).is_some() {
+    if known.scenario.mutant == mutant && try_plan(&known).err().filter(is_it).is_some() {
         return true;
     }
     let is_seen = AtomicBool::new(false);
@@ -141,7 +140,7 @@ fn is_caught(mutant: Mutant) -> bool {
 
 #[test]
 #[cfg_attr(not(feature = "mutants"), ignore = "most are made in a build with --features mutants alone")]
-fn every_mistake_is_seen_as_what_it_is() {
+fn every_mutant_is_detected_for_the_expected_reason() {
     let missed: Vec<Mutant> =
         Mutant::every().filter(|mutant| !OF_OTHERS.contains(&mutant.name()) && !is_caught(*mutant)).collect();
     assert_eq!(missed, []);

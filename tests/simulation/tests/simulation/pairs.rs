@@ -1,8 +1,8 @@
-//! Tries two crashes in one run, the second soon after the first, so that recovery is struck while it runs (crash points 35, 39
-//! and 51).
+//! Tries two crashes in one run, the second soon after the first, so that recovery is hit by a fault while it runs
+//! (crash points 35, 39 and 51).
 //!
-//! Each way to commit has these scenes: one transaction, two clients that want the same order, an order that becomes a dead
-//! letter, a checkpoint after every entry, and orders that fill the log's segments. The tests try:
+//! Each commit mode has these scenarios: one transaction, two clients that want the same order, an order that becomes a
+//! dead letter, a checkpoint after every entry, and orders that fill the log's segments. The tests try:
 //!
 //! - in each scene, every crash at each step and each change of a disk, followed by every crash soon after it;
 //! - with one transaction, only plain crashes, but with more steps between them. So power is lost after a killed server has read
@@ -20,31 +20,31 @@
 
 use std::time::Instant;
 
-use handfast_simulation::exhaustive::{Exhausted, Pairs, pairs};
-use handfast_simulation::plan::{Plan, Scene, Sizes, Way};
+use handfast_simulation::exhaustive::{Pairs, SearchResult, pairs};
+use handfast_simulation::plan::{CommitMode, Plan, Scenario, Sizes};
 use handfast_simulation::probes::Probe;
 
 const WITHIN: &str = "HANDFAST_PAIRS_WITHIN";
 
-/// The steps until a struck server has recovered: every client hears that the server is gone, then the server starts and reads
-/// its log.
-fn until_recovered(scene: &Scene) -> u64 {
-    u64::from(scene.clients) + 1
+/// The steps until a crashed server has recovered: every client hears that the server is gone, then the server starts
+/// and reads its log.
+fn until_recovered(scenario: &Scenario) -> u64 {
+    u64::from(scenario.clients) + 1
 }
 
 /// This window also includes the first steps after recovery.
 const PLAIN_WITHIN: u64 = 8;
 
-/// A prime, so that the part has strikes of every kind.
+/// A prime, so that the part has faults of every kind.
 const ONE_IN: usize = 59;
 
-/// The least number of pairs for each step. `CRASHES_MIN` is for pairs of crashes. `PRODUCT_MIN` is for pairs of all strikes, and
-/// for each step of the window.
+/// The least number of pairs for each step. `CRASHES_MIN` is for pairs of crashes. `PRODUCT_MIN` is for pairs of all
+/// faults, and for each step of the window.
 const CRASHES_MIN: u64 = 100;
 const PRODUCT_MIN: u64 = 800;
 
-/// First strikes between two reports of progress.
-const FIRSTS_A_WORD: u64 = 100;
+/// First faults between two reports of progress.
+const PROGRESS_EVERY: u64 = 100;
 
 fn within(stated: u64) -> u64 {
     match std::env::var(WITHIN).as_deref() {
@@ -59,60 +59,61 @@ fn one_in() -> usize {
     chosen.map_or(ONE_IN, |part| part.parse().expect("HANDFAST_PAIRS_ONE_IN is a number"))
 }
 
-fn all(way: Way) {
-    let one = Scene { way, orders: 1, ..Scene::default() };
+fn all(commit_mode: CommitMode) {
+    let one = Scenario { commit_mode, orders: 1, ..Scenario::default() };
     let others = [
-        Scene { clients: 2, ..one.clone() },
-        Scene { orders: 2, poisons: 1, attempts: 1, ..one.clone() },
-        Scene { sizes: Sizes { flush_every: 1, ..Sizes::default() }, ..one.clone() },
-        Scene { ballast: 1_500, ..one.clone() },
+        Scenario { clients: 2, ..one.clone() },
+        Scenario { orders: 2, poisons: 1, attempts: 1, ..one.clone() },
+        Scenario { sizes: Sizes { flush_every: 1, ..Sizes::default() }, ..one.clone() },
+        Scenario { padding: 1_500, ..one.clone() },
     ];
     // A standalone coordinator and its queue manager get separate requests, so nothing is combined there.
-    let combined = if way.is_standalone() { None } else { Some(Scene { clients: 2, combined: 3, ..one.clone() }) };
+    let combined =
+        if commit_mode.is_standalone() { None } else { Some(Scenario { clients: 2, combined: 3, ..one.clone() }) };
     let is_nightly = std::env::var_os("HANDFAST_NIGHTLY").is_some();
     if !is_nightly {
         let crashes = tried(&one, "crashes", Pairs::Crashes, within(until_recovered(&one)));
         assert!(crashes.probes[Probe::RecoveriesAgain] > crashes.steps, "recoveries are struck: {}", crashes.probes);
         return;
     }
-    if !way.is_standalone() || std::env::var_os(WITHIN).is_some() {
+    if !commit_mode.is_standalone() || std::env::var_os(WITHIN).is_some() {
         let plain = tried(&one, "plain crashes", Pairs::PlainCrashes, within(PLAIN_WITHIN));
         assert!(plain.probes[Probe::Runs] > CRASHES_MIN * plain.steps, "every step has many pairs: {}", plain.probes);
     }
-    for scene in std::iter::once(one).chain(others).chain(combined) {
-        let (soon, part) = (until_recovered(&scene), one_in());
-        let crashes = tried(&scene, "crashes", Pairs::Crashes, within(soon));
+    for scenario in std::iter::once(one).chain(others).chain(combined) {
+        let (soon, part) = (until_recovered(&scenario), one_in());
+        let crashes = tried(&scenario, "crashes", Pairs::Crashes, within(soon));
         assert!(crashes.probes[Probe::Runs] > CRASHES_MIN * crashes.steps, "steps have many: {}", crashes.probes);
         assert!(crashes.probes[Probe::RecoveriesAgain] > crashes.steps, "recoveries are struck: {}", crashes.probes);
-        assert!(scene.ballast == 0 || crashes.probes[Probe::Rolled] > 0, "the log fills no segment");
-        let any = tried(&scene, "anything", Pairs::Every { one_in: part }, within(soon));
+        assert!(scenario.padding == 0 || crashes.probes[Probe::Rolled] > 0, "the log fills no segment");
+        let any = tried(&scenario, "anything", Pairs::Every { one_in: part }, within(soon));
         let product = any.probes[Probe::Runs] * (part * part) as u64;
         assert!(product > PRODUCT_MIN * soon * any.steps, "this is no part of the product: {}", any.probes);
     }
 }
 
 /// Tries these pairs. None of them may fail.
-fn tried(scene: &Scene, what: &str, kind: Pairs, within: u64) -> Exhausted {
-    let exhausted = pairs(scene, kind, within, progress(what));
-    if let Some(failed) = &exhausted.failed {
+fn tried(scenario: &Scenario, what: &str, kind: Pairs, within: u64) -> SearchResult {
+    let search = pairs(scenario, kind, within, progress(what));
+    if let Some(failed) = &search.failed {
         panic!("{failed}");
     }
-    let Exhausted { probes, pace, steps, alike, .. } = &exhausted;
+    let SearchResult { probes, throughput, steps, alike, .. } = &search;
     let runs = probes[Probe::Runs];
     let within = if within == u64::MAX { "any number of".to_owned() } else { within.to_string() };
     println!(
-        "{scene}: {what} within {within} steps: {steps} steps, {runs} runs, {alike} like another, {pace}; {probes}"
+        "{scenario}: {what} within {within} steps: {steps} steps, {runs} runs, {alike} like another, {throughput}; {probes}"
     );
-    exhausted
+    search
 }
 
 /// Reports the progress.
-fn progress(what: &str) -> impl FnMut(&Plan, &Exhausted) {
+fn progress(what: &str) -> impl FnMut(&Plan, &SearchResult) {
     let (began, mut firsts) = (Instant::now(), 0);
-    move |plan, exhausted| {
+    move |plan, search| {
         firsts += 1;
-        if firsts % FIRSTS_A_WORD == 0 {
-            let runs = exhausted.probes[Probe::Runs];
+        if firsts % PROGRESS_EVERY == 0 {
+            let runs = search.probes[Probe::Runs];
             println!("{what} after {firsts} first strikes: {runs} runs in {:.0?}, now {plan}", began.elapsed());
         }
     }
@@ -120,35 +121,35 @@ fn progress(what: &str) -> impl FnMut(&Plan, &Exhausted) {
 
 #[test]
 fn together_local() {
-    all(Way::Local);
+    all(CommitMode::Local);
 }
 
 #[test]
 fn together_marker_postgres() {
-    all(Way::MarkerPostgres);
+    all(CommitMode::MarkerPostgres);
 }
 
 #[test]
 fn together_marker_sqlite() {
-    all(Way::MarkerSqlite);
+    all(CommitMode::MarkerSqlite);
 }
 
 #[test]
 fn together_marker_mysql() {
-    all(Way::MarkerMysql);
+    all(CommitMode::MarkerMysql);
 }
 
 #[test]
 fn together_two_phase() {
-    all(Way::TwoPhase);
+    all(CommitMode::TwoPhase);
 }
 
 #[test]
 fn standalone_marker() {
-    all(Way::StandaloneMarker);
+    all(CommitMode::StandaloneMarker);
 }
 
 #[test]
 fn standalone_two_phase() {
-    all(Way::StandaloneTwoPhase);
+    all(CommitMode::StandaloneTwoPhase);
 }

@@ -1,4 +1,4 @@
-//! Plans that once failed, each with the fault that it found.
+//! Regression tests: plans that once failed, each with the bug that it found.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +28,7 @@ const FOUND: [(&str, &str); 4] = [
 ];
 
 #[test]
-fn what_was_found_stays_found() {
+fn fixed_bugs_stay_fixed() {
     for (what, text) in FOUND {
         let plan = Plan::of_text(text).expect("it is a plan");
         if let Err(failed) = try_plan(&plan) {
@@ -42,7 +42,7 @@ const SERVERS: [&str; 2] = ["queues", "coordinator"];
 /// When a question to a server is lost, the server counts as away for a moment. The history once said afterwards that it was
 /// back, although it was down.
 #[test]
-fn who_is_down_is_not_back_before_its_start() {
+fn a_crashed_server_is_unavailable_until_it_starts() {
     for seed in 0..200 {
         let ran = swarm::try_seed(seed, Mutant::None).unwrap_or_else(|failed| panic!("{failed}"));
         let mut down = BTreeSet::new();

@@ -1,11 +1,11 @@
-//! The rules in docs/protocol.md say what would go wrong without them ("Else: ..."). For each such sentence there is a mistake
-//! that lets exactly that go wrong, and `tests/mutants.rs` proves that it is noticed.
+//! Each "Else:" sentence in docs/internals/protocol.md names the failure that a rule prevents. These tests check that
+//! every such sentence has a mutant that causes the failure; `mutants.rs` proves that the mutant is detected.
 
 use std::fs;
 
 use handfast_simulation::plan::Mutant;
 
-/// The rule, the fault that it prevents, and the mistakes that cause this fault.
+/// The rule, the fault that it prevents, and the mutants that cause this fault.
 const RULES: [(&str, &str, &[&str]); 36] = [
     ("P1", "a late message about an old transaction ends a new one", &["names-again"]),
     (
@@ -149,13 +149,13 @@ fn told() -> Vec<(String, String)> {
 }
 
 #[test]
-fn every_else_of_the_rules_has_its_mistake() {
+fn every_else_of_the_rules_has_a_mutant() {
     let known = RULES.map(|(rule, words, _)| (rule.to_owned(), words.to_owned()));
     assert_eq!(told(), known);
 }
 
 #[test]
-fn the_mistakes_are_there() {
+fn the_named_mutants_exist() {
     for (rule, _, mutants) in RULES {
         let missing: Vec<&&str> = mutants.iter().filter(|name| Mutant::of_name(name).is_none()).collect();
         assert_eq!(missing, Vec::<&&str>::new(), "{rule}");

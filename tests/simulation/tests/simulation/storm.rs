@@ -23,9 +23,9 @@ fn nightly_storms_come_right_and_soon() {
     for set in 0.. {
         let seeds = set * STORMS..(set + 1) * STORMS;
         let storms = swarm::run(seeds, swarm::storm).unwrap_or_else(|failed| panic!("{failed}"));
-        println!("{}", storms.pace);
-        assert!(storms.pace.recoveries > 20 * STORMS, "these are no storms: {}", storms.pace);
-        best = best.max(storms.pace.each_second());
+        println!("{}", storms.throughput);
+        assert!(storms.throughput.recoveries > 20 * STORMS, "these are no storms: {}", storms.throughput);
+        best = best.max(storms.throughput.each_second());
         if set + 1 >= SETS && (best >= EACH_SECOND || began.elapsed() > PATIENCE) {
             break;
         }

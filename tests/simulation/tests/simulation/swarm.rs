@@ -1,5 +1,5 @@
-//! Random trouble: crashes, lost power, failing and rotting disks, ended leaderships, broken streams, lost and doubled calls.
-//! `handfast-simulation soak` runs more of it.
+//! Runs random seeds with crashes, power loss, disk failures and corruption, leadership changes, broken streams, and
+//! lost or duplicated calls. `handfast-simulation soak` runs more seeds.
 
 use std::collections::BTreeMap;
 
@@ -17,10 +17,10 @@ const TRANSACTIONS: u64 = 50;
 
 /// The seeds must also reach every rare state, because runs in which nothing happens prove nothing.
 #[test]
-fn seeds_come_right() {
+fn random_seeds_pass() {
     match swarm::run(0..seeds(), swarm::plan) {
-        Ok(Swarm { probes, pace }) => {
-            println!("{probes}\n{pace}");
+        Ok(Swarm { probes, throughput }) => {
+            println!("{probes}\n{throughput}");
             let never: Vec<&str> =
                 Probe::ALL.into_iter().filter(|(probe, _)| probes[*probe] == 0).map(|(_, what)| what).collect();
             assert!(never.is_empty(), "never reached: {never:?}");
@@ -30,20 +30,20 @@ fn seeds_come_right() {
     }
 }
 
-/// Every property must be judged often enough, including those that need rare events. The only exception needs an earlier version
-/// (`upgrade.rs`).
+/// Every property must be checked often enough, including those that need rare events. The only exception needs an
+/// earlier version (`upgrade.rs`).
 #[test]
 fn properties_are_not_idle() {
-    let mut judged: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut checked: BTreeMap<&str, u64> = BTreeMap::new();
     for seed in 0..500 {
         let ran = swarm::try_seed(seed, Mutant::None).unwrap_or_else(|failed| panic!("{failed}"));
         for verdict in judge(&ran.history).verdicts {
-            *judged.entry(verdict.id).or_default() += verdict.checks;
+            *checked.entry(verdict.id).or_default() += verdict.checks;
         }
     }
-    println!("{judged:?}");
-    let few: Vec<(&str, u64)> = judged.into_iter().filter(|(_, count)| *count < JUDGED_AT_LEAST).collect();
+    println!("{checked:?}");
+    let few: Vec<(&str, u64)> = checked.into_iter().filter(|(_, count)| *count < CHECKS_MIN).collect();
     assert_eq!(few, [("A19", 0)]);
 }
 
-const JUDGED_AT_LEAST: u64 = 50;
+const CHECKS_MIN: u64 = 50;

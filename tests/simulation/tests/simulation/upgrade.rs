@@ -1,8 +1,8 @@
-//! This version must understand the data of earlier versions (A19). `tests/proof/simulation/upgrades` has a directory for each feature level
-//! and way to commit. Those of level 1 are called 0.1.0. Each directory has servers that were killed in the middle of their work:
-//! the files of their logs, the rows of their stores, and the messages and rows that were found there, also after a log was cut.
+//! Checks that this version reads the data of earlier versions (A19). `tests/simulation/upgrades` has a fixture for
+//! each feature level and commit mode; those of level 1 are named 0.1.0. A fixture holds the logs and stores of servers
+//! killed in mid-run, and the expected audit results, also for truncated logs.
 //!
-//! `UPDATE=1` writes the directories of the present level, and no others. Do so before the first release of that level.
+//! `UPDATE=1` writes the fixtures of the current level only. Do this before the level's first release.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -10,13 +10,14 @@ use std::path::{Path, PathBuf};
 
 use handfast_checker::history::{EventKind, Finding, History};
 use handfast_checker::judge;
-use handfast_simulation::bequest::{Bequest, Estate};
-use handfast_simulation::plan::{Plan, Way, Worded};
+use handfast_simulation::fixture::{ServerFixture, UpgradeFixture};
+use handfast_simulation::plan::{CommitMode, Keyword, Plan};
 use handfast_simulation::world::World;
 use handfast_state_machine::limits::FEATURE_LEVEL;
 use handfast_store::Family;
 
-/// The scene in which servers of this version are killed, after a user has come and lost its rights, and the number of steps before that.
+/// The scenario in which servers of this version are killed, after a user has come and lost its permissions, and the
+/// number of steps before that.
 const LEFT: &str = "orders=14 clients=3 poisons=1 expiring=2 imported=3 onward=1 ballast=300 flush-every=12 settings=1 journal=1 60:guest:kill:arrive:at-once";
 const STEPS: u64 = 420;
 
@@ -44,55 +45,55 @@ fn digest(text: &str) -> u64 {
 }
 
 /// Writes one line for each row of the store, with its family, key and value.
-fn write(directory: &Path, bequest: &Bequest) {
+fn write(directory: &Path, fixture: &ServerFixture) {
     fs::create_dir_all(directory).unwrap();
-    for (name, content) in &bequest.files {
+    for (name, content) in &fixture.files {
         fs::write(directory.join(name), content).unwrap();
     }
-    let rows = bequest.rows.iter();
+    let rows = fixture.rows.iter();
     let rows = rows.map(|(family, key, value)| format!("{} {} {}\n", *family as u8, hex(key), hex(value)));
     fs::write(directory.join(ROWS), rows.collect::<String>()).unwrap();
 }
 
-fn read(directory: &Path) -> Bequest {
-    let mut bequest = Bequest::default();
+fn read(directory: &Path) -> ServerFixture {
+    let mut fixture = ServerFixture::default();
     for entry in fs::read_dir(directory).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
         if name != ROWS {
-            bequest.files.insert(name.clone(), fs::read(directory.join(name)).unwrap());
+            fixture.files.insert(name.clone(), fs::read(directory.join(name)).unwrap());
         }
     }
     for line in fs::read_to_string(directory.join(ROWS)).unwrap().lines() {
         let [family, key, value] = line.splitn(3, ' ').collect::<Vec<&str>>().try_into().unwrap();
         let family = Family::ALL[family.parse::<usize>().unwrap()];
-        bequest.rows.push((family, of_hex(key).into(), of_hex(value).into()));
+        fixture.rows.push((family, of_hex(key).into(), of_hex(value).into()));
     }
-    bequest
+    fixture
 }
 
 fn update() {
-    for way in Way::all() {
-        let plan = Plan::of_text(&format!("{} {LEFT}", way.word())).unwrap();
-        let directory = upgrades().join(format!("level{FEATURE_LEVEL}-{}", way.word()));
+    for commit_mode in CommitMode::all() {
+        let plan = Plan::of_text(&format!("{} {LEFT}", commit_mode.keyword())).unwrap();
+        let directory = upgrades().join(format!("level{FEATURE_LEVEL}-{}", commit_mode.keyword()));
         fs::remove_dir_all(&directory).ok();
-        let estate = World::left_after(&plan, STEPS).unwrap();
-        estate.iter().for_each(|(server, bequest)| write(&directory.join(server), bequest));
-        fs::write(directory.join(FOUND), World::found_in(&estate, way).unwrap().to_text()).unwrap();
-        fs::write(directory.join(CUTS), cuts(&estate, way)).unwrap();
+        let fixtures = World::fixture_after(&plan, STEPS).unwrap();
+        fixtures.iter().for_each(|(server, fixture)| write(&directory.join(server), fixture));
+        fs::write(directory.join(FOUND), World::audit_fixture(&fixtures, commit_mode).unwrap().to_text()).unwrap();
+        fs::write(directory.join(CUTS), cuts(&fixtures, commit_mode)).unwrap();
     }
 }
 
 /// Cuts the end of each server's log at different bytes, and audits the rest. Returns a line for each server and byte at which
 /// the findings change.
-fn cuts(estate: &Estate, way: Way) -> String {
+fn cuts(fixtures: &UpgradeFixture, commit_mode: CommitMode) -> String {
     let mut told = String::new();
-    for (server, bequest) in estate {
-        let (newest, whole) = bequest.files.iter().rfind(|(name, _)| name.ends_with(".log")).unwrap();
+    for (server, fixture) in fixtures {
+        let (newest, whole) = fixture.files.iter().rfind(|(name, _)| name.ends_with(".log")).unwrap();
         let mut before = String::new();
         for at in (0..whole.len()).step_by(CUT_EVERY) {
-            let mut cut = estate.clone();
+            let mut cut = fixtures.clone();
             cut.get_mut(server).unwrap().files.get_mut(newest).unwrap()[at..].fill(0);
-            let found = match World::found_in(&cut, way) {
+            let found = match World::audit_fixture(&cut, commit_mode) {
                 Ok(found) => format!("{:08x}", digest(&found.to_text())),
                 Err(_) => "refused".to_owned(),
             };
@@ -106,7 +107,7 @@ fn cuts(estate: &Estate, way: Way) -> String {
 }
 
 #[test]
-fn what_earlier_versions_left_is_read_as_what_it_was() {
+fn upgrade_fixtures_are_read_unchanged() {
     if std::env::var_os("UPDATE").is_some() {
         update();
     }
@@ -114,12 +115,13 @@ fn what_earlier_versions_left_is_read_as_what_it_was() {
     let mut differing = Vec::new();
     for entry in fs::read_dir(upgrades()).unwrap() {
         let (directory, from) = entry.map(|entry| (entry.path(), entry.file_name().into_string().unwrap())).unwrap();
-        let way = Way::of_word(from.split_once('-').unwrap().1).unwrap();
+        let commit_mode = CommitMode::from_keyword(from.split_once('-').unwrap().1).unwrap();
         let servers = fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir());
         let named = |path: PathBuf| (path.file_name().unwrap().to_str().unwrap().to_owned(), read(&path));
-        let estate: Estate = servers.map(named).collect();
-        let found = World::found_in(&estate, way).unwrap_or_else(|stuck| panic!("{from}: {stuck}")).to_text();
-        for (name, found) in [(FOUND, found), (CUTS, cuts(&estate, way))] {
+        let fixtures: UpgradeFixture = servers.map(named).collect();
+        let found =
+            World::audit_fixture(&fixtures, commit_mode).unwrap_or_else(|stuck| panic!("{from}: {stuck}")).to_text();
+        for (name, found) in [(FOUND, found), (CUTS, cuts(&fixtures, commit_mode))] {
             let written = fs::read_to_string(directory.join(name)).unwrap();
             let (from, digest, written) = (format!("{from}/{name}"), digest(&found), digest(&written));
             if digest != written {
@@ -132,5 +134,5 @@ fn what_earlier_versions_left_is_read_as_what_it_was() {
     let verdict = report.verdicts.iter().find(|verdict| verdict.id == "A19").unwrap();
     assert!(verdict.wrong.is_empty(), "{}", differing.join("\n"));
     assert_eq!(verdict.checks, history.events.len() as u64);
-    assert!(verdict.checks >= 2 * Way::all().count() as u64, "{} files are there", verdict.checks);
+    assert!(verdict.checks >= 2 * CommitMode::all().count() as u64, "{} files are there", verdict.checks);
 }

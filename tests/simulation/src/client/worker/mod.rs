@@ -1,8 +1,8 @@
-//! A client that does the main job until no order is left: receive an order, insert it into the database, send its shipment,
-//! commit. It survives every crash of others: it asks for an outcome again and never guesses it. It takes the same steps in the
-//! same order as the real client's commit and the trigger.
+//! A simulated client that repeats the standard job until the queue is empty: receive an order, insert it into the
+//! database, send a shipment, commit. It follows the same steps as the real client and trigger, and queries an unknown
+//! outcome instead of guessing it.
 
-mod ending;
+mod commit;
 mod step;
 mod working;
 
@@ -10,7 +10,7 @@ use handfast_coordinator as coordinator;
 use handfast_queue::{Blame, manager};
 use handfast_state_machine::Request;
 
-use crate::client::{ClientOutcome, Heard, Job, Order};
+use crate::client::{ClientAction, ClientOutcome, Job, RequestResult};
 use crate::database::Reply;
 use crate::limits::{CLIENT_PAUSE, CLIENT_PAUSE_DOUBLINGS, CLIENT_WAIT};
 use crate::plan::Mutant;
@@ -32,8 +32,8 @@ pub struct Worker {
     /// It has an open transaction at the database.
     has_rows: bool,
     /// Pauses in a row. Each is longer than the one before, until the client makes progress.
-    setbacks: u32,
-    orders: Vec<Order>,
+    retries: u32,
+    actions: Vec<ClientAction>,
 }
 
 impl Worker {
@@ -47,8 +47,8 @@ impl Worker {
             step: Step::Pausing,
             attempt: None,
             has_rows: false,
-            setbacks: 0,
-            orders: Vec::new(),
+            retries: 0,
+            actions: Vec::new(),
         }
     }
 
@@ -61,8 +61,8 @@ impl Worker {
         self.attempt.as_ref()
     }
 
-    pub fn take_orders(&mut self) -> Vec<Order> {
-        std::mem::take(&mut self.orders)
+    pub fn take_actions(&mut self) -> Vec<ClientAction> {
+        std::mem::take(&mut self.actions)
     }
 
     /// A pause is over.
@@ -77,7 +77,7 @@ impl Worker {
     }
 
     /// Takes the answer to its request, or the failure that came in its place.
-    pub fn heard(&mut self, heard: Heard) {
+    pub fn on_result(&mut self, heard: RequestResult) {
         match self.step {
             Step::Opening
             | Step::Beginning
@@ -89,13 +89,13 @@ impl Worker {
             | Step::EnlistingDatabase
             | Step::Sending
             | Step::EndingBranch
-            | Step::Looking => self.heard_working(heard),
+            | Step::Looking => self.on_work_result(heard),
             Step::Committing
             | Step::Reporting { .. }
             | Step::Asking
             | Step::RollingBackBranch
             | Step::RollingBack
-            | Step::ClearingUp => self.heard_ending(heard),
+            | Step::ClearingUp => self.on_commit_result(heard),
             Step::Pausing
             | Step::Inserting
             | Step::Checking
@@ -137,7 +137,7 @@ impl Worker {
             (Step::Inserting | Step::Checking | Step::Preparing, reply) => {
                 // The database rolls back the transaction of a lost connection. If a branch was prepared, the coordinator finds
                 // it by its name (P8).
-                self.orders.push(Order::HangUp);
+                self.actions.push(ClientAction::HangUp);
                 self.has_rows = false;
                 if reply == Reply::Lost && self.mutant == Mutant::BlamesForOutages {
                     return self.give_up("the database is not there");
@@ -165,7 +165,7 @@ impl Worker {
     }
 
     fn coordinator(&self) -> ServerId {
-        if self.job.way.is_standalone() { ServerId::Coordinator } else { ServerId::Queues }
+        if self.job.commit_mode.is_standalone() { ServerId::Coordinator } else { ServerId::Queues }
     }
 
     fn begin_anew(&mut self) {
@@ -178,7 +178,7 @@ impl Worker {
         if self.job.combines {
             self.step = Step::BeginReceiving;
             let ask = Request::BeginReceive { timeout, queue: self.job.from.clone(), wait: CLIENT_WAIT };
-            return self.orders.push(Order::Ask { server: ServerId::Queues, ask });
+            return self.actions.push(ClientAction::Ask { server: ServerId::Queues, ask });
         }
         self.step = Step::Beginning;
         self.ask_coordinator(coordinator::Request::Begin { timeout });
@@ -186,9 +186,9 @@ impl Worker {
 
     fn pause(&mut self, step: Step) {
         self.step = step;
-        let pause = CLIENT_PAUSE * 2_u32.pow(self.setbacks.min(CLIENT_PAUSE_DOUBLINGS));
-        self.setbacks += 1;
-        self.orders.push(Order::Sleep(pause));
+        let pause = CLIENT_PAUSE * 2_u32.pow(self.retries.min(CLIENT_PAUSE_DOUBLINGS));
+        self.retries += 1;
+        self.actions.push(ClientAction::Sleep(pause));
     }
 
     /// Rolls back, and blames the order itself (P22).
@@ -209,12 +209,12 @@ impl Worker {
             return self.roll_back_branch();
         }
         let attempt = self.attempt.take().expect("a transaction ends once");
-        self.orders.push(Order::End { id: attempt.id, told: outcome, has_worked: attempt.order.is_some() });
+        self.actions.push(ClientAction::End { id: attempt.id, told: outcome, has_worked: attempt.order.is_some() });
         if matches!(outcome, ClientOutcome::Committed | ClientOutcome::Decided)
             || attempt.found_nothing
             || attempt.blame.is_some()
         {
-            self.setbacks = 0;
+            self.retries = 0;
         }
         if attempt.found_nothing {
             return self.look();
@@ -242,10 +242,10 @@ impl Worker {
     }
 
     fn ask_queues(&mut self, ask: manager::Request) {
-        self.orders.push(Order::Ask { server: ServerId::Queues, ask: Request::Queue(ask) });
+        self.actions.push(ClientAction::Ask { server: ServerId::Queues, ask: Request::Queue(ask) });
     }
 
     fn ask_coordinator(&mut self, ask: coordinator::Request) {
-        self.orders.push(Order::Ask { server: self.coordinator(), ask: Request::Coordinator(ask) });
+        self.actions.push(ClientAction::Ask { server: self.coordinator(), ask: Request::Coordinator(ask) });
     }
 }

@@ -1,4 +1,4 @@
-//! The steps of a worker's job.
+//! The states of a worker and of its current transaction.
 
 use handfast_protocol::{GlobalId, MessageId, Xid};
 use handfast_queue::{Blame, MessageKey};

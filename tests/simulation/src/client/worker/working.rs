@@ -1,4 +1,4 @@
-//! A worker's steps from the beginning of a transaction to the request to commit it.
+//! A worker's steps from the start of a transaction to the commit request.
 
 use bytes::Bytes;
 use handfast_coordinator as coordinator;
@@ -8,32 +8,32 @@ use handfast_state_machine::{Answer, Refusal, Request};
 
 use super::Worker;
 use super::step::{Attempt, Step};
-use crate::client::{Heard, Order};
+use crate::client::{ClientAction, RequestResult};
 use crate::database::{OrderRow, Statement};
-use crate::goods;
 use crate::limits::CLIENT_WAIT;
 use crate::names;
+use crate::payload;
 use crate::server::ServerId;
 
 impl Worker {
-    pub(super) fn heard_working(&mut self, heard: Heard) {
+    pub(super) fn on_work_result(&mut self, heard: RequestResult) {
         let answer = match heard {
-            Heard::Answer(Ok(answer)) => answer,
-            Heard::Answer(Err(Refusal::Queue(RequestRefused::SharingViolation { .. }))) => {
-                self.lost_its_right();
+            RequestResult::Answer(Ok(answer)) => answer,
+            RequestResult::Answer(Err(Refusal::Queue(RequestRefused::SharingViolation { .. }))) => {
+                self.lost_exclusivity();
                 return self.refused();
             }
-            Heard::Answer(Err(_)) | Heard::Lost | Heard::Unreachable => return self.refused(),
+            RequestResult::Answer(Err(_)) | RequestResult::Lost | RequestResult::Unreachable => return self.refused(),
         };
         match (self.step, answer) {
             (Step::Opening, Answer::Queue(manager::Answer::Done)) => {
                 self.holds = true;
-                self.orders.push(Order::KeepAlive);
+                self.actions.push(ClientAction::KeepAlive);
                 self.begin_anew();
             }
             (Step::Beginning, Answer::Coordinator(coordinator::Answer::Begun { id, .. })) => {
                 self.attempt = Some(Attempt::new(id));
-                if self.job.way.is_standalone() {
+                if self.job.commit_mode.is_standalone() {
                     self.step = Step::EnlistingQueues;
                     self.ask_coordinator(coordinator::Request::Enlist { id, resource: names::queues() });
                 } else {
@@ -55,7 +55,7 @@ impl Worker {
                 self.has_message(&received);
             }
             (Step::BeginReceiving, Answer::Queue(manager::Answer::NoMessage)) => {
-                self.setbacks = 0;
+                self.retries = 0;
                 self.look();
             }
             (Step::Receiving, Answer::Queue(manager::Answer::Received(received))) => self.has_message(&received),
@@ -72,7 +72,7 @@ impl Worker {
             (Step::Looking, Answer::Queue(manager::Answer::Queue(view))) => {
                 if view.messages == 0 && self.was_last {
                     self.step = Step::Finished;
-                    self.orders.push(Order::Leave);
+                    self.actions.push(ClientAction::Leave);
                 } else {
                     self.pause(Step::Pausing);
                 }
@@ -81,12 +81,12 @@ impl Worker {
         }
     }
 
-    /// The client stood still for longer than its lease, so it must open the queue again (P23).
-    fn lost_its_right(&mut self) {
+    /// The client was paused for longer than its lease, so it must open the queue again (P23).
+    fn lost_exclusivity(&mut self) {
         if self.holds {
             self.holds = false;
             let close = Request::Queue(manager::Request::CloseExclusive { queue: self.job.from.clone() });
-            self.orders.push(Order::Tell { server: ServerId::Queues, ask: close });
+            self.actions.push(ClientAction::Tell { server: ServerId::Queues, ask: close });
         }
     }
 
@@ -130,10 +130,10 @@ impl Worker {
             self.commit();
         } else if self.job.joining.is_some() {
             self.insert();
-        } else if self.job.way.database().is_some() {
+        } else if self.job.commit_mode.database().is_some() {
             self.step = Step::EnlistingDatabase;
             self.ask_coordinator(coordinator::Request::Enlist { id, resource: names::ledger() });
-        } else if goods::is_poison(self.attempt().order.as_deref().unwrap_or_default()) {
+        } else if payload::is_poison(self.attempt().order.as_deref().unwrap_or_default()) {
             self.give_up("nobody can do it");
         } else {
             self.send();
@@ -144,7 +144,7 @@ impl Worker {
         self.step = Step::Inserting;
         let Attempt { id, order, .. } = self.attempt();
         let row = OrderRow { order: order.clone().unwrap_or_default(), id: *id };
-        self.orders.push(Order::Execute(Statement::Insert(row)));
+        self.actions.push(ClientAction::Execute(Statement::Insert(row)));
     }
 
     fn found_nothing(&mut self) {
@@ -158,7 +158,7 @@ impl Worker {
         if self.job.combines {
             return self.make_ready();
         }
-        let Some(next) = self.parcel().into_iter().nth(self.attempt().sent) else { return self.end_branch() };
+        let Some(next) = self.messages_to_send().into_iter().nth(self.attempt().sent) else { return self.end_branch() };
         self.step = Step::Sending;
         let Attempt { id, xid, sent, received, .. } = self.attempt();
         if let Some((id, from, _)) = received.clone().filter(|_| self.job.moves && *sent == 0 && id.sequence % 4 < 2) {
@@ -170,10 +170,10 @@ impl Worker {
     }
 
     /// The messages to send for the order: the shipment, and the invoice if the client sends one.
-    pub(super) fn parcel(&self) -> Vec<NewMessage> {
+    pub(super) fn messages_to_send(&self) -> Vec<NewMessage> {
         let Attempt { id, order, .. } = self.attempt();
         let order = order.clone().unwrap_or_default();
-        let invoice = self.job.sends_invoices.then(|| goods::invoice(&order));
+        let invoice = self.job.sends_invoices.then(|| payload::invoice(&order));
         let message = |body: String| NewMessage {
             queue: self.job.to.clone(),
             // The label tells the checker which transaction sent the message.
@@ -186,7 +186,7 @@ impl Worker {
 
     /// The client must end the branch of a standalone coordinator before that can prepare it (XA+ 2.3).
     fn end_branch(&mut self) {
-        if !self.job.way.is_standalone() {
+        if !self.job.commit_mode.is_standalone() {
             return self.make_ready();
         }
         self.step = Step::EndingBranch;
@@ -195,13 +195,13 @@ impl Worker {
     }
 
     fn make_ready(&mut self) {
-        match self.job.way.database() {
+        match self.job.commit_mode.database() {
             _ if self.attempt().found_nothing => self.commit(),
             None => self.commit(),
             Some(ResourceKind::PostgresTwoPhase) => {
                 self.step = Step::Preparing;
                 let xid = self.attempt().id.branch(names::ledger().bqual());
-                self.orders.push(Order::Execute(Statement::Prepare { xid }));
+                self.actions.push(ClientAction::Execute(Statement::Prepare { xid }));
             }
             // The real client checks only after signs of a failure, so every other transaction skips the check.
             Some(ResourceKind::PostgresMarker | ResourceKind::MysqlMarker)
@@ -211,7 +211,7 @@ impl Worker {
             }
             Some(_) => {
                 self.step = Step::Checking;
-                self.orders.push(Order::Execute(Statement::Check));
+                self.actions.push(ClientAction::Execute(Statement::Check));
             }
         }
     }

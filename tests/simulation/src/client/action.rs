@@ -1,4 +1,5 @@
-//! The role of a client, its orders to the world, and the answers that it gets.
+//! The interface between a simulated client and the simulator: the client's role, the actions it requests and the
+//! results it receives.
 
 use handfast_coordinator::Resource;
 use handfast_protocol::{GlobalId, Heuristic, QueueName};
@@ -7,14 +8,14 @@ use handfast_state_machine::Request;
 use std::time::Duration;
 
 use crate::database::Statement;
-use crate::plan::Way;
+use crate::plan::CommitMode;
 use crate::server::ServerId;
 
 /// The client's work on each message: receive it from one queue, insert it into the database if there is one, and send it to
 /// another queue.
 #[derive(Debug, Clone)]
 pub struct Job {
-    pub way: Way,
+    pub commit_mode: CommitMode,
     pub from: QueueName,
     pub to: QueueName,
     /// The client needs strict order, so it reads the queue exclusively (P23).
@@ -34,7 +35,7 @@ pub struct Job {
     pub timeout: Duration,
 }
 
-/// The purpose of a client. It stays the same in each of its lives.
+/// The purpose of a client. It stays the same in each of its generations.
 #[derive(Debug, Clone)]
 #[allow(clippy::large_enum_variant, reason = "a world has a handful of them")]
 pub enum Role {
@@ -52,9 +53,9 @@ impl Role {
     }
 }
 
-/// An order of the client to the world.
+/// An action that the client asks the simulator to perform.
 #[derive(Debug, Clone)]
-pub enum Order {
+pub enum ClientAction {
     /// A request whose answer the client waits for.
     Ask {
         server: ServerId,
@@ -69,7 +70,7 @@ pub enum Order {
     /// Closes the connection to the database.
     HangUp,
     Sleep(Duration),
-    /// Begins to send signs of life.
+    /// Begins to send keep-alives.
     KeepAlive,
     /// The end of a transaction, as the client knows it.
     End {
@@ -96,7 +97,7 @@ pub enum ClientOutcome {
 
 /// The result of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Heard {
+pub enum RequestResult {
     Answer(Result<handfast_state_machine::Answer, handfast_state_machine::Refusal>),
     /// The session broke. The server may have carried out the request.
     Lost,

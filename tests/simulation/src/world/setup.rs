@@ -1,4 +1,5 @@
-//! Sets the scene before the first fault: the servers lead, the queues and resources exist, and the orders wait.
+//! Sets up a scenario before the first fault: starts the servers, creates the queues and resources, and enqueues the
+//! orders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,153 +15,153 @@ use handfast_state_machine::{Answer, Approach, Refusal, Request};
 use handfast_wal::disk::SplitMix64;
 use uuid::Uuid;
 
-use super::happening::Happening;
+use super::event::SimEvent;
+use super::nemesis::Nemesis;
 use super::pending::Pending;
-use super::telling::plain_send;
-use super::turmoil::Turmoil;
-use super::{ClientId, Desk, World};
+use super::recording::plain_send;
+use super::{ClientId, ClientSlot, World};
 use crate::client::{Client, Job, Role};
 use crate::database::Database;
-use crate::goods;
 use crate::limits::{ABANDONED_MAX, HEALTHY, LIFETIME, SHORT_TIMEOUT, STARTS, TRANSACTION_TIMEOUT};
 use crate::names;
-use crate::plan::{Plan, Scene, Way};
+use crate::payload;
+use crate::plan::{CommitMode, Plan, Scenario};
 use crate::probes::Probes;
 use crate::server::{Server, ServerId, Waiter};
 
-/// The connection over which the world sets the scene and audits the end.
+/// The connection over which the world sets up the scenario and audits the end.
 pub(super) const AUDITOR: ConnectionId = ConnectionId(u64::MAX);
 
 /// The name in histories of the sender of the orders.
 const DRIVER: &str = "driver";
 
-/// The properties that every run can be judged by, even if little happens in it.
-const JUDGED: [&str; 12] = ["A3", "A4", "A6", "A7", "A9", "A10", "A13", "A14", "A15", "A16", "A17", "A23"];
+/// The properties that every run can be checked by, even if little happens in it.
+const REQUIRED: [&str; 12] = ["A3", "A4", "A6", "A7", "A9", "A10", "A13", "A14", "A15", "A16", "A17", "A23"];
 
 /// The age up to which received orders are kept: longer than any run.
 pub(super) const JOURNAL: Duration = Duration::from_secs(30 * 86_400);
 
 /// The time at which every run begins.
-const MORNING: Timestamp = Timestamp(1_000_000);
+const START_TIME: Timestamp = Timestamp(1_000_000);
 
 impl World {
-    pub(super) fn set_scene(plan: &Plan) -> World {
-        let scene = plan.scene.clone();
+    pub(super) fn set_up(plan: &Plan) -> World {
+        let scenario = plan.scenario.clone();
         let mut servers = BTreeMap::new();
-        let standalone = scene.way.is_standalone().then_some(ServerId::Coordinator);
+        let standalone = scenario.commit_mode.is_standalone().then_some(ServerId::Coordinator);
         for id in [ServerId::Queues].into_iter().chain(standalone) {
-            servers.insert(id, Server::new(id, scene.mutant, scene.sizes));
+            servers.insert(id, Server::new(id, scenario.mutant, scenario.sizes));
         }
         let mut world = World {
             plan: plan.clone(),
-            now: MORNING,
+            now: START_TIME,
             servers,
             database: None,
             watchers: BTreeMap::new(),
             starting: BTreeSet::new(),
             is_purged: false,
             must_recover: false,
-            rotten: BTreeMap::new(),
+            corrupted: BTreeMap::new(),
             stalled: BTreeSet::new(),
             cuts: Vec::new(),
-            cramped: BTreeSet::new(),
-            desks: Vec::new(),
+            low_on_space: BTreeSet::new(),
+            slots: Vec::new(),
             sessions: BTreeMap::new(),
             pending: Pending::default(),
             due: BTreeMap::new(),
             preparing: Vec::new(),
             last_number: 0,
             steps: 0,
-            struck_at: Vec::new(),
-            last_trouble: MORNING,
-            heard_by_auditor: None,
+            injected_at: Vec::new(),
+            last_fault_at: START_TIME,
+            auditor_response: None,
             history: History::default(),
             probes: Probes::of_one_run(),
             trace: None,
             exposed: None,
-            turmoil: scene.trouble.as_ref().map(|trouble| Turmoil::new(trouble, scene.orders)),
-            operator: operator(&scene),
+            nemesis: scenario.random_faults.as_ref().map(|random_faults| Nemesis::new(random_faults, scenario.orders)),
+            operator: operator(&scenario),
         };
-        world.inform("run", Fact::Run(terms(plan)));
+        world.record_fact("run", Fact::Run(terms(plan)));
         let ids: Vec<ServerId> = world.servers.keys().copied().collect();
         for id in ids {
-            world.tell(id.name(), EventKind::Invoke(Op::Start));
+            world.record(id.name(), EventKind::Invoke(Op::Start));
             world.starting.insert(id);
-            world.server(id).start(MORNING).expect("an empty disk starts");
+            world.server(id).start(START_TIME).expect("an empty disk starts");
             world.settle(id, Ok(())).expect("nothing fails before the first strike");
             world.drain();
         }
-        let imported = world.lay_out_queues(&scene);
+        let imported = world.create_queues(&scenario);
         world.add_resources();
-        let working = (0..(scene.clients + scene.onward) as usize).map(|at| Role::Work(job(&scene, at)));
+        let working = (0..(scenario.clients + scenario.onward) as usize).map(|at| Role::Work(job(&scenario, at)));
         let importing = (!imported.is_empty()).then_some(Role::Import(imported));
         for (at, role) in working.chain(importing).enumerate() {
-            world.desks.push(Desk {
-                client: Client::new(&role, scene.mutant),
+            world.slots.push(ClientSlot {
+                client: Client::new(&role, scenario.mutant),
                 role,
-                life: 1,
+                generation: 1,
                 is_up: true,
                 is_paused: false,
                 links: BTreeMap::new(),
                 connection: None,
                 awaited: None,
                 asked: None,
-                imports_told: 0,
+                imports_recorded: 0,
                 awaiting_body: None,
             });
-            world.push(Happening::Wake { client: ClientId(at), life: 1 });
+            world.push(SimEvent::Wake { client: ClientId(at), generation: 1 });
         }
         world
     }
 
     /// Creates the queues and sends the orders. Returns the orders that are left for the importer.
-    fn lay_out_queues(&mut self, scene: &Scene) -> Vec<NewMessage> {
+    fn create_queues(&mut self, scenario: &Scenario) -> Vec<NewMessage> {
         // In a long run more clients may vanish with the same message than the default allows.
         let mut settings = SettingsInForce::default();
         settings.max_abandoned = ABANDONED_MAX;
-        if scene.attempts > 0 {
-            settings.max_attempts = scene.attempts;
+        if scenario.attempts > 0 {
+            settings.max_attempts = scenario.attempts;
         }
-        let further = [(scene.dead_letters, names::spoiled()), (scene.moves, names::siding())];
+        let further = [(scenario.dead_letters, names::dead_orders()), (scenario.moves, names::parked())];
         let further = further.into_iter().filter(|(wanted, _)| *wanted > 0).map(|(_, name)| name);
         for name in further.chain(queues()) {
             let mut settings = settings.clone();
-            let has_letters = scene.dead_letters > 0 && name == names::orders();
-            settings.dead_letter = has_letters.then(|| names::spoiled().to_string());
-            settings.journal = (scene.journal == 1 && name == names::orders()).then_some(JOURNAL);
+            let has_dead_letter_queue = scenario.dead_letters > 0 && name == names::orders();
+            settings.dead_letter = has_dead_letter_queue.then(|| names::dead_orders().to_string());
+            settings.journal = (scenario.journal == 1 && name == names::orders()).then_some(JOURNAL);
             let create = manager::Request::CreateQueue { name, settings: Arc::new(settings) };
             self.demand(ServerId::Queues, Request::Queue(create));
         }
-        if scene.settings > 0 {
+        if scenario.settings > 0 {
             self.try_to_overtake();
         }
         let mut imported = Vec::new();
-        for order in 1..=scene.orders {
-            let is_poison = order <= scene.poisons;
-            let (first, last) = (scene.expiring / 2, scene.expiring.div_ceil(2));
-            let expires = !is_poison && (order <= scene.poisons + first || order + last > scene.orders);
-            let body = goods::body(order, is_poison, scene.ballast);
+        for order in 1..=scenario.orders {
+            let is_poison = order <= scenario.poisons;
+            let (first, last) = (scenario.expiring / 2, scenario.expiring.div_ceil(2));
+            let expires = !is_poison && (order <= scenario.poisons + first || order + last > scenario.orders);
+            let body = payload::body(order, is_poison, scenario.padding);
             if is_poison {
-                self.doom(order, "MaxAttempts", false);
+                self.expect_dead_letter(order, "MaxAttempts", false);
             }
             if expires {
-                self.doom(order, "ReceiveTimeout", true);
+                self.expect_dead_letter(order, "ReceiveTimeout", true);
             }
-            let message = goods::message(&body, "");
+            let message = payload::message(&body, "");
             let new = NewMessage {
                 queue: names::orders(),
                 properties: Properties { time_to_be_received: expires.then_some(LIFETIME), ..Properties::default() },
                 body: NewBody::Inline(Bytes::from(body)),
                 deliver: None,
             };
-            if order + scene.imported > scene.orders {
+            if order + scenario.imported > scenario.orders {
                 imported.push(new);
                 continue;
             }
             let send = manager::Request::Send { xid: None, producer: None, messages: vec![new] };
-            let answer = self.audit_asks(ServerId::Queues, Request::Queue(send));
+            let answer = self.audit_request(ServerId::Queues, Request::Queue(send));
             for what in plain_send(names::orders().to_string(), message, &answer) {
-                self.tell(DRIVER, what);
+                self.record(DRIVER, what);
             }
             answer.expect("nothing is refused while the scene is set");
         }
@@ -178,7 +179,7 @@ impl World {
         let message = NewMessage { queue: names::narrow(), properties: Properties::default(), body, deliver: None };
         let taken = [1, 2, 1].map(|count| {
             let ask = manager::Request::SendInLine { line: 1, messages: vec![message.clone(); count] };
-            self.audit_asks(ServerId::Queues, Request::Queue(ask)).is_ok()
+            self.audit_request(ServerId::Queues, Request::Queue(ask)).is_ok()
         });
         if taken != [true, false, false] {
             let what = format!("Q5: of three sends in a line these were taken: {taken:?}");
@@ -186,8 +187,11 @@ impl World {
         }
     }
 
-    pub(super) fn doom(&mut self, order: u32, reason: &str, may: bool) {
-        self.inform(DRIVER, Fact::ExpectedDeadLetter { message: goods::name(order), reason: reason.to_owned(), may });
+    pub(super) fn expect_dead_letter(&mut self, order: u32, reason: &str, may: bool) {
+        self.record_fact(
+            DRIVER,
+            Fact::ExpectedDeadLetter { message: payload::name(order), reason: reason.to_owned(), may },
+        );
     }
 
     fn add_resources(&mut self) {
@@ -198,10 +202,10 @@ impl World {
             self.demand(ServerId::Queues, Request::Attach { visitor, approach: Approach::First });
             self.add(coordinator, resource(names::queues(), ResourceKind::Service));
         }
-        if let Some(kind) = self.plan.scene.way.database() {
+        if let Some(kind) = self.plan.scenario.commit_mode.database() {
             let resource = resource(names::ledger(), kind);
             let identity = self.identity(coordinator);
-            self.database = Some(Database::new(resource.clone(), identity, self.plan.scene.mutant));
+            self.database = Some(Database::new(resource.clone(), identity, self.plan.scenario.mutant));
             self.add(coordinator, resource);
         }
     }
@@ -218,13 +222,13 @@ impl World {
 
     /// Lets everything happen that can happen now.
     pub(super) fn drain(&mut self) {
-        while let Some(happening) = self.pending.pop_first() {
-            self.happen(happening).expect("nothing fails while the scene is set or looked at");
+        while let Some(event) = self.pending.pop_first() {
+            self.dispatch(event).expect("nothing fails while the scene is set or looked at");
         }
     }
 
     /// Sends a request of the auditor, and returns the answer.
-    pub(super) fn audit_asks(&mut self, id: ServerId, ask: Request) -> Result<Answer, Refusal> {
+    pub(super) fn audit_request(&mut self, id: ServerId, ask: Request) -> Result<Answer, Refusal> {
         self.audit_tries(id, ask).expect("the auditor asks nothing that waits")
     }
 
@@ -235,60 +239,60 @@ impl World {
         let result = process.request(now, AUDITOR, ask, Waiter::Auditor);
         self.settle(id, result).expect("nothing fails while the scene is set or looked at");
         self.drain();
-        self.heard_by_auditor.take()
+        self.auditor_response.take()
     }
 
     fn demand(&mut self, id: ServerId, ask: Request) {
-        let answer = self.audit_asks(id, ask);
+        let answer = self.audit_request(id, ask);
         answer.expect("nothing is refused while the scene is set");
     }
 }
 
-/// The queues of every scene, in the order in which messages go through them.
+/// The queues of every scenario, in the order in which messages go through them.
 pub(super) fn queues() -> [QueueName; 3] {
     [names::orders(), names::shipments(), names::delivered()]
 }
 
-/// The choices of the operator who changes settings. They are not the turmoil's, so that older plans go as before.
-fn operator(scene: &Scene) -> Option<SplitMix64> {
-    let trouble = scene.trouble.as_ref().filter(|_| scene.settings > 0);
-    trouble.map(|trouble| SplitMix64::new(!trouble.seed))
+/// The choices of the operator who changes settings. They are not the nemesis's, so that older plans go as before.
+fn operator(scenario: &Scenario) -> Option<SplitMix64> {
+    let random_faults = scenario.random_faults.as_ref().filter(|_| scenario.settings > 0);
+    random_faults.map(|random_faults| SplitMix64::new(!random_faults.seed))
 }
 
 /// The job of the client at this desk. The clients that forward shipments use only the queue manager.
-fn job(scene: &Scene, desk: usize) -> Job {
-    let timeout = if desk % 3 == 2 { SHORT_TIMEOUT } else { TRANSACTION_TIMEOUT };
+fn job(scenario: &Scenario, slot: usize) -> Job {
+    let timeout = if slot % 3 == 2 { SHORT_TIMEOUT } else { TRANSACTION_TIMEOUT };
     // A standalone coordinator and its queue manager get separate requests.
-    let combines = |way: Way| scene.combined > 0 && !way.is_standalone();
-    let last = scene.way.database().filter(|kind| scene.combined > 1 && kind.is_last_resource());
+    let combines = |commit_mode: CommitMode| scenario.combined > 0 && !commit_mode.is_standalone();
+    let last = scenario.commit_mode.database().filter(|kind| scenario.combined > 1 && kind.is_last_resource());
     // Like the real client, an exclusive reader waits for the queues, because its next receive would wait for the messages that
     // the transaction still holds.
-    let goes_on = |reads_alone: bool| scene.combined > 2 && !scene.way.is_standalone() && !reads_alone;
+    let goes_on = |reads_alone: bool| scenario.combined > 2 && !scenario.commit_mode.is_standalone() && !reads_alone;
     let joining = last.map(|kind| resource(names::ledger(), kind));
-    if desk < scene.clients as usize {
-        let (way, reads_alone) = (scene.way, scene.clients == 1);
+    if slot < scenario.clients as usize {
+        let (commit_mode, reads_alone) = (scenario.commit_mode, scenario.clients == 1);
         Job {
-            way,
+            commit_mode,
             from: names::orders(),
             to: names::shipments(),
             reads_alone,
-            combines: combines(way),
-            sends_invoices: scene.invoices > 0,
-            moves: scene.moves > 0,
-            delegates: scene.combined > 3 && !way.is_standalone() && joining.is_some(),
+            combines: combines(commit_mode),
+            sends_invoices: scenario.invoices > 0,
+            moves: scenario.moves > 0,
+            delegates: scenario.combined > 3 && !commit_mode.is_standalone() && joining.is_some(),
             joining,
             goes_on: goes_on(reads_alone),
             timeout,
         }
     } else {
         Job {
-            way: Way::Local,
+            commit_mode: CommitMode::Local,
             from: names::shipments(),
             to: names::delivered(),
-            reads_alone: scene.onward == 1,
-            combines: combines(Way::Local),
+            reads_alone: scenario.onward == 1,
+            combines: combines(CommitMode::Local),
             sends_invoices: false,
-            moves: scene.moves > 0,
+            moves: scenario.moves > 0,
             joining: None,
             delegates: false,
             goes_on: false,
@@ -299,12 +303,12 @@ fn job(scene: &Scene, desk: usize) -> Job {
 
 /// The promises that the checker may demand of the run.
 fn terms(plan: &Plan) -> Terms {
-    let Scene { clients, onward, invoices, .. } = plan.scene;
+    let Scenario { clients, onward, invoices, .. } = plan.scenario;
     let of = |names: &[QueueName]| names.iter().map(ToString::to_string).collect();
     let all = queues();
     let ordered = match (clients, onward) {
         // A shipment that a transaction holds stays when the others are moved aside.
-        (1, 0) if plan.scene.moves > 0 => of(&all[..1]),
+        (1, 0) if plan.scenario.moves > 0 => of(&all[..1]),
         // Invoices have no counterpart in the queue of orders, so the order of the shipments' queue cannot be checked.
         (1, _) if invoices > 0 => of(&all[..1]),
         (1, 0) => of(&all[..2]),
@@ -313,18 +317,18 @@ fn terms(plan: &Plan) -> Terms {
         _ => Vec::new(),
     };
     Terms {
-        // Filled in at the end, because strikes may still be added.
+        // Filled in at the end, because faults may still be added.
         plan: String::new(),
         ordered,
         read_alone: if onward == 1 { of(&all[1..2]) } else { Vec::new() },
-        moved: if plan.scene.moves > 0 && onward == 0 { of(&all[1..2]) } else { Vec::new() },
+        moved: if plan.scenario.moves > 0 && onward == 0 { of(&all[1..2]) } else { Vec::new() },
         // A message that moves is in no journal.
-        journaled: if plan.scene.journal == 1 && plan.scene.moves == 0 { of(&all[..1]) } else { Vec::new() },
+        journaled: if plan.scenario.journal == 1 && plan.scenario.moves == 0 { of(&all[..1]) } else { Vec::new() },
         drained: of(&all[..if onward > 0 { 2 } else { 1 }]),
         healthy_within: Some(HEALTHY.as_micros() as u64),
-        // In turmoil time may jump while a server starts.
-        starts_within: plan.scene.trouble.is_none().then_some(STARTS.as_micros() as u64),
-        judges: JUDGED.map(str::to_owned).to_vec(),
+        // Under the nemesis time may jump while a server starts.
+        starts_within: plan.scenario.random_faults.is_none().then_some(STARTS.as_micros() as u64),
+        judges: REQUIRED.map(str::to_owned).to_vec(),
         // Becomes true when a server ends with something to recover.
         must_recover: false,
     }

@@ -1,4 +1,5 @@
-//! Counts the rare states of a run, as seen from outside. Nothing depends on them.
+//! Updates the coverage probes for rare states that are visible only from outside a server. Nothing here affects the
+//! run.
 
 use handfast_coordinator::{self as coordinator, Ask, CallFailed, KnownOutcome, Told};
 use handfast_protocol::{PrepareVote, RollbackReason, Xid};
@@ -6,7 +7,7 @@ use handfast_queue::manager::RequestRefused;
 use handfast_state_machine::{Answer, Refusal};
 
 use super::World;
-use super::happening::Happening;
+use super::event::SimEvent;
 use crate::probes::Probe;
 use crate::server::{Caller, ServerId, Waiter};
 
@@ -45,7 +46,8 @@ impl World {
     /// Counts the vote if its coordinator has already given up the transaction, and so rolls back the branch.
     pub(super) fn notice_late_vote(&mut self, prepared: Option<Xid>) {
         let Some(prepared) = prepared else { return };
-        let undoes = |happening: &Happening| matches!(happening, Happening::Call { ask: Ask::Rollback { xid }, .. } if *xid == prepared);
+        let undoes =
+            |event: &SimEvent| matches!(event, SimEvent::Call { ask: Ask::Rollback { xid }, .. } if *xid == prepared);
         self.probes[Probe::LateVotes] += u64::from(self.pending.values().any(undoes));
     }
 

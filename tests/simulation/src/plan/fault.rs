@@ -1,8 +1,9 @@
-//! A strike is one fault at a named moment. It says how a member ends, whether its messages still arrive, and when it is back.
+//! An injected fault: when it happens, which process fails and how, whether its in-flight messages are lost, and when
+//! it recovers.
 
-use super::word::{Word, Worded};
+use super::keyword::{Keyword, KeywordEntry};
 
-/// The member that is struck.
+/// The member that is hit by a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Victim {
     /// The queue manager.
@@ -16,23 +17,23 @@ pub enum Victim {
     Importer,
     /// The machine with the SQLite file, its clients and the server. All of them lose power together (P15).
     Host,
-    /// The first client's streams to its servers break, and nobody dies. The client notices at once. The server notices at the
-    /// time that `Back` states.
+    /// The first client's streams to its servers break, and nobody crashes. The client notices at once. The server
+    /// notices at the time that `Recovery` states.
     Session,
-    /// Nobody dies. Over another session, a stranger asks for the commit of the first client's transaction and reports that its
+    /// An impostor uses another session to request the commit of the first client's transaction and to report that the
     /// database has committed (P11).
     Claim,
-    /// Nobody dies. Over another session, a stranger reports that he does not know whether the database has committed (P11).
+    /// An impostor uses another session to report that the database's outcome is unknown (P11).
     Doubt,
-    /// Nobody dies. A user loses its rights, and goes on asking (A50).
+    /// A user loses all permissions and keeps sending requests (A50).
     Guest,
-    /// Nobody dies. A foreign transaction manager rolls back every branch that is prepared at the queue manager (P100).
+    /// A foreign transaction manager tries to roll back every branch that is prepared at the queue manager (P100).
     Manager,
 }
 
 /// The way in which the victim ends, and the unsynced writes that its disk keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Ending {
+pub enum FailureMode {
     /// The process is killed. Its page cache survives.
     Kill,
     /// Power is lost, and with it all unsynced writes.
@@ -45,7 +46,7 @@ pub enum Ending {
     Torn,
     /// Power is lost. Each unsynced sector survives or not, at random.
     Sectors,
-    /// Nobody dies: the victim and its connections stand still. A database is killed instead, also when its host pauses.
+    /// The victim and its connections are paused. A database is killed instead, also when its host pauses.
     Pause,
     /// The next sync of the victim's log fails, and the disk loses the writes that it should have made durable. The server then
     /// ends by itself (D12).
@@ -60,12 +61,12 @@ pub enum Ending {
     /// The victim is killed, and a read fails during its next start. It is then started once more, because a failed read does not
     /// mean a damaged log (P28).
     ReadError,
-    /// Nobody dies: a server's leadership ends, and it leads again (P2). Its unwritten proposals enter the log before the new
-    /// leadership if it is back at once, and otherwise long after. Members that are not servers are killed instead.
+    /// A server loses its leadership and is re-elected (P2). Its unwritten proposals reach the log before the new epoch
+    /// if it recovers at once, and long after otherwise. Other victims are killed instead.
     Deposed,
 }
 
-/// The fate of the messages on their way from and to the victim.
+/// What happens to messages in flight to and from the victim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Messages {
     /// Everything that was sent arrives, although the receiver of an answer may be gone.
@@ -76,7 +77,7 @@ pub enum Messages {
 
 /// The time of the victim's return.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Back {
+pub enum Recovery {
     AtOnce,
     /// A few steps later. This is for a server that notices a broken stream. Others are back at once.
     Soon,
@@ -84,7 +85,7 @@ pub enum Back {
     Late,
 }
 
-/// The moment at which a strike comes down.
+/// The moment at which a fault is injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Moment {
     /// Before the step with this number.
@@ -94,23 +95,30 @@ pub enum Moment {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Strike {
+pub struct InjectedFault {
     pub moment: Moment,
     pub victim: Victim,
-    pub ending: Ending,
+    pub mode: FailureMode,
     pub messages: Messages,
-    pub back: Back,
+    pub back: Recovery,
 }
 
-impl Ending {
+impl FailureMode {
     /// Whether the machine loses power, and with it the unsynced writes in its page cache.
     pub fn takes_power(self) -> bool {
-        matches!(self, Ending::Nothing | Ending::Everything | Ending::Half | Ending::Torn | Ending::Sectors)
+        matches!(
+            self,
+            FailureMode::Nothing
+                | FailureMode::Everything
+                | FailureMode::Half
+                | FailureMode::Torn
+                | FailureMode::Sectors
+        )
     }
 }
 
-impl Worded for Victim {
-    const WORDS: &'static [Word<Victim>] = &[
+impl Keyword for Victim {
+    const KEYWORDS: &'static [KeywordEntry<Victim>] = &[
         ("server", Victim::Server),
         ("coordinator", Victim::Coordinator),
         ("database", Victim::Database),
@@ -125,58 +133,60 @@ impl Worded for Victim {
     ];
 }
 
-impl Worded for Ending {
-    const WORDS: &'static [Word<Ending>] = &[
-        ("kill", Ending::Kill),
-        ("nothing", Ending::Nothing),
-        ("everything", Ending::Everything),
-        ("half", Ending::Half),
-        ("torn", Ending::Torn),
-        ("sectors", Ending::Sectors),
-        ("pause", Ending::Pause),
-        ("sync-error", Ending::SyncError),
-        ("short-write", Ending::ShortWrite),
-        ("write-error", Ending::WriteError),
-        ("disk-full", Ending::DiskFull),
-        ("read-error", Ending::ReadError),
-        ("deposed", Ending::Deposed),
+impl Keyword for FailureMode {
+    const KEYWORDS: &'static [KeywordEntry<FailureMode>] = &[
+        ("kill", FailureMode::Kill),
+        ("nothing", FailureMode::Nothing),
+        ("everything", FailureMode::Everything),
+        ("half", FailureMode::Half),
+        ("torn", FailureMode::Torn),
+        ("sectors", FailureMode::Sectors),
+        ("pause", FailureMode::Pause),
+        ("sync-error", FailureMode::SyncError),
+        ("short-write", FailureMode::ShortWrite),
+        ("write-error", FailureMode::WriteError),
+        ("disk-full", FailureMode::DiskFull),
+        ("read-error", FailureMode::ReadError),
+        ("deposed", FailureMode::Deposed),
     ];
 }
 
-/// Groups of endings. A run has all endings of a group or none. `Deposed` is not here, because the turmoil draws it separately.
-pub const KINDS_OF_ENDING: [&[Ending]; 8] = [
-    &[Ending::Kill],
-    &[Ending::Nothing, Ending::Everything, Ending::Half, Ending::Torn, Ending::Sectors],
-    &[Ending::Pause],
-    &[Ending::SyncError],
-    &[Ending::ShortWrite],
-    &[Ending::WriteError],
-    &[Ending::DiskFull],
-    &[Ending::ReadError],
+/// Groups of failure modes. A run has all failure modes of a group or none. `Deposed` is not here, because the nemesis
+/// draws it separately.
+pub const FAILURE_GROUPS: [&[FailureMode]; 8] = [
+    &[FailureMode::Kill],
+    &[FailureMode::Nothing, FailureMode::Everything, FailureMode::Half, FailureMode::Torn, FailureMode::Sectors],
+    &[FailureMode::Pause],
+    &[FailureMode::SyncError],
+    &[FailureMode::ShortWrite],
+    &[FailureMode::WriteError],
+    &[FailureMode::DiskFull],
+    &[FailureMode::ReadError],
 ];
 
-impl Worded for Messages {
-    const WORDS: &'static [Word<Messages>] = &[("arrive", Messages::Arrive), ("lost", Messages::Lost)];
+impl Keyword for Messages {
+    const KEYWORDS: &'static [KeywordEntry<Messages>] = &[("arrive", Messages::Arrive), ("lost", Messages::Lost)];
 }
 
-impl Worded for Back {
-    const WORDS: &'static [Word<Back>] = &[("at-once", Back::AtOnce), ("soon", Back::Soon), ("late", Back::Late)];
+impl Keyword for Recovery {
+    const KEYWORDS: &'static [KeywordEntry<Recovery>] =
+        &[("at-once", Recovery::AtOnce), ("soon", Recovery::Soon), ("late", Recovery::Late)];
 }
 
 /// Writes `17:server:nothing:lost:late`, or `c17:...` for the change of the disk with the number 17.
-impl std::fmt::Display for Strike {
+impl std::fmt::Display for InjectedFault {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (mark, number) = match self.moment {
             Moment::Step(number) => ("", number),
             Moment::Change(number) => ("c", number),
         };
-        let words = [self.victim.word(), self.ending.word(), self.messages.word(), self.back.word()];
+        let words = [self.victim.keyword(), self.mode.keyword(), self.messages.keyword(), self.back.keyword()];
         write!(f, "{mark}{number}:{}", words.join(":"))
     }
 }
 
-impl Strike {
-    /// The change of the victim's disk before which the strike comes down, if that is its moment.
+impl InjectedFault {
+    /// The change of the victim's disk before which the fault is injected, if that is its moment.
     pub fn change(&self) -> Option<u64> {
         match self.moment {
             Moment::Change(change) => Some(change),
@@ -185,20 +195,20 @@ impl Strike {
     }
 
     /// Reads what `Display` prints.
-    pub fn of_text(text: &str) -> Option<Strike> {
+    pub fn of_text(text: &str) -> Option<InjectedFault> {
         let mut parts = text.split(':');
         let moment = parts.next()?;
         let moment = match moment.strip_prefix('c') {
             Some(number) => Moment::Change(number.parse().ok()?),
             None => Moment::Step(moment.parse().ok()?),
         };
-        let strike = Strike {
+        let fault = InjectedFault {
             moment,
-            victim: Victim::of_word(parts.next()?)?,
-            ending: Ending::of_word(parts.next()?)?,
-            messages: Messages::of_word(parts.next()?)?,
-            back: Back::of_word(parts.next()?)?,
+            victim: Victim::from_keyword(parts.next()?)?,
+            mode: FailureMode::from_keyword(parts.next()?)?,
+            messages: Messages::from_keyword(parts.next()?)?,
+            back: Recovery::from_keyword(parts.next()?)?,
         };
-        parts.next().is_none().then_some(strike)
+        parts.next().is_none().then_some(fault)
     }
 }

@@ -1,5 +1,5 @@
-//! A stranger who knows a transaction's id and pretends to lead it. His requests come over another session, so they must have no
-//! effect (P11, P100).
+//! An impostor who knows a transaction's id and pretends to be its client. The requests arrive over another session, so
+//! they must have no effect (P11, P100).
 
 use handfast_coordinator::{self as coordinator, Report, Votes};
 use handfast_protocol::{ConnectionId, ResourceKind};
@@ -11,20 +11,20 @@ use crate::names;
 use crate::probes::Probe;
 use crate::server::{ServerId, Waiter};
 
-/// The stranger's connection. It began no transaction and never closes.
-const STRANGER: ConnectionId = ConnectionId(u64::MAX - 1);
+/// The impostor's connection. It began no transaction and never closes.
+const IMPOSTOR: ConnectionId = ConnectionId(u64::MAX - 1);
 
 impl World {
-    /// Sends a stranger's report on the client's transaction. Before he reports a commit he also asks for it, as if the client
-    /// had finished its work.
-    pub(super) fn meddle(&mut self, client: ClientId, report: Report) {
-        let Some(id) = self.desks[client.0].client.open_attempt().map(|attempt| attempt.id) else { return };
-        let is_two_phase = self.plan.scene.way.database() == Some(ResourceKind::PostgresTwoPhase);
+    /// Sends an impostor's report for the client's transaction. A report of a commit is preceded by a commit request,
+    /// as if the client had finished its work.
+    pub(super) fn impersonate(&mut self, client: ClientId, report: Report) {
+        let Some(id) = self.slots[client.0].client.open_attempt().map(|attempt| attempt.id) else { return };
+        let is_two_phase = self.plan.scenario.commit_mode.database() == Some(ResourceKind::PostgresTwoPhase);
         let prepared = if is_two_phase { vec![names::ledger()] } else { Vec::new() };
         let commit = coordinator::Request::Commit { id, votes: Votes { prepared, joining: None } };
         let claims = (report == Report::Committed).then_some(commit);
         for ask in claims.into_iter().chain([coordinator::Request::Report { id, report }]) {
-            self.stranger_asks(self.coordinator(), Request::Coordinator(ask));
+            self.impostor_sends(self.coordinator(), Request::Coordinator(ask));
         }
     }
 
@@ -34,18 +34,18 @@ impl World {
         let Some(process) = self.server(ServerId::Queues).process.as_ref() else { return };
         let prepared: Vec<_> = process.node().state().queue.branches_after(None).cloned().collect();
         for xid in prepared {
-            self.stranger_asks(ServerId::Queues, Request::Queue(manager::Request::Rollback { xid, blame: None }));
+            self.impostor_sends(ServerId::Queues, Request::Queue(manager::Request::Rollback { xid, blame: None }));
         }
     }
 
-    fn stranger_asks(&mut self, server: ServerId, ask: Request) {
+    fn impostor_sends(&mut self, server: ServerId, ask: Request) {
         let now = self.now;
         if self.stalled.contains(&server) {
             return;
         }
         let Some(process) = self.server(server).process.as_mut() else { return };
-        let result = process.request(now, STRANGER, ask, Waiter::Operator);
-        self.probes[Probe::Meddled] += 1;
+        let result = process.request(now, IMPOSTOR, ask, Waiter::Operator);
+        self.probes[Probe::ImpostorRequests] += 1;
         self.settle(server, result).expect("nothing fails when a stranger speaks");
     }
 }

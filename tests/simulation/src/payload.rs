@@ -1,13 +1,14 @@
-//! The orders of a run: the content of a message's body, and the key by which the checker recognises it.
+//! The message bodies of the simulated orders, and the keys by which the checker identifies them.
 
 use handfast_checker::history::{Message, Row};
 
 use crate::database::OrderRow;
 
-/// The body of an order: its key, its worth, whether it can be processed, and some ballast. A shipment has the body of its order.
-pub fn body(number: u32, is_poison: bool, ballast: u32) -> String {
+/// The body of an order: its key, its worth, whether it can be processed, and some padding. A shipment has the body of
+/// its order.
+pub fn body(number: u32, is_poison: bool, padding: u32) -> String {
     let temper = if is_poison { POISON } else { "sound" };
-    format!("{} {} {temper} {}", name(number), worth(number), "x".repeat(ballast as usize))
+    format!("{} {} {temper} {}", name(number), worth(number), "x".repeat(padding as usize))
 }
 
 /// The body of the invoice that goes with an order's shipment. Its worth is 0.

@@ -1,9 +1,8 @@
-//! Crash-recoveries that one processor simulates in a second.
+//! Measures the simulator's throughput in crash recoveries per CPU second.
 //!
-//! A crash-recovery counts when a server or a coordinator ended by a kill, a loss of power or a failed disk, and comes back. It
-//! then recovers its log and its store from the disk, its invariants are checked, and its state is compared with the log's. The
-//! time includes the whole run: setting the scene, the clients' work, the audit and the checker. Recoveries of databases, deaths
-//! of clients and ends of leaderships take time but do not count.
+//! A recovery counts when a server restarts after a kill, a power loss or a disk failure: it recovers its log and
+//! store, and its state is verified. The time covers the whole run, including setup, audit and checker. Database
+//! recoveries, client crashes and leadership changes take time but are not counted.
 
 use std::time::Duration;
 
@@ -11,16 +10,16 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::probes::{Probe, Probes};
 
-/// See the module.
+/// A number of crash recoveries and the CPU time they took.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Pace {
+pub struct Throughput {
     pub recoveries: u64,
     /// The processor time of all threads together. Other programs on the machine do not add to it.
     pub busy: Duration,
 }
 
-impl Pace {
-    pub fn add(&mut self, other: Pace) {
+impl Throughput {
+    pub fn add(&mut self, other: Throughput) {
         self.recoveries += other.recoveries;
         self.busy += other.busy;
     }
@@ -31,7 +30,7 @@ impl Pace {
     }
 }
 
-impl std::fmt::Display for Pace {
+impl std::fmt::Display for Throughput {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (count, each_second) = (self.recoveries, self.each_second());
         write!(f, "{count} crash-recoveries in {:.1?} of processor time, {each_second:.0} a second", self.busy)
@@ -49,8 +48,8 @@ impl ThreadClock {
         ThreadClock { began: now() }
     }
 
-    pub fn pace(&self, probes: &Probes) -> Pace {
-        Pace { recoveries: probes[Probe::ServerRecoveries], busy: now().saturating_sub(self.began) }
+    pub fn throughput(&self, probes: &Probes) -> Throughput {
+        Throughput { recoveries: probes[Probe::ServerRecoveries], busy: now().saturating_sub(self.began) }
     }
 }
 

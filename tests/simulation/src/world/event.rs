@@ -1,22 +1,22 @@
-//! The events of a run. Each event is one step, and a member may die before any of them.
+//! The simulator's events. Each event is one step, and a fault can be injected before any of them.
 
 use handfast_coordinator::{Ask, CallFailed, Resource, Told};
 use handfast_state_machine::{Answer, Refusal, Request};
 
 use super::links::Cut;
-use super::{ClientId, FrameId, SessionId, Visit};
+use super::{ClientId, FrameId, GuestStep, SessionId};
 use crate::database::{Connection, Reply, Statement};
-use crate::server::{Caller, Chore, Progress, ServerId};
+use crate::server::{Caller, Progress, ServerId, Task};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Happening {
+pub enum SimEvent {
     /// A request reaches its server.
     Frame {
         session: SessionId,
         frame: FrameId,
         ask: Request,
     },
-    /// A sign of life reaches the server.
+    /// A keep-alive reaches the server.
     KeepAlive {
         session: SessionId,
     },
@@ -36,9 +36,9 @@ pub enum Happening {
         session: SessionId,
         was_there: bool,
     },
-    Chore {
+    Task {
         server: ServerId,
-        chore: Chore,
+        task: Task,
     },
     Tick {
         server: ServerId,
@@ -85,11 +85,11 @@ pub enum Happening {
     /// The end of a client's pause.
     Wake {
         client: ClientId,
-        life: u64,
+        generation: u64,
     },
     KeepAliveDue {
         client: ClientId,
-        life: u64,
+        generation: u64,
     },
     RestartServer {
         server: ServerId,
@@ -108,12 +108,12 @@ pub enum Happening {
         cut: Cut,
     },
     /// The next request of the guest, or about it, reaches the queue manager.
-    Guest(Visit),
+    Guest(GuestStep),
 }
 
-/// A stream or a thread. The events of a lane keep their order.
+/// A stream or a thread. The events of a channel keep their order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Lane {
+pub enum Channel {
     ToServer(SessionId),
     ToClient(SessionId),
     ToDatabase(Connection),
@@ -121,43 +121,45 @@ pub enum Lane {
     Log(ServerId),
 }
 
-impl Happening {
-    /// The event's lane. An event without a lane may overtake all others.
-    pub fn lane(&self) -> Option<Lane> {
+impl SimEvent {
+    /// The event's channel. An event without a channel may overtake all others.
+    pub fn channel(&self) -> Option<Channel> {
         Some(match self {
-            Happening::Frame { session, .. }
-            | Happening::KeepAlive { session }
-            | Happening::Disconnected { session, .. } => Lane::ToServer(*session),
-            Happening::Answer { session, .. } | Happening::SessionLost { session, .. } => Lane::ToClient(*session),
-            Happening::Statement { connection, .. } | Happening::HungUp { connection } => Lane::ToDatabase(*connection),
-            Happening::Reply { connection, .. } => Lane::FromDatabase(*connection),
-            Happening::Chore { server, chore: Chore::Append | Chore::Sync } => Lane::Log(*server),
-            Happening::Chore { .. }
-            | Happening::Tick { .. }
-            | Happening::Barrier { .. }
-            | Happening::Call { .. }
-            | Happening::CallGoesOn { .. }
-            | Happening::Called { .. }
-            | Happening::FlushDatabase
-            | Happening::Wake { .. }
-            | Happening::KeepAliveDue { .. }
-            | Happening::RestartServer { .. }
-            | Happening::RestartDatabase
-            | Happening::RestartClient { .. }
-            | Happening::Resume { .. }
-            | Happening::ResumeServer { .. }
-            | Happening::Healed { .. }
-            | Happening::Guest(_) => return None,
+            SimEvent::Frame { session, .. }
+            | SimEvent::KeepAlive { session }
+            | SimEvent::Disconnected { session, .. } => Channel::ToServer(*session),
+            SimEvent::Answer { session, .. } | SimEvent::SessionLost { session, .. } => Channel::ToClient(*session),
+            SimEvent::Statement { connection, .. } | SimEvent::HungUp { connection } => {
+                Channel::ToDatabase(*connection)
+            }
+            SimEvent::Reply { connection, .. } => Channel::FromDatabase(*connection),
+            SimEvent::Task { server, task: Task::Append | Task::Sync } => Channel::Log(*server),
+            SimEvent::Task { .. }
+            | SimEvent::Tick { .. }
+            | SimEvent::Barrier { .. }
+            | SimEvent::Call { .. }
+            | SimEvent::CallGoesOn { .. }
+            | SimEvent::Called { .. }
+            | SimEvent::FlushDatabase
+            | SimEvent::Wake { .. }
+            | SimEvent::KeepAliveDue { .. }
+            | SimEvent::RestartServer { .. }
+            | SimEvent::RestartDatabase
+            | SimEvent::RestartClient { .. }
+            | SimEvent::Resume { .. }
+            | SimEvent::ResumeServer { .. }
+            | SimEvent::Healed { .. }
+            | SimEvent::Guest(_) => return None,
         })
     }
 
     /// Whether the event is inside this server, and so ends with its process.
     pub fn is_inside(&self, id: ServerId) -> bool {
         match self {
-            Happening::Chore { server, .. } | Happening::Tick { server } | Happening::Barrier { server, .. } => {
+            SimEvent::Task { server, .. } | SimEvent::Tick { server } | SimEvent::Barrier { server, .. } => {
                 *server == id
             }
-            Happening::Called { caller, .. } => caller.server == id,
+            SimEvent::Called { caller, .. } => caller.server == id,
             _ => false,
         }
     }

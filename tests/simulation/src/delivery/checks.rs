@@ -1,4 +1,4 @@
-//! Judges a run: A30 to A34.
+//! Checks the forwarding properties A30 to A34.
 
 use std::fmt;
 
@@ -24,19 +24,19 @@ pub struct Sent {
 
 /// A property that does not hold, and why.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fault {
+pub struct Violation {
     pub property: &'static str,
     pub fact: String,
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.property, self.fact)
     }
 }
 
-fn hold(holds: bool, property: &'static str, fact: impl FnOnce() -> String) -> Result<(), Fault> {
-    if holds { Ok(()) } else { Err(Fault { property, fact: fact() }) }
+fn hold(holds: bool, property: &'static str, fact: impl FnOnce() -> String) -> Result<(), Violation> {
+    if holds { Ok(()) } else { Err(Violation { property, fact: fact() }) }
 }
 
 pub(super) fn number(message: &StoredMessage) -> u64 {
@@ -50,7 +50,7 @@ impl TwoServers {
     }
 
     /// A32: a reader sees all messages of a transaction or none. Nobody takes any in these runs.
-    pub(super) fn judge_on_the_way(&self) -> Result<(), Fault> {
+    pub(super) fn check_in_flight(&self) -> Result<(), Violation> {
         let there = self.numbers();
         self.sent.iter().filter(|sent| sent.count > 1).try_for_each(|sent| {
             let found = there.iter().filter(|at| (sent.first..sent.first + sent.count).contains(at)).count() as u64;
@@ -59,7 +59,7 @@ impl TwoServers {
         })
     }
 
-    pub(super) fn judge_end(&self) -> Result<(), Fault> {
+    pub(super) fn check_final_state(&self) -> Result<(), Violation> {
         let (there, dead) = (self.numbers(), self.plant.messages("dead-letter"));
         let dead_there: Vec<u64> = self.berlin.messages("dead-letter").iter().map(number).collect();
         for sent in &self.sent {
@@ -91,15 +91,15 @@ impl TwoServers {
             member
                 .node
                 .check_invariants()
-                .map_err(|broken| Fault { property: "invariant", fact: broken.to_string() })?;
+                .map_err(|broken| Violation { property: "invariant", fact: broken.to_string() })?;
         }
         Ok(())
     }
 
-    /// A34: the way is free after the last trouble.
-    pub(super) fn stuck(&self) -> Fault {
+    /// Reports a violation of A34: messages are still undelivered after the last fault.
+    pub(super) fn stuck(&self) -> Violation {
         let waiting: Vec<u64> = self.plant.messages("shipments@berlin").iter().map(number).collect();
         let remotes = format!("{:?}", self.plant.node.state().queue.outgoing_queues().collect::<Vec<_>>());
-        Fault { property: "A34", fact: format!("{waiting:?} are still at plant; {remotes}") }
+        Violation { property: "A34", fact: format!("{waiting:?} are still at plant; {remotes}") }
     }
 }

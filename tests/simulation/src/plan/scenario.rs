@@ -1,16 +1,16 @@
-//! The setting of a run.
+//! The scenario of a run: commit mode, workload, server sizes and random seed.
 
 use std::collections::BTreeSet;
 
+use super::commit_mode::CommitMode;
+use super::keyword::Keyword;
 use super::mutant::Mutant;
 use super::sizes::Sizes;
-use super::way::Way;
-use super::word::Worded;
 
-/// Everything about a run except its strikes.
+/// Everything about a run except its faults.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Scene {
-    pub way: Way,
+pub struct Scenario {
+    pub commit_mode: CommitMode,
     pub orders: u32,
     /// The number of orders that always fail and become dead letters. They are the first ones.
     pub poisons: u32,
@@ -23,7 +23,7 @@ pub struct Scene {
     /// queue at the beginning.
     pub imported: u32,
     /// Extra bytes in each order. Large orders fill the log's segments.
-    pub ballast: u32,
+    pub padding: u32,
     /// A single client reads exclusively and in order. Several clients share the queue.
     pub clients: u32,
     /// The number of clients in the next stage, which receive shipments and forward them.
@@ -49,40 +49,40 @@ pub struct Scene {
     pub journal: u32,
     pub sizes: Sizes,
     pub mutant: Mutant,
-    /// Random choices and random trouble. Without it, the oldest pending event always happens next.
-    pub trouble: Option<Trouble>,
+    /// Random choices and random faults. Without it, the oldest pending event always happens next.
+    pub random_faults: Option<RandomFaults>,
 }
 
 /// The source of a run's random choices and faults.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Trouble {
+pub struct RandomFaults {
     pub seed: u64,
-    /// Servers die again and again, for long enough to process all orders.
+    /// Servers crash again and again, for long enough to process all orders.
     pub is_storm: bool,
-    /// The numbers of the drawn blows that come down. `None` stands for all of them.
+    /// The numbers of the random faults that are injected. `None` stands for all of them.
     pub only: Option<BTreeSet<u64>>,
 }
 
-impl Trouble {
-    pub fn of_seed(seed: u64) -> Trouble {
-        Trouble { seed, is_storm: false, only: None }
+impl RandomFaults {
+    pub fn of_seed(seed: u64) -> RandomFaults {
+        RandomFaults { seed, is_storm: false, only: None }
     }
 
-    pub fn storm(seed: u64) -> Trouble {
-        Trouble { is_storm: true, ..Trouble::of_seed(seed) }
+    pub fn storm(seed: u64) -> RandomFaults {
+        RandomFaults { is_storm: true, ..RandomFaults::of_seed(seed) }
     }
 }
 
-impl Default for Scene {
-    fn default() -> Scene {
-        Scene {
-            way: Way::Local,
+impl Default for Scenario {
+    fn default() -> Scenario {
+        Scenario {
+            commit_mode: CommitMode::Local,
             orders: 2,
             poisons: 0,
             attempts: 0,
             expiring: 0,
             imported: 0,
-            ballast: 0,
+            padding: 0,
             clients: 1,
             onward: 0,
             combined: 0,
@@ -93,26 +93,26 @@ impl Default for Scene {
             journal: 0,
             sizes: Sizes::default(),
             mutant: Mutant::None,
-            trouble: None,
+            random_faults: None,
         }
     }
 }
 
-impl Scene {
+impl Scenario {
     /// Takes one word of the text. Returns false if the word is unknown.
-    pub(super) fn set(&mut self, word: &str) -> bool {
-        if let Some(way) = Way::of_word(word) {
-            self.way = way;
+    pub(super) fn set(&mut self, keyword: &str) -> bool {
+        if let Some(commit_mode) = CommitMode::from_keyword(keyword) {
+            self.commit_mode = commit_mode;
             return true;
         }
-        let Some((name, value)) = word.split_once('=') else { return false };
+        let Some((name, value)) = keyword.split_once('=') else { return false };
         let set = match name {
             "orders" => value.parse().map(|orders| self.orders = orders).is_ok(),
             "poisons" => value.parse().map(|orders| self.poisons = orders).is_ok(),
             "attempts" => value.parse().map(|attempts| self.attempts = attempts).is_ok(),
             "expiring" => value.parse().map(|orders| self.expiring = orders).is_ok(),
             "imported" => value.parse().map(|orders| self.imported = orders).is_ok(),
-            "ballast" => value.parse().map(|bytes| self.ballast = bytes).is_ok(),
+            "ballast" => value.parse().map(|bytes| self.padding = bytes).is_ok(),
             "onward" => value.parse().map(|clients| self.onward = clients).is_ok(),
             "combined" => value.parse().map(|combined| self.combined = combined).is_ok(),
             "invoices" => value.parse().map(|invoices| self.invoices = invoices).is_ok(),
@@ -122,20 +122,20 @@ impl Scene {
             "journal" => value.parse().map(|journal| self.journal = journal).is_ok(),
             "clients" => value.parse().map(|clients| self.clients = clients).is_ok(),
             "mutant" => Mutant::of_name(value).map(|mutant| self.mutant = mutant).is_some(),
-            "seed" => value.parse().map(|seed| self.trouble = Some(Trouble::of_seed(seed))).is_ok(),
-            "storm" => value.parse().map(|seed| self.trouble = Some(Trouble::storm(seed))).is_ok(),
+            "seed" => value.parse().map(|seed| self.random_faults = Some(RandomFaults::of_seed(seed))).is_ok(),
+            "storm" => value.parse().map(|seed| self.random_faults = Some(RandomFaults::storm(seed))).is_ok(),
             "only" => self.keep_only(value),
             name => self.sizes.set(name, value),
         };
         set && self.clients > 0
     }
 
-    /// Reads the value of `only=3,17`, which stands after the seed. `only=` leaves out all blows.
+    /// Reads the value of `only=3,17`, which stands after the seed. `only=` leaves out all random faults.
     fn keep_only(&mut self, value: &str) -> bool {
         let numbers = value.split(',').filter(|number| !number.is_empty()).map(str::parse);
-        match (&mut self.trouble, numbers.collect::<Result<BTreeSet<u64>, _>>()) {
-            (Some(trouble), Ok(numbers)) => {
-                trouble.only = Some(numbers);
+        match (&mut self.random_faults, numbers.collect::<Result<BTreeSet<u64>, _>>()) {
+            (Some(random_faults), Ok(numbers)) => {
+                random_faults.only = Some(numbers);
                 true
             }
             (None, _) | (_, Err(_)) => false,
@@ -144,16 +144,16 @@ impl Scene {
 }
 
 /// Writes `local orders=2 clients=1`, then every option that is not the default.
-impl std::fmt::Display for Scene {
+impl std::fmt::Display for Scenario {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Scene {
-            way,
+        let Scenario {
+            commit_mode,
             orders,
             poisons,
             attempts,
             expiring,
             imported,
-            ballast,
+            padding,
             clients,
             onward,
             combined,
@@ -164,15 +164,15 @@ impl std::fmt::Display for Scene {
             journal,
             sizes,
             mutant,
-            trouble,
+            random_faults,
         } = self;
-        write!(f, "{} orders={orders} clients={clients}{sizes}", way.word())?;
+        write!(f, "{} orders={orders} clients={clients}{sizes}", commit_mode.keyword())?;
         for (name, number) in [
             ("poisons", poisons),
             ("attempts", attempts),
             ("expiring", expiring),
             ("imported", imported),
-            ("ballast", ballast),
+            ("ballast", padding),
             ("onward", onward),
             ("combined", combined),
             ("invoices", invoices),
@@ -188,7 +188,7 @@ impl std::fmt::Display for Scene {
         if *mutant != Mutant::None {
             write!(f, " mutant={}", mutant.name())?;
         }
-        let Some(Trouble { seed, is_storm, only }) = trouble else { return Ok(()) };
+        let Some(RandomFaults { seed, is_storm, only }) = random_faults else { return Ok(()) };
         write!(f, " {}={seed}", if *is_storm { "storm" } else { "seed" })?;
         let Some(only) = only else { return Ok(()) };
         let numbers: Vec<String> = only.iter().map(u64::to_string).collect();

@@ -1,4 +1,4 @@
-//! Writes the history of a run: the clients' requests and answers, the absences of members, and the steps that become durable.
+//! Records the history of a run: client operations and results, process downtime, and durable transaction steps.
 
 use handfast_checker::history::{Event, EventKind, Fact, Finding, Message, Op, State};
 use handfast_coordinator::{self as coordinator, KnownOutcome};
@@ -6,35 +6,35 @@ use handfast_protocol::{RollbackReason, Xid};
 use handfast_queue::manager::{self, NewBody, NewMessage};
 use handfast_state_machine::{Answer, Refusal, Request};
 
-use super::{ClientId, Desk, World};
-use crate::client::{ClientOutcome, Heard, Role};
+use super::{ClientId, ClientSlot, World};
+use crate::client::{ClientOutcome, RequestResult, Role};
 use crate::database::{Reply, Statement};
-use crate::goods;
 use crate::names;
+use crate::payload;
 use crate::probes::Probe;
 use crate::server::ServerId;
 use crate::watcher;
 
 impl World {
-    pub(super) fn tell(&mut self, process: &str, what: EventKind) {
+    pub(super) fn record(&mut self, process: &str, what: EventKind) {
         let at = self.now.0 * 1_000;
         self.note(|| format!("      {process}: {what:?}"));
         self.history.events.push(Event { at, process: process.to_owned(), what });
     }
 
-    pub(super) fn inform(&mut self, process: &str, fact: Fact) {
-        self.tell(process, EventKind::Info(fact));
+    pub(super) fn record_fact(&mut self, process: &str, fact: Fact) {
+        self.record(process, EventKind::Info(fact));
     }
 
     /// The process is away. Until it is back, everybody who depends on it may wait.
-    pub(super) fn goes_away(&mut self, process: &str) {
-        self.inform(process, Fact::Unavailable);
+    pub(super) fn record_unavailable(&mut self, process: &str) {
+        self.record_fact(process, Fact::Unavailable);
     }
 
     /// The process is back, unless another fault still keeps it away.
-    pub(super) fn is_back(&mut self, process: &str) {
+    pub(super) fn record_available(&mut self, process: &str) {
         if !self.is_away(process) {
-            self.inform(process, Fact::Available);
+            self.record_fact(process, Fact::Available);
         }
     }
 
@@ -47,37 +47,37 @@ impl World {
         let is_database_away = process == names::LEDGER
             && self.database.as_ref().is_some_and(|database| !database.is_up || !database.flushes);
         let is_client_away =
-            (0..self.desks.len()).map(ClientId).find(|id| self.client_name(*id) == process).is_some_and(|id| {
-                let desk = &self.desks[id.0];
-                !desk.is_up || desk.is_paused
+            (0..self.slots.len()).map(ClientId).find(|id| self.client_name(*id) == process).is_some_and(|id| {
+                let slot = &self.slots[id.0];
+                !slot.is_up || slot.is_paused
             });
         let is_cut_off = self.cuts.iter().any(|(cut, _)| self.behind(cut.link) == process);
         is_server_away || is_database_away || is_client_away || is_cut_off
     }
 
     /// The process was away for a moment, because a message from or to it was lost or late.
-    pub(super) fn falters(&mut self, process: &str) {
-        self.goes_away(process);
-        self.is_back(process);
+    pub(super) fn record_brief_outage(&mut self, process: &str) {
+        self.record_unavailable(process);
+        self.record_available(process);
     }
 
-    pub(super) fn everybody_falters(&mut self) {
-        let names: Vec<String> = (0..self.desks.len()).map(|at| self.client_name(ClientId(at))).collect();
-        names.iter().for_each(|name| self.falters(name));
+    pub(super) fn record_client_outages(&mut self) {
+        let names: Vec<String> = (0..self.slots.len()).map(|at| self.client_name(ClientId(at))).collect();
+        names.iter().for_each(|name| self.record_brief_outage(name));
     }
 
-    /// The client's name in the history. Each life of a worker counts as another process.
+    /// The client's name in the history. Each generation of a worker counts as another process.
     pub(super) fn client_name(&self, id: ClientId) -> String {
-        let desk = &self.desks[id.0];
-        match desk.role {
-            // All lives of the importer count as one sender.
+        let slot = &self.slots[id.0];
+        match slot.role {
+            // All generations of the importer count as one sender.
             Role::Import(_) => names::IMPORTER.to_owned(),
-            Role::Work(_) => format!("client-{}.{}", id.0 + 1, desk.life),
+            Role::Work(_) => format!("client-{}.{}", id.0 + 1, slot.generation),
         }
     }
 
-    pub(super) fn asks(&mut self, id: ClientId, ask: &Request) {
-        let transaction = self.desks[id.0].client.open_attempt().map(|attempt| attempt.id.to_string());
+    pub(super) fn record_request(&mut self, id: ClientId, ask: &Request) {
+        let transaction = self.slots[id.0].client.open_attempt().map(|attempt| attempt.id.to_string());
         let op = match ask {
             Request::Coordinator(coordinator::Request::Begin { .. }) => Op::Begin { transaction: String::new() },
             Request::Coordinator(coordinator::Request::Commit { id, .. }) => Op::Commit { transaction: id.to_string() },
@@ -97,7 +97,7 @@ impl World {
             }
             // The message keeps its label, so it does not name this transaction.
             Request::Queue(manager::Request::MoveReceived { way: manager::Way::To(queue), .. }) => {
-                let attempt = self.desks[id.0].client.open_attempt();
+                let attempt = self.slots[id.0].client.open_attempt();
                 let moved = attempt.and_then(|attempt| Some((attempt.order.as_ref()?, attempt.received.as_ref()?)));
                 let (body, (_, _, label)) = moved.expect("only a received message is moved");
                 Op::Send { transaction, queue: queue.to_string(), message: message(body.as_bytes(), label) }
@@ -106,13 +106,13 @@ impl World {
                 Op::Receive { transaction, queue: queue.to_string(), message: None }
             }
             Request::Queue(manager::Request::Send { producer: Some(at), .. })
-                if at.sequence < self.desks[id.0].imports_told =>
+                if at.sequence < self.slots[id.0].imports_recorded =>
             {
                 return;
             }
             Request::Queue(manager::Request::Send { messages, producer, .. }) => match messages.as_slice() {
                 [message] => {
-                    self.desks[id.0].imports_told += u64::from(producer.is_some());
+                    self.slots[id.0].imports_recorded += u64::from(producer.is_some());
                     Op::Send { transaction, queue: message.queue.to_string(), message: sent(message) }
                 }
                 _ => return,
@@ -124,13 +124,13 @@ impl World {
 
     fn invoke(&mut self, id: ClientId, op: Op) {
         let name = self.client_name(id);
-        self.desks[id.0].asked = Some(op.clone());
-        self.tell(&name, EventKind::Invoke(op));
+        self.slots[id.0].asked = Some(op.clone());
+        self.record(&name, EventKind::Invoke(op));
     }
 
     pub(super) fn executes(&mut self, id: ClientId, statement: &Statement) {
         if let Statement::Insert(row) = statement {
-            let row = goods::row(row);
+            let row = payload::row(row);
             self.invoke(id, Op::Write { transaction: row.by.clone(), resource: names::ledger().to_string(), row });
         }
         if let Statement::Decide { id: committed } = statement
@@ -142,7 +142,7 @@ impl World {
     }
 
     pub(super) fn replied(&mut self, id: ClientId, reply: Reply) {
-        if let Some(op @ Op::Write { .. }) = self.desks[id.0].asked.clone() {
+        if let Some(op @ Op::Write { .. }) = self.slots[id.0].asked.clone() {
             let what = match reply {
                 Reply::Done => EventKind::Ok(op),
                 Reply::Lost => EventKind::Unknown(op),
@@ -159,59 +159,61 @@ impl World {
 
     /// Whether the decision is delegated to the last resource before that has done its work.
     fn is_delegated(&self, id: ClientId) -> bool {
-        self.desks[id.0].client.open_attempt().is_some_and(|attempt| attempt.is_delegated)
+        self.slots[id.0].client.open_attempt().is_some_and(|attempt| attempt.is_delegated)
     }
 
     /// Whether the last resource joins with the request to commit.
     fn joins(&self, id: ClientId) -> bool {
-        matches!(&self.desks[id.0].role, Role::Work(job) if job.joining.is_some())
+        matches!(&self.slots[id.0].role, Role::Work(job) if job.joining.is_some())
     }
 
     /// Records how a client's request ended. The result of a commit follows later, when the client knows the outcome.
-    pub(super) fn hears(&mut self, id: ClientId, heard: &Heard) {
-        self.hears_of_timeout(id, heard);
-        let is_full = matches!(heard, Heard::Answer(Err(Refusal::Queue(refused))) if refused.is_full());
+    pub(super) fn record_result(&mut self, id: ClientId, heard: &RequestResult) {
+        self.record_timeout(id, heard);
+        let is_full = matches!(heard, RequestResult::Answer(Err(Refusal::Queue(refused))) if refused.is_full());
         self.probes[Probe::QueueFull] += u64::from(is_full);
-        if let Role::Import(_) = self.desks[id.0].role {
-            return self.importer_hears(id, heard);
+        if let Role::Import(_) = self.slots[id.0].role {
+            return self.record_importer_result(id, heard);
         }
-        let Some(op) = self.desks[id.0].asked.clone() else { return };
-        if let Heard::Answer(Err(Refusal::Queue(manager::RequestRefused::NoSpace { .. }))) = heard {
+        let Some(op) = self.slots[id.0].asked.clone() else { return };
+        if let RequestResult::Answer(Err(Refusal::Queue(manager::RequestRefused::NoSpace { .. }))) = heard {
             let sends =
-                matches!(op, Op::Send { .. }) || matches!(op, Op::Commit { .. }) && self.plan.scene.combined > 0;
+                matches!(op, Op::Send { .. }) || matches!(op, Op::Commit { .. }) && self.plan.scenario.combined > 0;
             assert!(sends, "P18: {op:?} needs no space");
             self.probes[Probe::NoSpace] += 1;
         }
         let what = match (op, heard) {
-            (Op::Commit { .. }, Heard::Answer(Ok(Answer::Coordinator(coordinator::Answer::Go)))) if self.joins(id) => {
+            (Op::Commit { .. }, RequestResult::Answer(Ok(Answer::Coordinator(coordinator::Answer::Go))))
+                if self.joins(id) =>
+            {
                 self.probes[Probe::JoinedWithCommit] += 1;
                 return;
             }
             (Op::Commit { .. }, _) => return,
-            (_, Heard::Answer(Ok(Answer::Coordinator(coordinator::Answer::Begun { id, .. })))) => {
+            (_, RequestResult::Answer(Ok(Answer::Coordinator(coordinator::Answer::Begun { id, .. })))) => {
                 EventKind::Ok(Op::Begin { transaction: id.to_string() })
             }
-            (Op::Receive { queue, .. }, Heard::Answer(Ok(Answer::Begun { id: begun, received, .. }))) => {
+            (Op::Receive { queue, .. }, RequestResult::Answer(Ok(Answer::Begun { id: begun, received, .. }))) => {
                 self.probes[Probe::BegunWithMessage] += 1;
                 let (transaction, name) = (begun.to_string(), self.client_name(id));
-                self.tell(&name, EventKind::Ok(Op::Begin { transaction: transaction.clone() }));
+                self.record(&name, EventKind::Ok(Op::Begin { transaction: transaction.clone() }));
                 return self.has_message(id, Some(transaction), queue, received);
             }
-            (Op::Receive { transaction, queue, .. }, Heard::Answer(Ok(answer))) => match answer {
+            (Op::Receive { transaction, queue, .. }, RequestResult::Answer(Ok(answer))) => match answer {
                 Answer::Queue(manager::Answer::Received(received)) => {
                     return self.has_message(id, transaction, queue, received);
                 }
                 Answer::Queue(manager::Answer::BodyPart(body)) => {
-                    let label = self.desks[id.0].awaiting_body.take().expect("the message came before its body");
+                    let label = self.slots[id.0].awaiting_body.take().expect("the message came before its body");
                     self.probes[Probe::BodiesRead] += 1;
                     EventKind::Ok(Op::Receive { transaction, queue, message: Some(message(body, &label)) })
                 }
                 _ => EventKind::Ok(Op::Receive { transaction, queue, message: None }),
             },
-            (op @ Op::Receive { .. }, _) if self.desks[id.0].awaiting_body.take().is_some() => EventKind::Unknown(op),
-            (op, Heard::Answer(Ok(_))) => EventKind::Ok(op),
-            (op, Heard::Answer(Err(_)) | Heard::Unreachable) => EventKind::Fail(op),
-            (op, Heard::Lost) => EventKind::Unknown(op),
+            (op @ Op::Receive { .. }, _) if self.slots[id.0].awaiting_body.take().is_some() => EventKind::Unknown(op),
+            (op, RequestResult::Answer(Ok(_))) => EventKind::Ok(op),
+            (op, RequestResult::Answer(Err(_)) | RequestResult::Unreachable) => EventKind::Fail(op),
+            (op, RequestResult::Lost) => EventKind::Unknown(op),
         };
         self.answered(id, what);
     }
@@ -220,19 +222,20 @@ impl World {
     fn has_message(&mut self, id: ClientId, transaction: Option<String>, queue: String, received: &manager::Received) {
         let label = &received.message.properties.label;
         if received.apart.is_some() {
-            self.desks[id.0].awaiting_body = Some(label.clone());
-            self.desks[id.0].asked = Some(Op::Receive { transaction, queue, message: None });
+            self.slots[id.0].awaiting_body = Some(label.clone());
+            self.slots[id.0].asked = Some(Op::Receive { transaction, queue, message: None });
             return;
         }
         let message = Some(message(&received.message.body, label));
         self.answered(id, EventKind::Ok(Op::Receive { transaction, queue, message }));
     }
 
-    /// A send of the importer is open until an answer confirms it, in this life or a later one. The queue manager's answers about
-    /// the importer's position are judged here, because the history does not contain them (P24).
-    fn importer_hears(&mut self, id: ClientId, heard: &Heard) {
-        let Heard::Answer(Ok(Answer::Queue(answer))) = heard else { return };
-        let Desk { imports_told: told, asked, .. } = &self.desks[id.0];
+    /// A send of the importer is open until an answer confirms it, in this generation or a later one. The queue
+    /// manager's answers about the importer's position are checked here, because the history does not contain them
+    /// (P24).
+    fn record_importer_result(&mut self, id: ClientId, heard: &RequestResult) {
+        let RequestResult::Answer(Ok(Answer::Queue(answer))) = heard else { return };
+        let ClientSlot { imports_recorded: told, asked, .. } = &self.slots[id.0];
         let (told, open) = (*told, asked.clone());
         let next = match answer {
             manager::Answer::Sent { .. } if open.is_none() => {
@@ -257,41 +260,41 @@ impl World {
     }
 
     /// Records it if the coordinator has given up the client's transaction because of its timeout.
-    fn hears_of_timeout(&mut self, id: ClientId, heard: &Heard) {
+    fn record_timeout(&mut self, id: ClientId, heard: &RequestResult) {
         let reason = match heard {
-            Heard::Answer(Ok(Answer::Coordinator(coordinator::Answer::Outcome(KnownOutcome::RolledBack(reason))))) => {
-                reason
-            }
-            Heard::Answer(Err(Refusal::Coordinator(refused))) => match &**refused {
+            RequestResult::Answer(Ok(Answer::Coordinator(coordinator::Answer::Outcome(KnownOutcome::RolledBack(
+                reason,
+            ))))) => reason,
+            RequestResult::Answer(Err(Refusal::Coordinator(refused))) => match &**refused {
                 coordinator::RequestRefused::RolledBack { reason, .. } => reason,
                 _ => return,
             },
-            Heard::Answer(_) | Heard::Lost | Heard::Unreachable => return,
+            RequestResult::Answer(_) | RequestResult::Lost | RequestResult::Unreachable => return,
         };
-        let Some(attempt) = self.desks[id.0].client.open_attempt() else { return };
+        let Some(attempt) = self.slots[id.0].client.open_attempt() else { return };
         if *reason == RollbackReason::TimedOut {
             let transaction = attempt.id.to_string();
             self.probes[Probe::TimedOut] += 1;
             let name = self.coordinator().name();
-            self.inform(name, Fact::TimedOut { transaction });
+            self.record_fact(name, Fact::TimedOut { transaction });
         }
     }
 
     fn answered(&mut self, id: ClientId, what: EventKind) {
-        self.desks[id.0].asked = None;
+        self.slots[id.0].asked = None;
         let name = self.client_name(id);
-        self.tell(&name, what);
+        self.record(&name, what);
     }
 
     /// Records the end of a client's transaction, as the client knows it.
     pub(super) fn ends(&mut self, id: ClientId, transaction: String, told: ClientOutcome) {
         self.probes[match told {
-            ClientOutcome::Committed => Probe::ToldCommitted,
-            ClientOutcome::Decided => Probe::WentOn,
-            ClientOutcome::RolledBack => Probe::ToldRolledBack,
-            ClientOutcome::Unknown | ClientOutcome::Heuristic(_) => Probe::ToldUnknown,
+            ClientOutcome::Committed => Probe::ReportedCommitted,
+            ClientOutcome::Decided => Probe::SkippedPhaseTwo,
+            ClientOutcome::RolledBack => Probe::ReportedRolledBack,
+            ClientOutcome::Unknown | ClientOutcome::Heuristic(_) => Probe::ReportedUnknown,
         }] += 1;
-        let op = match self.desks[id.0].asked.take() {
+        let op = match self.slots[id.0].asked.take() {
             Some(op @ Op::Commit { .. }) => op,
             _ => {
                 let op = Op::Rollback { transaction: transaction.clone() };
@@ -301,7 +304,7 @@ impl World {
         };
         if told == ClientOutcome::Decided {
             let name = self.client_name(id);
-            self.inform(&name, Fact::SkippedPhaseTwo { transaction: transaction.clone() });
+            self.record_fact(&name, Fact::SkippedPhaseTwo { transaction: transaction.clone() });
         }
         let what = match (told, op) {
             (ClientOutcome::Committed | ClientOutcome::Decided, op)
@@ -311,9 +314,9 @@ impl World {
         };
         self.answered(id, what);
         if matches!(told, ClientOutcome::Heuristic(_)) {
-            self.probes[Probe::ToldHeuristic] += 1;
+            self.probes[Probe::ReportedHeuristic] += 1;
             let name = self.client_name(id);
-            self.inform(&name, Fact::ReportedHeuristic { transaction });
+            self.record_fact(&name, Fact::ReportedHeuristic { transaction });
         }
     }
 
@@ -327,7 +330,7 @@ impl World {
         for entry in entries {
             let steps = self.watchers.entry(id).or_default().saw(&entry);
             for watcher::TransactionStep { transaction, stage, epoch } in steps {
-                self.inform(id.name(), Fact::State { transaction, state: stage, epoch });
+                self.record_fact(id.name(), Fact::State { transaction, state: stage, epoch });
             }
         }
     }
@@ -338,7 +341,7 @@ impl World {
         let process = self.servers[&ServerId::Queues].process.as_ref();
         let epoch = process.and_then(|process| process.node().identity()).map_or(0, |identity| identity.epoch);
         let transaction = watcher::transaction(xid);
-        self.inform(names::QUEUES, Fact::State { transaction, state: State::ReadOnly, epoch });
+        self.record_fact(names::QUEUES, Fact::State { transaction, state: State::ReadOnly, epoch });
     }
 
     /// After a restart, records the state of the server and the state that its log gives. The checker compares them.
@@ -348,11 +351,11 @@ impl World {
         let watcher = self.watchers.entry(id).or_default();
         let (last, digest) = (watcher.last(), watcher.digest());
         if index < last {
-            watcher.complaints.push(format!("entries {} to {last} were synced, and are gone", index + 1));
+            watcher.errors.push(format!("entries {} to {last} were synced, and are gone", index + 1));
             return;
         }
-        self.inform(id.name(), Fact::Applied { index: last, digest });
-        self.inform(id.name(), Fact::Applied { index, digest: live });
+        self.record_fact(id.name(), Fact::Applied { index: last, digest });
+        self.record_fact(id.name(), Fact::Applied { index, digest: live });
     }
 }
 
@@ -364,10 +367,10 @@ fn sent(message: &NewMessage) -> Message {
 }
 
 pub(super) fn message(body: &[u8], label: &str) -> Message {
-    goods::message(&String::from_utf8_lossy(body), label)
+    payload::message(&String::from_utf8_lossy(body), label)
 }
 
-/// The events of a send by the driver, which sets the scene.
+/// The events of a send by the driver, which sets up the scenario.
 pub(super) fn plain_send(queue: String, message: Message, answer: &Result<Answer, Refusal>) -> [EventKind; 2] {
     let op = Op::Send { transaction: None, queue, message };
     [EventKind::Invoke(op.clone()), if answer.is_ok() { EventKind::Ok(op) } else { EventKind::Fail(op) }]

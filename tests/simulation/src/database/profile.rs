@@ -1,9 +1,9 @@
-//! The ways of behaving that differ from database to database, as far as the outcome of a transaction depends on them.
+//! Database profiles: the differences between PostgreSQL, SQLite and MariaDB that can affect a transaction's outcome.
 
 use handfast_protocol::ResourceKind;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Manners {
+pub struct DatabaseProfile {
     /// The database runs in the processes of its clients, on the server's host, and has one writer (P15).
     pub is_embedded: bool,
     /// A statement breaks a rule of its table.
@@ -24,19 +24,23 @@ pub enum Undone {
     Everything,
 }
 
-impl Manners {
-    pub fn of(kind: ResourceKind) -> Manners {
-        let postgres =
-            Manners { is_embedded: false, refused: Undone::Block, stopped: Undone::Block, may_not_flush: false };
+impl DatabaseProfile {
+    pub fn of(kind: ResourceKind) -> DatabaseProfile {
+        let postgres = DatabaseProfile {
+            is_embedded: false,
+            refused: Undone::Block,
+            stopped: Undone::Block,
+            may_not_flush: false,
+        };
         match kind {
             ResourceKind::PostgresMarker | ResourceKind::PostgresTwoPhase | ResourceKind::Service => postgres,
             ResourceKind::SqliteMarker => {
                 let (refused, stopped) = (Undone::Statement, Undone::Statement);
-                Manners { is_embedded: true, refused, stopped, ..postgres }
+                DatabaseProfile { is_embedded: true, refused, stopped, ..postgres }
             }
             ResourceKind::MysqlMarker => {
                 let (refused, stopped) = (Undone::Statement, Undone::Everything);
-                Manners { refused, stopped, may_not_flush: true, ..postgres }
+                DatabaseProfile { refused, stopped, may_not_flush: true, ..postgres }
             }
         }
     }

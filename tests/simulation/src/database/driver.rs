@@ -1,4 +1,4 @@
-//! Answers the coordinator's questions in the same way as the real drivers.
+//! Handles the coordinator's requests to the simulated database, as the real drivers do.
 
 use std::collections::BTreeSet;
 
@@ -20,10 +20,10 @@ impl Database {
     pub fn ask(&mut self, caller: Caller, ask: &Ask) {
         if !self.is_up {
             let result = Err(self.unreachable());
-            return self.tell(caller, result);
+            return self.respond(caller, result);
         }
         // BUSY is never an outcome (P15).
-        if self.manners.is_embedded && (!self.blocks.is_empty() || self.is_committing()) {
+        if self.profile.is_embedded && (!self.blocks.is_empty() || self.is_committing()) {
             return self.refuse(caller, BUSY);
         }
         let is_last = self.resource.kind != ResourceKind::PostgresTwoPhase;
@@ -52,10 +52,10 @@ impl Database {
 
     fn refuse(&mut self, caller: Caller, cause: &str) {
         let resource = self.resource.name.clone();
-        self.tell(caller, Err(CallFailed::Refused { resource, cause: cause.to_owned() }));
+        self.respond(caller, Err(CallFailed::Refused { resource, cause: cause.to_owned() }));
     }
 
-    fn tell(&mut self, caller: Caller, result: Result<Told, CallFailed>) {
+    fn respond(&mut self, caller: Caller, result: Result<Told, CallFailed>) {
         self.answered.push(Answered::Caller { caller, result });
     }
 
@@ -66,17 +66,17 @@ impl Database {
     /// Lets the coordinator in, or answers that the database does not know it, or has seen a later epoch or another incarnation
     /// (P3).
     fn attach(&mut self, caller: Caller, identity: Identity, adopt: bool) {
-        let found = self.live.visitors.get(&identity.coordinator).copied();
+        let found = self.live.attachments.get(&identity.coordinator).copied();
         let is_ahead = |found: &Identity| {
             (found.incarnation, found.epoch) != (identity.incarnation, identity.epoch)
                 && (found.incarnation != identity.incarnation || found.epoch > identity.epoch)
         };
         match found {
-            Some(found) if !adopt && is_ahead(&found) => self.tell(caller, Ok(Told::Ahead { found })),
-            None if !adopt => self.tell(caller, Ok(Told::UnknownCoordinator)),
+            Some(found) if !adopt && is_ahead(&found) => self.respond(caller, Ok(Told::Ahead { found })),
+            None if !adopt => self.respond(caller, Ok(Told::UnknownCoordinator)),
             Some(_) | None => {
                 let slots = (self.resource.kind == ResourceKind::PostgresTwoPhase).then_some(self.slots);
-                self.write_and_tell(caller, Change::Visit(identity), Told::Attached { slots });
+                self.write_and_tell(caller, Change::Attach(identity), Told::Attached { slots });
                 if self.mutant == Mutant::SweepsEverything {
                     let prepared: Vec<Xid> = self.live.prepared.iter().map(|(xid, _)| xid.clone()).collect();
                     prepared.into_iter().for_each(|xid| self.write(Change::RollbackPrepared { xid }, None));
@@ -88,7 +88,7 @@ impl Database {
     fn scan(&mut self, caller: Caller, coordinator: CoordinatorId) {
         let is_ours = |xid: &&Xid| GlobalId::try_from(*xid).is_ok_and(|id| id.coordinator == coordinator);
         let xids = self.live.prepared.iter().map(|(xid, _)| xid).filter(is_ours).cloned().collect();
-        self.tell(caller, Ok(Told::Scanned(xids)));
+        self.respond(caller, Ok(Told::Scanned(xids)));
     }
 
     /// Ends a prepared branch. If the branch is gone, its marker row tells whether it was committed before. Without a row
@@ -102,7 +102,7 @@ impl Database {
         let is_prepared = self.live.has_prepared(xid);
         match (outcome, is_prepared) {
             (Outcome::Committed, true) if self.mutant == Mutant::AcknowledgesUndone => {
-                self.tell(caller, Ok(Told::Done));
+                self.respond(caller, Ok(Told::Done));
             }
             (Outcome::Committed, true) => {
                 let change = Change::CommitPrepared { xid: xid.clone(), id };
@@ -123,7 +123,7 @@ impl Database {
                     (Outcome::RolledBack, None | Some(Outcome::RolledBack)) => Told::Done,
                     (Outcome::RolledBack, Some(Outcome::Committed)) => Told::Heuristic(Heuristic::Commit),
                 };
-                self.tell(caller, Ok(told));
+                self.respond(caller, Ok(told));
             }
         }
     }
@@ -153,7 +153,7 @@ impl Database {
     /// that it reads (P12).
     fn fence(&mut self, caller: Caller, id: GlobalId) {
         if self.mutant == Mutant::PresumesDelegated {
-            return self.tell(caller, Ok(Told::Fenced(Outcome::RolledBack)));
+            return self.respond(caller, Ok(Told::Fenced(Outcome::RolledBack)));
         }
         if !self.flushes {
             return self.refuse(caller, "it does not flush each commit (P49)");
@@ -169,7 +169,7 @@ impl Database {
         }
         let is_trusted = self.mutant == Mutant::TrustsVisibleRow && outcome == Outcome::Committed;
         if self.mutant == Mutant::LooksWithoutFence || is_trusted {
-            return self.tell(caller, Ok(Told::Fenced(outcome)));
+            return self.respond(caller, Ok(Told::Fenced(outcome)));
         }
         self.write_and_tell(caller, Change::Fence { id }, Told::Fenced(outcome));
     }

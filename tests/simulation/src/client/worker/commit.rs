@@ -1,4 +1,4 @@
-//! A worker's steps from the request to commit to the known outcome.
+//! A worker's commit protocol, from the commit request to a known outcome.
 
 use handfast_coordinator::{self as coordinator, KnownOutcome, Remembered, Report, RequestRefused, Votes};
 use handfast_protocol::{Heuristic, ResourceKind};
@@ -6,7 +6,7 @@ use handfast_state_machine::{Answer, Refusal, Request};
 
 use super::Worker;
 use super::step::{Attempt, Known, Step};
-use crate::client::{ClientOutcome, Heard, Order};
+use crate::client::{ClientAction, ClientOutcome, RequestResult};
 use crate::database::{Reply, Statement};
 use crate::limits::CLIENT_WAIT;
 use crate::names;
@@ -16,24 +16,24 @@ use crate::server::ServerId;
 impl Worker {
     pub(super) fn commit(&mut self) {
         self.step = Step::Committing;
-        let is_two_phase = self.job.way.database() == Some(ResourceKind::PostgresTwoPhase);
+        let is_two_phase = self.job.commit_mode.database() == Some(ResourceKind::PostgresTwoPhase);
         let is_prepared = is_two_phase && !self.attempt().found_nothing;
         let prepared = if is_prepared { vec![names::ledger()] } else { Vec::new() };
         let Attempt { id, is_delegated, .. } = *self.attempt();
         let joining = self.job.joining.clone().filter(|_| self.has_rows || is_delegated);
         let votes = Votes { prepared, joining: joining.map(Remembered::from) };
         if self.job.combines {
-            let messages = self.parcel();
+            let messages = self.messages_to_send();
             let ask = Request::SendCommit { id, votes, messages };
-            return self.orders.push(Order::Ask { server: ServerId::Queues, ask });
+            return self.actions.push(ClientAction::Ask { server: ServerId::Queues, ask });
         }
         self.ask_coordinator(coordinator::Request::Commit { id, votes });
     }
 
-    pub(super) fn heard_ending(&mut self, heard: Heard) {
+    pub(super) fn on_commit_result(&mut self, heard: RequestResult) {
         match self.step {
-            Step::Committing => self.heard_of_commit(heard),
-            Step::Reporting { committed } => self.heard_of_report(committed, heard),
+            Step::Committing => self.on_commit_response(heard),
+            Step::Reporting { committed } => self.on_report_response(committed, heard),
             Step::Asking => match outcome_in(heard) {
                 Some(KnownOutcome::Undecided(_)) | None => self.pause(Step::AskingAgain),
                 Some(KnownOutcome::Forgotten) => self.told(ClientOutcome::Unknown),
@@ -43,7 +43,7 @@ impl Worker {
             Step::RollingBackBranch => {
                 self.step = Step::RollingBack;
                 let ask = Request::Rollback { id: self.attempt().id, blame: None };
-                self.orders.push(Order::Ask { server: self.coordinator(), ask });
+                self.actions.push(ClientAction::Ask { server: self.coordinator(), ask });
             }
             // Even if the request was lost, the transaction cannot commit any more, because nobody will ask for that.
             Step::RollingBack | Step::ClearingUp => self.told(ClientOutcome::RolledBack),
@@ -51,42 +51,42 @@ impl Worker {
         }
     }
 
-    fn heard_of_commit(&mut self, heard: Heard) {
+    fn on_commit_response(&mut self, heard: RequestResult) {
         match heard {
-            Heard::Answer(Ok(Answer::Coordinator(coordinator::Answer::Go))) => {
+            RequestResult::Answer(Ok(Answer::Coordinator(coordinator::Answer::Go))) => {
                 if self.attempt().is_delegated {
                     self.insert()
                 } else {
                     self.decide()
                 }
             }
-            Heard::Answer(Ok(Answer::Coordinator(coordinator::Answer::Outcome(known)))) => match known {
+            RequestResult::Answer(Ok(Answer::Coordinator(coordinator::Answer::Outcome(known)))) => match known {
                 KnownOutcome::Committed => self.let_go(Known::Committed),
                 KnownOutcome::RolledBack(_) => self.let_go(Known::RolledBack),
                 KnownOutcome::Undecided(_) => self.let_go(Known::NotYet),
                 KnownOutcome::Heuristic(heuristic) => self.told(ClientOutcome::Heuristic(heuristic)),
                 KnownOutcome::Forgotten => self.told(ClientOutcome::Unknown),
             },
-            Heard::Answer(Err(refusal)) if may_have_happened(&refusal) => self.let_go(Known::NotYet),
-            Heard::Lost if self.mutant == Mutant::TakesUnknownForRolledBack => self.let_go(Known::RolledBack),
-            Heard::Lost => self.let_go(Known::NotYet),
+            RequestResult::Answer(Err(refusal)) if may_have_happened(&refusal) => self.let_go(Known::NotYet),
+            RequestResult::Lost if self.mutant == Mutant::TakesUnknownForRolledBack => self.let_go(Known::RolledBack),
+            RequestResult::Lost => self.let_go(Known::NotYet),
             // This was the only request to commit, and it had no effect.
-            Heard::Answer(Err(_)) | Heard::Unreachable => self.roll_back(),
-            Heard::Answer(Ok(answer)) => panic!("{answer:?} does not answer a commit"),
+            RequestResult::Answer(Err(_)) | RequestResult::Unreachable => self.roll_back(),
+            RequestResult::Answer(Ok(answer)) => panic!("{answer:?} does not answer a commit"),
         }
     }
 
     pub(super) fn decide(&mut self) {
         self.step = Step::Deciding;
         let id = self.attempt().id;
-        self.orders.push(Order::Execute(Statement::Decide { id }));
+        self.actions.push(ClientAction::Execute(Statement::Decide { id }));
     }
 
     /// The client will not accept a late `go`, so the last resource rolls back (P21).
     fn let_go(&mut self, known: Known) {
         if self.has_rows {
             self.step = Step::LettingGo { known };
-            return self.orders.push(Order::Execute(Statement::Rollback));
+            return self.actions.push(ClientAction::Execute(Statement::Rollback));
         }
         self.conclude(known);
     }
@@ -109,12 +109,12 @@ impl Worker {
             Reply::Fenced => {
                 // The coordinator wrote the opposite marker row, which decides that the transaction rolls back.
                 let ask = coordinator::Request::Report { id: self.attempt().id, report: Report::Uncertain };
-                self.orders.push(Order::Tell { server: self.coordinator(), ask: Request::Coordinator(ask) });
+                self.actions.push(ClientAction::Tell { server: self.coordinator(), ask: Request::Coordinator(ask) });
                 self.told(ClientOutcome::RolledBack);
             }
             Reply::Lost if self.mutant == Mutant::TakesUnknownForRolledBack => self.roll_back(),
             Reply::Busy | Reply::NoTransaction | Reply::Refused | Reply::Failed | Reply::RolledBack | Reply::Lost => {
-                self.orders.push(Order::HangUp);
+                self.actions.push(ClientAction::HangUp);
                 self.report(self.mutant == Mutant::ReportsWhatItHopes);
             }
         }
@@ -123,7 +123,7 @@ impl Worker {
     /// Reports the commit and does not wait for an answer. If the report is lost, the coordinator asks the database.
     fn go_on(&mut self) {
         let ask = Request::ReportAhead { id: self.attempt().id };
-        self.orders.push(Order::Tell { server: ServerId::Queues, ask });
+        self.actions.push(ClientAction::Tell { server: ServerId::Queues, ask });
         self.told(ClientOutcome::Decided);
     }
 
@@ -134,8 +134,8 @@ impl Worker {
         self.ask_coordinator(coordinator::Request::Report { id, report });
     }
 
-    fn heard_of_report(&mut self, committed: bool, heard: Heard) {
-        if matches!(heard, Heard::Lost | Heard::Unreachable) {
+    fn on_report_response(&mut self, committed: bool, heard: RequestResult) {
+        if matches!(heard, RequestResult::Lost | RequestResult::Unreachable) {
             return self.pause(Step::ReportingAgain { committed });
         }
         match outcome_in(heard) {
@@ -156,7 +156,7 @@ impl Worker {
     pub(super) fn roll_back(&mut self) {
         if self.has_rows {
             self.step = Step::RollingBackRows;
-            return self.orders.push(Order::Execute(Statement::Rollback));
+            return self.actions.push(ClientAction::Execute(Statement::Rollback));
         }
         let Attempt { id, blame, has_branch, .. } = self.attempt();
         let (id, blame) = (*id, blame.clone());
@@ -165,7 +165,7 @@ impl Worker {
             return self.roll_back_branch();
         }
         self.step = Step::RollingBack;
-        self.orders.push(Order::Ask { server: self.coordinator(), ask: Request::Rollback { id, blame } });
+        self.actions.push(ClientAction::Ask { server: self.coordinator(), ask: Request::Rollback { id, blame } });
     }
 }
 
@@ -179,10 +179,10 @@ fn may_have_happened(refusal: &Refusal) -> bool {
     }
 }
 
-fn outcome_in(heard: Heard) -> Option<KnownOutcome> {
+fn outcome_in(heard: RequestResult) -> Option<KnownOutcome> {
     match heard {
-        Heard::Answer(Ok(Answer::Coordinator(coordinator::Answer::Outcome(known)))) => Some(known),
-        Heard::Answer(_) | Heard::Lost | Heard::Unreachable => None,
+        RequestResult::Answer(Ok(Answer::Coordinator(coordinator::Answer::Outcome(known)))) => Some(known),
+        RequestResult::Answer(_) | RequestResult::Lost | RequestResult::Unreachable => None,
     }
 }
 

@@ -1,10 +1,8 @@
-//! Checks that the transaction ends when nothing goes wrong any more: all parties are up, every message arrives, and a party that
-//! waits asks again.
+//! Checks liveness: once faults stop and all messages are delivered, the transaction ends.
 //!
-//! The checker's own test of liveness needs runs without circles, and a question that is asked again is a circle. So this module
-//! makes two fair runs from every state, and both have to end. In one run all earlier messages are lost. In the other all of them
-//! arrive. The cases in between need no run of their own: each message that arrives leads to another reachable state, and that
-//! state is checked in the same way.
+//! Stateright's own liveness check cannot handle cycles, and every retry is a cycle. So from each state this module
+//! makes two fair runs that must both end: one loses all earlier messages and the other delivers them all. Partial
+//! deliveries lead to other reachable states, which are checked in the same way.
 
 use stateright::Model;
 
@@ -16,7 +14,7 @@ use crate::state::{Branch, Client, Mode, Network, Phase, Record, Row, State};
 const ROUNDS_MAX: usize = 40;
 
 impl Protocol {
-    /// Whether nothing but a fault can change the state, once all messages on their way are lost.
+    /// Whether nothing but a fault can change the state, once all messages in flight are lost.
     pub(crate) fn is_quiet(&self, state: &State) -> bool {
         let silent = silenced(state);
         let mut actions = Vec::new();
