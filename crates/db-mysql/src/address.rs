@@ -1,4 +1,4 @@
-//! The address of a database as it is registered: a URL that names everything but the password.
+//! Parses and validates a resource address, which is a database URL without a password.
 
 use std::str::FromStr;
 

@@ -165,7 +165,7 @@ pub async fn is_elsewhere(address: &MysqlAddress) -> Option<String> {
     (!is_here).then(|| address.host().to_owned())
 }
 
-/// The error as a person wants to read it: the server's own words, or the cause of a lost connection.
+/// Formats the server's error message, or the cause of a lost connection.
 pub fn mysql_text(error: &Error) -> String {
     match error {
         Error::Server(said) => said.to_string(),

@@ -1,5 +1,5 @@
-//! Tells whose fault a refusal of MariaDB or MySQL is (P22). The lists name the refusals that are not the message's; it is to blame for
-//! all others.
+//! Classifies MariaDB and MySQL errors (P22) with the lists in `recipe.toml`. An unlisted error counts against the
+//! message.
 
 use handfast_db::Fault;
 use handfast_db::sql::Statement;
@@ -17,8 +17,8 @@ pub enum StatementStage {
     Ran,
 }
 
-/// Judges an error of MariaDB or MySQL. The message at hand is to blame, unless the error is known to be the world's fault (connection,
-/// lock, resources) or the work was cut off.
+/// Returns whether a MariaDB or MySQL error counts against the current message. It does, unless the work was cancelled
+/// or the error is a known environmental one (connection, lock, resources).
 pub fn blame_of_mysql(error: &Error) -> Blame {
     of_mysql(error, StatementStage::Ran).blame(|| mysql_text(error))
 }

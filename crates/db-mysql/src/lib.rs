@@ -1,14 +1,14 @@
-//! MariaDB and MySQL as last resource: the local commit with a marker row is the decision (P11).
+//! MariaDB and MySQL support, as a last resource whose local commit with a marker row decides the transaction (P11).
 //!
 //! ```text
-//! address, connect, password   a connection to the server that an address names (S13)
-//! option_file, protection, relay   its TLS: where the options stand, what they ask for, and the session
-//! client        a transaction's work, and the commit that decides
-//! recipe, run   what a client sends to begin and end its work, in messages of several statements
-//! fault         whose fault a refusal is (P22)
-//! values        the values of a message, as the database takes them
-//! tables        our tables there
-//! coordinator   attaches, recovers and cleans up, so that recovery needs no application (D9)
+//! address, connect, password       connects to the server in an address (S13)
+//! option_file, protection, relay   reads the TLS options and sets up TLS
+//! client        runs a transaction's statements and ends its branch
+//! recipe, run   the SQL that begins and ends a branch, sent in batches
+//! fault         classifies errors (P22)
+//! values        binds message values to statement parameters
+//! tables        the Handfast tables
+//! coordinator   attaches, recovers and cleans up without the application (D9)
 //! ```
 
 mod address;

@@ -1,4 +1,4 @@
-//! The bounds of the use of MariaDB and MySQL, each with its reason.
+//! The limits for MariaDB and MySQL, each with its reason.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A connection beside all transactions ([`Onlooker`]).
+//! A plain connection outside any Handfast transaction ([`AdminConnection`]).
 
 use std::time::Duration;
 

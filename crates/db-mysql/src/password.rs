@@ -1,7 +1,7 @@
-//! The password for a server on this machine: `HANDFAST_PASSWORD_<NAME>`, else `MYSQL_PWD`, else the option file `.my.cnf` in the home
-//! directory. There `[client_NAME]` counts, where NAME is that of the resource, and then `[client]`.
+//! Looks up the password for a local server: `HANDFAST_PASSWORD_<NAME>`, then `MYSQL_PWD`, then the sections
+//! `[client_NAME]` and `[client]` of `~/.my.cnf`, where NAME is the resource name.
 //!
-//! A password goes to another machine only over TLS, and only from a section of the file that names this host (S13).
+//! A password is sent to a remote host only over TLS, and only from a section that names that host (S13).
 
 use handfast_db::{Password, PasswordFileIgnored, Secrets, read_password_file};
 use handfast_protocol::ResourceName;

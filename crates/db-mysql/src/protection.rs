@@ -1,4 +1,5 @@
-//! The protection that the address and the option files ask for. An option is honoured, or refused by its name. None is ignored.
+//! Interprets the TLS options in the address and the option files. Each option is either honoured or rejected by name,
+//! never ignored.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

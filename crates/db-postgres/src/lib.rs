@@ -1,11 +1,11 @@
-//! PostgreSQL: as last resource with a marker row, and with PREPARE TRANSACTION (design D7).
+//! PostgreSQL support, as a last resource with a marker row or with PREPARE TRANSACTION (D7).
 //!
 //! ```text
-//! connect       a connection to one of the servers that an address names (S13)
-//! client        a transaction's work, and the commit that decides
-//! recipe        what a client sends to begin and end its work
-//! values        the values of a message, as PostgreSQL takes them
-//! coordinator   attaches, recovers, finishes and cleans up, so that recovery needs no application (D9)
+//! connect       connects to one of the servers in an address, with TLS and passwords (S13)
+//! client        runs a transaction's statements and ends its branch
+//! recipe        the SQL that begins and ends a branch
+//! values        binds message values to statement parameters
+//! coordinator   attaches, recovers, completes and cleans up without the application (D9)
 //! ```
 
 mod client;

@@ -1,4 +1,4 @@
-//! The bounds of the use of PostgreSQL, each with its reason.
+//! The limits for PostgreSQL, each with its reason.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Tells a database file from another one that was put in its place. Rows in a file that was moved away are not in the database
-//! that the server asks (P15).
+//! Detects that a database file was replaced. Rows written to a file that was moved away are not in the database that
+//! the coordinator queries (P15).
 
 use std::fs::Metadata;
 use std::path::Path;

@@ -1,12 +1,13 @@
-//! SQLite as last resource: its local commit with a marker row is the decision (P11). The file lies on the server's host (P15).
+//! SQLite support, as a last resource whose local commit with a marker row decides the transaction (P11). The file must
+//! be on the server's host (P15).
 //!
 //! ```text
-//! client         a transaction's work, and the commit that decides
-//! recipe         what a client sends to begin and end its work
-//! values         the values of a message, as SQLite takes them
-//! coordinator    attaches, recovers and cleans up, so that recovery needs no application (D9)
-//! file_identity  notices that another file was put in the place of the database
-//! wal_files      keeps the files beside the database open to its other users
+//! client         runs a transaction's statements and ends its branch
+//! recipe         the SQL that begins and ends a branch
+//! values         binds message values to statement parameters
+//! coordinator    attaches, recovers and cleans up without the application (D9)
+//! file_identity  detects that the database file was replaced
+//! wal_files      keeps the -wal and -shm files accessible to the database's other users
 //! ```
 
 mod client;

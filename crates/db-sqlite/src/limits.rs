@@ -1,8 +1,8 @@
-//! The bounds of the use of SQLite, each with its reason.
+//! The limits for SQLite, each with its reason.
 
 use std::time::Duration;
 
-/// Commands that can wait for the thread of a connection. Only one caller at a time uses it, so there is always room.
+/// The capacity of a connection thread's command channel. There is only one caller at a time, so it never fills up.
 pub const SQLITE_COMMANDS_MAX: usize = 2;
 
 /// SQLite's own wait for a lock, per attempt (P15).

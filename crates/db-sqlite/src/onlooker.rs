@@ -1,4 +1,5 @@
-//! A connection beside all transactions ([`Onlooker`]). It blocks, because the tools that use it wait anyway.
+//! A plain connection outside any Handfast transaction ([`AdminConnection`]). Its calls block, because the tools that
+//! use it wait anyway.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! Looks from a second connection whether a statement waits for a lock ([`LockWaits`]).
+//! Samples from a second connection whether a statement is waiting for a lock ([`LockWaits`]).
 //!
-//! The state of its session shows a wait for a table or for GET_LOCK, but none for a row. MariaDB is told not to wait for rows at all.
-//! MySQL waits for a second at least, so those waits are looked for in one of two ways ([`RowWaits`]).
+//! The session state shows waits for a table or for GET_LOCK, but not for a row. MariaDB is configured not to wait for
+//! rows at all. MySQL waits at least a second, so its row lock waits are detected separately ([`RowWaits`]).
 
 use std::convert::Infallible;
 use std::sync::{Arc, Once};

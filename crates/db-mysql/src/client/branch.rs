@@ -1,5 +1,5 @@
-//! A transaction's work at a MariaDB or MySQL database. It cannot begin or end the transaction; the commit of the whole does that
-//! ([`super::end`]).
+//! A transaction's branch in MariaDB or MySQL. Its statements cannot begin or end the transaction; [`super::end`] does
+//! that at commit.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ const WAIT_FOR_NO_LOCK: &str = "\
     SET SESSION innodb_lock_wait_timeout = IF(VERSION() LIKE '%MariaDB%', 0, 1), \
     SESSION lock_wait_timeout = IF(VERSION() LIKE '%MariaDB%', 0, 1)";
 
-/// A statement that was not carried out. All but the first two leave the transaction fit for rollback only (P6).
+/// The error of a statement. After any variant but the first two, the transaction can only be rolled back.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum MysqlStatementError {
@@ -39,7 +39,8 @@ pub enum MysqlStatementError {
     RollbackOnly(RollbackCause),
     #[error("{resource}: {}", mysql_text(cause))]
     Database { resource: ResourceName, cause: Error },
-    /// A statement ended the transaction, such as by a COMMIT in a procedure. All work before that is kept.
+    /// A statement ended the transaction, for example with a COMMIT in a procedure. The earlier work was not rolled
+    /// back.
     #[error("{resource}: the statement has ended the transaction, and the work done before it was not rolled back")]
     Ended { resource: ResourceName },
 }
@@ -53,7 +54,7 @@ impl MysqlStatementError {
         }
     }
 
-    /// Whether the messages that the transaction received are to blame (P22).
+    /// Whether this error counts against the messages that the transaction received.
     pub fn blame(&self) -> Blame {
         match self {
             MysqlStatementError::Database { cause, .. } => blame_of_mysql(cause),
@@ -62,7 +63,7 @@ impl MysqlStatementError {
     }
 }
 
-/// A database that joined a transaction. Dropped with it: the connection is closed, and the database rolls back.
+/// The part of a transaction that runs in one database. Dropping the branch rolls it back.
 #[derive(Debug)]
 pub struct MysqlBranch {
     /// Until the transaction ends.
@@ -263,7 +264,7 @@ impl MysqlBranch {
         error
     }
 
-    /// The fault behind the first statement that failed, if one did.
+    /// Returns the cause of the first failed statement, if any.
     pub fn fault(&self) -> Option<Fault> {
         self.failure.as_ref()?.refused.as_ref().map(|refused| refused.fault)
     }

@@ -1,4 +1,5 @@
-//! A connection to MariaDB or MySQL: made, checked (P3), begun on, and kept or closed when its transaction has ended.
+//! A client's connection to MariaDB or MySQL. It is verified when opened (P3), and pooled or closed when its
+//! transaction ends.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,7 @@
-//! The last message of a branch: proof that its transaction is the one that was begun (P48), the marker row, and COMMIT.
+//! Ends a branch with one batch of statements: a check that the original transaction is still open (P48), the marker
+//! row, and COMMIT.
 //!
-//! The server stops at the first statement that fails. So the number of answers tells whether it came to the COMMIT.
+//! The server stops at the first failing statement, so the number of results shows whether it reached the COMMIT.
 
 use std::sync::Arc;
 use std::time::Duration;

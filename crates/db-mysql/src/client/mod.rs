@@ -1,4 +1,4 @@
-//! A client's part: its work in a transaction, and the commit that decides.
+//! The client side: runs a transaction's statements and ends its branch.
 
 mod auto_increment;
 mod blocked;

@@ -1,4 +1,4 @@
-//! A registered MariaDB or MySQL, as the transactions of one process use it.
+//! A client process's connection pool for one MariaDB or MySQL resource.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ pub struct MysqlSite {
     pub(super) kept: IdleConnections<MysqlConnection>,
 }
 
-/// The application's own connection, and the way back to it.
+/// The application's own connection, and the channel that returns it.
 #[derive(Debug)]
 pub struct LentConn(pub Conn, pub oneshot::Sender<Conn>);
 

@@ -1,4 +1,4 @@
-//! Why MariaDB or MySQL gave no answer to the coordinator.
+//! The errors of the coordinator's driver, and their classification.
 
 use handfast_db::{Class, Unanswered};
 use handfast_protocol::ResourceKind;

@@ -1,4 +1,5 @@
-//! The coordinator's part: attaches, recovers and cleans up over connections of its own, so that recovery needs no application (D9).
+//! The coordinator's driver for MariaDB and MySQL. It attaches, recovers and cleans up over its own connections, so
+//! recovery does not depend on the application (D9).
 
 mod examination;
 mod failure;

@@ -1,7 +1,7 @@
-//! Two servers with one id must not use a database at the same time: the second one is a copy, and would end the transactions of
-//! the first (P3). The marks of a data directory do not always tell, for a snapshot of a disk keeps them. So a server that is
-//! attached holds a lock in the database, in a session of its own, which it uses every few seconds. The database ends a session that is
-//! silent for longer. So the lock of a server that has lost its power is soon free.
+//! Prevents two servers with the same id from using a database at once. The second would be a copy, and would end the
+//! transactions of the first (P3). A data directory cannot always reveal a copy, because a disk snapshot is identical,
+//! so an attached server holds a named lock in a dedicated session and uses it every few seconds. The database closes
+//! that session if it stays idle, which frees the lock soon after a power failure.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
@@ -25,7 +25,7 @@ static HELD: LazyLock<Mutex<BTreeMap<String, Weak<Keeper>>>> = LazyLock::new(Mut
 /// Held by the one that takes such a lock. Another name of the same database then finds it in [`HELD`].
 static TAKING: LazyLock<Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>> = LazyLock::new(Mutex::default);
 
-/// This server at one database.
+/// The lock by which this server excludes copies of itself from one database.
 #[derive(Debug)]
 pub struct Presence {
     resource: Resource,

@@ -1,4 +1,4 @@
-//! A look at one transaction, for people. It only reads.
+//! Reads the status of one transaction for display to operators, without changing anything.
 
 use handfast_db::{Secrets, Session as _, Sighting, look_within_time};
 use handfast_protocol::{CallFailed, GlobalId, Resource};

@@ -1,4 +1,4 @@
-//! The coordinator's row (P3).
+//! Reads and updates the coordinator's attachment record (P3).
 
 use handfast_db::{Judgement, LastVisit, incarnation_text, last_visit};
 use handfast_protocol::marker::COORDINATOR_TABLE;

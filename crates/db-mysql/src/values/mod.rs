@@ -1,8 +1,8 @@
-//! The values of a message in a trigger's statement, as MariaDB and MySQL take them.
+//! Binds message values to the parameters of a trigger's statement in MariaDB and MySQL.
 //!
-//! An integer is one, a number with a point is a DECIMAL with that many decimals, one with an exponent a DOUBLE. If a column converts it,
-//! each number is sent as its text, so that no digit is lost. A list or an object is its JSON text. The type of a column that the value is
-//! stored in or compared with takes precedence ([`column`]).
+//! An integer is bound as an integer, a number with a point as a DECIMAL of that scale, and a number with an exponent
+//! as a DOUBLE. A number that a column converts is sent as text, so no digit is lost. Arrays and objects are sent as
+//! JSON text. The type of a column that the value is stored in or compared with takes precedence ([`column`]).
 
 mod column;
 mod time;

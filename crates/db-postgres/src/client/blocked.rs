@@ -1,4 +1,4 @@
-//! Looks from a second connection whether a statement waits for a lock ([`LockWaits`]).
+//! Samples from a second connection whether a statement is waiting for a lock ([`LockWaits`]).
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! A transaction's work at a PostgreSQL database. It cannot begin or end the transaction; the commit of the whole does that
-//! ([`super::end`]).
+//! A transaction's branch in PostgreSQL. Its statements cannot begin or end the transaction; [`super::end`] does that
+//! at commit.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ const WAIT_LESS_FOR_LOCKS: &str = "\
 /// Runs now, within the time of the statements, the checks that they deferred to the commit.
 const DO_WHAT_IS_DEFERRED: &str = "set constraints all immediate";
 
-/// A statement that was not carried out. All but the first three leave the transaction fit for rollback only (P6).
+/// The error of a statement. After any variant but the first three, the transaction can only be rolled back.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PostgresStatementError {
@@ -44,7 +44,7 @@ pub enum PostgresStatementError {
     Control(#[from] TransactionControl),
     #[error("the transaction can only be rolled back: {0}")]
     RollbackOnly(RollbackCause),
-    /// It was carried out, but gave another number of rows.
+    /// The statement succeeded, but returned an unexpected number of rows.
     #[error("the statement returned {found} rows; {expected} expected")]
     Rows { found: usize, expected: &'static str },
     #[error("the statement has {expected} parameters, {given} were given")]
@@ -64,7 +64,7 @@ impl PostgresStatementError {
         }
     }
 
-    /// Whether the messages that the transaction received are to blame (P22).
+    /// Whether this error counts against the messages that the transaction received.
     pub fn blame(&self) -> Blame {
         match self {
             PostgresStatementError::Parameters { .. } | PostgresStatementError::Parameter { .. } => {
@@ -78,7 +78,7 @@ impl PostgresStatementError {
     }
 }
 
-/// A database that joined a transaction. If it is dropped, the connection is closed and the database rolls back.
+/// The part of a transaction that runs in one database. Dropping the branch rolls it back.
 #[derive(Debug)]
 pub struct PostgresBranch {
     /// Present until the transaction ends.
@@ -154,8 +154,8 @@ impl PostgresBranch {
         }
     }
 
-    /// Whether the database can prepare this text now. It is asked before the transaction begins there, so that a refusal costs
-    /// nothing. `None` if it cannot be asked, such as after the begin, or when the connection broke.
+    /// Checks whether the database can prepare this statement, without risking the transaction. Returns `None` if the
+    /// check is not possible, for example after the first statement has run or if the connection is lost.
     pub async fn can_prepare(&mut self, sql: &str) -> Option<bool> {
         Some(self.try_prepare(sql).await?.is_ok())
     }
@@ -242,7 +242,7 @@ impl PostgresBranch {
         self.waits.of_refused(fault)
     }
 
-    /// The fault behind the statement that failed, if one did.
+    /// Returns the cause of the first failed statement, if any.
     pub fn fault(&self) -> Option<Fault> {
         self.failure.as_ref()?.refused.as_ref().map(|refused| refused.fault)
     }

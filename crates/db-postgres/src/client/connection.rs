@@ -1,4 +1,5 @@
-//! A connection to PostgreSQL: made, checked (P3), begun on, and kept or closed when its transaction has ended.
+//! A client's connection to PostgreSQL. It is verified when opened (P3), and pooled or closed when its transaction
+//! ends.
 
 use std::collections::BTreeMap;
 use std::pin::pin;

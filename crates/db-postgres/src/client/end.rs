@@ -1,18 +1,18 @@
-//! The last statements of a branch at PostgreSQL, in one message: deferred constraints and triggers, the return to the
+//! Ends a PostgreSQL branch with one batch of statements: deferred constraints and triggers, a reset to the
 //! connection's own user, the marker row, and COMMIT (last resource) or PREPARE TRANSACTION (two-phase).
 //!
-//! The driver does not show the tag of COMMIT, and still a success is certain (P6). PostgreSQL answers ROLLBACK to COMMIT only in
-//! a block with a failed statement. A block that failed earlier refuses every statement of this message, and after the first
-//! error PostgreSQL skips the rest of it. So if every statement is answered without an error, the block was sound, and COMMIT has
-//! committed or PREPARE has prepared. A user's function may have ended the block and opened another one. The marker row's
-//! statement notices that by a setting that ended with the first block: without it the outcome is null, which the table refuses.
+//! The driver hides the command tag of COMMIT, but success is still certain (P6). PostgreSQL turns COMMIT into ROLLBACK
+//! only in a failed block. Such a block rejects every statement of the batch, and PostgreSQL skips the rest after the
+//! first error. So if no statement fails, the commit or prepare has succeeded. A user function may have ended the block
+//! and opened another. The marker row's statement detects that through a transaction-local setting: without it the
+//! outcome is null, which the table rejects.
 //!
-//! The same statement makes the commit wait for its flush (P13). Deferred triggers run before it, so that no foreign code behind
-//! it can turn the flush off.
+//! The same statement makes the commit wait for its flush (P13). Deferred triggers run first, so that no user code can
+//! disable the flush afterwards.
 //!
-//! So the commit needs no earlier check. After a branch has failed at a database, its branches are examined for a while all the
-//! same, because a session may have lost the marker row's statement. A last resource is also examined after a pause, and in a
-//! session with settings of its own, because a failure before the coordinator is asked costs nothing.
+//! The commit therefore needs no earlier check. Branches still get a pre-commit check for a while after a failure at
+//! their database, because a session may have lost the prepared marker statement. A last resource is also checked after
+//! a pause and in a session with custom settings, because failing before the coordinator is contacted costs nothing.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Tells whose fault a refusal of PostgreSQL is (P22), by the lists in `recipe.toml`. They cannot be complete: functions raise
-//! codes of their own, and foreign servers pass on theirs.
+//! Classifies PostgreSQL errors (P22) with the lists in `recipe.toml`. The lists cannot be complete, because functions
+//! and foreign servers raise their own codes.
 
 use handfast_db::Fault;
 use handfast_protocol::Blame;
@@ -114,14 +114,14 @@ impl Refusal<'_> {
     }
 }
 
-/// Judges an error of PostgreSQL. The message at hand is to blame, unless the error is known to be the world's fault (connection,
-/// lock, serialization, resources, shutdown, failover) or the work was cut off.
+/// Returns whether a PostgreSQL error counts against the current message. It does, unless the work was cancelled or the
+/// error is a known environmental one (connection, lock, serialization, resources, shutdown, failover).
 pub fn blame_of(error: &tokio_postgres::Error) -> Blame {
     let fault = error.as_db_error().map_or(Fault::World, |said| Refusal::from(said).listed(true));
     fault.blame(|| postgres_text(error))
 }
 
-/// The error as a person wants to read it: SQLSTATE, message and detail in one line.
+/// Formats the error on one line, with its SQLSTATE, message and detail.
 pub fn postgres_text(error: &tokio_postgres::Error) -> String {
     let Some(said) = error.as_db_error() else {
         // The driver's own words say only that something failed; why is in its cause.

@@ -1,5 +1,5 @@
-//! Finds the mistakes in a trigger's statement that show only when it runs (P22). PostgreSQL has read the statement, and the code of its
-//! refusal alone would blame the message or the world.
+//! Detects errors in a trigger's statement that appear only at execution (P22). The database has parsed the statement,
+//! so the error code alone would be misclassified.
 
 use std::sync::Arc;
 

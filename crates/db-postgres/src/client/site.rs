@@ -1,5 +1,5 @@
-//! A registered PostgreSQL, as the transactions of one process use it. It keeps idle connections, which were checked when they
-//! were made. It keeps one only if its last transaction has ended for certain (P21).
+//! A client process's connection pool for one PostgreSQL resource. Connections are verified when opened, and reused
+//! only if their last transaction has definitely ended (P21).
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ pub struct PostgresSite {
     pub(super) queries: Queries,
 }
 
-/// The application's own connection, and the way back to it.
+/// The application's own connection, and the channel that returns it.
 #[derive(Debug)]
 pub struct LentClient(pub Client, pub oneshot::Sender<Client>);
 

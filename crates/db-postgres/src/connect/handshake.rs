@@ -1,4 +1,4 @@
-//! TLS for the driver. The driver does not tell whether the server offered TLS, so this notes it.
+//! The TLS connector for the driver. It records whether the server accepted TLS, which the driver does not report.
 
 use std::convert::Infallible;
 use std::io;

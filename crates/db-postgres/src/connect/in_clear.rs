@@ -1,6 +1,6 @@
-//! A stream to a PostgreSQL server on another machine. It fails when the server asks for the password in clear (S13).
+//! A stream wrapper that fails if a remote PostgreSQL server requests a cleartext password (S13).
 //!
-//! The driver has no setting for it. It sends a password only if the server's first message asks for one.
+//! The driver has no such option. It sends a password only if the server's first message requests one.
 
 use std::io;
 use std::pin::Pin;

@@ -1,5 +1,5 @@
-//! Connects to the server of an address that takes writes. Each server, and each address of its name, has its share of the time:
-//! one that is dead or a standby does not keep the others from being tried.
+//! Connects to the first writable server in an address. Each server, and each of its IP addresses, gets a share of the
+//! timeout, so an unresponsive server or a standby cannot prevent attempts on the others.
 
 mod handshake;
 mod in_clear;

@@ -1,4 +1,5 @@
-//! The protection that libpq's settings ask for. A setting is honoured, or refused by its name. None is ignored.
+//! Interprets libpq's TLS and authentication settings. Each setting is either honoured or rejected by name, never
+//! ignored.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,5 @@
-//! The settings of libpq, from its three sources in its order: the address, the service that `PGSERVICE` names, and the variables.
+//! Reads libpq's settings in its order of precedence: the address, the service named by `PGSERVICE`, and the
+//! environment.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! The reasons why PostgreSQL gave the coordinator no answer.
+//! The errors of the coordinator's driver, and their classification.
 
 use std::error::Error as _;
 use std::io;

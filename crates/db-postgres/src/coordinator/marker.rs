@@ -1,5 +1,6 @@
-//! PostgreSQL as last resource: its local commit with a marker row is the decision (P11). Nothing is ever prepared here; the
-//! coordinator asks only how a transaction ended, and its question ends one that is still open (P12).
+//! The driver for a last resource, whose local commit with a marker row decides the transaction (P11). Nothing is
+//! prepared. The coordinator learns an outcome with a fence, which also prevents an undecided transaction from
+//! committing later (P12).
 
 use async_trait::async_trait;
 use handfast_db::{Driver, Secrets, Sessions};

@@ -1,7 +1,7 @@
-//! PostgreSQL in both of its parts: as last resource with a marker row, and with PREPARE TRANSACTION (design D7).
+//! The coordinator's drivers for PostgreSQL, as a last resource and with PREPARE TRANSACTION (D7).
 //!
-//! The application works on its own connection. This module attaches, recovers, finishes and cleans up over connections of the
-//! coordinator, so that recovery needs no application (D9).
+//! They attach, recover, complete and clean up over the coordinator's own connections, so recovery does not depend on
+//! the application (D9).
 
 mod address;
 mod examination;

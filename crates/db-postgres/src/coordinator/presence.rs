@@ -1,9 +1,9 @@
-//! Two servers with one id must not use a database at the same time: the second one is a copy, and would end the transactions of
-//! the first (P3). The marks in a data directory do not always tell a copy, because a snapshot of the disk has the same marks. So
-//! a server that is attached holds a lock in the database, in a session of its own.
+//! Prevents two servers with the same id from using a database at once. The second would be a copy, and would end the
+//! transactions of the first (P3). A data directory cannot always reveal a copy, because a disk snapshot is identical,
+//! so an attached server holds an advisory lock in a dedicated session.
 //!
-//! The lock alone does not tell a copy from a server that was started again: after a power loss PostgreSQL keeps the old session for
-//! a while. But only a session that somebody uses goes on changing.
+//! After a power failure PostgreSQL keeps the old session and its lock for a while. A restarted server tells that from
+//! a live copy by checking whether the session is still active.
 
 use std::sync::LazyLock;
 
@@ -26,7 +26,7 @@ use crate::limits::{PRESENCE_BEAT, PRESENCE_LOOK, PRESENCE_WAIT};
 static PROCESS: LazyLock<String> = LazyLock::new(|| format!("{PRODUCT}{}", Uuid::now_v7().simple()));
 const PRODUCT: &str = "handfast ";
 
-/// This server at one database.
+/// The lock by which this server excludes copies of itself from one database.
 #[derive(Debug)]
 pub struct Presence {
     resource: Resource,

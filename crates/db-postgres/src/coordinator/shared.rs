@@ -1,4 +1,4 @@
-//! The work that both kinds of PostgreSQL resource do in the same way: attach and clear markers.
+//! The operations that both PostgreSQL drivers share: attaching and deleting marker rows.
 
 use handfast_db::limits::CLEAR_ROWS;
 use handfast_db::{Judgement, LastVisit, incarnation_text, last_visit};

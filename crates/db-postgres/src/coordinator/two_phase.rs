@@ -1,8 +1,9 @@
-//! PostgreSQL with PREPARE TRANSACTION: the client's own connection prepares, this driver finishes and recovers (D7).
+//! The two-phase driver for PostgreSQL. The client runs PREPARE TRANSACTION on its own connection, and this driver
+//! completes and recovers the branch (D7).
 //!
-//! Every prepared transaction also inserts a marker row. The row decides nothing. It shows later how a branch ended that is no
-//! longer prepared (P7). A backend may still run PREPARE after its client is gone. A later scan finds that branch, and the core's
-//! sweep ends it (P8).
+//! Each prepared transaction also inserts a marker row. The row decides nothing, but later reveals the outcome of a
+//! branch that is no longer prepared (P7). A backend may still complete PREPARE after its client has disconnected; a
+//! later scan finds that branch, and the coordinator ends it (P8).
 
 use async_trait::async_trait;
 use handfast_db::limits::SCAN_BRANCHES;

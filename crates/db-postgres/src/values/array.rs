@@ -1,4 +1,4 @@
-//! A JSON array as PostgreSQL writes its own: `{1,2}`, `{new,"red, large"}`.
+//! Converts a JSON array into a PostgreSQL array literal, such as `{1,2}` or `{new,"red, large"}`.
 
 use serde::de::Error as _;
 use serde_json::value::RawValue;

@@ -1,4 +1,4 @@
-//! A value as PostgreSQL gets it: a text, whose type follows from the statement or the column.
+//! Encodes a value as a text-format parameter, whose type follows from the statement or the column.
 
 use std::error::Error;
 

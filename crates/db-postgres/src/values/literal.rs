@@ -1,4 +1,4 @@
-//! The types of literals, as PostgreSQL knows them.
+//! Maps JSON values to the types that PostgreSQL gives the equivalent literals.
 
 use handfast_db::{Value, ValueKind};
 

@@ -1,4 +1,4 @@
-//! The values of a message in a trigger's statement, as PostgreSQL takes them.
+//! Binds message values to the parameters of a trigger's statement in PostgreSQL.
 
 mod array;
 mod binding;

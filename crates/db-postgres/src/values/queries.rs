@@ -1,4 +1,4 @@
-//! The SQL of a trigger's statements for each combination of values. It is found out once, and kept for all connections.
+//! Caches the generated SQL for each statement and combination of value types, across all connections.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,8 +1,7 @@
-//! A trigger's statement for one message: the SQL that PostgreSQL gets, and the values in their order.
+//! Generates the SQL and the parameter order for one statement and message.
 //!
-//! A value that stands in an expression acts like the literal that somebody would type there. So PostgreSQL is told the type of a
-//! number or a boolean. If the value goes straight into a column, the column converts the text that was sent, and no digit is
-//! lost.
+//! In an expression, a value behaves like the equivalent literal, so numbers and booleans get an explicit cast. A value
+//! that is stored directly in a column is sent as text for the column to convert, which loses no digits.
 
 use std::ops::Range;
 

@@ -1,5 +1,5 @@
-//! A transaction's work at a SQLite database, which is always its last resource. The calls block in a thread of their own
-//! ([`super::thread`]); this waits for them.
+//! A transaction's branch in SQLite, which is always the last resource. The blocking calls run on a dedicated thread
+//! ([`super::thread`]).
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use super::site::{self, SqliteSite};
 use super::thread::{Command, Refused};
 use crate::values;
 
-/// A statement that was not carried out. All but the first three leave the transaction fit for rollback only (P6).
+/// The error of a statement. After any variant but the first three, the transaction can only be rolled back.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SqliteStatementError {
@@ -26,7 +26,7 @@ pub enum SqliteStatementError {
     Control(#[from] TransactionControl),
     #[error("the transaction can only be rolled back: {0}")]
     RollbackOnly(RollbackCause),
-    /// It was carried out, but gave another number of rows.
+    /// The statement succeeded, but returned an unexpected number of rows.
     #[error("the statement returned {found} rows; {expected} expected")]
     Rows { found: usize, expected: &'static str },
     #[error("{resource}: {cause}")]
@@ -44,7 +44,7 @@ impl SqliteStatementError {
         }
     }
 
-    /// Whether the messages that the transaction received are to blame (P22).
+    /// Whether this error counts against the messages that the transaction received.
     pub fn blame(&self) -> Blame {
         match self {
             SqliteStatementError::Database { cause, .. } => blame_of_sqlite(cause),
@@ -191,7 +191,7 @@ impl SqliteBranch {
         error
     }
 
-    /// The fault behind the statement that failed, if one did.
+    /// Returns the cause of the first failed statement, if any.
     pub fn fault(&self) -> Option<Fault> {
         self.failure.as_ref()?.refused.as_ref().map(|refused| refused.fault)
     }

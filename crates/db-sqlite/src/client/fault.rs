@@ -1,11 +1,12 @@
-//! Tells whose fault a refusal of SQLite is (P22). The lists are in `recipe.toml`.
+//! Classifies SQLite errors (P22) with the lists in `recipe.toml`.
 
 use handfast_db::Fault;
 use handfast_protocol::Blame;
 
 use crate::recipe::RECIPE;
 
-/// Judges an error of SQLite: a busy, locked, full, unreadable or unreachable file is the world's fault.
+/// Returns whether a SQLite error counts against the current message. Errors from a busy, locked, full, unreadable or
+/// unreachable file do not.
 pub fn blame_of_sqlite(error: &rusqlite::Error) -> Blame {
     of_sqlite(error, true).blame(|| error.to_string())
 }

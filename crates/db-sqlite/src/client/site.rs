@@ -1,5 +1,5 @@
-//! A registered SQLite database, as the transactions of one process use it. SQLite has one writer at a time, so one connection is
-//! kept, and the transactions take turns.
+//! A client process's connection pool for one SQLite resource. SQLite allows one writer at a time, so the pool keeps
+//! one connection and serializes transactions.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -28,7 +28,7 @@ impl Default for SqliteSite {
     }
 }
 
-/// The application's own connection, and the way back to it.
+/// The application's own connection, and the channel that returns it.
 #[derive(Debug)]
 pub struct LentConnection(pub Connection, pub oneshot::Sender<Connection>);
 

@@ -1,4 +1,4 @@
-//! The reasons why a SQLite file gave the coordinator no answer.
+//! The errors of the coordinator's driver, and their classification.
 
 use std::io;
 use std::path::PathBuf;

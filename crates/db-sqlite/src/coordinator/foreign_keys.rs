@@ -1,6 +1,6 @@
-//! Tells the owner of a SQLite resource whether foreign keys are enforced. SQLite's own program may do otherwise:
-//! `libsqlite3-sys` is compiled to enforce them, and a statement cannot change that inside of a transaction. So clients set them
-//! as the resource says.
+//! Reports whether a SQLite resource enforces foreign keys. `libsqlite3-sys` enforces them by default, unlike the
+//! `sqlite3` shell, and a statement cannot change that inside a transaction. Clients therefore apply the resource's
+//! setting.
 
 use handfast_db::Finding;
 use handfast_protocol::{Resource, ResourceKind};

@@ -1,4 +1,4 @@
-//! SQLite as last resource: its local commit with a marker row is the decision (P11). The file lies on this host (P15).
+//! The coordinator's driver for SQLite as a last resource (P11). The file must be on this host (P15).
 
 mod database_file;
 mod examination;

@@ -1,5 +1,5 @@
-//! Warns if a SQLite database lies on a network file system. In WAL mode all its users share memory, which two machines cannot
-//! do. SQLite itself does not refuse it.
+//! Warns if a SQLite database is on a network file system. WAL mode needs shared memory, which two hosts cannot have,
+//! and SQLite does not check for that.
 
 use std::path::Path;
 

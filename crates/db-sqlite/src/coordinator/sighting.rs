@@ -1,4 +1,4 @@
-//! A look at one transaction, for people. It only reads.
+//! Reads the status of one transaction for display to operators, without changing anything.
 
 use std::path::Path;
 
