@@ -39,7 +39,7 @@ const DENIED: u16 = 1045;
 
 fn hint(cause: &Error, is_here: bool, resource: &ResourceName, ignored: Option<&PasswordFileIgnored>) -> String {
     match cause {
-        Error::Server(said) if said.code == DENIED => {}
+        Error::Server(db_error) if db_error.code == DENIED => {}
         Error::Driver(DriverError::UnknownAuthPlugin { .. } | DriverError::CleartextPluginDisabled) => {
             return "; use the authentication plugin mysql_native_password, caching_sha2_password or ed25519 for this \
                  user; sha256_password needs TLS"
@@ -168,7 +168,7 @@ pub async fn is_elsewhere(address: &MysqlAddress) -> Option<String> {
 /// Formats the server's error message, or the cause of a lost connection.
 pub fn mysql_text(error: &Error) -> String {
     match error {
-        Error::Server(said) => said.to_string(),
+        Error::Server(db_error) => db_error.to_string(),
         error => error.source().map_or_else(|| error.to_string(), ToString::to_string),
     }
 }

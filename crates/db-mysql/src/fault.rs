@@ -25,7 +25,7 @@ pub fn blame_of_mysql(error: &Error) -> Blame {
 
 pub fn of_mysql(error: &Error, stage: StatementStage) -> Fault {
     match error {
-        Error::Server(said) => of_number(said.code, stage),
+        Error::Server(db_error) => of_number(db_error.code, stage),
         Error::Driver(DriverError::StmtParamsNumberExceedsLimit { .. } | DriverError::PacketTooLarge) => Fault::Message,
         // The driver reports a packet that is too large as an I/O error, and does not export its type.
         Error::Io(cause) if cause.to_string().contains("max_allowed_packet") => Fault::Message,
@@ -55,8 +55,8 @@ const OPTION_PREVENTS: u16 = 1290;
 const UNEQUAL_COLUMNS: u16 = 1222;
 
 /// Whether a trigger's statement is refused in this way whatever the message, though the database could prepare it.
-pub fn is_mistake(statement: &Statement, error: &Error) -> bool {
-    let Error::Server(said) = error else { return false };
+pub fn is_statement_error(statement: &Statement, error: &Error) -> bool {
+    let Error::Server(db_error) = error else { return false };
     // A variable, a query or a function can bring in the values that an earlier statement has left.
     let words = &statement.words;
     let is_command = match words.first() {
@@ -64,8 +64,8 @@ pub fn is_mistake(statement: &Statement, error: &Error) -> bool {
         "CREATE" | "DROP" | "LOAD" | "SHOW" | "USE" => !words.has("SELECT"),
         _ => false,
     };
-    match said.code {
-        OPTION_PREVENTS => said.message.contains("--secure-file-priv"),
+    match db_error.code {
+        OPTION_PREVENTS => db_error.message.contains("--secure-file-priv"),
         UNEQUAL_COLUMNS => words.first() == "SELECT" && words.has("INTO"),
         number => is_command && statement.parameters.is_empty() && RECIPE.blame.command.contains(&number),
     }
@@ -76,19 +76,19 @@ const READ_ONLY: u16 = 1792;
 
 /// A statement was refused because the transaction that was begun is over.
 pub fn is_read_only(error: &Error) -> bool {
-    matches!(error, Error::Server(said) if said.code == READ_ONLY)
+    matches!(error, Error::Server(db_error) if db_error.code == READ_ONLY)
 }
 
 /// The proof of the transaction says that it is not the one that was begun. From another statement the same number may say that there is
 /// no such procedure.
 pub fn has_ended(error: &Error) -> bool {
-    matches!(error, Error::Server(said) if RECIPE.answer.ended.contains(&said.code))
+    matches!(error, Error::Server(db_error) if RECIPE.answer.ended.contains(&db_error.code))
 }
 
 /// The server or a proxy says something of the connection, and not of a statement.
 pub fn is_of_connection(error: &Error) -> bool {
     match error {
-        Error::Server(said) => RECIPE.blame.connection.contains(&said.code),
+        Error::Server(db_error) => RECIPE.blame.connection.contains(&db_error.code),
         _ => true,
     }
 }

@@ -12,12 +12,12 @@
 //! ```
 
 mod address;
+mod admin;
 mod client;
 mod connect;
 mod coordinator;
 mod fault;
 pub mod limits;
-mod onlooker;
 mod option_file;
 mod password;
 mod protection;
@@ -39,7 +39,7 @@ use handfast_db::{
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
 use address::SCHEMES;
-use onlooker::MysqlOnlooker;
+use admin::MysqlAdmin;
 
 pub use client::{LentConn, MysqlBranch, MysqlStatementError};
 pub use fault::blame_of_mysql;
@@ -67,7 +67,7 @@ impl Database for Mysql {
     }
 
     fn site(&self) -> Arc<dyn Site> {
-        Arc::new(client::MysqlSite::default())
+        Arc::new(client::MysqlPool::default())
     }
 
     fn driver(&self, of: &Resource, secrets: &Secrets) -> Arc<dyn Driver> {
@@ -75,7 +75,7 @@ impl Database for Mysql {
     }
 
     async fn look_on(&self, address: &str, within: Duration) -> Result<Box<dyn Onlooker>, LookError> {
-        Ok(Box::new(MysqlOnlooker::connect(address, within).await?))
+        Ok(Box::new(MysqlAdmin::connect(address, within).await?))
     }
 
     fn columns(&self) -> Columns {

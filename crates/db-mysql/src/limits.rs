@@ -12,14 +12,14 @@ pub const IDLE_AGE_MAX: Duration = Duration::from_secs(25);
 /// A server has a session at the database that keeps copies of the server away (P3). It uses the session at this beat, and the
 /// database ends a session that is silent for longer than the second time. A server that lost its power is back later than that,
 /// or waits for it.
-pub const PRESENCE_BEAT: Duration = Duration::from_secs(2);
-pub const PRESENCE_ENDS_AFTER: Duration = Duration::from_secs(6);
+pub const LOCK_HEARTBEAT: Duration = Duration::from_secs(2);
+pub const LOCK_SESSION_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Between two looks at the server's lists. It renews that of the transactions only if nobody has read it for 100 ms.
-pub const BETWEEN_LOOKS: Duration = Duration::from_millis(150);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(150);
 
 /// Between two looks whether a statement waits for a lock. A time limit of a few tenths of a second still gets several.
-pub const BETWEEN_LOOKS_FOR_LOCKS: Duration = Duration::from_millis(40);
+pub const LOCK_SAMPLE_INTERVAL: Duration = Duration::from_millis(40);
 
 /// MySQL's shortest limit of a wait for a row is a second, and it checks that limit once a second.
 pub const SHORTEST_ROW_WAIT_ENDS: Duration = Duration::from_secs(2);
@@ -33,7 +33,7 @@ pub const DECIMALS_MAX: usize = 38;
 pub const DECIMALS_OF_MYSQL_MAX: usize = 30;
 
 /// A trigger looks up the types of its columns again after this time, because a table may have been altered.
-pub const COLUMN_TYPES_KEPT: Duration = Duration::from_secs(1);
+pub const COLUMN_TYPES_TTL: Duration = Duration::from_secs(1);
 
 /// An error quotes this many characters of a value.
 pub const VALUE_SHOWN_MAX: usize = 100;

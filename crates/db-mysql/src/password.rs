@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn s13_another_machine_gets_the_password_of_its_own_section_alone() {
+    fn s13_a_remote_host_gets_only_the_password_of_its_own_section() {
         assert_eq!(found("shop", "db.example", 3306), None);
         assert_eq!(found("far", "db.example", 3306), Some("far away".to_owned()));
         assert_eq!(found("far", "evil.example", 3306), None);

@@ -14,7 +14,7 @@ pub struct Recipe {
     pub session: SessionRecipe,
     pub transaction: TransactionRecipe,
     pub condition: ConditionRecipe,
-    pub answer: AnswerRecipe,
+    pub answer: ResponseRecipe,
     pub blame: BlameRecipe,
 }
 
@@ -49,7 +49,7 @@ pub struct ConditionRecipe {
 /// Numbers of errors, as in [`BlameRecipe`].
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct AnswerRecipe {
+pub struct ResponseRecipe {
     pub taken: Vec<u16>,
     pub ended: Vec<u16>,
     pub no_savepoint: Vec<u16>,

@@ -40,7 +40,7 @@ const ERROR: u8 = 0xFF;
 /// `caching_sha2_password` has accepted the hash. An OK packet follows.
 const HASH_ACCEPTED: &[u8] = &[1, 3];
 /// `caching_sha2_password` and `sha256_password` ask for the password itself. Inside TLS it is sent as it is.
-const ASKS_FOR_PASSWORD: &[u8] = &[1, 4];
+const PASSWORD_REQUEST: &[u8] = &[1, 4];
 const SWITCH_TO_SHA256: &[u8] = b"\xFEsha256_password\0";
 
 #[derive(Debug)]
@@ -90,7 +90,10 @@ impl Greeted {
         let local = listener.local_addr()?;
         // Every process of this machine can connect to the port. Only the driver knows this prefix of the user's name.
         let mut random = [0; 16];
-        provider().secure_random.fill(&mut random).map_err(|_| io::Error::other("the system's random number generator failed"))?;
+        provider()
+            .secure_random
+            .fill(&mut random)
+            .map_err(|_| io::Error::other("the system's random number generator failed"))?;
         let token = format!("{:032x}", u128::from_le_bytes(random));
         let user = format!("{token}{}", opts.user().unwrap_or_default());
         let to_relay = OptsBuilder::from_opts(opts.clone()).user(Some(user)).tcp_keepalive(None::<Duration>);
@@ -145,7 +148,7 @@ async fn authenticate<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     server.write(login).await?;
     loop {
         let packet = server.read().await?;
-        if let Some(password) = password.filter(|_| packet == ASKS_FOR_PASSWORD || packet.starts_with(SWITCH_TO_SHA256))
+        if let Some(password) = password.filter(|_| packet == PASSWORD_REQUEST || packet.starts_with(SWITCH_TO_SHA256))
         {
             server.write(&[password.as_bytes(), &[0]].concat()).await?;
             continue;
@@ -189,7 +192,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Packets<S> {
         let [low, middle, high, number] = self.stream.read_u32_le().await.map_err(closed)?.to_le_bytes();
         let length = u32::from_le_bytes([low, middle, high, 0]) as usize;
         if length > LOGIN_PACKET_MAX {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the server does not use the MariaDB or MySQL protocol"));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the server does not use the MariaDB or MySQL protocol",
+            ));
         }
         self.number = number.wrapping_add(1);
         let mut packet = vec![0; length];

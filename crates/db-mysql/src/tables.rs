@@ -99,13 +99,13 @@ impl Tables {
     }
 
     /// Locks the row until the end of the transaction. `?`: the coordinator.
-    pub fn select_last_visit(&self) -> String {
+    pub fn select_attachment(&self) -> String {
         let coordinator = &self.coordinator;
         format!("SELECT incarnation, CAST(epoch AS CHAR) FROM {coordinator} WHERE coordinator = ? FOR UPDATE")
     }
 
     /// `?`: the coordinator, its incarnation, its epoch.
-    pub fn write_last_visit(&self) -> String {
+    pub fn write_attachment(&self) -> String {
         format!(
             "INSERT INTO {} (coordinator, incarnation, epoch) VALUES (?, ?, ?) \
              ON DUPLICATE KEY UPDATE incarnation = VALUES(incarnation), epoch = VALUES(epoch)",

@@ -8,11 +8,11 @@
 //! coordinator   attaches, recovers, completes and cleans up without the application (D9)
 //! ```
 
+mod admin;
 mod client;
 mod connect;
 mod coordinator;
 pub mod limits;
-mod onlooker;
 mod recipe;
 mod values;
 
@@ -27,7 +27,7 @@ use handfast_db::{
 };
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
-use onlooker::PostgresOnlooker;
+use admin::PostgresAdmin;
 
 pub use client::{LentClient, PostgresBranch, PostgresStatementError, blame_of, postgres_text};
 pub use coordinator::{AddressRefused, PostgresAddress};
@@ -54,7 +54,7 @@ impl Database for Postgres {
     }
 
     fn site(&self) -> Arc<dyn Site> {
-        Arc::new(client::PostgresSite::default())
+        Arc::new(client::PostgresPool::default())
     }
 
     fn driver(&self, of: &Resource, secrets: &Secrets) -> Arc<dyn Driver> {
@@ -65,7 +65,7 @@ impl Database for Postgres {
     }
 
     async fn look_on(&self, address: &str, within: Duration) -> Result<Box<dyn Onlooker>, LookError> {
-        Ok(Box::new(PostgresOnlooker::connect(address, within).await?))
+        Ok(Box::new(PostgresAdmin::connect(address, within).await?))
     }
 
     fn columns(&self) -> Columns {

@@ -5,21 +5,21 @@ use std::time::Duration;
 use handfast_db::limits::CALL_TIMEOUT;
 
 /// The interval at which a server uses the session that keeps copies of the server away (P3).
-pub const PRESENCE_BEAT: Duration = Duration::from_secs(2);
+pub const LOCK_HEARTBEAT: Duration = Duration::from_secs(2);
 
-/// A server that finds such a session looks at it again at this interval, for up to [`PRESENCE_WAIT`]: several beats, within a
+/// A server that finds such a session looks at it again at this interval, for up to [`LOCK_HOLDER_WAIT`]: several beats, within a
 /// call.
-pub const PRESENCE_LOOK: Duration = Duration::from_millis(100);
-pub const PRESENCE_WAIT: Duration = Duration::from_secs(5);
+pub const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(100);
+pub const LOCK_HOLDER_WAIT: Duration = Duration::from_secs(5);
 
 /// Between two looks whether a session waits for a lock. Only work that was cut off before is looked at.
-pub const BETWEEN_LOOKS: Duration = Duration::from_millis(50);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// An idle connection older than this is closed, because firewalls forget silent connections.
 pub const IDLE_CONNECTION_AGE_MAX: Duration = Duration::from_secs(300);
 
 /// The values of a statement have few combinations of types. If they have more, their SQL is made anew.
-pub const QUERIES_KEPT_MAX: usize = 1_000;
+pub const CACHED_QUERIES_MAX: usize = 1_000;
 
 /// The search for the types of a statement's parameters ends after this many refusals. Each is a round trip, and a line in the
 /// database's log.
@@ -31,5 +31,5 @@ pub const RETYPED_AT_ONCE_MAX: usize = 32;
 /// PostgreSQL's limit for the dimensions of an array.
 pub const ARRAY_DIMENSIONS_MAX: usize = 6;
 
-const _: () = assert!(PRESENCE_BEAT.as_millis() * 2 < PRESENCE_WAIT.as_millis());
-const _: () = assert!(PRESENCE_WAIT.as_millis() < CALL_TIMEOUT.as_millis());
+const _: () = assert!(LOCK_HEARTBEAT.as_millis() * 2 < LOCK_HOLDER_WAIT.as_millis());
+const _: () = assert!(LOCK_HOLDER_WAIT.as_millis() < CALL_TIMEOUT.as_millis());

@@ -10,11 +10,11 @@
 //! wal_files      keeps the -wal and -shm files accessible to the database's other users
 //! ```
 
+mod admin;
 mod client;
 mod coordinator;
 mod file_identity;
 pub mod limits;
-mod onlooker;
 mod recipe;
 mod values;
 #[cfg(unix)]
@@ -40,7 +40,7 @@ use handfast_db::{
 };
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
-use onlooker::SqliteOnlooker;
+use admin::SqliteAdmin;
 
 pub use client::{LentConnection, SqliteBranch, SqliteRow, SqliteStatementError, blame_of_sqlite};
 
@@ -75,7 +75,7 @@ impl Database for Sqlite {
     }
 
     fn site(&self) -> Arc<dyn Site> {
-        Arc::new(client::SqliteSite::default())
+        Arc::new(client::SqlitePool::default())
     }
 
     fn driver(&self, of: &Resource, _: &Secrets) -> Arc<dyn Driver> {
@@ -83,7 +83,7 @@ impl Database for Sqlite {
     }
 
     async fn look_on(&self, address: &str, _: Duration) -> Result<Box<dyn Onlooker>, LookError> {
-        Ok(Box::new(SqliteOnlooker::open(Path::new(address))?))
+        Ok(Box::new(SqliteAdmin::open(Path::new(address))?))
     }
 
     /// A numeric column holds a float for a number with a point. A text keeps the digits.

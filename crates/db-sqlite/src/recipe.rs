@@ -10,7 +10,7 @@ use serde::Deserialize;
 pub struct Recipe {
     pub session: SessionRecipe,
     pub transaction: TransactionRecipe,
-    pub answer: AnswerRecipe,
+    pub answer: ResponseRecipe,
     pub blame: BlameRecipe,
 }
 
@@ -35,7 +35,7 @@ pub struct TransactionRecipe {
 /// Extended result codes.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct AnswerRecipe {
+pub struct ResponseRecipe {
     pub fenced: Vec<i32>,
 }
 

@@ -40,8 +40,11 @@ fn share(path: &str, database: &Metadata) -> Option<Finding> {
     let is_locked_out = file.uid() != owner && owner != 0 && !(group_writes && may_be_in_group(owner, group));
     is_locked_out.then(|| {
         Finding::noted(
-            format!("{path} belongs to user {}, so the database's owner {owner} cannot open the database while the file \
-                 exists", file.uid()),
+            format!(
+                "{path} belongs to user {}, so the database's owner {owner} cannot open the database while the file \
+                 exists",
+                file.uid()
+            ),
             "add the owner and the server's user to the database's group, run chmod g+w on the database, and restart \
              both",
         )

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn loopback_is_this_machine() {
+    fn loopback_is_local() {
         for (ip, here) in [("127.0.0.1", true), ("127.9.9.9", true), ("::1", true), ("::ffff:127.0.0.1", true)]
             .into_iter()
             .chain([("10.0.0.7", false), ("::ffff:10.0.0.7", false), ("fe80::1", false)])

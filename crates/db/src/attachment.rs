@@ -4,14 +4,14 @@ use handfast_protocol::{Identity, Incarnation, Told};
 
 /// The row that a coordinator wrote to a database when it last attached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LastVisit {
+pub struct AttachmentRecord {
     pub incarnation: Incarnation,
     pub epoch: u64,
 }
 
 /// The result of comparing the stored [`AttachmentRecord`] with this coordinator's identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Judgement {
+pub enum AttachVerdict {
     /// The coordinator may use the database, and updates the row with its identity.
     Advance,
     /// Another incarnation or a later epoch of this coordinator has attached.
@@ -20,29 +20,29 @@ pub enum Judgement {
     Unknown,
 }
 
-impl Judgement {
+impl AttachVerdict {
     /// With `adopt`, the operator has chosen to accept any row, or a missing one.
-    pub fn of(found: Option<LastVisit>, ours: Identity, adopt: bool) -> Judgement {
+    pub fn of(found: Option<AttachmentRecord>, ours: Identity, adopt: bool) -> AttachVerdict {
         match found {
-            _ if adopt => Judgement::Advance,
-            None => Judgement::Unknown,
+            _ if adopt => AttachVerdict::Advance,
+            None => AttachVerdict::Unknown,
             // Incarnations are random and have no order, so any other incarnation counts as ahead.
-            Some(visit) if visit.incarnation != ours.incarnation || visit.epoch > ours.epoch => {
-                Judgement::Ahead(Identity {
+            Some(record) if record.incarnation != ours.incarnation || record.epoch > ours.epoch => {
+                AttachVerdict::Ahead(Identity {
                     coordinator: ours.coordinator,
-                    incarnation: visit.incarnation,
-                    epoch: visit.epoch,
+                    incarnation: record.incarnation,
+                    epoch: record.epoch,
                 })
             }
-            Some(_) => Judgement::Advance,
+            Some(_) => AttachVerdict::Advance,
         }
     }
 
-    pub fn told(self, slots: Option<u32>) -> Told {
+    pub fn response(self, slots: Option<u32>) -> Told {
         match self {
-            Judgement::Advance => Told::Attached { slots },
-            Judgement::Ahead(found) => Told::Ahead { found },
-            Judgement::Unknown => Told::UnknownCoordinator,
+            AttachVerdict::Advance => Told::Attached { slots },
+            AttachVerdict::Ahead(found) => Told::Ahead { found },
+            AttachVerdict::Unknown => Told::UnknownCoordinator,
         }
     }
 }
@@ -53,10 +53,10 @@ pub fn incarnation_text(incarnation: Incarnation) -> String {
 }
 
 /// Reads the text of [`incarnation_text`] and a decimal epoch. `None` for anything else.
-pub fn last_visit(incarnation: &str, epoch: &str) -> Option<LastVisit> {
+pub fn attachment_record(incarnation: &str, epoch: &str) -> Option<AttachmentRecord> {
     let number = u64::from_str_radix(incarnation, 16).ok()?;
-    let visit = LastVisit { incarnation: Incarnation(number), epoch: epoch.parse().ok()? };
-    (incarnation_text(visit.incarnation) == incarnation).then_some(visit)
+    let record = AttachmentRecord { incarnation: Incarnation(number), epoch: epoch.parse().ok()? };
+    (incarnation_text(record.incarnation) == incarnation).then_some(record)
 }
 
 #[cfg(test)]
@@ -73,27 +73,27 @@ mod tests {
     #[test]
     fn p3_a_database_that_is_ahead_or_unknown_waits_for_the_operator() {
         let ours = identity(7, 5);
-        let visit = |incarnation, epoch| Some(LastVisit { incarnation: Incarnation(incarnation), epoch });
+        let record = |incarnation, epoch| Some(AttachmentRecord { incarnation: Incarnation(incarnation), epoch });
         let table = [
-            (None, Judgement::Unknown),
-            (visit(7, 4), Judgement::Advance),
-            (visit(7, 5), Judgement::Advance),
-            (visit(7, 6), Judgement::Ahead(identity(7, 6))),
-            (visit(8, 1), Judgement::Ahead(identity(8, 1))),
+            (None, AttachVerdict::Unknown),
+            (record(7, 4), AttachVerdict::Advance),
+            (record(7, 5), AttachVerdict::Advance),
+            (record(7, 6), AttachVerdict::Ahead(identity(7, 6))),
+            (record(8, 1), AttachVerdict::Ahead(identity(8, 1))),
         ];
-        for (found, judged) in table {
-            assert_eq!(Judgement::of(found, ours, false), judged, "{found:?}");
-            assert_eq!(Judgement::of(found, ours, true), Judgement::Advance, "{found:?}");
+        for (found, verdict) in table {
+            assert_eq!(AttachVerdict::of(found, ours, false), verdict, "{found:?}");
+            assert_eq!(AttachVerdict::of(found, ours, true), AttachVerdict::Advance, "{found:?}");
         }
     }
 
     #[test]
     fn a_row_that_somebody_edited_is_not_read_as_another() {
-        assert_eq!(last_visit("00000000000000ff", "18446744073709551615"), {
-            Some(LastVisit { incarnation: Incarnation(255), epoch: u64::MAX })
+        assert_eq!(attachment_record("00000000000000ff", "18446744073709551615"), {
+            Some(AttachmentRecord { incarnation: Incarnation(255), epoch: u64::MAX })
         });
         for (incarnation, epoch) in [("ff", "1"), ("00000000000000FF", "1"), ("00000000000000ff", "-1"), ("", "")] {
-            assert_eq!(last_visit(incarnation, epoch), None, "{incarnation} {epoch}");
+            assert_eq!(attachment_record(incarnation, epoch), None, "{incarnation} {epoch}");
         }
     }
 }

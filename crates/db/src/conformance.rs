@@ -86,13 +86,13 @@ pub struct Case {
 #[derive(Debug, Clone)]
 pub enum Step {
     /// The coordinator sends the request twice.
-    Ask(Ask, Told),
+    Request(Ask, Told),
     /// The coordinator sends the request while a client's transaction is open. The response must arrive once the client
     /// ends the transaction.
-    AskMeanwhile {
-        ask: Ask,
+    ConcurrentRequest {
+        request: Ask,
         client: Outcome,
-        told: Told,
+        response: Told,
     },
     /// The driver refuses a request that this kind of resource does not support. The error text is not compared.
     Refused(Ask),
@@ -115,7 +115,7 @@ pub enum Step {
     /// unreachable.
     Restart {
         then: Ask,
-        told: Told,
+        response: Told,
     },
 }
 
@@ -150,21 +150,21 @@ struct Unexpected {
 
 async fn take(step: &Step, driver: &dyn Driver, client: &dyn Client) -> Result<(), Unexpected> {
     match step {
-        Step::Ask(ask, told) => {
+        Step::Request(request, response) => {
             for _ in 0..2 {
-                same(&Ok(told.clone()), &driver.call(ask.clone()).await)?;
+                same(&Ok(response.clone()), &driver.call(request.clone()).await)?;
             }
             Ok(())
         }
-        Step::AskMeanwhile { ask, client: outcome, told } => {
+        Step::ConcurrentRequest { request, client: outcome, response } => {
             let ended = async {
                 client.awaited().await;
                 client.end(*outcome).await;
             };
-            let (answered, ()) = tokio::join!(driver.call(ask.clone()), ended);
-            same(&Ok(told.clone()), &answered)
+            let (answered, ()) = tokio::join!(driver.call(request.clone()), ended);
+            same(&Ok(response.clone()), &answered)
         }
-        Step::Refused(ask) => match driver.call(ask.clone()).await {
+        Step::Refused(request) => match driver.call(request.clone()).await {
             Err(CallFailed::Refused { .. }) => Ok(()),
             other => Err(Unexpected { expected: "a refusal".to_owned(), found: format!("{other:?}") }),
         },
@@ -173,13 +173,13 @@ async fn take(step: &Step, driver: &dyn Driver, client: &dyn Client) -> Result<(
         Step::PrepareOpen(xid, succeeds) => same(succeeds, &client.prepare_open(xid).await),
         Step::Untouched(name) => same(&true, &client.is_prepared(name).await),
         Step::Rows(rows) => same(rows, &client.rows().await),
-        Step::Restart { then, told } => {
+        Step::Restart { then, response } => {
             client.restart().await;
             let answered = match driver.call(then.clone()).await {
                 Err(CallFailed::Unreachable { .. }) => driver.call(then.clone()).await,
                 answered => answered,
             };
-            same(&Ok(told.clone()), &answered)
+            same(&Ok(response.clone()), &answered)
         }
         Step::Fail
         | Step::End(_)

@@ -7,13 +7,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
+use crate::admin::{Columns, LookError, Onlooker};
 use crate::branch::Site;
+use crate::branch_status::Sighting;
 use crate::driver::Driver;
 use crate::findings::{Finding, Target};
-use crate::onlooker::{Columns, LookError, Onlooker};
 use crate::registration::{InstallError, Installed, Registration};
 use crate::secrets::Secrets;
-use crate::sighting::Sighting;
 use crate::sql::Dialect;
 
 /// A supported database product, such as PostgreSQL or SQLite. This trait is the entry point to everything that is

@@ -14,7 +14,7 @@ use uuid::Uuid;
 pub trait Driver: Send + Sync {
     /// Sends one request and returns within [`crate::limits::CALL_TIMEOUT`]. If the call fails or the future is
     /// dropped, the request may or may not have taken effect, and is safe to repeat.
-    async fn call(&self, ask: Ask) -> Result<Told, CallFailed>;
+    async fn call(&self, request: Ask) -> Result<Told, CallFailed>;
 }
 
 /// The classes of failed calls that the coordinator distinguishes.
@@ -30,7 +30,7 @@ pub enum Class {
 }
 
 /// A driver-specific error. Its text never contains a secret.
-pub trait Unanswered: Error + Sized {
+pub trait CallError: Error + Sized {
     fn class(&self) -> Class;
 
     /// Whether the connection is lost. The idle connections to the same server are then closed as well.

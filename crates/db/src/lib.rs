@@ -30,18 +30,19 @@
 //! ```
 
 mod addresses;
+mod admin;
 mod attachment;
 mod branch;
+mod branch_status;
 pub mod conformance;
 mod database;
 mod driver;
 mod fault;
 mod findings;
-mod kept;
+mod idle;
 mod lent;
 pub mod limits;
 mod lock_waits;
-mod onlooker;
 mod panics;
 mod recipe;
 mod registration;
@@ -49,21 +50,21 @@ mod rollback;
 mod secrets;
 mod service_key;
 mod sessions;
-mod sighting;
 pub mod sql;
 mod value;
 
 pub use addresses::{is_here, is_host_here, open_first, open_first_of, share};
-pub use attachment::{Judgement, LastVisit, incarnation_text, last_visit};
+pub use admin::{Columns, LookError, Onlooker};
+pub use attachment::{AttachVerdict, AttachmentRecord, attachment_record, incarnation_text};
 pub use branch::{Bound, DatabaseBranch, Decision, Finished, JoinError, Joining, LastResource, Site, Stopped, Time};
+pub use branch_status::{Sighting, status_with_timeout};
 pub use database::Database;
-pub use driver::{Class, Driver, Unanswered};
+pub use driver::{CallError, Class, Driver};
 pub use fault::Fault;
 pub use findings::{Finding, Target};
-pub use kept::{Idle, IdleConnections};
+pub use idle::{Idle, IdleConnections};
 pub use lent::Lent;
 pub use lock_waits::LockWaits;
-pub use onlooker::{Columns, LookError, Onlooker};
 pub use panics::{DriverPanic, catch_panic};
 pub use recipe::{fill, recipe};
 pub use registration::{InstallError, Installed, Registration, adopt_note, tables_note};
@@ -73,5 +74,4 @@ pub use secrets::{
 };
 pub use service_key::service_key;
 pub use sessions::{Lease, Session, Sessions};
-pub use sighting::{Sighting, look_within_time};
 pub use value::{Value, ValueKind};

@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::task::Poll;
 
-use crate::driver::{Class, Unanswered};
+use crate::driver::{CallError, Class};
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the driver panicked: {message}")]
@@ -23,7 +23,7 @@ impl DriverPanic {
 }
 
 /// Never `Unreachable`: the database may be healthy, so an operator must not decide the outcome without it (P16).
-impl Unanswered for DriverPanic {
+impl CallError for DriverPanic {
     fn class(&self) -> Class {
         Class::Refused
     }

@@ -64,8 +64,8 @@ impl Secrets {
 
     /// Returns a password and the name of its variable. The resource's own variable takes precedence over
     /// `standard_variable`.
-    pub fn password_for(&self, resource: &ResourceName, of_programs: &str) -> Option<(Password, String)> {
-        let variables = [Secrets::variable_of(resource), of_programs.to_owned()];
+    pub fn password_for(&self, resource: &ResourceName, standard_variable: &str) -> Option<(Password, String)> {
+        let variables = [Secrets::variable_of(resource), standard_variable.to_owned()];
         variables.into_iter().find_map(|name| Some((self.password_in(&name)?, name)))
     }
 

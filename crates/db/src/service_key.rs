@@ -87,14 +87,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn s13_a_key_without_an_address_is_sent_to_this_machine_alone() {
+    async fn s13_a_key_from_a_variable_is_sent_only_to_local_servers() {
         let variables = [("HANDFAST_PASSWORD_NORTH", "hfk_1"), ("PGPASSFILE", "/nowhere/at/all")];
         let secrets = Secrets::given(variables.map(|(name, value)| (name.to_owned(), OsString::from(value))));
         let north = ResourceName::new("north").unwrap();
         let here = service_key(&secrets, &north, "http://127.0.0.1:1801").await;
         assert_eq!(here, Ok(Some(Password::new("hfk_1".to_owned()))));
         let elsewhere = service_key(&secrets, &north, "https://north.example:1801").await.unwrap_err();
-        assert!(elsewhere.to_string().contains("add the password for north.example to the password file"), "{elsewhere}");
+        assert!(
+            elsewhere.to_string().contains("add the password for north.example to the password file"),
+            "{elsewhere}"
+        );
         let south = ResourceName::new("south").unwrap();
         assert_eq!(service_key(&secrets, &south, "https://south.example:1801").await, Ok(None));
     }

@@ -8,14 +8,14 @@ use handfast_protocol::{CallFailed, Resource, Told};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
-use crate::driver::Unanswered;
+use crate::driver::CallError;
 use crate::limits::{CALL_TIMEOUT, LOGIN_CHECKED_EVERY, SESSION_IDLE, SESSIONS_PER_RESOURCE};
 use crate::secrets::Secrets;
 
 /// A connection that has been configured and verified for use by the coordinator.
 #[async_trait]
 pub trait Session: Sized + Send {
-    type Failure: Unanswered;
+    type Failure: CallError;
 
     async fn open(resource: &Resource, secrets: &Secrets) -> Result<Self, Self::Failure>;
 
@@ -26,7 +26,7 @@ pub trait Session: Sized + Send {
 pub struct Sessions<S> {
     resource: Resource,
     secrets: Secrets,
-    room: Semaphore,
+    capacity: Semaphore,
     /// A stack, so that surplus sessions age and get closed under low load. Never locked across an await.
     idle: Mutex<Vec<Waiting<S>>>,
     /// The time of the last successful [`Sessions::check_login`]. Never locked over an await.
@@ -43,8 +43,8 @@ struct Waiting<S> {
 #[derive(Debug)]
 pub struct Lease<'a, S> {
     pub session: S,
-    home: &'a Sessions<S>,
-    _room: SemaphorePermit<'a>,
+    pool: &'a Sessions<S>,
+    _permit: SemaphorePermit<'a>,
 }
 
 impl<S: Session> Sessions<S> {
@@ -52,7 +52,7 @@ impl<S: Session> Sessions<S> {
         Sessions {
             resource: resource.clone(),
             secrets: secrets.clone(),
-            room: Semaphore::new(SESSIONS_PER_RESOURCE),
+            capacity: Semaphore::new(SESSIONS_PER_RESOURCE),
             idle: Mutex::new(Vec::new()),
             login_checked: Mutex::new(Instant::now()),
         }
@@ -61,13 +61,13 @@ impl<S: Session> Sessions<S> {
     /// # Errors
     /// Those of a new session.
     pub async fn take(&self) -> Result<Lease<'_, S>, S::Failure> {
-        let room = self.room.acquire().await.expect("the semaphore is never closed");
+        let capacity = self.capacity.acquire().await.expect("the semaphore is never closed");
         let idle = self.pop();
         let session = match idle {
             Some(session) => session,
             None => S::open(&self.resource, &self.secrets).await?,
         };
-        Ok(Lease { session, home: self, _room: room })
+        Ok(Lease { session, pool: self, _permit: capacity })
     }
 
     /// Verifies that new logins work, unless that was verified recently. Open sessions keep working when the database
@@ -95,7 +95,7 @@ impl<S: Session> Sessions<S> {
         answer: impl Future<Output = Result<Told, S::Failure>>,
     ) -> Result<Told, CallFailed> {
         match timeout(CALL_TIMEOUT, answer).await {
-            Ok(Ok(told)) => Ok(told),
+            Ok(Ok(response)) => Ok(response),
             Ok(Err(failure)) => {
                 if failure.is_loss_of_connection() {
                     self.lock().clear();
@@ -122,6 +122,6 @@ impl<S> Sessions<S> {
 impl<S> Lease<'_, S> {
     /// Returns the session to the pool after a successful call.
     pub fn give_back(self) {
-        self.home.lock().push(Waiting { session: self.session, since: Instant::now() });
+        self.pool.lock().push(Waiting { session: self.session, since: Instant::now() });
     }
 }

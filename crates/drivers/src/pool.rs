@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use handfast_db::{
-    Driver, Finding, InstallError, Installed, Registration, Secrets, Sighting, Target, Unanswered, catch_panic,
+    CallError, Driver, Finding, InstallError, Installed, Registration, Secrets, Sighting, Target, catch_panic,
 };
 use handfast_protocol::{Ask, CallFailed, GlobalId, Identity, Resource, ResourceKind, ResourceName, Told};
 use tokio::time::Instant;
@@ -35,9 +35,9 @@ impl Drivers {
     }
 
     /// Sends one request to a resource, and returns within [`handfast_db::limits::CALL_TIMEOUT`].
-    pub async fn call(&self, resource: &Resource, ask: Ask) -> Result<Told, CallFailed> {
+    pub async fn call(&self, resource: &Resource, request: Ask) -> Result<Told, CallFailed> {
         // The driver is kept after a panic, because it may hold the lock that excludes copies of this server (P3).
-        let called = catch_panic(async { self.ready(resource).call(ask).await }).await;
+        let called = catch_panic(async { self.ready(resource).call(request).await }).await;
         called.unwrap_or_else(|panic| Err(panic.at(resource)))
     }
 
@@ -128,9 +128,9 @@ mod tests {
 
     #[async_trait]
     impl Driver for Panics {
-        async fn call(&self, ask: Ask) -> Result<Told, CallFailed> {
+        async fn call(&self, request: Ask) -> Result<Told, CallFailed> {
             tokio::task::yield_now().await;
-            assert!(matches!(ask, Ask::Scan { .. }), "out of bounds");
+            assert!(matches!(request, Ask::Scan { .. }), "out of bounds");
             Ok(Told::Scanned(Vec::new()))
         }
     }

@@ -116,10 +116,7 @@ impl<R: BufRead> CsvRows<R> {
     pub fn recognised(&self) -> String {
         let decimal = if self.decimal_comma == Some(true) { "; decimal commas" } else { "" };
         let (columns, delimiter, header) = (self.keys.len(), self.dialect.delimiter, self.header);
-        format!(
-            "{}; {columns} columns, separated by {delimiter}; header in line {header}{decimal}",
-            self.encoding
-        )
+        format!("{}; {columns} columns, separated by {delimiter}; header in line {header}{decimal}", self.encoding)
     }
 
     fn read(&mut self) -> Result<Option<Record>, ImportError> {

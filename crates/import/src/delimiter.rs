@@ -82,7 +82,7 @@ impl Default for Sample {
 }
 
 impl Sample {
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         !self.is_whole && self.bytes.len() < SAMPLE_BYTES
     }
 
@@ -184,12 +184,12 @@ pub fn find(input: &mut impl BufRead, sample: &mut Sample) -> Result<Delimiter, 
         if is_enough && let Some(delimiter) = at_first_sight(&readings) {
             return Ok(delimiter);
         }
-        if is_enough || !sample.has_room() {
+        if is_enough || !sample.has_capacity() {
             break;
         }
         sample.read_line(input)?;
     }
-    while sample.has_room() {
+    while sample.has_capacity() {
         sample.read_line(input)?;
     }
     at_second_sight(&CANDIDATES.map(|delimiter| Reading::of(sample, delimiter, usize::MAX)))

@@ -37,7 +37,7 @@ pub enum ImportError {
     #[error("line {line} belongs to an array that is never closed")]
     OpenArray { line: u64 },
     #[error("line {line} has text after the top-level array; use either one array or one value per line")]
-    BehindArray { line: u64 },
+    AfterArray { line: u64 },
     #[error("line {line} is not a message in the format of receive --output json: {}", json_text(cause))]
     NotMessage { line: u64, cause: serde_json::Error },
     #[error("line {line}: unknown message field {name:?}; the supported fields are {}", SENT_MEMBERS.join(", "))]
@@ -88,10 +88,12 @@ pub enum ImportError {
          is, or --decimal-comma=no if it is a decimal point"
     )]
     GroupedDigits { line: u64, column: usize, text: String },
-    #[error("line {line} has a quotation mark inside an unquoted field; enclose the field in \"...\" and double the mark")]
+    #[error(
+        "line {line} has a quotation mark inside an unquoted field; enclose the field in \"...\" and double the mark"
+    )]
     StrayQuote { line: u64 },
     #[error("line {line} has text after a closing quotation mark; double the marks inside a field")]
-    TextBehindQuote { line: u64 },
+    TextAfterQuote { line: u64 },
     #[error("line {line} has a carriage return outside quotes that is not part of a line ending")]
     StrayReturn { line: u64 },
     #[error("line {line} opens a quotation mark that is never closed")]

@@ -117,7 +117,8 @@ fn message(text: &[u8]) -> Result<(Bytes, Properties, Option<Timestamp>), serde_
     let headers = record.headers.into_iter();
     let headers = headers.map(|header| Ok((header.name, bytes(header.value, header.value_encoding.as_deref())?)));
     let priority = record.priority.map(|value| {
-        Priority::new(value).ok_or_else(|| serde_json::Error::custom(format!("priority {value} is not between 0 and 7")))
+        Priority::new(value)
+            .ok_or_else(|| serde_json::Error::custom(format!("priority {value} is not between 0 and 7")))
     });
     let properties = Properties {
         label: record.label,

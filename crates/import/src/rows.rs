@@ -194,7 +194,7 @@ impl Reader {
             }
             (RowState::MarkInQuotes | RowState::Closed, _) if is_lenient && is_space(byte) => RowState::Closed,
             (RowState::MarkInQuotes | RowState::Closed, _) => {
-                return Err(ImportError::TextBehindQuote { line: self.line });
+                return Err(ImportError::TextAfterQuote { line: self.line });
             }
             (RowState::FieldStart, b'"') => {
                 row.was_quoted = true;

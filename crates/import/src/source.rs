@@ -65,8 +65,8 @@ impl<R: BufRead> Source<R> {
             self.taken += end;
         }
         if !line.ends_with(b"\n") && line.len() < longest {
-            let room = (longest - line.len()) as u64;
-            (&mut self.text).take(room).read_until(b'\n', &mut line).map_err(ImportError::Read)?;
+            let remaining = (longest - line.len()) as u64;
+            (&mut self.text).take(remaining).read_until(b'\n', &mut line).map_err(ImportError::Read)?;
         }
         self.offset += line.len() as u64;
         self.line += u64::from(line.ends_with(b"\n"));

@@ -25,7 +25,7 @@ enum ValuesState {
     /// Inside the top-level array.
     FirstElement,
     NextElement,
-    BehindArray,
+    AfterArray,
 }
 
 /// The role of a line.
@@ -46,8 +46,8 @@ impl<R: BufRead> Values<R> {
         match self.state {
             ValuesState::Begin | ValuesState::Between => self.read_value(),
             ValuesState::FirstElement | ValuesState::NextElement => self.read_element(),
-            ValuesState::BehindArray if self.source.is_at_end()? => Ok(None),
-            ValuesState::BehindArray => Err(ImportError::BehindArray { line: self.source.line }),
+            ValuesState::AfterArray if self.source.is_at_end()? => Ok(None),
+            ValuesState::AfterArray => Err(ImportError::AfterArray { line: self.source.line }),
         }
     }
 
@@ -57,7 +57,7 @@ impl<R: BufRead> Values<R> {
             return Ok(None);
         }
         let value = text.strip_suffix(b"\n").map_or(text.as_slice(), |text| text.strip_suffix(b"\r").unwrap_or(text));
-        let found = self.judge(line, value)?;
+        let found = self.classify(line, value)?;
         self.state = ValuesState::Between;
         match found {
             LineRole::Value => Ok(Some(self.record(line, Bytes::copy_from_slice(value)))),
@@ -76,7 +76,7 @@ impl<R: BufRead> Values<R> {
         }
     }
 
-    fn judge(&mut self, line: u64, value: &[u8]) -> Result<LineRole, ImportError> {
+    fn classify(&mut self, line: u64, value: &[u8]) -> Result<LineRole, ImportError> {
         let may_be_the_array = self.state == ValuesState::Begin && value.trim_ascii_start().starts_with(b"[");
         if value.len() > RECORD_BYTES_MAX {
             return if may_be_the_array { Ok(LineRole::Array) } else { Err(ImportError::LineTooLong { line }) };
@@ -98,7 +98,7 @@ impl<R: BufRead> Values<R> {
         let (value, end) = Compact::read(&mut self.source, true)?;
         let is_empty_array = self.state == ValuesState::FirstElement && value.is_empty() && end == Some(b']');
         self.state = match end {
-            Some(b']') => ValuesState::BehindArray,
+            Some(b']') => ValuesState::AfterArray,
             Some(_) => ValuesState::NextElement,
             None => return Err(ImportError::OpenArray { line }),
         };

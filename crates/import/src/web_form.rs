@@ -20,8 +20,10 @@ pub struct SubmittedForm {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the form is not encoded in UTF-8, so nothing was sent; add accept-charset to the page: <form \
-     accept-charset=\"utf-8\">")]
+#[error(
+    "the form is not encoded in UTF-8, so nothing was sent; add accept-charset to the page: <form \
+     accept-charset=\"utf-8\">"
+)]
 pub struct FormNotUtf8;
 
 impl SubmittedForm {

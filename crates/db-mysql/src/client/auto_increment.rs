@@ -14,11 +14,11 @@ const INTEGERS: [(&str, u32); 5] = [("tinyint", 8), ("smallint", 16), ("mediumin
 
 /// The cause and the remedy, if the statement was refused because a column has no number left.
 pub async fn exhausted(conn: &mut Conn, bound: &Bound<'_>, error: &Error) -> Option<String> {
-    let Error::Server(said) = error else { return None };
+    let Error::Server(db_error) = error else { return None };
     // Duplicate entry '127' for key 'booking.PRIMARY'
-    let mut quoted = said.message.split('\'').skip(1).step_by(2);
+    let mut quoted = db_error.message.split('\'').skip(1).step_by(2);
     let (entry, (table, _)) = (quoted.next()?, quoted.next()?.rsplit_once('.')?);
-    let number: u64 = entry.parse().ok().filter(|_| said.code == DUPLICATE)?;
+    let number: u64 = entry.parse().ok().filter(|_| db_error.code == DUPLICATE)?;
     if !INTEGERS.iter().any(|(_, bits)| [largest(*bits), largest(bits - 1)].contains(&number)) {
         return None;
     }

@@ -13,7 +13,7 @@ use mysql_async::{Conn, Error};
 use tokio::time::{Instant, sleep};
 
 use super::connection::MysqlConnection;
-use crate::limits::{BETWEEN_LOOKS_FOR_LOCKS, SHORTEST_ROW_WAIT_ENDS};
+use crate::limits::{LOCK_SAMPLE_INTERVAL, SHORTEST_ROW_WAIT_ENDS};
 
 /// The waits for rows that have ever begun in all sessions, and those that go on now. Every user may ask.
 pub(super) const WAITS_BEGUN: &str = "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_waits'";
@@ -31,7 +31,7 @@ pub(super) async fn watch_for_locks(
     {
         while let Ok(is_waiting) = look(&mut conn, session, &mut rows).await {
             waits.note(is_waiting);
-            sleep(BETWEEN_LOOKS_FOR_LOCKS).await;
+            sleep(LOCK_SAMPLE_INTERVAL).await;
         }
     }
     std::future::pending().await
@@ -68,8 +68,8 @@ impl RowWaits {
         if let Ok(Some((Some(thread), _))) = conn.query_first::<(Option<u64>, u64), _>(thread).await {
             return Ok(RowWaits::Listed { thread });
         }
-        static TOLD: Once = Once::new();
-        TOLD.call_once(|| {
+        static WARNED: Once = Once::new();
+        WARNED.call_once(|| {
             tracing::warn!(
                 "this user cannot see which MySQL session waits for a row lock, so a slow message can block its queue \
                  while other sessions wait for locks; grant SELECT on performance_schema.data_lock_waits"

@@ -19,9 +19,9 @@ use super::auto_increment::exhausted;
 use super::blocked::{WAITS_BEGUN, watch_for_locks};
 use super::connection::{MysqlConnection, is_in_transaction};
 use super::end::DoneBranch;
-use super::site::MysqlSite;
+use super::pool::MysqlPool;
 use crate::connect::mysql_text;
-use crate::fault::{StatementStage, blame_of_mysql, has_ended, is_mistake, is_read_only, of_mysql};
+use crate::fault::{StatementStage, blame_of_mysql, has_ended, is_read_only, is_statement_error, of_mysql};
 use crate::values::{self, Unfit};
 
 /// Work that has met a lock is refused, and counts nothing. MySQL waits for a second at least ([`super::blocked`]).
@@ -73,12 +73,12 @@ pub struct MysqlBranch {
     is_due: bool,
     failure: Option<BranchFailure>,
     /// When the database last answered.
-    heard: Instant,
+    last_response: Instant,
     /// A statement has begun and not ended; if nobody waits for it, it was cancelled.
     is_running: bool,
     /// Of the careful statements.
     waits: LockWaits,
-    home: Arc<MysqlSite>,
+    pool: Arc<MysqlPool>,
     runtime: Handle,
 }
 
@@ -86,19 +86,19 @@ impl MysqlBranch {
     pub(super) fn new(
         connection: MysqlConnection,
         until: Instant,
-        home: Arc<MysqlSite>,
+        pool: Arc<MysqlPool>,
         runtime: Handle,
     ) -> MysqlBranch {
-        let (failure, heard) = (None, Instant::now());
+        let (failure, last_response) = (None, Instant::now());
         MysqlBranch {
             connection: Some(connection),
             until,
             is_due: true,
             failure,
-            heard,
+            last_response,
             is_running: false,
             waits: LockWaits::default(),
-            home,
+            pool,
             runtime,
         }
     }
@@ -159,7 +159,7 @@ impl MysqlBranch {
             // A procedure may have ended it and begun another one.
             _ => connection.check().await.is_err_and(|error| has_ended(&error)),
         };
-        (self.is_running, self.heard) = (false, Instant::now());
+        (self.is_running, self.last_response) = (false, Instant::now());
         let resource = self.resource().name.clone();
         match done {
             _ if is_ended => Err(self.fail(MysqlStatementError::Ended { resource }, Fault::Statement)),
@@ -207,7 +207,7 @@ impl MysqlBranch {
         }
         let fault = match fault {
             Fault::Statement if self.takes(&sql, &values::neutral(bound.statement)).await => Fault::Message,
-            _ if is_mistake(bound.statement, cause) => Fault::Statement,
+            _ if is_statement_error(bound.statement, cause) => Fault::Statement,
             fault => fault,
         };
         Err((fault, words))
@@ -322,25 +322,25 @@ impl DatabaseBranch for MysqlBranch {
     }
 
     async fn finish(mut self: Box<Self>, id: GlobalId, is_early: bool) -> Result<Finished, BranchFailure> {
-        let home = Arc::clone(&self.home);
+        let pool = Arc::clone(&self.pool);
         let begins_within = self.is_due.then(|| self.until.saturating_duration_since(Instant::now()));
-        let is_examined = is_early || home.kept.is_examined() || self.heard.elapsed() >= DATABASE_HEARD_WITHIN;
-        let done = DoneBranch::new(self.take_connection(), home, id, begins_within, is_examined).await?;
+        let is_examined = is_early || pool.idle.is_examined() || self.last_response.elapsed() >= DATABASE_HEARD_WITHIN;
+        let done = DoneBranch::new(self.take_connection(), pool, id, begins_within, is_examined).await?;
         Ok(Finished::Last(Box::new(done)))
     }
 
     async fn roll_back(mut self: Box<Self>) {
-        let (home, is_cancelled) = (Arc::clone(&self.home), self.is_running);
+        let (pool, is_cancelled) = (Arc::clone(&self.pool), self.is_running);
         let connection = self.take_connection();
         if is_cancelled {
             connection.kill().await;
         } else if connection.conn.is_disconnected() {
-            home.kept.close_idle();
+            pool.idle.close_idle();
         } else if self.is_due {
             // Nothing has begun there.
-            home.kept.put_if(connection.end().await);
+            pool.idle.put_if(connection.end().await);
         } else {
-            home.kept.put_if(connection.roll_back().await);
+            pool.idle.put_if(connection.roll_back().await);
         }
     }
 }

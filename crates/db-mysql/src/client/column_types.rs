@@ -10,7 +10,7 @@ use mysql_async::{Conn, Error, Row};
 use tokio::time::Instant;
 
 use crate::fault::{StatementStage, of_mysql};
-use crate::limits::COLUMN_TYPES_KEPT;
+use crate::limits::COLUMN_TYPES_TTL;
 use crate::values::ColumnType;
 
 const ARGUMENTS: &str = "\
@@ -42,7 +42,7 @@ struct Column {
 impl ColumnTypes {
     /// Forgets old answers, because a table may have been altered.
     pub fn expire(&mut self) {
-        if self.since.is_none_or(|since| since.elapsed() >= COLUMN_TYPES_KEPT) {
+        if self.since.is_none_or(|since| since.elapsed() >= COLUMN_TYPES_TTL) {
             self.forget();
         }
     }

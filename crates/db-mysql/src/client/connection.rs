@@ -112,12 +112,12 @@ impl MysqlConnection {
         );
         let row: Option<(Option<String>, _, _, _, _, _, _)> = match self.conn.query_first(sql).await {
             Ok(row) => row,
-            Err(Error::Server(said)) if said.code == NO_TABLE => {
+            Err(Error::Server(db_error)) if db_error.code == NO_TABLE => {
                 return Err(JoinError::Wrong { expected: self.resource.id, found: None });
             }
             // Somebody has to give a right on Handfast's tables.
-            Err(Error::Server(said)) if RECIPE.blame.statement.contains(&said.code) => {
-                return Err(JoinError::Withheld { reason: said.to_string() });
+            Err(Error::Server(db_error)) if RECIPE.blame.statement.contains(&db_error.code) => {
+                return Err(JoinError::Withheld { reason: db_error.to_string() });
             }
             Err(error) => return Err(database(error)),
         };
@@ -150,8 +150,8 @@ impl MysqlConnection {
             return self.conn.ping().await;
         }
         match self.run(&RECIPE.check(self.spares)).await {
-            Run { answered: 1, result: Err(Error::Server(said)), .. }
-                if RECIPE.answer.no_savepoint.contains(&said.code) =>
+            Run { answered: 1, result: Err(Error::Server(db_error)), .. }
+                if RECIPE.answer.no_savepoint.contains(&db_error.code) =>
             {
                 self.spares -= 1;
                 Ok(())

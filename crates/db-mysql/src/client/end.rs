@@ -16,7 +16,7 @@ use mysql_async::prelude::Queryable;
 use tokio::time::timeout;
 
 use super::connection::MysqlConnection;
-use super::site::MysqlSite;
+use super::pool::MysqlPool;
 use crate::connect::mysql_text;
 use crate::fault::{has_ended, is_of_connection};
 use crate::recipe::RECIPE;
@@ -30,7 +30,7 @@ const COMMIT: usize = 3;
 #[derive(Debug)]
 pub struct DoneBranch {
     connection: MysqlConnection,
-    home: Arc<MysqlSite>,
+    pool: Arc<MysqlPool>,
     id: GlobalId,
 }
 
@@ -39,7 +39,7 @@ impl DoneBranch {
     /// `begins_within` left. With `is_examined`, a transaction that is gone fails here.
     pub async fn new(
         mut connection: MysqlConnection,
-        home: Arc<MysqlSite>,
+        pool: Arc<MysqlPool>,
         id: GlobalId,
         begins_within: Option<Duration>,
         is_examined: bool,
@@ -53,7 +53,7 @@ impl DoneBranch {
             }
         });
         let error = match checked.await {
-            Ok(Ok(())) => return Ok(DoneBranch { connection, home, id }),
+            Ok(Ok(())) => return Ok(DoneBranch { connection, pool, id }),
             Ok(Err(error)) => {
                 // Nothing is in doubt: the application's own connection goes back to it.
                 drop(connection.roll_back().await);
@@ -76,7 +76,7 @@ impl DoneBranch {
         let verdict = Verdict::of(&ended);
         match (verdict, ended.result) {
             (Verdict::Committed, _) => {
-                self.home.kept.put_if(self.connection.end().await);
+                self.pool.idle.put_if(self.connection.end().await);
                 Decision::Committed
             }
             (Verdict::Taken, _) => self.read_outcome(&RECIPE.read_outcome(&outcome, &gtrid)).await,
@@ -110,8 +110,10 @@ impl DoneBranch {
 
 /// Its transaction ended before, and nobody knows what of it stays. To do the same again may double that.
 fn of_ended(resource: &Arc<Resource>, error: &Error) -> BranchFailure {
-    let text =
-        format!("a statement has ended the transaction, and the work done before it may have been committed: {}", mysql_text(error));
+    let text = format!(
+        "a statement has ended the transaction, and the work done before it may have been committed: {}",
+        mysql_text(error)
+    );
     BranchFailure::of_statement(resource, text, Fault::Statement, Blame::None)
 }
 
@@ -122,17 +124,17 @@ impl LastResource for DoneBranch {
     }
 
     async fn commit(self: Box<Self>) -> Decision {
-        let home = Arc::clone(&self.home);
+        let pool = Arc::clone(&self.pool);
         let decision = self.decide().await;
         if let Decision::RolledBack(BranchFailure { blame: Blame::None, .. }) | Decision::Uncertain { .. } = &decision {
-            home.kept.has_failed();
+            pool.idle.has_failed();
         }
         decision
     }
 
     async fn roll_back(self: Box<Self>) {
-        let home = Arc::clone(&self.home);
-        home.kept.put_if(self.connection.roll_back().await);
+        let pool = Arc::clone(&self.pool);
+        pool.idle.put_if(self.connection.roll_back().await);
     }
 }
 
@@ -152,9 +154,11 @@ impl Verdict {
             Ok(()) if *answered == COMMIT + 1 => Verdict::Committed,
             Ok(()) => Verdict::Uncertain,
             Err(error) if is_of_connection(error) => Verdict::Uncertain,
-            Err(Error::Server(said)) if *answered == MARK && RECIPE.answer.taken.contains(&said.code) => Verdict::Taken,
+            Err(Error::Server(db_error)) if *answered == MARK && RECIPE.answer.taken.contains(&db_error.code) => {
+                Verdict::Taken
+            }
             Err(_) if *answered < COMMIT => Verdict::RolledBack,
-            Err(Error::Server(said)) if RECIPE.answer.rolled_back.contains(&said.code) => Verdict::RolledBack,
+            Err(Error::Server(db_error)) if RECIPE.answer.rolled_back.contains(&db_error.code) => Verdict::RolledBack,
             Err(_) => Verdict::Uncertain,
         }
     }

@@ -6,7 +6,7 @@ mod branch;
 mod column_types;
 mod connection;
 mod end;
-mod site;
+mod pool;
 
 pub use branch::{MysqlBranch, MysqlStatementError};
-pub use site::{LentConn, MysqlSite};
+pub use pool::{LentConn, MysqlPool};

@@ -49,8 +49,10 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
         findings.push(Finding::good(format!("the connection is encrypted with {version}")));
     } else if let Some(elsewhere) = is_elsewhere(&address).await {
         findings.push(Finding::noted(
-            format!("{elsewhere} is a remote host, and the connection is not encrypted: anyone on the network path can \
-                 read the rows"),
+            format!(
+                "{elsewhere} is a remote host, and the connection is not encrypted: anyone on the network path can \
+                 read the rows"
+            ),
             "give the server a certificate, and use ssl-mode=VERIFY_IDENTITY",
         ));
     }
@@ -105,8 +107,10 @@ async fn lock_waits(session: &mut Session, findings: &mut Vec<Finding>) -> Resul
     if session.conn.query_drop("SELECT 1 FROM performance_schema.data_lock_waits LIMIT 0").await.is_err() {
         let user = account(session).await?;
         findings.push(Finding::noted(
-            format!("user {user} cannot see which session waits for a row lock: on a busy server, a slow message can \
-                 block its trigger"),
+            format!(
+                "user {user} cannot see which session waits for a row lock: on a busy server, a slow message can \
+                 block its trigger"
+            ),
             format!("run GRANT SELECT ON performance_schema.data_lock_waits TO {user}"),
         ));
     }
@@ -143,7 +147,7 @@ async fn tables(
         for (right, trial) in trials {
             match session.conn.query_drop(trial).await {
                 Ok(()) => {}
-                Err(Error::Server(said)) if said.code == NO_TABLE => {
+                Err(Error::Server(db_error)) if db_error.code == NO_TABLE => {
                     is_whole = false;
                     if registered.is_some() {
                         findings.push(Finding::bad(
@@ -156,13 +160,15 @@ async fn tables(
                     }
                     break;
                 }
-                Err(Error::Server(said)) if said.code == NOT_IN_BINARY_LOG => {
-                    findings
-                        .push(Finding::bad(said.to_string(), "set binlog_format = ROW in the server's configuration"));
+                Err(Error::Server(db_error)) if db_error.code == NOT_IN_BINARY_LOG => {
+                    findings.push(Finding::bad(
+                        db_error.to_string(),
+                        "set binlog_format = ROW in the server's configuration",
+                    ));
                     return Ok(());
                 }
                 // That was found before.
-                Err(Error::Server(said)) if READS_ONLY.contains(&said.code) => return Ok(()),
+                Err(Error::Server(db_error)) if READS_ONLY.contains(&db_error.code) => return Ok(()),
                 Err(Error::Server(_)) => refused.push(right),
                 Err(error) => return Err(error.into()),
             }

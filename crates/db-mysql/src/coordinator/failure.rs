@@ -1,6 +1,6 @@
 //! The errors of the coordinator's driver, and their classification.
 
-use handfast_db::{Class, Unanswered};
+use handfast_db::{CallError, Class};
 use handfast_protocol::ResourceKind;
 use mysql_async::Error;
 use uuid::Uuid;
@@ -34,8 +34,8 @@ pub enum Failure {
     OtherServer,
     #[error("a row of {table} is invalid: {found}; it was modified outside Handfast")]
     RowUnreadable { table: &'static str, found: String },
-    #[error("a {kind} resource does not support this request: {ask}")]
-    NotItsPart { kind: ResourceKind, ask: &'static str },
+    #[error("a {kind} resource does not support this request: {request}")]
+    Unsupported { kind: ResourceKind, request: &'static str },
 }
 
 pub const NO_TABLE: u16 = 1146;
@@ -47,13 +47,13 @@ pub const NULL: u16 = 1048;
 /// Waits that ended, and transactions that another one ended: the next attempt may succeed.
 const AGAIN: [u16; 6] = [1020, 1205, 1213, 1317, 1969, 3024];
 
-impl Unanswered for Failure {
+impl CallError for Failure {
     fn class(&self) -> Class {
         match self {
             Failure::WrongResource { found } => Class::Other { found: *found },
             // Our statements name only our own tables. So the database was emptied or exchanged (P3).
-            Failure::Mysql(Error::Server(said)) if said.code == NO_TABLE => Class::Other { found: None },
-            Failure::Mysql(Error::Server(said)) if AGAIN.contains(&said.code) => Class::TimedOut,
+            Failure::Mysql(Error::Server(db_error)) if db_error.code == NO_TABLE => Class::Other { found: None },
+            Failure::Mysql(Error::Server(db_error)) if AGAIN.contains(&db_error.code) => Class::TimedOut,
             Failure::Mysql(error) if is_of_connection(error) => Class::Unreachable,
             Failure::NotConnected(ConnectError::Mysql { cause, .. }) if !matches!(cause, Error::Server(_)) => {
                 Class::Unreachable

@@ -1,7 +1,7 @@
 //! `resource add` for a MariaDB or MySQL database: the tables, the resource's id, the coordinator's row.
 
 use handfast_db::limits::{CALL_TIMEOUT, LOCK_TIMEOUT};
-use handfast_db::{InstallError, Installed, Judgement, Registration, Secrets, adopt_note, tables_note};
+use handfast_db::{AttachVerdict, InstallError, Installed, Registration, Secrets, adopt_note, tables_note};
 use handfast_protocol::marker::RESOURCE_TABLE;
 use handfast_protocol::{Identity, Resource};
 use mysql_async::Error;
@@ -9,9 +9,9 @@ use mysql_async::prelude::Queryable;
 use tokio::time::timeout;
 use uuid::Uuid;
 
+use super::attachment::update_attachment;
 use super::failure::{Failure, NO_COLUMN};
 use super::session::Session;
-use super::visits::visit;
 use crate::address::MysqlAddress;
 use crate::tables::{Tables, quoted};
 
@@ -24,12 +24,12 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
         make(&mut session, &parsed.database, &schema, identity).await.map(|made| (schema, made))
     };
     match timeout(CALL_TIMEOUT, making).await.unwrap_or(Err(Stopped::By(Failure::TimedOut))) {
-        Ok((schema, Made { tables, resource_id, judged })) => {
+        Ok((schema, Made { tables, resource_id, verdict })) => {
             let mut notes = Vec::new();
             if !tables.is_empty() {
                 notes.push(tables_note(&tables));
             }
-            if let Judgement::Ahead(_) = judged {
+            if let AttachVerdict::Ahead(_) = verdict {
                 notes.push(adopt_note(&name));
             }
             let (address, id) = (address.to_owned(), resource_id);
@@ -45,7 +45,7 @@ struct Made {
     /// Those that were not there.
     tables: Vec<&'static str>,
     resource_id: Uuid,
-    judged: Judgement,
+    verdict: AttachVerdict,
 }
 
 enum Stopped {
@@ -67,7 +67,7 @@ async fn make(session: &mut Session, database: &str, schema: &str, identity: Ide
     let made = create_missing(session, database, &tables).await?;
     for (table, probe) in tables.probes() {
         session.conn.query_drop(probe).await.map_err(|error| match error {
-            Error::Server(said) if said.code == NO_COLUMN => Stopped::ForeignTable(table),
+            Error::Server(db_error) if db_error.code == NO_COLUMN => Stopped::ForeignTable(table),
             error => Stopped::By(error.into()),
         })?;
     }
@@ -81,12 +81,13 @@ async fn make(session: &mut Session, database: &str, schema: &str, identity: Ide
             })?
         }
     };
-    let judged = visit(session, &tables, identity, |found| match Judgement::of(found, identity, false) {
-        // Never here: to add the resource is to say that this coordinator may use it.
-        Judgement::Unknown => Judgement::Advance,
-        judged => judged,
-    });
-    Ok(Made { tables: made, resource_id, judged: judged.await? })
+    let verdict =
+        update_attachment(session, &tables, identity, |found| match AttachVerdict::of(found, identity, false) {
+            // Never here: to add the resource is to say that this coordinator may use it.
+            AttachVerdict::Unknown => AttachVerdict::Advance,
+            verdict => verdict,
+        });
+    Ok(Made { tables: made, resource_id, verdict: verdict.await? })
 }
 
 /// Makes the tables that are not there. `IF NOT EXISTS` would ask for the right to create also where there is nothing to make, and an

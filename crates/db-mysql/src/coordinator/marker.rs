@@ -12,7 +12,7 @@ use mysql_async::{Error, from_row_opt};
 use uuid::Uuid;
 
 use super::failure::{Failure, NULL};
-use super::presence::Presence;
+use super::instance_lock::InstanceLock;
 use super::session::Session;
 use crate::tables::Tables;
 
@@ -20,23 +20,23 @@ use crate::tables::Tables;
 pub struct MysqlMarker {
     resource: Resource,
     sessions: Sessions<Session>,
-    presence: Presence,
+    instance_lock: InstanceLock,
 }
 
 impl MysqlMarker {
     pub fn new(resource: &Resource, secrets: &Secrets) -> MysqlMarker {
-        let (sessions, presence) = (Sessions::new(resource, secrets), Presence::new(resource, secrets));
-        MysqlMarker { resource: resource.clone(), sessions, presence }
+        let (sessions, instance_lock) = (Sessions::new(resource, secrets), InstanceLock::new(resource, secrets));
+        MysqlMarker { resource: resource.clone(), sessions, instance_lock }
     }
 
-    async fn answer(&self, ask: Ask) -> Result<Told, Failure> {
-        let not_its_part = |ask| Err(Failure::NotItsPart { kind: self.resource.kind, ask });
-        match ask {
+    async fn answer(&self, request: Ask) -> Result<Told, Failure> {
+        let unsupported = |request| Err(Failure::Unsupported { kind: self.resource.kind, request });
+        match request {
             Ask::Attach { identity, adopt } => {
                 let mut lease = self.sessions.take().await?;
-                let judged = self.presence.attach(&mut lease.session, identity, adopt).await?;
+                let verdict = self.instance_lock.attach(&mut lease.session, identity, adopt).await?;
                 lease.give_back();
-                Ok(judged.told(None))
+                Ok(verdict.response(None))
             }
             Ask::Fence { id } => {
                 let mut lease = self.sessions.take().await?;
@@ -59,18 +59,18 @@ impl MysqlMarker {
                 self.sessions.check_login().await?;
                 Ok(Told::Scanned(Vec::new()))
             }
-            Ask::Prepare { .. } => not_its_part("prepare"),
-            Ask::Commit { .. } => not_its_part("commit of a prepared branch"),
-            Ask::Rollback { .. } => not_its_part("rollback of a prepared branch"),
-            Ask::Forget { .. } => not_its_part("forget"),
+            Ask::Prepare { .. } => unsupported("prepare"),
+            Ask::Commit { .. } => unsupported("commit of a prepared branch"),
+            Ask::Rollback { .. } => unsupported("rollback of a prepared branch"),
+            Ask::Forget { .. } => unsupported("forget"),
         }
     }
 }
 
 #[async_trait]
 impl Driver for MysqlMarker {
-    async fn call(&self, ask: Ask) -> Result<Told, CallFailed> {
-        self.sessions.within_time(self.answer(ask)).await
+    async fn call(&self, request: Ask) -> Result<Told, CallFailed> {
+        self.sessions.within_time(self.answer(request)).await
     }
 }
 
@@ -79,7 +79,7 @@ async fn fence(session: &mut Session, resource: &Resource, id: GlobalId) -> Resu
     let fenced = session.run(&Tables::of(resource).fence(id)).await;
     match fenced.result {
         Ok(()) => {}
-        Err(Error::Server(said)) if said.code == NULL => return Err(Failure::Unfit),
+        Err(Error::Server(db_error)) if db_error.code == NULL => return Err(Failure::Unfit),
         Err(error) => return Err(error.into()),
     }
     let unreadable = |found| Failure::RowUnreadable { table: OUTCOME_TABLE, found };

@@ -1,16 +1,16 @@
 //! The coordinator's driver for MariaDB and MySQL. It attaches, recovers and cleans up over its own connections, so
 //! recovery does not depend on the application (D9).
 
+mod attachment;
+mod branch_status;
 mod examination;
 mod failure;
 mod installation;
+mod instance_lock;
 mod marker;
-mod presence;
 mod session;
-mod sighting;
-mod visits;
 
+pub use branch_status::sight;
 pub use examination::examine;
 pub use installation::install;
 pub use marker::MysqlMarker;
-pub use sighting::sight;

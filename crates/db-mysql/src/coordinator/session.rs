@@ -51,7 +51,7 @@ impl Session {
     pub async fn resource_id(&mut self, tables: &Tables) -> Result<Option<Uuid>, Failure> {
         match self.conn.query_first::<String, _>(tables.select_resource_id()).await {
             Ok(found) => Ok(found.and_then(|text| Uuid::try_parse(&text).ok())),
-            Err(Error::Server(said)) if said.code == NO_TABLE => Ok(None),
+            Err(Error::Server(db_error)) if db_error.code == NO_TABLE => Ok(None),
             Err(error) => Err(error.into()),
         }
     }

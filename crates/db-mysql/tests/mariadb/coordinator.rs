@@ -39,8 +39,8 @@ async fn p49_a_server_that_does_not_flush_gives_no_outcome() {
     for setting in ["sync_binlog = 0", "innodb_flush_log_at_trx_commit = 2", "read_only = 1"] {
         let (name, _) = setting.split_once(' ').unwrap();
         client.run(&format!("SET GLOBAL {setting}")).await;
-        let told = driver.call(Ask::Fence { id }).await;
-        assert!(matches!(told, Err(CallFailed::Refused { .. })), "{setting}: {told:?}");
+        let response = driver.call(Ask::Fence { id }).await;
+        assert!(matches!(response, Err(CallFailed::Refused { .. })), "{setting}: {response:?}");
         assert!(findings().await.iter().any(|finding| finding.contains(name)), "{:?}", findings().await);
         client.run(&format!("SET GLOBAL {name} = {}", u8::from(name != "read_only"))).await;
     }

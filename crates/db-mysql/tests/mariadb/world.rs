@@ -75,7 +75,7 @@ impl Client for MysqlClient {
         let inserted = self.work.lock().await.query_drop(insert).await;
         match inserted {
             Ok(()) => Written::Done,
-            Err(Error::Server(said)) if said.code == 1062 => {
+            Err(Error::Server(db_error)) if db_error.code == 1062 => {
                 self.run("ROLLBACK").await;
                 Written::Conflict
             }
@@ -90,7 +90,7 @@ impl Client for MysqlClient {
             .await
             .query_drop("INSERT INTO handfast_resource (one_row, resource_id) VALUES (1, '')")
             .await;
-        assert!(matches!(failed, Err(Error::Server(said)) if said.code == 1062));
+        assert!(matches!(failed, Err(Error::Server(db_error)) if db_error.code == 1062));
     }
 
     async fn end(&self, outcome: Outcome) {

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use tokio_postgres::types::Type;
 
 use super::connection::PostgresConnection;
-use crate::limits::BETWEEN_LOOKS;
+use crate::limits::POLL_INTERVAL;
 
 const IS_BLOCKED: &str = "select cardinality(pg_catalog.pg_blocking_pids($1)) > 0";
 
@@ -18,7 +18,7 @@ pub(super) async fn watch_for_locks(resource: &Arc<Resource>, backend: i32, wait
     if let Ok(connection) = PostgresConnection::connect(resource).await {
         while let Ok(row) = connection.client().query_typed_one(IS_BLOCKED, &[(&backend, Type::INT4)]).await {
             waits.note(row.get(0));
-            sleep(BETWEEN_LOOKS).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
     std::future::pending().await

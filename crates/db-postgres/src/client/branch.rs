@@ -20,8 +20,8 @@ use super::blocked::watch_for_locks;
 use super::connection::PostgresConnection;
 use super::end::DoneBranch;
 use super::fault::{Refusal, StatementStage, blame_of, postgres_text};
-use super::mistake::is_mistake;
-use super::site::PostgresSite;
+use super::pool::PostgresPool;
+use super::statement_errors::is_statement_error;
 use crate::values::Query;
 
 /// Makes a wait for a lock fail before the statement is cut off: after half of the statement's time. The session's own limits
@@ -89,12 +89,12 @@ pub struct PostgresBranch {
     /// The stage that the last statement has reached.
     stage: StatementStage,
     /// The time of the database's last answer.
-    heard: Instant,
+    last_response: Instant,
     /// A statement has begun and not ended. If the next call finds it so, the statement was cancelled.
     is_running: bool,
     /// Of the careful statements.
     waits: LockWaits,
-    home: Arc<PostgresSite>,
+    pool: Arc<PostgresPool>,
     runtime: Handle,
 }
 
@@ -103,12 +103,12 @@ impl PostgresBranch {
     pub(super) fn new(
         connection: PostgresConnection,
         is_due: bool,
-        home: Arc<PostgresSite>,
+        pool: Arc<PostgresPool>,
         runtime: Handle,
     ) -> PostgresBranch {
-        let (failure, heard, stage) = (None, Instant::now(), StatementStage::Read);
+        let (failure, last_response, stage) = (None, Instant::now(), StatementStage::Read);
         let (is_running, waits, connection) = (false, LockWaits::default(), Some(connection));
-        PostgresBranch { connection, is_due, failure, stage, heard, is_running, waits, home, runtime }
+        PostgresBranch { connection, is_due, failure, stage, last_response, is_running, waits, pool, runtime }
     }
 
     /// The number of rows that the statement changed.
@@ -170,7 +170,7 @@ impl PostgresBranch {
         self.is_running = false;
         match prepared {
             Ok(statement) => Some(Ok(statement)),
-            Err(error) => error.as_db_error().map(|said| Err(Box::new(said.clone()))),
+            Err(error) => error.as_db_error().map(|db_error| Err(Box::new(db_error.clone()))),
         }
     }
 
@@ -212,7 +212,7 @@ impl PostgresBranch {
         params: &[&(dyn ToSql + Sync)],
     ) -> Result<T, PostgresStatementError> {
         self.is_running = false;
-        self.heard = Instant::now();
+        self.last_response = Instant::now();
         result.map_err(|cause| {
             let error = unwritable(&cause, statement, params)
                 .unwrap_or(PostgresStatementError::Database { resource: self.name(), cause });
@@ -233,7 +233,7 @@ impl PostgresBranch {
         let fault = match error {
             PostgresStatementError::Parameters { .. } | PostgresStatementError::Parameter { .. } => Fault::Message,
             PostgresStatementError::Database { cause, .. } => {
-                cause.as_db_error().map_or(Fault::World, |said| Refusal::from(said).fault(self.stage))
+                cause.as_db_error().map_or(Fault::World, |db_error| Refusal::from(db_error).fault(self.stage))
             }
             PostgresStatementError::Control(_)
             | PostgresStatementError::RollbackOnly(_)
@@ -262,7 +262,7 @@ impl PostgresBranch {
 
     /// Whether its commit is expected to succeed: the database answered just now, and the session only read and wrote rows.
     fn is_expected_sound(&self) -> bool {
-        self.heard.elapsed() < DATABASE_HEARD_WITHIN && self.connection().is_plain()
+        self.last_response.elapsed() < DATABASE_HEARD_WITHIN && self.connection().is_plain()
     }
 
     /// Hands over the connection for the end of the transaction. The flag tells whether the transaction has yet to begin there.
@@ -315,16 +315,16 @@ impl DatabaseBranch for PostgresBranch {
     }
 
     async fn finish(self: Box<Self>, id: GlobalId, is_early: bool) -> Result<Finished, BranchFailure> {
-        let (home, is_expected_sound) = (Arc::clone(&self.home), self.is_expected_sound());
+        let (pool, is_expected_sound) = (Arc::clone(&self.pool), self.is_expected_sound());
         let (connection, is_due) = self.into_connection();
         if connection.resource().kind.is_last_resource() {
-            let is_examined = home.kept.is_examined() || is_early || !is_expected_sound;
-            let done = DoneBranch::new(connection, home, id, is_due, is_examined).await?;
+            let is_examined = pool.idle.is_examined() || is_early || !is_expected_sound;
+            let done = DoneBranch::new(connection, pool, id, is_due, is_examined).await?;
             return Ok(Finished::Last(Box::new(done)));
         }
         // PREPARE itself finds what is wrong. The examination only looks whether the session has lost the marker row's statement.
-        let is_examined = home.kept.is_examined() && connection.is_plain();
-        DoneBranch::new(connection, home, id, is_due, is_examined).await?.prepare().await?;
+        let is_examined = pool.idle.is_examined() && connection.is_plain();
+        DoneBranch::new(connection, pool, id, is_due, is_examined).await?.prepare().await?;
         Ok(Finished::Prepared)
     }
 
@@ -332,12 +332,12 @@ impl DatabaseBranch for PostgresBranch {
         if self.first_failure().is_some_and(|failure| failure.is_cancelled()) {
             return self.cancel().await;
         }
-        let home = Arc::clone(&self.home);
+        let pool = Arc::clone(&self.pool);
         match self.into_connection() {
-            (connection, _) if connection.is_broken() => home.kept.close_idle(),
+            (connection, _) if connection.is_broken() => pool.idle.close_idle(),
             // Nothing has begun there.
-            (connection, true) => home.put_ended(connection),
-            (connection, false) => home.kept.put_if(connection.roll_back().await),
+            (connection, true) => pool.put_ended(connection),
+            (connection, false) => pool.idle.put_if(connection.roll_back().await),
         }
     }
 }
@@ -346,28 +346,28 @@ impl PostgresBranch {
     /// The number by which PostgreSQL knows the session. It is asked before the transaction begins there.
     async fn session(&mut self) -> Result<i32, PostgresStatementError> {
         self.is_running = true;
-        let told = self.connection().client().query_typed_one("select pg_catalog.pg_backend_pid()", &[]).await;
+        let response = self.connection().client().query_typed_one("select pg_catalog.pg_backend_pid()", &[]).await;
         self.is_running = false;
         let resource = self.name();
-        told.map(|row| row.get(0)).map_err(|cause| self.fail(PostgresStatementError::Database { resource, cause }))
+        response.map(|row| row.get(0)).map_err(|cause| self.fail(PostgresStatementError::Database { resource, cause }))
     }
 
     async fn run_all(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
-        let home = Arc::clone(&self.home);
+        let pool = Arc::clone(&self.pool);
         let mut queries = Vec::with_capacity(statements.len());
         for bound in statements {
-            queries.push(home.queries.find(self, bound).await);
+            queries.push(pool.queries.find(self, bound).await);
         }
         for (index, (bound, (query, was_known))) in statements.iter().zip(queries).enumerate() {
             if let Err(error) = self.run_query(&query, bound, time).await {
                 let mut stopped = self.stopped(Some(index), &error);
-                if self.is_mistake(bound, &query, &error).await {
+                if self.is_statement_error(bound, &query, &error).await {
                     stopped.fault = Fault::Statement;
                 }
                 // The tables may have changed since its SQL was chosen.
                 let is_stale = was_known && stopped.fault == Fault::Statement;
                 if is_stale {
-                    home.queries.forget();
+                    pool.queries.forget();
                 }
                 return Err(Stopped { fault: if is_stale { Fault::World } else { stopped.fault }, ..stopped });
             }
@@ -379,14 +379,14 @@ impl PostgresBranch {
         Ok(())
     }
 
-    async fn is_mistake(&self, bound: &Bound<'_>, query: &Query, error: &PostgresStatementError) -> bool {
+    async fn is_statement_error(&self, bound: &Bound<'_>, query: &Query, error: &PostgresStatementError) -> bool {
         match error {
             // A value stands where PostgreSQL takes none.
             PostgresStatementError::Parameters { .. } => true,
             // While it was read, the refusal itself tells.
             PostgresStatementError::Database { cause, .. } if self.stage != StatementStage::Read => {
-                let Some(said) = cause.as_db_error() else { return false };
-                is_mistake(self.connection().resource(), bound.statement, query, said).await
+                let Some(db_error) = cause.as_db_error() else { return false };
+                is_statement_error(self.connection().resource(), bound.statement, query, db_error).await
             }
             _ => false,
         }

@@ -26,14 +26,14 @@ use tokio_postgres::error::{Severity, SqlState};
 
 use super::connection::{MARK, PostgresConnection, literal};
 use super::fault::{Refusal, StatementStage, postgres_text};
-use super::site::PostgresSite;
+use super::pool::PostgresPool;
 use crate::recipe::RECIPE;
 
 /// A branch whose work is done.
 #[derive(Debug)]
 pub struct DoneBranch {
     connection: PostgresConnection,
-    home: Arc<PostgresSite>,
+    pool: Arc<PostgresPool>,
     id: GlobalId,
 }
 
@@ -42,7 +42,7 @@ impl DoneBranch {
     /// the branch had no statement yet and begins now.
     pub async fn new(
         mut connection: PostgresConnection,
-        home: Arc<PostgresSite>,
+        pool: Arc<PostgresPool>,
         id: GlobalId,
         is_due: bool,
         is_examined: bool,
@@ -59,7 +59,7 @@ impl DoneBranch {
             }
         });
         match checked.await {
-            Ok(Ok(())) => Ok(DoneBranch { connection, home, id }),
+            Ok(Ok(())) => Ok(DoneBranch { connection, pool, id }),
             Ok(Err(failure)) => {
                 // Nothing is in doubt: the application's own connection goes back to it.
                 drop(connection.roll_back().await);
@@ -78,7 +78,7 @@ impl DoneBranch {
         let connection = self.connection;
         match ended {
             Ok(Ok(())) => {
-                self.home.put_ended(connection);
+                self.pool.put_ended(connection);
                 Decision::Committed
             }
             Ok(Err(EndFailure::LeftOff { error, .. })) if is_fence(&error, connection.resource()) => {
@@ -110,7 +110,7 @@ impl DoneBranch {
         let end = RECIPE.prepare(&name.to_string());
         let failure = match timeout(DATABASE_COMMIT_WITHIN, self.mark_and(&end)).await {
             Ok(Ok(())) => {
-                self.home.put_ended(self.connection);
+                self.pool.put_ended(self.connection);
                 return Ok(());
             }
             Ok(Err(EndFailure::LeftOff { error, fault })) => {
@@ -119,13 +119,15 @@ impl DoneBranch {
             Ok(Err(EndFailure::Failed(error))) => {
                 BranchFailure::of_commit(&resource, postgres_text(&error), fault_of(&error))
             }
-            Ok(Err(EndFailure::Odd)) => not_to_commit(&resource.name, "unexpected response to PREPARE TRANSACTION".to_owned()),
+            Ok(Err(EndFailure::Odd)) => {
+                not_to_commit(&resource.name, "unexpected response to PREPARE TRANSACTION".to_owned())
+            }
             Err(_) => not_to_commit(&resource.name, format!("no response within {DATABASE_COMMIT_WITHIN:?}")),
         };
         self.connection.abort();
         // A failure that a message is to blame for says nothing about the database.
         if failure.blame == Blame::None {
-            self.home.kept.has_failed();
+            self.pool.idle.has_failed();
         }
         Err(failure)
     }
@@ -154,17 +156,17 @@ impl LastResource for DoneBranch {
     }
 
     async fn commit(self: Box<Self>) -> Decision {
-        let home = Arc::clone(&self.home);
+        let pool = Arc::clone(&self.pool);
         let decision = self.decide().await;
         if let Decision::RolledBack(BranchFailure { blame: Blame::None, .. }) | Decision::Uncertain { .. } = &decision {
-            home.kept.has_failed();
+            pool.idle.has_failed();
         }
         decision
     }
 
     async fn roll_back(self: Box<Self>) {
-        let home = Arc::clone(&self.home);
-        home.kept.put_if(self.connection.roll_back().await);
+        let pool = Arc::clone(&self.pool);
+        pool.idle.put_if(self.connection.roll_back().await);
     }
 }
 
@@ -214,7 +216,7 @@ async fn examine(connection: &mut PostgresConnection) -> Result<(), BranchFailur
 
 /// The fault behind an error of deferred work.
 fn fault_of(error: &Error) -> Fault {
-    error.as_db_error().map_or(Fault::World, |said| Refusal::from(said).fault(StatementStage::End))
+    error.as_db_error().map_or(Fault::World, |db_error| Refusal::from(db_error).fault(StatementStage::End))
 }
 
 fn not_to_commit(resource: &ResourceName, error: String) -> BranchFailure {
@@ -224,18 +226,18 @@ fn not_to_commit(resource: &ResourceName, error: String) -> BranchFailure {
 /// Whether PostgreSQL refused a statement and goes on. If a pooler in between reports a lost connection, the transaction may have
 /// committed.
 fn is_of_statement(error: &Error) -> bool {
-    error
-        .as_db_error()
-        .is_some_and(|said| said.parsed_severity() == Some(Severity::Error) && !said.code().code().starts_with("08"))
+    error.as_db_error().is_some_and(|db_error| {
+        db_error.parsed_severity() == Some(Severity::Error) && !db_error.code().code().starts_with("08")
+    })
 }
 
 fn is_fence(error: &Error, resource: &Resource) -> bool {
-    let Some(said) = error.as_db_error() else {
+    let Some(db_error) = error.as_db_error() else {
         return false;
     };
     // The schema is quoted for SQL on one side and bare on the other.
     let bare = |quoted: &str| quoted.trim_matches('"').replace("\"\"", "\"");
-    *said.code() == SqlState::UNIQUE_VIOLATION
-        && said.table() == Some(marker::OUTCOME_TABLE)
-        && said.schema() == Some(bare(&resource.schema).as_str())
+    *db_error.code() == SqlState::UNIQUE_VIOLATION
+        && db_error.table() == Some(marker::OUTCOME_TABLE)
+        && db_error.schema() == Some(bare(&resource.schema).as_str())
 }

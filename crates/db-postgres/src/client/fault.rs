@@ -54,11 +54,11 @@ pub struct Refusal<'e> {
 }
 
 impl<'e> From<&'e DbError> for Refusal<'e> {
-    fn from(said: &'e DbError) -> Refusal<'e> {
+    fn from(db_error: &'e DbError) -> Refusal<'e> {
         Refusal {
-            code: said.code().code(),
-            routine: said.routine().unwrap_or_default(),
-            is_inside: said.where_().is_some(),
+            code: db_error.code().code(),
+            routine: db_error.routine().unwrap_or_default(),
+            is_inside: db_error.where_().is_some(),
         }
     }
 }
@@ -117,19 +117,19 @@ impl Refusal<'_> {
 /// Returns whether a PostgreSQL error counts against the current message. It does, unless the work was cancelled or the
 /// error is a known environmental one (connection, lock, serialization, resources, shutdown, failover).
 pub fn blame_of(error: &tokio_postgres::Error) -> Blame {
-    let fault = error.as_db_error().map_or(Fault::World, |said| Refusal::from(said).listed(true));
+    let fault = error.as_db_error().map_or(Fault::World, |db_error| Refusal::from(db_error).listed(true));
     fault.blame(|| postgres_text(error))
 }
 
 /// Formats the error on one line, with its SQLSTATE, message and detail.
 pub fn postgres_text(error: &tokio_postgres::Error) -> String {
-    let Some(said) = error.as_db_error() else {
+    let Some(db_error) = error.as_db_error() else {
         // The driver's own words say only that something failed; why is in its cause.
         let cause = std::error::Error::source(error);
         return cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"));
     };
-    let mut text = format!("{} {}: {}", said.severity(), said.code().code(), said.message());
-    if let Some(detail) = said.detail() {
+    let mut text = format!("{} {}: {}", db_error.severity(), db_error.code().code(), db_error.message());
+    if let Some(detail) = db_error.detail() {
         text.push_str(" (");
         text.push_str(detail);
         text.push(')');

@@ -5,9 +5,9 @@ mod branch;
 mod connection;
 mod end;
 mod fault;
-mod mistake;
-mod site;
+mod pool;
+mod statement_errors;
 
 pub use branch::{PostgresBranch, PostgresStatementError};
 pub use fault::{blame_of, postgres_text};
-pub use site::{LentClient, PostgresSite};
+pub use pool::{LentClient, PostgresPool};

@@ -12,22 +12,22 @@ use tokio_postgres::Socket;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::in_clear::NeverInClear;
+use super::cleartext::CleartextGuard;
 
-type Stream = NeverInClear<<MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
+type Stream = CleartextGuard<<MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
 
 #[derive(Debug, Clone)]
 pub struct Handshake {
     config: Arc<ClientConfig>,
     host: String,
     /// Whether the server may have the password itself inside the TLS session (S13).
-    may_go_in_clear: bool,
+    allows_cleartext: bool,
     has_begun: Arc<AtomicBool>,
 }
 
 impl Handshake {
-    pub fn new(config: Arc<ClientConfig>, may_go_in_clear: bool) -> Handshake {
-        Handshake { config, host: String::new(), may_go_in_clear, has_begun: Arc::default() }
+    pub fn new(config: Arc<ClientConfig>, allows_cleartext: bool) -> Handshake {
+        Handshake { config, host: String::new(), allows_cleartext, has_begun: Arc::default() }
     }
 
     /// Whether the server agreed to TLS, for this value or a clone of it.
@@ -56,7 +56,7 @@ impl TlsConnect<Socket> for Handshake {
         let Ok(connector) = MakeTlsConnect::<Socket>::make_tls_connect(&mut super::connector(&self.config), &self.host);
         Box::pin(async move {
             let stream = connector.connect(socket).await.map_err(explain_handshake)?;
-            Ok(if self.may_go_in_clear { NeverInClear::unwatched(stream) } else { NeverInClear::new(stream) })
+            Ok(if self.allows_cleartext { CleartextGuard::unwatched(stream) } else { CleartextGuard::new(stream) })
         })
     }
 }

@@ -1,8 +1,8 @@
 //! Connects to the first writable server in an address. Each server, and each of its IP addresses, gets a share of the
 //! timeout, so an unresponsive server or a standby cannot prevent attempts on the others.
 
+mod cleartext;
 mod handshake;
-mod in_clear;
 mod password;
 mod protection;
 mod server;
@@ -27,8 +27,8 @@ use tokio_postgres::{Client, Config, Connection, Error, NoTls, SimpleQueryMessag
 use tokio_postgres_rustls::MakeRustlsConnect;
 use tracing::debug;
 
+use cleartext::CleartextGuard;
 use handshake::Handshake;
-use in_clear::NeverInClear;
 use password::Login;
 use protection::{Mode, Protection};
 use server::Server;
@@ -164,14 +164,14 @@ impl Search<'_> {
             may_use_variables: is_here || !passwords_bound,
         };
         let found = password::find(secrets, &login).await?;
-        let may_go_in_clear = is_here || !passwords_bound;
+        let allows_cleartext = is_here || !passwords_bound;
         let (tls, tls_failure) = match protection.client_config() {
             Ok(tls) => (tls.map(Arc::new), None),
             Err(error) if protection.mode == Mode::Require => return Err(error.into()),
             Err(error) => (None, Some(error.to_string())),
         };
         let (password, ignored) = (found.password, found.ignored);
-        Ok(ServerLogin { server, password, ignored, may_go_in_clear, protection, tls, tls_failure })
+        Ok(ServerLogin { server, password, ignored, allows_cleartext, protection, tls, tls_failure })
     }
 
     /// Returns the connection, and whether it takes writes. The only server is not asked, because there is no other to turn to.
@@ -192,7 +192,7 @@ struct ServerLogin<'a> {
     server: &'a Server,
     password: Option<Password>,
     ignored: Option<PasswordFileIgnored>,
-    may_go_in_clear: bool,
+    allows_cleartext: bool,
     protection: Protection,
     tls: Option<Arc<ClientConfig>>,
     /// The reason why `tls` is missing although the mode allows it.
@@ -205,7 +205,7 @@ impl ServerLogin<'_> {
         let Some(tls) = &self.tls else { return self.open_plain(config, address).await };
         let mode = self.protection.mode;
         // Anybody on the way can answer a connection that only prefers TLS, so the rule about passwords holds inside it, too.
-        let handshake = Handshake::new(Arc::clone(tls), self.may_go_in_clear || mode == Mode::Require);
+        let handshake = Handshake::new(Arc::clone(tls), self.allows_cleartext || mode == Mode::Require);
         match mode {
             Mode::Disable => self.open_plain(config, address).await,
             Mode::Require => self.open_tls(config, SslMode::Require, &handshake).await,
@@ -218,7 +218,7 @@ impl ServerLogin<'_> {
             },
             Mode::Prefer => {
                 // The driver goes on in the same socket if the server has no TLS. There nothing would watch over the password.
-                let first = if self.may_go_in_clear { SslMode::Prefer } else { SslMode::Require };
+                let first = if self.allows_cleartext { SslMode::Prefer } else { SslMode::Require };
                 match self.open_tls(config, first, &handshake).await {
                     Err(failure) if handshake.has_begun() => match self.open_plain(config, address).await {
                         Ok(connected) => Ok(Connected { tls_failure: Some(postgres_words(&failure)), ..connected }),
@@ -239,14 +239,14 @@ impl ServerLogin<'_> {
     }
 
     async fn open_plain(&self, config: &Config, address: Option<SocketAddr>) -> Result<Connected, Error> {
-        if self.may_go_in_clear {
+        if self.allows_cleartext {
             return Ok(self.spawn(self.with_password(config).connect(NoTls).await?));
         }
         if let Some(address) = address
             && let Ok(stream) = TcpStream::connect(address).await
         {
             prepare(&stream, config);
-            return Ok(self.spawn(self.with_password(config).connect_raw(NeverInClear::new(stream), NoTls).await?));
+            return Ok(self.spawn(self.with_password(config).connect_raw(CleartextGuard::new(stream), NoTls).await?));
         }
         // The driver has the best words for why there is no connection. If it connects after all, that server gets no password.
         Ok(self.spawn(config.connect(NoTls).await?))

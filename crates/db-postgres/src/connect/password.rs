@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn s13_a_password_without_an_address_is_sent_to_this_machine_alone() {
+    async fn s13_a_password_from_a_variable_is_sent_only_to_local_servers() {
         assert_eq!(sent(true, true).await, "of the variable");
         assert_eq!(sent(false, true).await, "of the file");
         let refused = "the password in PGPASSWORD is only sent to local databases; add the password for db.example to the \

@@ -80,7 +80,9 @@ impl Protection {
         let mode = if is_unix_socket { Mode::Disable } else { mode(settings) };
         let channel_binding = match settings.get("channel_binding") {
             Some(setting) if setting.value == "require" && mode == Mode::Disable => {
-                return Err(setting.refused("requires TLS, which is not available on a Unix socket or with sslmode=disable"));
+                return Err(
+                    setting.refused("requires TLS, which is not available on a Unix socket or with sslmode=disable")
+                );
             }
             Some(setting) if setting.value == "require" => ChannelBinding::Require,
             Some(setting) if setting.value == "disable" => ChannelBinding::Disable,
@@ -129,9 +131,8 @@ fn verification(settings: &Settings, mode: Mode) -> Result<Option<Verification>,
         // Anybody gets a certificate from one of the machine's authorities, so without the name they prove nothing.
         let needs_roots = settings.get("sslmode").filter(|mode| mode.value == "verify-ca").or(lists.first().copied());
         return match needs_roots {
-            Some(setting) => Err(setting.refused(
-                "needs a root certificate; set sslrootcert or PGSSLROOTCERT, or use sslmode=verify-full",
-            )),
+            Some(setting) => Err(setting
+                .refused("needs a root certificate; set sslrootcert or PGSSLROOTCERT, or use sslmode=verify-full")),
             None => Ok(None),
         };
     }

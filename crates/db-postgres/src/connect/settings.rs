@@ -132,7 +132,8 @@ fn of_service(service: &str, secrets: &Secrets) -> Result<Vec<(&'static str, Set
         if !path.is_file() {
             continue;
         }
-        let bytes = std::fs::read(&path).map_err(|_| refused("cannot be resolved because a service file is not readable"))?;
+        let bytes =
+            std::fs::read(&path).map_err(|_| refused("cannot be resolved because a service file is not readable"))?;
         let text = String::from_utf8_lossy(&bytes);
         let header = format!("[{service}]");
         let mut lines = text.lines().map(str::trim).skip_while(|line| !line.starts_with(&header));

@@ -70,8 +70,10 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
         && let Some(elsewhere) = is_elsewhere(address.config()).await
     {
         findings.push(Finding::noted(
-            format!("{elsewhere} is a remote host, and the connection is not encrypted: anyone on the network path can \
-                 read the rows"),
+            format!(
+                "{elsewhere} is a remote host, and the connection is not encrypted: anyone on the network path can \
+                 read the rows"
+            ),
             "enable ssl on the server, and use sslmode=verify-full",
         ));
     }
@@ -149,7 +151,8 @@ fn settings(row: &Row, kind: ResourceKind, findings: &mut Vec<Finding>) -> Resul
     });
     let synchronous_commit: &str = row.try_get("synchronous_commit")?;
     findings.push(Finding::good(match synchronous_commit {
-        "off" => "synchronous_commit is off by default; Handfast enables it for the commits that decide a transaction".to_owned(),
+        "off" => "synchronous_commit is off by default; Handfast enables it for the commits that decide a transaction"
+            .to_owned(),
         other => format!("synchronous_commit is {other}"),
     }));
     if let Some(publications) = row.try_get::<_, Option<&str>>("publications")? {

@@ -3,7 +3,7 @@
 use std::error::Error as _;
 use std::io;
 
-use handfast_db::{Class, PasswordFileIgnored, Unanswered};
+use handfast_db::{CallError, Class, PasswordFileIgnored};
 use handfast_protocol::{ResourceKind, Xid};
 use uuid::Uuid;
 
@@ -57,13 +57,13 @@ pub enum Failure {
     RowUnreadable { table: &'static str, found: String },
     #[error("branch {xid} is not a Handfast branch")]
     ForeignBranch { xid: Xid },
-    #[error("a {kind} resource does not support this request: {ask}")]
-    NotItsPart { kind: ResourceKind, ask: &'static str },
+    #[error("a {kind} resource does not support this request: {request}")]
+    Unsupported { kind: ResourceKind, request: &'static str },
 }
 
 const UNDEFINED_TABLE: &str = "42P01";
 
-impl Unanswered for Failure {
+impl CallError for Failure {
     fn class(&self) -> Class {
         match self {
             Failure::WrongResource { found } => Class::Other { found: *found },
@@ -97,11 +97,11 @@ fn class(error: &tokio_postgres::Error) -> Class {
 
 /// The server's own words with its SQLSTATE and hint; else every cause in turn.
 pub fn postgres_words(error: &tokio_postgres::Error) -> String {
-    let Some(said) = error.as_db_error() else {
+    let Some(db_error) = error.as_db_error() else {
         return sources(error);
     };
-    let hint = said.hint().map(|hint| format!("; {hint}")).unwrap_or_default();
-    format!("{} (SQLSTATE {}){hint}", said.message(), said.code().code())
+    let hint = db_error.hint().map(|hint| format!("; {hint}")).unwrap_or_default();
+    format!("{} (SQLSTATE {}){hint}", db_error.message(), db_error.code().code())
 }
 
 fn sources(error: &(dyn std::error::Error + 'static)) -> String {

@@ -1,7 +1,7 @@
 //! `resource add` for a PostgreSQL database: the tables, the resource's id, the coordinator's row. One transaction.
 
 use handfast_db::limits::CALL_TIMEOUT;
-use handfast_db::{InstallError, Installed, Judgement, Registration, Secrets, adopt_note, tables_note};
+use handfast_db::{AttachVerdict, InstallError, Installed, Registration, Secrets, adopt_note, tables_note};
 use handfast_protocol::marker::RESOURCE_TABLE;
 use handfast_protocol::{Identity, Resource};
 use tokio::time::timeout;
@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use super::failure::Failure;
 use super::session::{Session, read_resource_id};
-use super::shared::{read_last_visit, write_last_visit};
+use super::shared::{read_attachment, write_attachment};
 use super::tables::Tables;
 
 pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Result<Installed, InstallError> {
@@ -23,12 +23,12 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
     };
     let done = timeout(CALL_TIMEOUT, async { make(connecting.await?, identity).await }).await;
     match done.unwrap_or(Err(Stopped::By(Failure::TimedOut))) {
-        Ok(Made { schema, tables, resource_id, judged }) => {
+        Ok(Made { schema, tables, resource_id, verdict }) => {
             let mut notes = Vec::new();
             if !tables.is_empty() {
                 notes.push(tables_note(&tables));
             }
-            if let Judgement::Ahead(_) = judged {
+            if let AttachVerdict::Ahead(_) = verdict {
                 notes.push(adopt_note(&name));
             }
             let address = address.to_owned();
@@ -46,7 +46,7 @@ struct Made {
     /// The tables that were missing and were made, with their schema.
     tables: Vec<String>,
     resource_id: Uuid,
-    judged: Judgement,
+    verdict: AttachVerdict,
 }
 
 enum Stopped {
@@ -77,15 +77,15 @@ async fn make(mut session: Session, identity: Identity) -> Result<Made, Stopped>
         })?;
     }
     let resource_id = resource_id(&transaction, &tables).await?;
-    let found = read_last_visit(&transaction, &tables, identity).await?;
-    let judged = Judgement::of(found, identity, false);
-    match judged {
+    let found = read_attachment(&transaction, &tables, identity).await?;
+    let verdict = AttachVerdict::of(found, identity, false);
+    match verdict {
         // Unknown: by adding the resource the operator allows this coordinator to use it.
-        Judgement::Advance | Judgement::Unknown => write_last_visit(&transaction, &tables, identity).await?,
-        Judgement::Ahead(_) => {}
+        AttachVerdict::Advance | AttachVerdict::Unknown => write_attachment(&transaction, &tables, identity).await?,
+        AttachVerdict::Ahead(_) => {}
     }
     transaction.commit().await?;
-    Ok(Made { schema, tables: made, resource_id, judged })
+    Ok(Made { schema, tables: made, resource_id, verdict })
 }
 
 /// The key is "handfast" in ASCII.

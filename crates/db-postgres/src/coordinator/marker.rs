@@ -9,7 +9,7 @@ use handfast_protocol::{Ask, CallFailed, GlobalId, Outcome, Resource, Told};
 use tokio_postgres::types::Type;
 
 use super::failure::Failure;
-use super::presence::Presence;
+use super::instance_lock::InstanceLock;
 use super::session::{Session, expect_flushed, expect_resource, expect_setting, read_resource_id};
 use super::shared::clear_markers;
 use super::tables::Tables;
@@ -18,23 +18,23 @@ use super::tables::Tables;
 pub struct PostgresMarker {
     resource: Resource,
     sessions: Sessions<Session>,
-    presence: Presence,
+    instance_lock: InstanceLock,
 }
 
 impl PostgresMarker {
     pub fn new(resource: &Resource, secrets: &Secrets) -> PostgresMarker {
-        let (sessions, presence) = (Sessions::new(resource, secrets), Presence::new(resource, secrets));
-        PostgresMarker { resource: resource.clone(), sessions, presence }
+        let (sessions, instance_lock) = (Sessions::new(resource, secrets), InstanceLock::new(resource, secrets));
+        PostgresMarker { resource: resource.clone(), sessions, instance_lock }
     }
 
-    async fn answer(&self, ask: Ask) -> Result<Told, Failure> {
-        let not_its_part = |ask| Err(Failure::NotItsPart { kind: self.resource.kind, ask });
-        match ask {
+    async fn answer(&self, request: Ask) -> Result<Told, Failure> {
+        let unsupported = |request| Err(Failure::Unsupported { kind: self.resource.kind, request });
+        match request {
             Ask::Attach { identity, adopt } => {
                 let mut lease = self.sessions.take().await?;
-                let judged = self.presence.attach(&mut lease.session, identity, adopt).await?;
+                let verdict = self.instance_lock.attach(&mut lease.session, identity, adopt).await?;
                 lease.give_back();
-                Ok(judged.told(None))
+                Ok(verdict.response(None))
             }
             Ask::Fence { id } => {
                 let lease = self.sessions.take().await?;
@@ -56,18 +56,18 @@ impl PostgresMarker {
                 self.sessions.check_login().await?;
                 Ok(Told::Scanned(Vec::new()))
             }
-            Ask::Prepare { .. } => not_its_part("prepare"),
-            Ask::Commit { .. } => not_its_part("commit of a prepared branch"),
-            Ask::Rollback { .. } => not_its_part("rollback of a prepared branch"),
-            Ask::Forget { .. } => not_its_part("forget"),
+            Ask::Prepare { .. } => unsupported("prepare"),
+            Ask::Commit { .. } => unsupported("commit of a prepared branch"),
+            Ask::Rollback { .. } => unsupported("rollback of a prepared branch"),
+            Ask::Forget { .. } => unsupported("forget"),
         }
     }
 }
 
 #[async_trait]
 impl Driver for PostgresMarker {
-    async fn call(&self, ask: Ask) -> Result<Told, CallFailed> {
-        self.sessions.within_time(self.answer(ask)).await
+    async fn call(&self, request: Ask) -> Result<Told, CallFailed> {
+        self.sessions.within_time(self.answer(request)).await
     }
 }
 

@@ -4,21 +4,21 @@
 //! the application (D9).
 
 mod address;
+mod branch_status;
 mod examination;
 mod failure;
 mod installation;
+mod instance_lock;
 mod marker;
-mod presence;
 mod session;
 mod shared;
-mod sighting;
 mod tables;
 mod two_phase;
 
 pub use address::{AddressRefused, PostgresAddress};
+pub use branch_status::sight;
 pub use examination::examine;
 pub use failure::postgres_words;
 pub use installation::install;
 pub use marker::PostgresMarker;
-pub use sighting::sight;
 pub use two_phase::PostgresTwoPhase;

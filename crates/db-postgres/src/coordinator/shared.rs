@@ -1,7 +1,7 @@
 //! The operations that both PostgreSQL drivers share: attaching and deleting marker rows.
 
 use handfast_db::limits::CLEAR_ROWS;
-use handfast_db::{Judgement, LastVisit, incarnation_text, last_visit};
+use handfast_db::{AttachVerdict, AttachmentRecord, attachment_record, incarnation_text};
 use handfast_protocol::marker::COORDINATOR_TABLE;
 use handfast_protocol::{GlobalId, Identity, Resource};
 use tokio_postgres::Transaction;
@@ -17,34 +17,34 @@ pub async fn attach(
     resource: &Resource,
     identity: Identity,
     adopt: bool,
-) -> Result<Judgement, Failure> {
+) -> Result<AttachVerdict, Failure> {
     // The connection was checked when it was opened. Since then a backup may have been restored.
     session.check_resource(resource).await?;
     let tables = Tables::of(resource);
     let transaction = session.client.transaction().await?;
-    let found = read_last_visit(&transaction, &tables, identity).await?;
-    let judged = Judgement::of(found, identity, adopt);
-    match judged {
-        Judgement::Advance => {
-            write_last_visit(&transaction, &tables, identity).await?;
+    let found = read_attachment(&transaction, &tables, identity).await?;
+    let verdict = AttachVerdict::of(found, identity, adopt);
+    match verdict {
+        AttachVerdict::Advance => {
+            write_attachment(&transaction, &tables, identity).await?;
             transaction.commit().await?;
         }
-        Judgement::Ahead(_) | Judgement::Unknown => transaction.rollback().await?,
+        AttachVerdict::Ahead(_) | AttachVerdict::Unknown => transaction.rollback().await?,
     }
-    Ok(judged)
+    Ok(verdict)
 }
 
-pub async fn read_last_visit(
+pub async fn read_attachment(
     transaction: &Transaction<'_>,
     tables: &Tables,
     identity: Identity,
-) -> Result<Option<LastVisit>, Failure> {
+) -> Result<Option<AttachmentRecord>, Failure> {
     let coordinator = identity.coordinator.0.to_string();
-    let row = transaction.query_typed_opt(&tables.select_last_visit(), &[(&coordinator, Type::TEXT)]).await?;
+    let row = transaction.query_typed_opt(&tables.select_attachment(), &[(&coordinator, Type::TEXT)]).await?;
     let Some(row) = row else { return Ok(None) };
     let (incarnation, epoch): (&str, &str) = (row.try_get(0)?, row.try_get(1)?);
-    match last_visit(incarnation, epoch) {
-        Some(visit) => Ok(Some(visit)),
+    match attachment_record(incarnation, epoch) {
+        Some(record) => Ok(Some(record)),
         None => {
             let found = format!("incarnation {incarnation}, epoch {epoch}");
             Err(Failure::RowUnreadable { table: COORDINATOR_TABLE, found })
@@ -52,7 +52,7 @@ pub async fn read_last_visit(
     }
 }
 
-pub async fn write_last_visit(
+pub async fn write_attachment(
     transaction: &Transaction<'_>,
     tables: &Tables,
     identity: Identity,
@@ -61,7 +61,7 @@ pub async fn write_last_visit(
     let (incarnation, epoch) = (incarnation_text(identity.incarnation), identity.epoch.to_string());
     let row: [(&(dyn ToSql + Sync), Type); 3] =
         [(&coordinator, Type::TEXT), (&incarnation, Type::TEXT), (&epoch, Type::TEXT)];
-    transaction.execute_typed(&tables.write_last_visit(), &row).await?;
+    transaction.execute_typed(&tables.write_attachment(), &row).await?;
     Ok(())
 }
 

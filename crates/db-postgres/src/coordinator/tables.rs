@@ -84,7 +84,7 @@ impl Tables {
     }
 
     /// Holds the row until the end of the transaction. `$1`: the coordinator.
-    pub fn select_last_visit(&self) -> String {
+    pub fn select_attachment(&self) -> String {
         format!(
             "SELECT incarnation, epoch::text FROM {} WHERE coordinator = $1::text::uuid FOR UPDATE",
             self.coordinator
@@ -92,7 +92,7 @@ impl Tables {
     }
 
     /// `$1`: the coordinator, `$2`: its incarnation, `$3`: its epoch.
-    pub fn write_last_visit(&self) -> String {
+    pub fn write_attachment(&self) -> String {
         format!(
             "INSERT INTO {} (coordinator, incarnation, epoch) VALUES ($1::text::uuid, $2::text, $3::text::numeric) \
              ON CONFLICT (coordinator) DO UPDATE SET incarnation = excluded.incarnation, epoch = excluded.epoch",

@@ -7,7 +7,7 @@
 
 use async_trait::async_trait;
 use handfast_db::limits::SCAN_BRANCHES;
-use handfast_db::{Driver, Judgement, Secrets, Sessions};
+use handfast_db::{AttachVerdict, Driver, Secrets, Sessions};
 use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, ROLLED_BACK};
 use handfast_protocol::{
     Ask, CallFailed, CoordinatorId, GlobalId, Heuristic, Incarnation, Outcome, PreparedName, Resource, ResourceName,
@@ -17,7 +17,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 
 use super::failure::Failure;
-use super::presence::Presence;
+use super::instance_lock::InstanceLock;
 use super::session::Session;
 use super::shared::clear_markers;
 use super::tables::Tables;
@@ -26,23 +26,23 @@ use super::tables::Tables;
 pub struct PostgresTwoPhase {
     resource: Resource,
     sessions: Sessions<Session>,
-    presence: Presence,
+    instance_lock: InstanceLock,
 }
 
 impl PostgresTwoPhase {
     pub fn new(resource: &Resource, secrets: &Secrets) -> PostgresTwoPhase {
-        let (sessions, presence) = (Sessions::new(resource, secrets), Presence::new(resource, secrets));
-        PostgresTwoPhase { resource: resource.clone(), sessions, presence }
+        let (sessions, instance_lock) = (Sessions::new(resource, secrets), InstanceLock::new(resource, secrets));
+        PostgresTwoPhase { resource: resource.clone(), sessions, instance_lock }
     }
 
-    async fn answer(&self, ask: Ask) -> Result<Told, Failure> {
-        match ask {
+    async fn answer(&self, request: Ask) -> Result<Told, Failure> {
+        match request {
             Ask::Attach { identity, adopt } => {
                 let mut lease = self.sessions.take().await?;
                 let slots = slots(&lease.session).await?;
-                let judged: Judgement = self.presence.attach(&mut lease.session, identity, adopt).await?;
+                let verdict: AttachVerdict = self.instance_lock.attach(&mut lease.session, identity, adopt).await?;
                 lease.give_back();
-                Ok(judged.told(Some(slots)))
+                Ok(verdict.response(Some(slots)))
             }
             Ask::Scan { coordinator } => {
                 let lease = self.sessions.take().await?;
@@ -58,25 +58,25 @@ impl PostgresTwoPhase {
                 lease.give_back();
                 Ok(Told::Done)
             }
-            Ask::Prepare { .. } => Err(Failure::NotItsPart { kind: self.resource.kind, ask: "prepare" }),
-            Ask::Fence { .. } => Err(Failure::NotItsPart { kind: self.resource.kind, ask: "fence" }),
-            Ask::Forget { .. } => Err(Failure::NotItsPart { kind: self.resource.kind, ask: "forget" }),
+            Ask::Prepare { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "prepare" }),
+            Ask::Fence { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "fence" }),
+            Ask::Forget { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "forget" }),
         }
     }
 
     async fn finish(&self, xid: Xid, outcome: Outcome) -> Result<Told, Failure> {
         let name = prepared_name(&xid)?;
         let lease = self.sessions.take().await?;
-        let told = finish(&lease.session, &self.resource, &name, outcome).await?;
+        let response = finish(&lease.session, &self.resource, &name, outcome).await?;
         lease.give_back();
-        Ok(told)
+        Ok(response)
     }
 }
 
 #[async_trait]
 impl Driver for PostgresTwoPhase {
-    async fn call(&self, ask: Ask) -> Result<Told, CallFailed> {
-        self.sessions.within_time(self.answer(ask)).await
+    async fn call(&self, request: Ask) -> Result<Told, CallFailed> {
+        self.sessions.within_time(self.answer(request)).await
     }
 }
 
@@ -139,8 +139,8 @@ async fn finish(
     match ended {
         Ok(()) => Ok(Told::Done),
         Err(error) if error.code() == Some(&SqlState::UNDEFINED_OBJECT) => {
-            let witness = witness(session, resource, name.id).await?;
-            Ok(verdict(outcome, witness))
+            let marker_outcome = marker_outcome(session, resource, name.id).await?;
+            Ok(verdict(outcome, marker_outcome))
         }
         Err(error) => Err(error.into()),
     }
@@ -163,7 +163,7 @@ async fn become_owner(session: &Session, name: &PreparedName) -> Result<bool, Fa
 /// The outcome of a branch that is no longer prepared, by its marker row. PostgreSQL frees the branch's name only after the
 /// commit is flushed and visible, so a statement that begins now sees the row. This one also changes the row, so its own commit
 /// waits for standbys that may still lack the branch's commit.
-async fn witness(session: &Session, resource: &Resource, id: GlobalId) -> Result<Option<Outcome>, Failure> {
+async fn marker_outcome(session: &Session, resource: &Resource, id: GlobalId) -> Result<Option<Outcome>, Failure> {
     let gtrid = id.to_bytes();
     let read = Tables::of(resource).read_outcome();
     let row = session.client.query_typed_opt(&read, &[(&gtrid.as_slice(), Type::BYTEA)]).await?;
@@ -177,8 +177,8 @@ async fn witness(session: &Session, resource: &Resource, id: GlobalId) -> Result
 
 /// Compares the wanted outcome with the marker row (P7). A row proves the commit that made it. A missing row proves nothing by
 /// itself.
-fn verdict(wanted: Outcome, witness: Option<Outcome>) -> Told {
-    match (wanted, witness) {
+fn verdict(wanted: Outcome, marker_outcome: Option<Outcome>) -> Told {
+    match (wanted, marker_outcome) {
         // It was committed earlier, and the answer was lost.
         (Outcome::Committed, Some(Outcome::Committed)) => Told::Done,
         // Somebody rolled it back, because only a rollback removes both the branch and its row.

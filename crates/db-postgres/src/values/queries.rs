@@ -9,13 +9,13 @@ use super::literal::Literal;
 use super::query::{Form, Query};
 use super::search::TypeSearch;
 use crate::client::PostgresBranch;
-use crate::limits::QUERIES_KEPT_MAX;
+use crate::limits::CACHED_QUERIES_MAX;
 
 #[derive(Debug, Default)]
-pub struct Queries(Mutex<Kept>);
+pub struct Queries(Mutex<Cache>);
 
 #[derive(Debug, Default)]
-struct Kept {
+struct Cache {
     /// By the statement, then by the literals of its values.
     queries: BTreeMap<String, BTreeMap<Vec<Literal>, Arc<Query>>>,
     count: usize,
@@ -44,25 +44,25 @@ impl Queries {
 
     /// Forgets all queries, so that each is chosen anew.
     pub fn forget(&self) {
-        *self.kept() = Kept::default();
+        *self.cache() = Cache::default();
     }
 
     fn known(&self, sql: &str, literals: &[Literal]) -> Option<Arc<Query>> {
-        self.kept().queries.get(sql)?.get(literals).cloned()
+        self.cache().queries.get(sql)?.get(literals).cloned()
     }
 
     fn keep(&self, bound: &Bound<'_>, query: Query, literals: Vec<Literal>) -> Arc<Query> {
-        let mut kept = self.kept();
-        if kept.count >= QUERIES_KEPT_MAX {
-            *kept = Kept::default();
+        let mut cache = self.cache();
+        if cache.count >= CACHED_QUERIES_MAX {
+            *cache = Cache::default();
         }
         let query = Arc::new(query);
-        kept.count += 1;
-        kept.queries.entry(bound.statement.sql.clone()).or_default().insert(literals, Arc::clone(&query));
+        cache.count += 1;
+        cache.queries.entry(bound.statement.sql.clone()).or_default().insert(literals, Arc::clone(&query));
         query
     }
 
-    fn kept(&self) -> MutexGuard<'_, Kept> {
+    fn cache(&self) -> MutexGuard<'_, Cache> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

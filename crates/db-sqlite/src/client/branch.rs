@@ -13,8 +13,8 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::connection::SqliteConnection;
 use super::fault::{self, blame_of_sqlite};
-use super::mistake::is_mistake;
-use super::site::{self, SqliteSite};
+use super::pool::{self, SqlitePool};
+use super::statement_errors::is_statement_error;
 use super::thread::{Command, Refused};
 use crate::values;
 
@@ -87,8 +87,8 @@ pub struct SqliteBranch {
     /// The answer to the begin, until somebody has waited for it.
     begun: Option<oneshot::Receiver<rusqlite::Result<()>>>,
     /// One writer at a time: this process's transactions queue up here and not in SQLite's sleeping retries.
-    turn: OwnedSemaphorePermit,
-    home: Arc<SqliteSite>,
+    permit: OwnedSemaphorePermit,
+    pool: Arc<SqlitePool>,
     failure: Option<BranchFailure>,
     /// A statement has begun and not ended. If the next call finds it so, the statement was cancelled.
     is_running: bool,
@@ -99,11 +99,11 @@ impl SqliteBranch {
     /// [`Self::begun`] tells whether it could.
     pub(super) async fn start(
         connection: SqliteConnection,
-        turn: OwnedSemaphorePermit,
-        home: Arc<SqliteSite>,
+        permit: OwnedSemaphorePermit,
+        pool: Arc<SqlitePool>,
     ) -> SqliteBranch {
         let begun = Some(connection.start(|reply| Command::Begin { reply }).await);
-        SqliteBranch { connection, begun, turn, home, failure: None, is_running: false }
+        SqliteBranch { connection, begun, permit, pool, failure: None, is_running: false }
     }
 
     /// The number of rows that the statement changed.
@@ -245,7 +245,7 @@ impl DatabaseBranch for SqliteBranch {
             if let Err(error) = self.query(&sql, &given).await {
                 let error = error.words();
                 let fault = match self.fault().unwrap_or(Fault::World) {
-                    Fault::Message if is_mistake(&mut self.connection, bound.statement, &error).await => {
+                    Fault::Message if is_statement_error(&mut self.connection, bound.statement, &error).await => {
                         Fault::Statement
                     }
                     fault => fault,
@@ -257,18 +257,18 @@ impl DatabaseBranch for SqliteBranch {
     }
 
     async fn finish(self: Box<Self>, id: GlobalId, _: bool) -> Result<Finished, BranchFailure> {
-        let SqliteBranch { connection, turn, home, .. } = *self;
-        Ok(Finished::Last(Box::new(site::Marked::new(connection.mark(id).await, turn, home))))
+        let SqliteBranch { connection, permit, pool, .. } = *self;
+        Ok(Finished::Last(Box::new(pool::Marked::new(connection.mark(id).await, permit, pool))))
     }
 
     async fn roll_back(self: Box<Self>) {
         let is_cancelled = self.first_failure().is_some_and(|failure| failure.is_cancelled());
-        let SqliteBranch { connection, turn, home, .. } = *self;
+        let SqliteBranch { connection, permit, pool, .. } = *self;
         if is_cancelled {
             connection.interrupt();
         }
-        home.put_if(connection.roll_back().await);
-        drop(turn);
+        pool.put_if(connection.roll_back().await);
+        drop(permit);
     }
 }
 

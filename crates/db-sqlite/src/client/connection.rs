@@ -63,8 +63,8 @@ impl SqliteConnection {
 
     /// Ends the work: the thread writes the marker row while the caller asks the coordinator.
     pub async fn mark(self, id: GlobalId) -> MarkedConnection {
-        let (go, is_told) = oneshot::channel();
-        let decision = self.start(|reply| Command::Commit { id, go: is_told, reply }).await;
+        let (go, go_receiver) = oneshot::channel();
+        let decision = self.start(|reply| Command::Commit { id, go: go_receiver, reply }).await;
         MarkedConnection { connection: self, go, decision }
     }
 

@@ -3,10 +3,10 @@
 mod branch;
 mod connection;
 mod fault;
-mod mistake;
-mod site;
+mod pool;
+mod statement_errors;
 mod thread;
 
 pub use branch::{SqliteBranch, SqliteRow, SqliteStatementError};
 pub use fault::blame_of_sqlite;
-pub use site::{LentConnection, SqliteSite};
+pub use pool::{LentConnection, SqlitePool};

@@ -49,7 +49,9 @@ fn look(path: &Path, registered: Option<&Resource>) -> Vec<Finding> {
     }
     if let Err(failure) = look_inside(path, registered, &mut findings) {
         let remedy = match failure {
-            Failure::FileReadOnly { .. } => "SQLite keeps its log next to the file, so the file and its directory must be writable",
+            Failure::FileReadOnly { .. } => {
+                "SQLite keeps its log next to the file, so the file and its directory must be writable"
+            }
             _ => {
                 "check that the file is a SQLite database, and that the server's user may read and write it and its directory"
             }
@@ -92,7 +94,9 @@ fn look_inside(path: &Path, registered: Option<&Resource>, findings: &mut Vec<Fi
     let journal: String = file.connection.query_row("PRAGMA journal_mode", [], |row| row.get(0))?;
     findings.push(Finding::good(match journal.to_ascii_lowercase().as_str() {
         "wal" => "the file is a SQLite database in WAL mode".to_owned(),
-        mode => format!("the file is a SQLite database in {mode} mode; Handfast enables WAL if the file system supports it"),
+        mode => {
+            format!("the file is a SQLite database in {mode} mode; Handfast enables WAL if the file system supports it")
+        }
     }));
     findings.extend(network_finding(path));
     // The installation reports this for a file that is to be added.

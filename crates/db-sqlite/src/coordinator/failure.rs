@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use handfast_db::{Class, Unanswered};
+use handfast_db::{CallError, Class};
 use handfast_protocol::ResourceKind;
 use uuid::Uuid;
 
@@ -29,11 +29,11 @@ pub enum Failure {
     FileReadOnly { path: PathBuf },
     #[error("{path} is not an absolute path", path = path.display())]
     PathNotAbsolute { path: PathBuf },
-    #[error("a {kind} resource does not support this request: {ask}")]
-    NotItsPart { kind: ResourceKind, ask: &'static str },
+    #[error("a {kind} resource does not support this request: {request}")]
+    Unsupported { kind: ResourceKind, request: &'static str },
 }
 
-impl Unanswered for Failure {
+impl CallError for Failure {
     fn class(&self) -> Class {
         match self {
             Failure::WrongResource { found } => Class::Other { found: *found },

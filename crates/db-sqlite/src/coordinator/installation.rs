@@ -5,7 +5,7 @@ use std::fs::OpenOptions;
 use std::io;
 use std::path::Path;
 
-use handfast_db::{InstallError, Installed, Judgement, Registration, adopt_note, tables_note};
+use handfast_db::{AttachVerdict, InstallError, Installed, Registration, adopt_note, tables_note};
 use handfast_protocol::marker::RESOURCE_TABLE;
 use handfast_protocol::{Identity, Resource, ResourceKind, ResourceName};
 use rusqlite::TransactionBehavior;
@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::database_file::DatabaseFile;
 use super::failure::Failure;
-use super::marker::{read_last_visit, write_last_visit};
+use super::marker::{read_attachment, write_attachment};
 use super::tables::{CREATE, INSERT_RESOURCE_ID, PROBES, TABLE_EXISTS};
 use crate::wal_files::share_with_group;
 
@@ -71,10 +71,10 @@ fn make_tables(name: &ResourceName, path: &Path, identity: Identity) -> Result<(
         transaction.prepare(probe).map_err(|_| Stopped::ForeignTable(table))?;
     }
     transaction.execute(INSERT_RESOURCE_ID, [Uuid::now_v7().to_string()])?;
-    match Judgement::of(read_last_visit(&transaction, identity)?, identity, false) {
+    match AttachVerdict::of(read_attachment(&transaction, identity)?, identity, false) {
         // Unknown: by adding the resource the operator allows this coordinator to use it.
-        Judgement::Advance | Judgement::Unknown => write_last_visit(&transaction, identity)?,
-        Judgement::Ahead(_) => notes.push(adopt_note(name)),
+        AttachVerdict::Advance | AttachVerdict::Unknown => write_attachment(&transaction, identity)?,
+        AttachVerdict::Ahead(_) => notes.push(adopt_note(name)),
     }
     transaction.commit()?;
     if !has_tables {

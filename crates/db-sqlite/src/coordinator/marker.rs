@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use handfast_db::limits::{CALL_TIMEOUT, CLEAR_ROWS};
-use handfast_db::{Driver, Judgement, LastVisit, Unanswered, incarnation_text, last_visit};
+use handfast_db::{AttachVerdict, AttachmentRecord, CallError, Driver, attachment_record, incarnation_text};
 use handfast_protocol::marker::{COMMITTED, COORDINATOR_TABLE, OUTCOME_TABLE, ROLLED_BACK};
 use handfast_protocol::{Ask, CallFailed, GlobalId, Identity, Outcome, Resource, Told};
 use rusqlite::{Connection, OptionalExtension, TransactionBehavior, params};
@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 
 use super::database_file::DatabaseFile;
 use super::failure::Failure;
-use super::tables::{CLEAR, FENCE, SELECT_LAST_VISIT, WRITE_LAST_VISIT};
+use super::tables::{CLEAR, FENCE, SELECT_ATTACHMENT, WRITE_ATTACHMENT};
 
 #[derive(Debug)]
 pub struct SqliteMarker {
@@ -29,9 +29,9 @@ impl SqliteMarker {
         SqliteMarker { resource: Arc::new(resource.clone()), file: Arc::new(Mutex::new(None)) }
     }
 
-    async fn answer(&self, ask: Ask) -> Result<Told, Failure> {
-        let not_its_part = |ask| Err(Failure::NotItsPart { kind: self.resource.kind, ask });
-        match ask {
+    async fn answer(&self, request: Ask) -> Result<Told, Failure> {
+        let unsupported = |request| Err(Failure::Unsupported { kind: self.resource.kind, request });
+        match request {
             Ask::Attach { identity, adopt } => {
                 self.work(move |file, resource| attach(file, resource, identity, adopt)).await
             }
@@ -41,10 +41,10 @@ impl SqliteMarker {
             Ask::Scan { .. } => {
                 self.work(|file, resource| file.check_resource(resource).map(|()| Told::Scanned(Vec::new()))).await
             }
-            Ask::Prepare { .. } => not_its_part("prepare"),
-            Ask::Commit { .. } => not_its_part("commit of a prepared branch"),
-            Ask::Rollback { .. } => not_its_part("rollback of a prepared branch"),
-            Ask::Forget { .. } => not_its_part("forget"),
+            Ask::Prepare { .. } => unsupported("prepare"),
+            Ask::Commit { .. } => unsupported("commit of a prepared branch"),
+            Ask::Rollback { .. } => unsupported("rollback of a prepared branch"),
+            Ask::Forget { .. } => unsupported("forget"),
         }
     }
 
@@ -60,10 +60,10 @@ impl SqliteMarker {
                 Some(file) if file.check_in_place().is_ok() => file,
                 _ => DatabaseFile::open_resource(&resource)?,
             };
-            let told = work(&mut file, &resource)?;
+            let response = work(&mut file, &resource)?;
             file.check_in_place()?;
             *held = Some(file);
-            Ok(told)
+            Ok(response)
         });
         match answered.await {
             Ok(answered) => answered,
@@ -76,8 +76,8 @@ impl SqliteMarker {
 
 #[async_trait]
 impl Driver for SqliteMarker {
-    async fn call(&self, ask: Ask) -> Result<Told, CallFailed> {
-        let answer = timeout(CALL_TIMEOUT, self.answer(ask)).await.unwrap_or(Err(Failure::TimedOut));
+    async fn call(&self, request: Ask) -> Result<Told, CallFailed> {
+        let answer = timeout(CALL_TIMEOUT, self.answer(request)).await.unwrap_or(Err(Failure::TimedOut));
         answer.map_err(|failure| failure.at(&self.resource))
     }
 }
@@ -87,26 +87,26 @@ fn attach(file: &mut DatabaseFile, resource: &Resource, identity: Identity, adop
     // The file was checked when it was opened. Since then a backup may have been restored into it.
     file.check_resource(resource)?;
     let transaction = file.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-    let judged = Judgement::of(read_last_visit(&transaction, identity)?, identity, adopt);
-    match judged {
-        Judgement::Advance => {
-            write_last_visit(&transaction, identity)?;
+    let verdict = AttachVerdict::of(read_attachment(&transaction, identity)?, identity, adopt);
+    match verdict {
+        AttachVerdict::Advance => {
+            write_attachment(&transaction, identity)?;
             transaction.commit()?;
         }
-        Judgement::Ahead(_) | Judgement::Unknown => transaction.rollback()?,
+        AttachVerdict::Ahead(_) | AttachVerdict::Unknown => transaction.rollback()?,
     }
-    Ok(judged.told(None))
+    Ok(verdict.response(None))
 }
 
-pub fn read_last_visit(connection: &Connection, identity: Identity) -> Result<Option<LastVisit>, Failure> {
+pub fn read_attachment(connection: &Connection, identity: Identity) -> Result<Option<AttachmentRecord>, Failure> {
     let coordinator = identity.coordinator.0.to_string();
     let read = |row: &rusqlite::Row<'_>| Ok((row.get::<_, String>(0)?, row.get::<_, String>(1)?));
-    let row = connection.query_row(SELECT_LAST_VISIT, [coordinator], read).optional()?;
+    let row = connection.query_row(SELECT_ATTACHMENT, [coordinator], read).optional()?;
     let Some((incarnation, epoch)) = row else {
         return Ok(None);
     };
-    match last_visit(&incarnation, &epoch) {
-        Some(visit) => Ok(Some(visit)),
+    match attachment_record(&incarnation, &epoch) {
+        Some(record) => Ok(Some(record)),
         None => {
             let found = format!("incarnation {incarnation}, epoch {epoch}");
             Err(Failure::RowUnreadable { table: COORDINATOR_TABLE, found })
@@ -114,10 +114,10 @@ pub fn read_last_visit(connection: &Connection, identity: Identity) -> Result<Op
     }
 }
 
-pub fn write_last_visit(connection: &Connection, identity: Identity) -> Result<(), Failure> {
+pub fn write_attachment(connection: &Connection, identity: Identity) -> Result<(), Failure> {
     let coordinator = identity.coordinator.0.to_string();
     let row = (coordinator, incarnation_text(identity.incarnation), identity.epoch.to_string());
-    connection.execute(WRITE_LAST_VISIT, row)?;
+    connection.execute(WRITE_ATTACHMENT, row)?;
     Ok(())
 }
 

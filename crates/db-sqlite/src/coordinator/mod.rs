@@ -1,5 +1,6 @@
 //! The coordinator's driver for SQLite as a last resource (P11). The file must be on this host (P15).
 
+mod branch_status;
 mod database_file;
 mod examination;
 mod failure;
@@ -7,11 +8,10 @@ mod foreign_keys;
 mod installation;
 mod marker;
 mod network;
-mod sighting;
 mod tables;
 
+pub use branch_status::sight;
 pub use examination::examine;
 pub use foreign_keys::foreign_keys_finding;
 pub use installation::install;
 pub use marker::SqliteMarker;
-pub use sighting::sight;

@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_disk_of_this_machine_is_no_network() {
+    fn a_local_disk_is_not_a_network_file_system() {
         assert_eq!(network_finding(&std::env::temp_dir()), None);
         assert_eq!([0x6969, 0xFF53_4D42, 0xEF53].map(network_name), [Some("NFS"), Some("SMB"), None]);
     }

@@ -33,10 +33,10 @@ pub const INSERT_RESOURCE_ID: &str =
     "INSERT INTO handfast_resource (one_row, resource_id) VALUES (1, ?1) ON CONFLICT DO NOTHING";
 
 /// `?1`: the coordinator.
-pub const SELECT_LAST_VISIT: &str = "SELECT incarnation, epoch FROM handfast_coordinator WHERE coordinator = ?1";
+pub const SELECT_ATTACHMENT: &str = "SELECT incarnation, epoch FROM handfast_coordinator WHERE coordinator = ?1";
 
 /// `?1`: the coordinator, `?2`: its incarnation, `?3`: its epoch.
-pub const WRITE_LAST_VISIT: &str = "\
+pub const WRITE_ATTACHMENT: &str = "\
     INSERT INTO handfast_coordinator (coordinator, incarnation, epoch) VALUES (?1, ?2, ?3)
     ON CONFLICT (coordinator) DO UPDATE SET incarnation = excluded.incarnation, epoch = excluded.epoch";
 

@@ -78,34 +78,34 @@ impl World<'_> {
             ..self.ours
         };
         let attach = |identity, adopt| Ask::Attach { identity, adopt };
-        let stranger = Identity { coordinator: CoordinatorId(Uuid::max()), ..self.ours };
+        let other_party = Identity { coordinator: CoordinatorId(Uuid::max()), ..self.ours };
         vec![
             Case {
                 name: "P3: each start advances the row, and an older copy of the data directory is detected",
                 steps: vec![
-                    Step::Ask(attach(at(0, 1), false), attached.clone()),
-                    Step::Ask(attach(at(0, 3), false), attached.clone()),
-                    Step::Ask(attach(at(0, 2), false), Told::Ahead { found: at(0, 3) }),
-                    Step::Ask(attach(at(0, 3), false), attached.clone()),
+                    Step::Request(attach(at(0, 1), false), attached.clone()),
+                    Step::Request(attach(at(0, 3), false), attached.clone()),
+                    Step::Request(attach(at(0, 2), false), Told::Ahead { found: at(0, 3) }),
+                    Step::Request(attach(at(0, 3), false), attached.clone()),
                 ],
             },
             Case {
                 name: "P3: another incarnation is reported as ahead until the operator adopts the resource",
                 steps: vec![
-                    Step::Ask(attach(at(1, 0), false), Told::Ahead { found: at(0, 3) }),
-                    Step::Ask(attach(at(1, 0), true), attached.clone()),
-                    Step::Ask(attach(at(1, 1), false), attached.clone()),
-                    Step::Ask(attach(at(0, 4), false), Told::Ahead { found: at(1, 1) }),
-                    Step::Ask(attach(at(0, 4), true), attached.clone()),
+                    Step::Request(attach(at(1, 0), false), Told::Ahead { found: at(0, 3) }),
+                    Step::Request(attach(at(1, 0), true), attached.clone()),
+                    Step::Request(attach(at(1, 1), false), attached.clone()),
+                    Step::Request(attach(at(0, 4), false), Told::Ahead { found: at(1, 1) }),
+                    Step::Request(attach(at(0, 4), true), attached.clone()),
                 ],
             },
             Case {
                 name: "P3: a coordinator that never attached is unknown until the operator adopts the resource",
                 steps: vec![
-                    Step::Ask(attach(stranger, false), Told::UnknownCoordinator),
-                    Step::Ask(attach(stranger, true), attached.clone()),
-                    Step::Ask(attach(stranger, false), attached.clone()),
-                    Step::Ask(attach(at(0, 5), false), attached),
+                    Step::Request(attach(other_party, false), Told::UnknownCoordinator),
+                    Step::Request(attach(other_party, true), attached.clone()),
+                    Step::Request(attach(other_party, false), attached.clone()),
+                    Step::Request(attach(at(0, 5), false), attached),
                 ],
             },
         ]
@@ -114,16 +114,16 @@ impl World<'_> {
     /// Fences (P12), and their effect on a client (P21).
     fn fences(&self) -> Vec<Case> {
         let mut after_commit = self.written(1).to_vec();
-        after_commit.push(Step::Ask(self.fence(1), Told::Fenced(Committed)));
+        after_commit.push(Step::Request(self.fence(1), Told::Fenced(Committed)));
         after_commit.push(Step::Rows(vec![(self.id(1), Committed)]));
         vec![
             Case { name: "P12: a fence after the commit always reports committed", steps: after_commit },
             Case {
                 name: "P12: a fence before the commit reports rolled back, and the late row conflicts",
                 steps: vec![
-                    Step::Ask(self.fence(2), Told::Fenced(RolledBack)),
+                    Step::Request(self.fence(2), Told::Fenced(RolledBack)),
                     Step::Write(self.id(2), Written::Conflict),
-                    Step::Ask(self.fence(2), Told::Fenced(RolledBack)),
+                    Step::Request(self.fence(2), Told::Fenced(RolledBack)),
                     Step::Rows(vec![(self.id(2), RolledBack)]),
                 ],
             },
@@ -131,7 +131,11 @@ impl World<'_> {
                 name: "P12: a fence waits for a commit in flight, then reports committed",
                 steps: vec![
                     Step::Write(self.id(3), Written::Done),
-                    Step::AskMeanwhile { ask: self.fence(3), client: Committed, told: Told::Fenced(Committed) },
+                    Step::ConcurrentRequest {
+                        request: self.fence(3),
+                        client: Committed,
+                        response: Told::Fenced(Committed),
+                    },
                     Step::Rows(vec![(self.id(3), Committed)]),
                 ],
             },
@@ -139,7 +143,11 @@ impl World<'_> {
                 name: "P12: a fence waits for a commit in flight that rolls back, wins, and stays",
                 steps: vec![
                     Step::Write(self.id(4), Written::Done),
-                    Step::AskMeanwhile { ask: self.fence(4), client: RolledBack, told: Told::Fenced(RolledBack) },
+                    Step::ConcurrentRequest {
+                        request: self.fence(4),
+                        client: RolledBack,
+                        response: Told::Fenced(RolledBack),
+                    },
                     Step::Write(self.id(4), Written::Conflict),
                     Step::Rows(vec![(self.id(4), RolledBack)]),
                 ],
@@ -157,34 +165,34 @@ impl World<'_> {
                 Step::Mark(self.id(6), Written::Failed),
                 Step::End(Committed),
                 Step::Rows(Vec::new()),
-                Step::Ask(self.fence(5), Told::Fenced(RolledBack)),
+                Step::Request(self.fence(5), Told::Fenced(RolledBack)),
             ],
         }
     }
 
     fn failed_statement(&self) -> Case {
         let mut steps = vec![Step::Write(self.id(5), Written::Done), Step::Fail, Step::End(Committed)];
-        steps.push(Step::Ask(self.fence(5), Told::Fenced(Committed)));
+        steps.push(Step::Request(self.fence(5), Told::Fenced(Committed)));
         Case { name: "P6: in SQLite, MariaDB and MySQL a statement fails alone, and what is open commits", steps }
     }
 
     fn lost_clients(&self) -> Vec<Case> {
-        let told = Told::Fenced(Committed);
+        let response = Told::Fenced(Committed);
         vec![
             Case {
                 name: "P21: a disconnect rolls back the client's open transaction",
                 steps: vec![
                     Step::Write(self.id(7), Written::Done),
                     Step::Leave,
-                    Step::Ask(self.fence(7), Told::Fenced(RolledBack)),
+                    Step::Request(self.fence(7), Told::Fenced(RolledBack)),
                 ],
             },
             Case {
                 name: "P12: a visible row is durable once a fence has reported it",
                 steps: vec![
                     Step::WriteUnflushed(self.id(8)),
-                    Step::Ask(self.fence(8), told.clone()),
-                    Step::Restart { then: self.fence(8), told },
+                    Step::Request(self.fence(8), response.clone()),
+                    Step::Restart { then: self.fence(8), response },
                     Step::Rows(vec![(self.id(8), Committed)]),
                 ],
             },
@@ -199,18 +207,18 @@ impl World<'_> {
             steps.extend(self.written(sequence));
         }
         let clear = Ask::ClearMarkers { from: self.id(11), through: self.id(12) };
-        steps.push(Step::Ask(clear, Told::Done));
+        steps.push(Step::Request(clear, Told::Done));
         steps.push(Step::Rows(vec![(self.id(10), Committed), (self.id(13), Committed)]));
         Case { name: "P14: only committed rows within the closed range are deleted", steps }
     }
 
     fn not_a_participant(&self) -> Case {
-        let mut steps = vec![Step::Ask(self.fence(20), Told::Fenced(RolledBack))];
+        let mut steps = vec![Step::Request(self.fence(20), Told::Fenced(RolledBack))];
         steps.extend(self.written(21));
         let clear = Ask::ClearMarkers { from: self.id(0), through: self.id(u64::MAX) };
-        steps.push(Step::Ask(clear, Told::Done));
+        steps.push(Step::Request(clear, Told::Done));
         steps.push(Step::Rows(vec![(self.id(20), RolledBack)]));
-        steps.push(Step::Ask(Ask::Scan { coordinator: self.ours.coordinator }, Told::Scanned(Vec::new())));
+        steps.push(Step::Request(Ask::Scan { coordinator: self.ours.coordinator }, Told::Scanned(Vec::new())));
         let never =
             [Ask::Prepare { xid: self.xid(22) }, self.commit(22), self.rollback(22), Ask::Forget { xid: self.xid(22) }];
         steps.extend(never.map(Step::Refused));
@@ -224,10 +232,10 @@ impl World<'_> {
                 name: "P7: a repeated commit succeeds again",
                 steps: vec![
                     Step::Prepare(self.xid(1)),
-                    Step::Ask(scan.clone(), Told::Scanned(vec![self.xid(1)])),
+                    Step::Request(scan.clone(), Told::Scanned(vec![self.xid(1)])),
                     Step::Rows(Vec::new()),
-                    Step::Ask(self.commit(1), Told::Done),
-                    Step::Ask(scan.clone(), Told::Scanned(Vec::new())),
+                    Step::Request(self.commit(1), Told::Done),
+                    Step::Request(scan.clone(), Told::Scanned(Vec::new())),
                     Step::Rows(vec![(self.id(1), Committed)]),
                 ],
             },
@@ -235,9 +243,9 @@ impl World<'_> {
                 name: "P7: a rollback is done, and an unknown branch is rolled back already",
                 steps: vec![
                     Step::Prepare(self.xid(2)),
-                    Step::Ask(self.rollback(2), Told::Done),
-                    Step::Ask(self.rollback(3), Told::Done),
-                    Step::Ask(scan, Told::Scanned(Vec::new())),
+                    Step::Request(self.rollback(2), Told::Done),
+                    Step::Request(self.rollback(3), Told::Done),
+                    Step::Request(scan, Told::Scanned(Vec::new())),
                     Step::Rows(Vec::new()),
                 ],
             },
@@ -251,8 +259,8 @@ impl World<'_> {
                 steps: vec![
                     Step::Prepare(self.xid(4)),
                     Step::EndByHand(self.xid(4), RolledBack),
-                    Step::Ask(self.commit(4), Told::Heuristic(Heuristic::Hazard)),
-                    Step::Ask(self.rollback(4), Told::Done),
+                    Step::Request(self.commit(4), Told::Heuristic(Heuristic::Hazard)),
+                    Step::Request(self.rollback(4), Told::Done),
                 ],
             },
             Case {
@@ -260,8 +268,8 @@ impl World<'_> {
                 steps: vec![
                     Step::Prepare(self.xid(5)),
                     Step::EndByHand(self.xid(5), Committed),
-                    Step::Ask(self.rollback(5), Told::Heuristic(Heuristic::Commit)),
-                    Step::Ask(self.commit(5), Told::Done),
+                    Step::Request(self.rollback(5), Told::Heuristic(Heuristic::Commit)),
+                    Step::Request(self.commit(5), Told::Done),
                 ],
             },
         ]
@@ -276,9 +284,9 @@ impl World<'_> {
                     Step::Write(self.id(30), Written::Done),
                     Step::Fail,
                     Step::PrepareOpen(self.xid(30), true),
-                    Step::Ask(scan.clone(), Told::Scanned(Vec::new())),
-                    Step::Ask(self.rollback(30), Told::Done),
-                    Step::Ask(self.commit(30), Told::Heuristic(Heuristic::Hazard)),
+                    Step::Request(scan.clone(), Told::Scanned(Vec::new())),
+                    Step::Request(self.rollback(30), Told::Done),
+                    Step::Request(self.commit(30), Told::Heuristic(Heuristic::Hazard)),
                     Step::Rows(Vec::new()),
                 ],
             },
@@ -288,9 +296,9 @@ impl World<'_> {
                     Step::Prepare(self.xid(31)),
                     Step::Write(self.id(32), Written::Done),
                     Step::PrepareOpen(self.xid(31), false),
-                    Step::Ask(scan, Told::Scanned(vec![self.xid(31)])),
-                    Step::Ask(self.rollback(32), Told::Done),
-                    Step::Ask(self.commit(31), Told::Done),
+                    Step::Request(scan, Told::Scanned(vec![self.xid(31)])),
+                    Step::Request(self.rollback(32), Told::Done),
+                    Step::Request(self.commit(31), Told::Done),
                     Step::Rows(vec![(self.id(31), Committed)]),
                 ],
             },
@@ -306,8 +314,8 @@ impl World<'_> {
                 name: "P8: a backend completes PREPARE after its client has disconnected",
                 steps: vec![
                     Step::PrepareAndLeave(self.xid(33)),
-                    Step::Ask(scan.clone(), scanned(33)),
-                    Step::Ask(self.rollback(33), Told::Done),
+                    Step::Request(scan.clone(), scanned(33)),
+                    Step::Request(self.rollback(33), Told::Done),
                     Step::Rows(Vec::new()),
                 ],
             },
@@ -316,9 +324,9 @@ impl World<'_> {
                 steps: vec![
                     Step::Prepare(self.xid(34)),
                     Step::Write(self.id(35), Written::Done),
-                    Step::Restart { then: scan, told: scanned(34) },
-                    Step::Ask(self.rollback(35), Told::Done),
-                    Step::Ask(self.commit(34), Told::Done),
+                    Step::Restart { then: scan, response: scanned(34) },
+                    Step::Request(self.rollback(35), Told::Done),
+                    Step::Request(self.commit(34), Told::Done),
                     Step::Rows(vec![(self.id(34), Committed)]),
                 ],
             },
@@ -329,8 +337,8 @@ impl World<'_> {
     fn scan(&self) -> Case {
         let older = GlobalId { epoch: 0, incarnation: Incarnation(!self.ours.incarnation.0), ..self.id(6) };
         let older = older.branch(self.resource.bqual());
-        let stranger = GlobalId { coordinator: CoordinatorId(Uuid::max()), ..self.id(7) };
-        let stranger = stranger.branch(self.resource.bqual());
+        let other_party = GlobalId { coordinator: CoordinatorId(Uuid::max()), ..self.id(7) };
+        let other_party = other_party.branch(self.resource.bqual());
         let scan = |coordinator| Ask::Scan { coordinator };
         Case {
             name: "D9: a scan reports our branches of any epoch and incarnation, and touches no others",
@@ -338,14 +346,14 @@ impl World<'_> {
                 Step::PrepareForeign("of another application"),
                 Step::PrepareForeign("handfast:not-a-gtrid:ledger"),
                 Step::Prepare(older.clone()),
-                Step::Prepare(stranger.clone()),
+                Step::Prepare(other_party.clone()),
                 Step::Prepare(self.xid(8)),
-                Step::Ask(scan(self.ours.coordinator), Told::Scanned(vec![older.clone(), self.xid(8)])),
-                Step::Ask(scan(CoordinatorId(Uuid::max())), Told::Scanned(vec![stranger.clone()])),
-                Step::Ask(scan(CoordinatorId(Uuid::from_u128(1))), Told::Scanned(Vec::new())),
-                Step::Ask(Ask::Rollback { xid: older }, Told::Done),
-                Step::Ask(self.rollback(8), Told::Done),
-                Step::Ask(Ask::Rollback { xid: stranger }, Told::Done),
+                Step::Request(scan(self.ours.coordinator), Told::Scanned(vec![older.clone(), self.xid(8)])),
+                Step::Request(scan(CoordinatorId(Uuid::max())), Told::Scanned(vec![other_party.clone()])),
+                Step::Request(scan(CoordinatorId(Uuid::from_u128(1))), Told::Scanned(Vec::new())),
+                Step::Request(Ask::Rollback { xid: older }, Told::Done),
+                Step::Request(self.rollback(8), Told::Done),
+                Step::Request(Ask::Rollback { xid: other_party }, Told::Done),
                 Step::Untouched("of another application"),
                 Step::Untouched("handfast:not-a-gtrid:ledger"),
             ],
@@ -361,9 +369,6 @@ impl World<'_> {
             Ask::Commit { xid: foreign.clone() },
             Ask::Rollback { xid: foreign },
         ];
-        Case {
-            name: "a two-phase database refuses unsupported requests",
-            steps: never.map(Step::Refused).to_vec(),
-        }
+        Case { name: "a two-phase database refuses unsupported requests", steps: never.map(Step::Refused).to_vec() }
     }
 }

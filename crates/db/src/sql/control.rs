@@ -32,7 +32,9 @@ pub struct TransactionControl {
 fn reason(words: &str) -> &'static str {
     match words {
         "TRUNCATE" => "causes an implicit commit in MariaDB and MySQL; use DELETE",
-        _ if COMMITS_MYSQL.contains(&words) => "causes an implicit commit in MariaDB and MySQL; run it outside a transaction",
+        _ if COMMITS_MYSQL.contains(&words) => {
+            "causes an implicit commit in MariaDB and MySQL; run it outside a transaction"
+        }
         _ => {
             "is transaction control, which Handfast manages; remove it, and end the transaction with commit or \
              rollback"
@@ -204,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_else_is_the_databases_to_judge() {
+    fn other_statements_are_left_to_the_database() {
         let table = [
             ("insert into commit values (1)", Nature::Rows),
             ("  with a as (select 1) select * from a", Nature::Rows),

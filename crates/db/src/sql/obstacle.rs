@@ -17,9 +17,7 @@ pub enum Obstacle {
     #[error("it cannot run inside a transaction; remove it")]
     NoTransaction,
     /// Applies only to two-phase resources.
-    #[error(
-        "PostgreSQL cannot PREPARE a transaction with {0}; remove that, or add the resource without --two-phase"
-    )]
+    #[error("PostgreSQL cannot PREPARE a transaction with {0}; remove that, or add the resource without --two-phase")]
     NoPrepare(&'static str),
 }
 

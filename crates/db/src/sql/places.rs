@@ -134,8 +134,8 @@ impl Reader<'_> {
         StatementParameter { range, parameter, role, context: self.outline.type_context(at) }
     }
 
-    fn is_before(&self, at: usize, back: usize, judge: impl Fn(&TokenKind) -> bool) -> bool {
-        at.checked_sub(back).is_some_and(|before| judge(&self.tokens[before].kind))
+    fn is_before(&self, at: usize, back: usize, decide: impl Fn(&TokenKind) -> bool) -> bool {
+        at.checked_sub(back).is_some_and(|before| decide(&self.tokens[before].kind))
     }
 }
 

@@ -71,7 +71,7 @@ pub async fn connect(name: &ResourceName, address: &str, secrets: &Secrets) -> R
         let mut client = ResourceManagerClient::with_interceptor(channel, mark);
         // A port may still accept connections for a dead service. In that case the next address is tried.
         if !is_only {
-            ask_about_nobody(&mut client).await?;
+            probe_service(&mut client).await?;
         }
         Ok(client)
     })
@@ -79,7 +79,7 @@ pub async fn connect(name: &ResourceName, address: &str, secrets: &Secrets) -> R
 }
 
 /// Sends a read-only request to verify that the peer implements the service.
-pub async fn ask_about_nobody(client: &mut Client) -> Result<(), Failure> {
+pub async fn probe_service(client: &mut Client) -> Result<(), Failure> {
     let nobody = Uuid::nil().as_bytes().to_vec().into();
     client.recover(RecoverRequest { coordinator: nobody, after: None, limit: 1 }).await?;
     Ok(())
@@ -121,7 +121,8 @@ fn check_address(address: &str) -> Result<(String, Option<Trust>), Failure> {
         ("http", None) => None,
         ("https", None) => Some(Trust::Authorities),
         ("https", Some(pin)) => {
-            let fingerprint = pin.parse::<Fingerprint>().map_err(|_| refused("the text after # is not a fingerprint"))?;
+            let fingerprint =
+                pin.parse::<Fingerprint>().map_err(|_| refused("the text after # is not a fingerprint"))?;
             Some(Trust::Pinned(fingerprint))
         }
         ("http", Some(_)) => return Err(refused("a fingerprint requires https")),

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use handfast_db::limits::{CALL_TIMEOUT, SCAN_BRANCHES};
-use handfast_db::{Class, Driver, Secrets, Unanswered};
+use handfast_db::{CallError, Class, Driver, Secrets};
 use handfast_protocol::{
     Ask, CallFailed, CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, PrepareVote, Resource, Told, Xid,
 };
@@ -45,33 +45,33 @@ impl Service {
         connect(&self.resource.name, &self.resource.address, &self.secrets).await
     }
 
-    async fn answer(&self, ask: Ask) -> Result<Told, Failure> {
-        let not_its_part = |ask| Err(Failure::NotItsPart { kind: self.resource.kind, ask });
-        match ask {
+    async fn answer(&self, request: Ask) -> Result<Told, Failure> {
+        let unsupported = |request| Err(Failure::Unsupported { kind: self.resource.kind, request });
+        match request {
             Ask::Attach { identity, adopt } => self.attach(identity, adopt).await,
             Ask::Scan { coordinator } => self.over(|client| scan(client, coordinator)).await,
             Ask::Prepare { xid } => self.over(|client| prepare(client, xid)).await,
             Ask::Commit { xid } => self.over(|client| commit(client, xid)).await,
             Ask::Rollback { xid } => self.over(|client| rollback(client, xid)).await,
             Ask::Forget { xid } => self.over(|client| forget(client, xid)).await,
-            Ask::Fence { .. } => not_its_part("fence"),
-            Ask::ClearMarkers { .. } => not_its_part("clearing of marker rows"),
+            Ask::Fence { .. } => unsupported("fence"),
+            Ask::ClearMarkers { .. } => unsupported("clearing of marker rows"),
         }
     }
 
     /// Sends a request over a verified connection, and discards the connection if it fails or times out. Otherwise a
     /// peer that vanished would keep it open for about 15 minutes.
-    async fn over<A>(&self, ask: impl FnOnce(Client) -> A) -> Result<Told, Failure>
+    async fn over<A>(&self, request: impl FnOnce(Client) -> A) -> Result<Told, Failure>
     where
         A: Future<Output = Result<Told, Failure>>,
     {
         let (client, made) = self.connected().await?;
-        let told = ask(client).await;
+        let response = request(client).await;
         let lost = |failure: &Failure| failure.is_loss_of_connection() || failure.class() == Class::TimedOut;
-        if told.as_ref().is_err_and(lost) {
+        if response.as_ref().is_err_and(lost) {
             self.disconnect(made).await;
         }
-        told
+        response
     }
 
     /// Attaches the coordinator (P3). Uses a new connection, because the operator may have replaced the service.
@@ -134,8 +134,8 @@ impl Service {
 
 #[async_trait]
 impl Driver for Service {
-    async fn call(&self, ask: Ask) -> Result<Told, CallFailed> {
-        let answer = timeout(CALL_TIMEOUT, self.answer(ask)).await.unwrap_or(Err(Failure::TimedOut));
+    async fn call(&self, request: Ask) -> Result<Told, CallFailed> {
+        let answer = timeout(CALL_TIMEOUT, self.answer(request)).await.unwrap_or(Err(Failure::TimedOut));
         answer.map_err(|failure| failure.at(&self.resource))
     }
 }
@@ -188,10 +188,10 @@ async fn scan(mut client: Client, coordinator: CoordinatorId) -> Result<Told, Fa
 }
 
 fn ended(heuristic: i32) -> Result<Told, Failure> {
-    let known = v1::Heuristic::try_from(heuristic).map_err(|_| Failure::UnknownAnswer { value: heuristic })?;
+    let known = v1::Heuristic::try_from(heuristic).map_err(|_| Failure::UnknownResponse { value: heuristic })?;
     Ok(Option::<Heuristic>::from(known).map_or(Told::Done, Told::Heuristic))
 }
 
 fn kind(reply: &v1::AttachReply) -> Result<Kind, Failure> {
-    Kind::try_from(reply.kind).map_err(|_| Failure::UnknownAnswer { value: reply.kind })
+    Kind::try_from(reply.kind).map_err(|_| Failure::UnknownResponse { value: reply.kind })
 }

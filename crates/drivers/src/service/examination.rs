@@ -6,7 +6,7 @@ use handfast_protocol::{Identity, Resource, ResourceKind, ResourceName};
 use handfast_wire::v1::attach_reply::Kind;
 use tokio::time::timeout;
 
-use super::connection::{Approach, ask_about_nobody, attach, connect, resource_id};
+use super::connection::{Approach, attach, connect, probe_service, resource_id};
 use super::failure::Failure;
 
 pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
@@ -14,7 +14,9 @@ pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
     let looked = timeout(CALL_TIMEOUT, look(target, secrets, &mut findings)).await;
     if let Err(failure) = looked.unwrap_or(Err(Failure::TimedOut)) {
         let (what, remedy) = match findings.is_empty() {
-            true => (format!("cannot connect: {failure}"), "check that the service is running and listens at this address"),
+            true => {
+                (format!("cannot connect: {failure}"), "check that the service is running and listens at this address")
+            }
             false => {
                 let what = format!("the service does not respond as a resource manager: {failure}");
                 (what, "give the address of a service that implements handfast.v1.ResourceManager")
@@ -28,7 +30,7 @@ pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
 async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>) -> Result<(), Failure> {
     let mut client = connect(target.name(), target.address(), secrets).await?;
     findings.push(Finding::good(format!("connected to {}", target.address())));
-    ask_about_nobody(&mut client).await?;
+    probe_service(&mut client).await?;
     findings.push(Finding::good("the service responds as a resource manager"));
     Ok(())
 }
@@ -50,7 +52,7 @@ async fn introduce(
     let notes = match Kind::try_from(reply.kind) {
         Ok(Kind::Attached) => Vec::new(),
         Ok(Kind::Ahead | Kind::UnknownCoordinator) => vec![adopt_note(name)],
-        Err(_) => return Err(Failure::UnknownAnswer { value: reply.kind }),
+        Err(_) => return Err(Failure::UnknownResponse { value: reply.kind }),
     };
     let (name, address) = (name.clone(), address.to_owned());
     let (kind, resource_id) = (ResourceKind::Service, resource_id(&reply)?);

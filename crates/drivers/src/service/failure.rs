@@ -2,7 +2,7 @@
 
 use std::io;
 
-use handfast_db::{Class, PasswordElsewhere, Unanswered};
+use handfast_db::{CallError, Class, PasswordElsewhere};
 use handfast_protocol::ResourceKind;
 use handfast_wire::Malformed;
 use uuid::Uuid;
@@ -29,15 +29,19 @@ pub enum Failure {
     Status(Box<tonic::Status>),
     #[error("the service sent a malformed response: {0}")]
     Malformed(#[from] Malformed),
-    #[error("the service responded with the unknown value {value}; upgrade the service or Handfast, whichever is older")]
-    UnknownAnswer { value: i32 },
-    #[error("the service has not accepted this coordinator on the current connection; the coordinator must attach first")]
+    #[error(
+        "the service responded with the unknown value {value}; upgrade the service or Handfast, whichever is older"
+    )]
+    UnknownResponse { value: i32 },
+    #[error(
+        "the service has not accepted this coordinator on the current connection; the coordinator must attach first"
+    )]
     NotAttached,
-    #[error("a {kind} resource does not support this request: {ask}")]
-    NotItsPart { kind: ResourceKind, ask: &'static str },
+    #[error("a {kind} resource does not support this request: {request}")]
+    Unsupported { kind: ResourceKind, request: &'static str },
 }
 
-impl Unanswered for Failure {
+impl CallError for Failure {
     fn class(&self) -> Class {
         match self {
             Failure::WrongResource { found } => Class::Other { found: Some(*found) },

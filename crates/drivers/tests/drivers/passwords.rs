@@ -15,7 +15,7 @@ const PASSWORD: &str = "s3cret:\\ word";
 const IN_PASSWORD_FILE: &str = "127.0.0.1:*:shop:app:s3cret\\:\\\\ word\n";
 
 /// Starts a server that requires a password for the user `app`.
-fn server_that_asks() -> (PostgresServer, String) {
+fn server_with_password() -> (PostgresServer, String) {
     let server = postgres(&[]);
     server.psql(&format!("CREATE ROLE app LOGIN PASSWORD '{PASSWORD}'")).unwrap();
     server.psql("CREATE DATABASE shop OWNER app").unwrap();
@@ -48,7 +48,7 @@ async fn outcome(address: &str, secrets: Secrets) -> Result<Resource, String> {
 
 #[tokio::test]
 async fn the_resources_own_variable_comes_first_then_the_common_one_then_the_file() {
-    let (_server, address) = server_that_asks();
+    let (_server, address) = server_with_password();
     let dir = TempDir::new().unwrap();
     let home = dir.path().to_str().unwrap();
     let file = password_file(&dir, "passwords", 0o600);
@@ -68,7 +68,7 @@ async fn the_resources_own_variable_comes_first_then_the_common_one_then_the_fil
 
 #[tokio::test]
 async fn a_server_behind_a_socket_goes_by_its_directory() {
-    let (mut server, address) = server_that_asks();
+    let (mut server, address) = server_with_password();
     let sockets = server.data_directory().to_str().unwrap().to_owned();
     let extra = vec![("unix_socket_directories".to_owned(), sockets.clone())];
     server.set_options(Options { extra, ..Options::default() });
@@ -96,7 +96,7 @@ async fn a_password_without_an_address_is_not_for_a_database_elsewhere() {
 
 #[tokio::test]
 async fn a_login_that_fails_says_what_to_set_and_never_what_was_tried() {
-    let (_server, address) = server_that_asks();
+    let (_server, address) = server_with_password();
     let dir = TempDir::new().unwrap();
     let open_to_all = password_file(&dir, "open", 0o644);
     let remedy =

@@ -22,7 +22,7 @@ fn wrong(resource: &Resource, found: Option<Uuid>) -> Result<Told, CallFailed> {
 
 /// A row can be visible and not durable (P12). The client commits without a flush; the fence that reads its row flushes it.
 #[tokio::test]
-async fn p12_what_a_fence_told_survives_the_server() {
+async fn p12_a_fence_result_survives_a_restart() {
     let mut server = postgres(&[("wal_writer_delay", "10s")]);
     let drivers = drivers();
     let resource = add(&drivers, ResourceKind::PostgresMarker, &server.url()).await;
@@ -73,12 +73,12 @@ async fn p3_another_or_an_empty_database_at_the_address_is_a_named_error() {
     let address = server.url().trim_end_matches("postgres").to_owned() + "other";
 
     let moved = Resource { address: address.clone(), ..ours.clone() };
-    for ask in [ATTACH, fence(1)] {
-        assert_eq!(drivers.call(&moved, ask).await, wrong(&ours, None), "an empty one");
+    for request in [ATTACH, fence(1)] {
+        assert_eq!(drivers.call(&moved, request).await, wrong(&ours, None), "an empty one");
     }
     let other = add(&drivers, ResourceKind::PostgresMarker, &address).await;
-    for ask in [ATTACH, fence(1)] {
-        assert_eq!(drivers.call(&moved, ask).await, wrong(&ours, Some(other.id)));
+    for request in [ATTACH, fence(1)] {
+        assert_eq!(drivers.call(&moved, request).await, wrong(&ours, Some(other.id)));
     }
     let rows = PostgresClient::of(&other).await.rows().await;
     assert_eq!(rows, [], "nothing was fenced in the wrong database");
@@ -92,8 +92,8 @@ async fn p3_a_database_that_is_exchanged_under_an_open_connection_is_noticed() {
     assert_eq!(driver.call(fence(1)).await, Ok(Told::Fenced(Outcome::RolledBack)));
     let other = Uuid::from_u128(7);
     server.psql(&format!("UPDATE handfast_resource SET resource_id = '{}'", other)).unwrap();
-    for ask in [fence(1), ATTACH] {
-        assert_eq!(driver.call(ask).await, wrong(&resource, Some(other)));
+    for request in [fence(1), ATTACH] {
+        assert_eq!(driver.call(request).await, wrong(&resource, Some(other)));
     }
     server.psql(&format!("UPDATE handfast_resource SET resource_id = '{}'", resource.id)).unwrap();
     assert_eq!(driver.call(fence(1)).await, Ok(Told::Fenced(Outcome::RolledBack)));
@@ -113,7 +113,7 @@ async fn adding_again_keeps_the_resource_id_and_the_rows() {
 
 /// A busy transaction is still in doubt (P12). The server gives up the wait before the call does, and fences nothing afterwards.
 #[tokio::test]
-async fn p12_a_fence_that_waits_too_long_is_asked_again() {
+async fn p12_a_fence_that_times_out_can_be_retried() {
     let server = postgres(&[]);
     let resource = add(&drivers(), ResourceKind::PostgresMarker, &server.url()).await;
     let driver = driver(&resource, &secrets(&[]));

@@ -68,7 +68,8 @@ async fn settings_that_lose_data_or_prevent_two_phase_are_named_with_the_remedy(
          max_prepared_transactions = 64, restart PostgreSQL, or add the resource without --two-phase",
     ];
     assert_eq!(bad(&findings), expected);
-    let noted = "ok synchronous_commit is off by default; Handfast enables it for the commits that decide a transaction";
+    let noted =
+        "ok synchronous_commit is off by default; Handfast enables it for the commits that decide a transaction";
     assert!(words(&findings).contains(&noted.to_owned()), "{findings:?}");
     assert_eq!(bad(&candidate(MARKER, &server.url()).await), expected[..1], "a marker needs no slots");
 
@@ -79,10 +80,11 @@ async fn settings_that_lose_data_or_prevent_two_phase_are_named_with_the_remedy(
 }
 
 #[tokio::test]
-async fn the_tables_that_a_database_gets_are_told_once() {
+async fn created_tables_are_reported_once() {
     let server = postgres(&[]);
     let notes = async || drivers().install(MARKER, ledger(), &server.url(), IDENTITY).await.unwrap().notes;
-    let tables = "created the Handfast tables: public.handfast_outcome, public.handfast_resource, public.handfast_coordinator";
+    let tables =
+        "created the Handfast tables: public.handfast_outcome, public.handfast_resource, public.handfast_coordinator";
     assert_eq!(notes().await, [tables]);
     assert_eq!(notes().await, Vec::<String>::new());
 }
@@ -113,7 +115,7 @@ async fn a_session_that_is_shared_with_other_clients_is_refused() {
 }
 
 #[tokio::test]
-async fn a_user_without_rights_is_told_which_to_grant() {
+async fn missing_permissions_are_reported_with_their_grants() {
     let server = postgres(&[]);
     server.psql("CREATE ROLE app LOGIN").unwrap();
     let address = server.url().replace("handfast@", "app@");
@@ -140,13 +142,12 @@ async fn a_user_without_rights_is_told_which_to_grant() {
     assert_eq!(again, resource, "also to add it, without the right to make tables");
 
     server.psql("ALTER ROLE app SET search_path = nowhere").unwrap();
-    let no_schema =
-        "no schema in the search path exists; set one for this user: ALTER ROLE ... SET search_path = ...";
+    let no_schema = "no schema in the search path exists; set one for this user: ALTER ROLE ... SET search_path = ...";
     assert!(bad(&candidate(MARKER, &address).await)[0].starts_with(no_schema));
 }
 
 #[tokio::test]
-async fn what_was_added_and_is_gone_or_another_is_told() {
+async fn a_missing_or_replaced_database_is_reported() {
     let mut server = postgres(&[]);
     let resource = add(&drivers(), MARKER, &server.url()).await;
     server.psql("UPDATE handfast_resource SET resource_id = '00000000-0000-0000-0000-000000000000'").unwrap();

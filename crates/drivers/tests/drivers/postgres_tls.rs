@@ -158,7 +158,10 @@ async fn s13_tls_that_is_only_preferred_carries_no_password_in_clear_to_another_
     let server = server(&files, &[("hba_file", &files.path("hba"))]);
     server.psql("CREATE USER app SUPERUSER PASSWORD 's'").unwrap();
     let elsewhere = |server: &PostgresServer| server.url().replace("127.0.0.1", "0.0.0.0");
-    let cases = [("", "PGPASSFILE=@passwords", "cleartext password"), ("sslmode=require", "PGPASSFILE=@passwords", "encrypted")];
+    let cases = [
+        ("", "PGPASSFILE=@passwords", "cleartext password"),
+        ("sslmode=require", "PGPASSFILE=@passwords", "encrypted"),
+    ];
     check(&elsewhere(&server).replace("handfast@", "app@"), &files, &cases).await;
     check(&elsewhere(&server), &files, &[("", "", "encrypted")]).await;
     check(&elsewhere(&postgres(&[])), &files, &[("", "", "plain")]).await;

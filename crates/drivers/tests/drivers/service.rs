@@ -23,7 +23,7 @@ async fn running(double: &Double) -> (Running, Resource) {
 }
 
 #[tokio::test]
-async fn every_answer_of_a_service_is_told() {
+async fn every_response_of_a_service_is_reported() {
     let double = Double::with_id(7);
     let (_running, resource) = running(&double).await;
     assert_eq!(resource.id, Uuid::from_u128(7));
@@ -46,8 +46,8 @@ async fn every_answer_of_a_service_is_told() {
         (Ask::Forget { xid: xid(4) }, Ok(Told::Done)),
         (Ask::Scan { coordinator: IDENTITY.coordinator }, Ok(Told::Scanned(Vec::new()))),
     ];
-    for (ask, answer) in table {
-        assert_eq!(driver.call(ask.clone()).await, answer, "{ask:?}");
+    for (request, answer) in table {
+        assert_eq!(driver.call(request.clone()).await, answer, "{request:?}");
     }
     assert_eq!(double.memory().forgotten, [(&xid(4)).into()]);
     assert_eq!(double.memory().attaches, 2, "once when it was added, once by us");
@@ -62,9 +62,9 @@ async fn answers_that_this_version_does_not_know_are_refused_and_not_taken_for_d
     double.memory().votes = [0, 9].into();
     double.memory().heuristics = [9].into();
     let prepare = || Ask::Prepare { xid: xid(1) };
-    for ask in [prepare(), prepare(), Ask::Commit { xid: xid(1) }, Ask::Fence { id: id(1) }] {
-        let answer = driver.call(ask.clone()).await;
-        assert!(matches!(answer, Err(CallFailed::Refused { .. })), "{ask:?}: {answer:?}");
+    for request in [prepare(), prepare(), Ask::Commit { xid: xid(1) }, Ask::Fence { id: id(1) }] {
+        let answer = driver.call(request.clone()).await;
+        assert!(matches!(answer, Err(CallFailed::Refused { .. })), "{request:?}: {answer:?}");
     }
 }
 
@@ -75,16 +75,16 @@ async fn p3_a_service_that_is_ahead_or_does_not_know_us_is_told() {
     let (_running, resource) = running(&double).await;
     let driver = driver(&resource, &secrets(&[]));
     let later = Identity { epoch: IDENTITY.epoch + 1, ..IDENTITY };
-    let stranger = Identity { coordinator: CoordinatorId(Uuid::max()), ..IDENTITY };
+    let other_party = Identity { coordinator: CoordinatorId(Uuid::max()), ..IDENTITY };
     let attach = |identity, adopt| Ask::Attach { identity, adopt };
     let table = [
         (attach(later, false), ATTACHED),
         (attach(IDENTITY, false), Ok(Told::Ahead { found: later })),
         (attach(IDENTITY, true), ATTACHED),
-        (attach(stranger, false), Ok(Told::UnknownCoordinator)),
+        (attach(other_party, false), Ok(Told::UnknownCoordinator)),
     ];
-    for (ask, answer) in table {
-        assert_eq!(driver.call(ask.clone()).await, answer, "{ask:?}");
+    for (request, answer) in table {
+        assert_eq!(driver.call(request.clone()).await, answer, "{request:?}");
     }
     let unattached = driver.call(Ask::Commit { xid: xid(1) }).await;
     assert!(matches!(unattached, Err(CallFailed::Refused { .. })), "{unattached:?}");
@@ -138,14 +138,14 @@ async fn a_scan_reads_every_page_and_keeps_what_is_ours() {
     let driver = driver(&resource, &secrets(&[]));
     assert_eq!(driver.call(ATTACH).await, ATTACHED);
     let ours: Vec<Xid> = (0..u64::from(SCAN_PAGE) + 1).map(xid).collect();
-    let stranger = GlobalId { coordinator: CoordinatorId(Uuid::max()), ..id(1) }.branch(ledger().bqual());
+    let other_party = GlobalId { coordinator: CoordinatorId(Uuid::max()), ..id(1) }.branch(ledger().bqual());
     let foreign = Xid { format_id: 1, bqual: Bqual::new("x").unwrap(), ..xid(1) };
-    double.memory().prepared = [&stranger, &foreign].into_iter().chain(&ours).map(v1::Xid::from).collect();
+    double.memory().prepared = [&other_party, &foreign].into_iter().chain(&ours).map(v1::Xid::from).collect();
     assert_eq!(driver.call(Ask::Scan { coordinator: IDENTITY.coordinator }).await, Ok(Told::Scanned(ours)));
 }
 
 #[tokio::test]
-async fn what_is_no_service_is_told_in_plain_words() {
+async fn findings_describe_a_running_and_a_stopped_service() {
     let double = Double::with_id(7);
     let running = Running::start(&double, 0).await;
     let address = running.address();

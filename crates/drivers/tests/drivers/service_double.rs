@@ -20,7 +20,7 @@ use uuid::Uuid;
 pub struct Memory {
     pub id: Uuid,
     /// Per coordinator: incarnation and epoch of the last attach.
-    pub visits: BTreeMap<Vec<u8>, (u64, u64)>,
+    pub attachments: BTreeMap<Vec<u8>, (u64, u64)>,
     pub attaches: usize,
     /// gtrid and bqual of each prepared branch.
     pub prepared: Vec<v1::Xid>,
@@ -119,20 +119,20 @@ impl ResourceManager for Double {
     }
 
     async fn attach(&self, request: Request<v1::AttachRequest>) -> Result<Response<v1::AttachReply>, Status> {
-        let ask = request.into_inner();
+        let request = request.into_inner();
         let mut memory = self.memory();
         memory.attaches += 1;
-        let ours = (ask.incarnation, ask.epoch);
-        let found = memory.visits.get(ask.coordinator.as_ref()).copied();
+        let ours = (request.incarnation, request.epoch);
+        let found = memory.attachments.get(request.coordinator.as_ref()).copied();
         let kind = match found {
-            _ if ask.adopt => Kind::Attached,
-            None if ask.first => Kind::Attached,
+            _ if request.adopt => Kind::Attached,
+            None if request.first => Kind::Attached,
             None => Kind::UnknownCoordinator,
             Some((incarnation, epoch)) if incarnation != ours.0 || epoch > ours.1 => Kind::Ahead,
             Some(_) => Kind::Attached,
         };
         if kind == Kind::Attached {
-            memory.visits.insert(ask.coordinator.to_vec(), ours);
+            memory.attachments.insert(request.coordinator.to_vec(), ours);
         }
         let (found_incarnation, found_epoch) = found.unwrap_or_default();
         Ok(Response::new(v1::AttachReply {

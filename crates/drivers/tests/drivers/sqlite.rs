@@ -49,7 +49,7 @@ async fn last_resource() {
 }
 
 #[tokio::test]
-async fn every_lasting_change_to_a_database_is_told_once() {
+async fn every_lasting_change_to_a_database_is_reported_once() {
     let dir = TempDir::new().unwrap();
     let address = path(&dir, "ledger.db");
     rusqlite::Connection::open(&address).unwrap().execute_batch("CREATE TABLE orders (id int)").unwrap();
@@ -85,15 +85,15 @@ async fn p3_a_file_that_was_replaced_is_another_database_even_while_it_is_open()
     let driver = driver(&resource, &secrets(&[]));
     assert_eq!(driver.call(fence(1)).await, Ok(Told::Fenced(Outcome::RolledBack)));
 
-    let stranger = added(&path(&dir, "other.db")).await;
+    let other_party = added(&path(&dir, "other.db")).await;
     // A restored backup needs this, too: SQLite would read an old log as that of the new file.
     for beside in ["ledger.db-wal", "ledger.db-shm"] {
         fs::remove_file(path(&dir, beside)).unwrap();
     }
-    fs::rename(&stranger.address, &address).unwrap();
+    fs::rename(&other_party.address, &address).unwrap();
     let wrong = |found| Err(CallFailed::WrongResource { resource: ledger(), expected: resource.id, found });
-    assert_eq!(driver.call(fence(2)).await, wrong(Some(stranger.id)));
-    assert_eq!(SqliteClient::of(&stranger_at(&stranger, &address)).rows().await, [], "nothing was fenced in it");
+    assert_eq!(driver.call(fence(2)).await, wrong(Some(other_party.id)));
+    assert_eq!(SqliteClient::of(&relocated(&other_party, &address)).rows().await, [], "nothing was fenced in it");
 
     fs::write(path(&dir, "empty.db"), "").unwrap();
     fs::rename(path(&dir, "empty.db"), &address).unwrap();
@@ -101,8 +101,8 @@ async fn p3_a_file_that_was_replaced_is_another_database_even_while_it_is_open()
     assert_eq!(fs::metadata(&address).unwrap().len(), 0, "it was left as it was");
 }
 
-fn stranger_at(stranger: &Resource, address: &str) -> Resource {
-    Resource { address: address.to_owned(), ..stranger.clone() }
+fn relocated(other_party: &Resource, address: &str) -> Resource {
+    Resource { address: address.to_owned(), ..other_party.clone() }
 }
 
 /// Another database restored into the open file: the same inode, another id.
@@ -115,15 +115,15 @@ async fn p3_an_id_that_changes_under_the_open_file_is_noticed() {
     let other = Uuid::from_u128(7);
     SqliteClient::of(&resource).run(&format!("UPDATE handfast_resource SET resource_id = '{}'", other));
     let wrong = Err(CallFailed::WrongResource { resource: ledger(), expected: resource.id, found: Some(other) });
-    for ask in [ATTACH, fence(2)] {
-        assert_eq!(driver.call(ask).await, wrong);
+    for request in [ATTACH, fence(2)] {
+        assert_eq!(driver.call(request).await, wrong);
     }
     assert_eq!(SqliteClient::of(&resource).rows().await, [(id(1), Outcome::RolledBack)], "the fence was undone");
 }
 
 /// BUSY is never an outcome (P15).
 #[tokio::test]
-async fn p15_busy_is_asked_again() {
+async fn p15_busy_can_be_retried() {
     let dir = TempDir::new().unwrap();
     let resource = added(&path(&dir, "ledger.db")).await;
     let driver = driver(&resource, &secrets(&[]));
@@ -185,7 +185,7 @@ async fn p15_add_wants_an_absolute_path_in_a_directory_that_is_there() {
 }
 
 #[tokio::test]
-async fn what_was_added_and_is_gone_or_another_is_told() {
+async fn a_missing_or_replaced_database_is_reported() {
     let dir = TempDir::new().unwrap();
     let address = path(&dir, "ledger.db");
     let resource = added(&address).await;

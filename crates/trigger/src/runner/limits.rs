@@ -31,4 +31,4 @@ pub const ROLLBACK_WITHIN: Duration = Duration::from_secs(10);
 
 /// The maximum number of interrupted messages to remember. Beyond it, other triggers have probably taken the oldest
 /// ones.
-pub const CUTS_KEPT_MAX: usize = 1_000;
+pub const INTERRUPTIONS_MAX: usize = 1_000;

@@ -4,19 +4,19 @@
 //! [`Runner`] runs a [`crate::TriggerFile`] and returns a [`Summary`]. An optional [`Observer`] is notified of each
 //! step.
 
-mod aftermath;
-mod condition;
-mod cuts;
+mod counters;
 mod error;
+mod health;
+mod in_doubt;
+mod interruptions;
 mod limits;
 mod observer;
 mod statements;
-mod tally;
 mod work;
 mod workers;
 
+pub use counters::Summary;
 pub use error::TriggerError;
 pub use limits::WORKERS_MAX;
 pub use observer::{MarkStatement, Observer, WorkerStep};
-pub use tally::Summary;
 pub use workers::{Runner, Settings};

@@ -81,7 +81,7 @@ pub struct Reporter {
 }
 
 impl Reporter {
-    pub fn tell(&self, transaction: GlobalId, step: WorkerStep<'_>) {
+    pub fn report(&self, transaction: GlobalId, step: WorkerStep<'_>) {
         if let Some(observer) = &self.observer {
             observer.step(self.worker, transaction, step);
         }

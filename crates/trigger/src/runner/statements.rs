@@ -9,7 +9,7 @@ use handfast_db::{Bound, Fault, Stopped, Time, Value};
 use handfast_protocol::{ResourceKind, ResourceName};
 use tokio::time::{Instant, timeout_at};
 
-use crate::runner::condition::TroubleAt;
+use crate::runner::health::Dependency;
 use crate::runner::observer::{MarkStatement, Reporter};
 use crate::runner::work::FailureKind;
 
@@ -109,7 +109,7 @@ impl Statements {
             (Fault::Statement, Some(index)) => FailureKind::Fatal(self.database.refused(index, error).into()),
             (Fault::Cut, _) => FailureKind::Cut { error },
             (Fault::Statement | Fault::Message | Fault::Unlisted, _) => FailureKind::Message { error },
-            (_, _) => FailureKind::Away { at: TroubleAt::Database, what: error },
+            (_, _) => FailureKind::Unavailable { at: Dependency::Database, what: error },
         }
     }
 }

@@ -7,8 +7,8 @@ use handfast_client::{
 use handfast_protocol::{Properties, QueueName};
 use tokio_postgres::error::SqlState;
 
-use crate::runner::condition::TroubleAt;
 use crate::runner::error::TriggerError;
+use crate::runner::health::Dependency;
 use crate::runner::observer::{Reporter, WorkerStep};
 use crate::runner::statements::{Limit, Statements};
 
@@ -31,14 +31,14 @@ pub enum FailureKind {
     /// The work was interrupted. The first interruption may be transient, and does not count as an attempt (P22).
     Cut { error: String },
     /// The server or the database is temporarily unavailable. This does not count as an attempt.
-    Away { at: TroubleAt, what: String },
+    Unavailable { at: Dependency, what: String },
     /// The trigger cannot continue without operator action.
     Fatal(TriggerError),
 }
 
 impl Work {
     /// Performs all the work for one message except the commit.
-    pub async fn carry_out(
+    pub async fn process(
         &self,
         transaction: &mut Transaction,
         message: &Received,
@@ -47,22 +47,22 @@ impl Work {
     ) -> Result<(), FailureKind> {
         if let Some(database) = &self.database {
             let resource = database.resource();
-            reporter.tell(transaction.id(), WorkerStep::Writes { resource, message });
+            reporter.report(transaction.id(), WorkerStep::Writes { resource, message });
             database.run(transaction, message, limit, reporter).await?;
-            reporter.tell(transaction.id(), WorkerStep::Wrote { resource, message });
+            reporter.report(transaction.id(), WorkerStep::Wrote { resource, message });
         }
         let elsewhere = reporter.move_message(message);
         if let Some(queue) = self.send.as_ref().filter(|_| elsewhere.is_none()) {
             let sent_on = reporter.mark_message(transaction.id(), sent_on(message));
-            reporter.tell(transaction.id(), WorkerStep::Sends { queue, message: &sent_on });
+            reporter.report(transaction.id(), WorkerStep::Sends { queue, message: &sent_on });
             transaction.send(queue.as_str(), sent_on.clone()).await?;
-            reporter.tell(transaction.id(), WorkerStep::Sent { queue, message: &sent_on });
+            reporter.report(transaction.id(), WorkerStep::Sent { queue, message: &sent_on });
         }
         if let Some(queue) = elsewhere.as_ref().or(self.move_to.as_ref()) {
             let moved = Message { properties: message.properties.clone(), body: message.body.clone() };
-            reporter.tell(transaction.id(), WorkerStep::Sends { queue, message: &moved });
+            reporter.report(transaction.id(), WorkerStep::Sends { queue, message: &moved });
             transaction.move_to(message, queue.as_str()).await?;
-            reporter.tell(transaction.id(), WorkerStep::Sent { queue, message: &moved });
+            reporter.report(transaction.id(), WorkerStep::Sent { queue, message: &moved });
         }
         Ok(())
     }
@@ -95,7 +95,7 @@ impl From<ParameterError> for FailureKind {
 impl From<RequestError> for FailureKind {
     fn from(error: RequestError) -> FailureKind {
         if error.is_retryable() {
-            FailureKind::Away { at: TroubleAt::Server, what: error.to_string() }
+            FailureKind::Unavailable { at: Dependency::Server, what: error.to_string() }
         } else {
             FailureKind::Fatal(error.into())
         }
@@ -106,7 +106,7 @@ impl From<ReceiveError> for FailureKind {
     fn from(error: ReceiveError) -> FailureKind {
         match error {
             ReceiveError::Request(error) => error.into(),
-            error => FailureKind::Away { at: TroubleAt::Server, what: error.to_string() },
+            error => FailureKind::Unavailable { at: Dependency::Server, what: error.to_string() },
         }
     }
 }
@@ -121,7 +121,9 @@ impl From<SendError> for FailureKind {
                 FailureKind::Message { error: refused.text }
             }
             SendError::Request(error) => error.into(),
-            SendError::RollbackOnly(cause) => FailureKind::Away { at: TroubleAt::Server, what: cause.to_string() },
+            SendError::RollbackOnly(cause) => {
+                FailureKind::Unavailable { at: Dependency::Server, what: cause.to_string() }
+            }
             error => FailureKind::Message { error: error.to_string() },
         }
     }
@@ -132,13 +134,15 @@ impl From<EnlistError> for FailureKind {
         match error {
             EnlistError::Request(error) if error.code() != Some(RefusalCode::Resource) => error.into(),
             // The database accepts the user, but denies access to Handfast's tables.
-            error @ EnlistError::Postgres { .. } if lacks_a_right(&error) => FailureKind::Fatal(error.into()),
-            error if error.is_retryable() => FailureKind::Away { at: TroubleAt::Database, what: error.to_string() },
+            error @ EnlistError::Postgres { .. } if lacks_permission(&error) => FailureKind::Fatal(error.into()),
+            error if error.is_retryable() => {
+                FailureKind::Unavailable { at: Dependency::Database, what: error.to_string() }
+            }
             error => FailureKind::Fatal(error.into()),
         }
     }
 }
 
-fn lacks_a_right(error: &EnlistError) -> bool {
+fn lacks_permission(error: &EnlistError) -> bool {
     matches!(error, EnlistError::Postgres { cause, .. } if cause.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE))
 }

@@ -19,16 +19,16 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::runner::aftermath::Aftermath;
-use crate::runner::condition::{Condition, TroubleAt};
-use crate::runner::cuts::{Cuts, Last};
+use crate::runner::counters::{Counters, Summary, count};
 use crate::runner::error::TriggerError;
+use crate::runner::health::{Dependency, HealthLog};
+use crate::runner::in_doubt::InDoubtCheck;
+use crate::runner::interruptions::{Interruptions, Last};
 use crate::runner::limits::{
     END_WITHIN, EXCLUSIVE_WAIT, PAUSE_MAX, PAUSE_MIN, RECEIVE_WAIT, RECEIVE_WAIT_UNTIL_EMPTY, ROLLBACK_WITHIN,
 };
 use crate::runner::observer::{Observer, Reporter, WorkerStep};
 use crate::runner::statements::{Limit, Statements};
-use crate::runner::tally::{Summary, Tally, count};
 use crate::runner::work::{FailureKind, Work};
 
 /// How a trigger is run.
@@ -48,17 +48,17 @@ pub struct Runner {
     timeout: Duration,
     max_attempts: u32,
     settings: Settings,
-    tally: Tally,
-    aftermath: Aftermath,
-    condition: Condition,
-    cuts: Cuts,
+    counters: Counters,
+    in_doubt_check: InDoubtCheck,
+    health: HealthLog,
+    interruptions: Interruptions,
     stop: watch::Sender<bool>,
     observer: Option<Arc<dyn Observer>>,
 }
 
 /// The result of one iteration of the worker loop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Turn {
+enum Iteration {
     Done,
     NoMessage,
 }
@@ -85,8 +85,8 @@ impl Runner {
         };
         let database = database.filter(|database| !database.is_empty());
         let work = Work { queue: file.queue, database, send: file.send, move_to: file.move_to };
-        let (tally, aftermath) = (Tally::default(), Aftermath::default());
-        let (condition, cuts, stop) = (Condition::default(), Cuts::default(), watch::Sender::new(false));
+        let (counters, in_doubt_check) = (Counters::default(), InDoubtCheck::default());
+        let (health, interruptions, stop) = (HealthLog::default(), Interruptions::default(), watch::Sender::new(false));
         let timeout = file.timeout;
         Ok(Runner {
             handfast,
@@ -94,10 +94,10 @@ impl Runner {
             timeout,
             max_attempts,
             settings,
-            tally,
-            aftermath,
-            condition,
-            cuts,
+            counters,
+            in_doubt_check,
+            health,
+            interruptions,
             stop,
             observer,
         })
@@ -126,40 +126,42 @@ impl Runner {
             }
             result
         };
-        let told_to_stop = async {
+        let stop_requested = async {
             stopped.await;
             runner.stop.send_replace(true);
             std::future::pending::<()>().await;
         };
         tokio::select! {
             result = joined => result?,
-            () = told_to_stop => {}
-            () = runner.tally.show(began) => {}
+            () = stop_requested => {}
+            () = runner.counters.show(began) => {}
         }
-        Ok(runner.tally.summary(began.elapsed()))
+        Ok(runner.counters.summary(began.elapsed()))
     }
 
     async fn worker(&self, reporter: &Reporter) -> Result<(), TriggerError> {
         let mut reader = None;
         let mut pause = PAUSE_MIN;
         while !self.is_stopping() {
-            let turn = match self.turn(&mut reader, reporter).await {
-                Ok(Turn::NoMessage) if self.settings.until_empty => self.is_empty().await,
-                Ok(Turn::NoMessage | Turn::Done) => Ok(false),
+            let iteration = match self.iteration(&mut reader, reporter).await {
+                Ok(Iteration::NoMessage) if self.settings.until_empty => self.is_empty().await,
+                Ok(Iteration::NoMessage | Iteration::Done) => Ok(false),
                 Err(failure) => Err(failure),
             };
-            match turn {
+            match iteration {
                 Ok(true) => return Ok(()),
                 Ok(false) => pause = PAUSE_MIN,
                 // The queue has counted the attempt, and delays the next one itself.
                 Err(FailureKind::Message { .. } | FailureKind::Unusable { .. }) => pause = PAUSE_MIN,
                 Err(FailureKind::Cut { error }) => {
-                    tracing::warn!("processing of a message was interrupted; retrying without counting a failed attempt: {error}");
+                    tracing::warn!(
+                        "processing of a message was interrupted; retrying without counting a failed attempt: {error}"
+                    );
                     pause = PAUSE_MIN;
                 }
                 Err(FailureKind::Fatal(error)) => return Err(error),
-                Err(FailureKind::Away { at, what }) => {
-                    self.condition.troubled(at, &what);
+                Err(FailureKind::Unavailable { at, what }) => {
+                    self.health.failed(at, &what);
                     self.unless_stopped(tokio::time::sleep(pause)).await;
                     pause = (pause * 2).min(PAUSE_MAX);
                 }
@@ -175,30 +177,34 @@ impl Runner {
             return Ok(false);
         }
         let Some(database) = &self.work.database else { return Ok(true) };
-        let open = self.aftermath.open(&self.handfast, database.resource()).await?;
+        let open = self.in_doubt_check.open(&self.handfast, database.resource()).await?;
         if let Some(gtrid) = &open {
             let what =
                 format!("{gtrid} is in doubt at {}; see: handfast transaction show {gtrid}", database.resource());
-            self.condition.troubled(TroubleAt::Database, &what);
+            self.health.failed(Dependency::Database, &what);
         }
         Ok(open.is_none())
     }
 
     /// One message, from its receive to its outcome.
-    async fn turn(&self, reader: &mut Option<ExclusiveReader>, reporter: &Reporter) -> Result<Turn, FailureKind> {
+    async fn iteration(
+        &self,
+        reader: &mut Option<ExclusiveReader>,
+        reporter: &Reporter,
+    ) -> Result<Iteration, FailureKind> {
         if self.settings.workers == 1 && !self.hold(reader).await? {
-            return Ok(Turn::NoMessage);
+            return Ok(Iteration::NoMessage);
         }
         let wait = if self.settings.until_empty { RECEIVE_WAIT_UNTIL_EMPTY } else { RECEIVE_WAIT };
         let mut transaction = self.handfast.begin_within(wait + self.timeout + END_WITHIN).await?;
         let id = transaction.id();
-        self.aftermath.begun(id);
-        reporter.tell(id, WorkerStep::Began);
+        self.in_doubt_check.begun(id);
+        reporter.report(id, WorkerStep::Began);
         let queue = self.work.queue.as_str();
-        reporter.tell(id, WorkerStep::Receives { queue: &self.work.queue });
+        reporter.report(id, WorkerStep::Receives { queue: &self.work.queue });
         let received = self.unless_stopped(transaction.receive_within(queue, wait)).await;
         let answer = received.as_ref().and_then(|received| received.as_ref().ok()).map(Option::as_ref);
-        reporter.tell(id, WorkerStep::Received { queue: &self.work.queue, answer });
+        reporter.report(id, WorkerStep::Received { queue: &self.work.queue, answer });
         let message = match received {
             Some(Ok(Some(message))) => message,
             Some(Err(error)) => {
@@ -210,39 +216,39 @@ impl Runner {
             }
             Some(Ok(None)) | None => {
                 // A short timeout is enough, because an unreachable server rolls back on its own.
-                reporter.tell(id, WorkerStep::RollsBack);
+                reporter.report(id, WorkerStep::RollsBack);
                 let rolled_back = timeout(PAUSE_MAX, transaction.rollback(Blame::None)).await;
-                reporter.tell(id, WorkerStep::RolledBack { is_certain: matches!(rolled_back, Ok(Ok(_))) });
-                self.condition.reached();
-                return Ok(Turn::NoMessage);
+                reporter.report(id, WorkerStep::RolledBack { is_certain: matches!(rolled_back, Ok(Ok(_))) });
+                self.health.reached();
+                return Ok(Iteration::NoMessage);
             }
         };
-        self.aftermath.received();
+        self.in_doubt_check.received();
         if let Some(reader) = reader.as_ref() {
             // The lease may have been lost before the receive. Then the message goes back to its place (P23).
             reader.check()?;
         }
-        let last = self.cuts.take(message.id);
+        let last = self.interruptions.take(message.id);
         if last == Some(Last::Cut) {
             transaction.count_cuts();
         }
         let left = transaction.time_left().saturating_sub(ROLLBACK_WITHIN);
         let limit = Limit::new(self.timeout, last.is_some());
-        match timeout(left, self.work.carry_out(&mut transaction, &message, limit, reporter)).await {
+        match timeout(left, self.work.process(&mut transaction, &message, limit, reporter)).await {
             Ok(Ok(())) => {
                 let done = self.commit(transaction, &message, reporter).await;
                 if last == Some(Last::Cut) && matches!(done, Err(FailureKind::Message { .. })) {
-                    self.cuts.remember(message.id, Last::Cut);
+                    self.interruptions.remember(message.id, Last::Cut);
                 }
                 done
             }
             Ok(Err(failure)) => {
-                let failure = self.weigh(&message, last, self.unless_known(failure));
+                let failure = self.classify_interruption(&message, last, self.unless_known(failure));
                 Err(self.give_back(transaction, &message, failure, reporter).await)
             }
             Err(_) => {
                 let what = format!("message {} was not processed within {left:?}", message.id);
-                let failure = FailureKind::Away { at: TroubleAt::Database, what };
+                let failure = FailureKind::Unavailable { at: Dependency::Database, what };
                 Err(self.give_back(transaction, &message, failure, reporter).await)
             }
         }
@@ -253,18 +259,18 @@ impl Runner {
     fn unless_known(&self, failure: FailureKind) -> FailureKind {
         match failure {
             FailureKind::Fatal(TriggerError::Enlist(error @ EnlistError::NoFile { .. }))
-                if self.tally.has_committed() =>
+                if self.counters.has_committed() =>
             {
-                FailureKind::Away { at: TroubleAt::Database, what: error.to_string() }
+                FailureKind::Unavailable { at: Dependency::Database, what: error.to_string() }
             }
             failure => failure,
         }
     }
 
     /// Counts an interruption against the message if its previous attempt was interrupted too.
-    fn weigh(&self, message: &Received, last: Option<Last>, failure: FailureKind) -> FailureKind {
+    fn classify_interruption(&self, message: &Received, last: Option<Last>, failure: FailureKind) -> FailureKind {
         let FailureKind::Cut { error } = failure else { return failure };
-        self.cuts.remember(message.id, Last::Cut);
+        self.interruptions.remember(message.id, Last::Cut);
         if last == Some(Last::Cut) { FailureKind::Message { error } } else { FailureKind::Cut { error } }
     }
 
@@ -292,15 +298,15 @@ impl Runner {
         let blame = match &failure {
             FailureKind::Message { error } => Blame::Message { error: error.clone() },
             FailureKind::Unusable { error } => Blame::Reject { error: error.clone() },
-            FailureKind::Cut { .. } | FailureKind::Away { .. } | FailureKind::Fatal(_) => Blame::None,
+            FailureKind::Cut { .. } | FailureKind::Unavailable { .. } | FailureKind::Fatal(_) => Blame::None,
         };
         let id = transaction.id();
-        reporter.tell(id, WorkerStep::RollsBack);
+        reporter.report(id, WorkerStep::RollsBack);
         let rolled_back = transaction.rollback(blame).await;
-        reporter.tell(id, WorkerStep::RolledBack { is_certain: rolled_back.is_ok() });
+        reporter.report(id, WorkerStep::RolledBack { is_certain: rolled_back.is_ok() });
         match (rolled_back, &failure) {
             (Ok(Blame::None), FailureKind::Message { error }) => {
-                FailureKind::Away { at: TroubleAt::Database, what: error.clone() }
+                FailureKind::Unavailable { at: Dependency::Database, what: error.clone() }
             }
             (Ok(_), FailureKind::Message { error }) => {
                 self.attempt_counted(message, error, self.max_attempts);
@@ -318,11 +324,11 @@ impl Runner {
 
     /// Reports an attempt that the queue has counted. The queue itself decides which one is the last.
     fn attempt_counted(&self, message: &Received, error: &str, allowed: u32) {
-        self.condition.well();
+        self.health.recovered();
         let attempt = message.attempts + 1;
-        count(&self.tally.failed_attempts);
+        count(&self.counters.failed_attempts);
         if attempt >= allowed {
-            count(&self.tally.dead_lettered);
+            count(&self.counters.dead_lettered);
             tracing::warn!("message {} was dead-lettered after {attempt} attempts: {error}", message.id);
         } else {
             tracing::info!("message {} failed, attempt {attempt} of {allowed}: {error}", message.id);
@@ -334,20 +340,20 @@ impl Runner {
         transaction: Transaction,
         message: &Received,
         reporter: &Reporter,
-    ) -> Result<Turn, FailureKind> {
+    ) -> Result<Iteration, FailureKind> {
         let id = transaction.id();
-        reporter.tell(id, WorkerStep::Commits);
+        reporter.report(id, WorkerStep::Commits);
         let began = Instant::now();
         let mut outcome = transaction.commit().await;
         if let CommitOutcome::Unknown(in_doubt) = &outcome {
             outcome = self.learn(in_doubt.clone()).await;
         }
-        reporter.tell(id, WorkerStep::Ended(&outcome));
+        reporter.report(id, WorkerStep::Ended(&outcome));
         match outcome {
             CommitOutcome::Committed => {
-                count(&self.tally.committed);
-                self.condition.well();
-                Ok(Turn::Done)
+                count(&self.counters.committed);
+                self.health.recovered();
+                Ok(Iteration::Done)
             }
             // A constraint that is checked at the end refused the commit, and the client has already told the server
             // that the message is at fault.
@@ -359,29 +365,29 @@ impl Runner {
             }
             // The database cannot commit such a transaction, or it cancelled the work that was deferred to the commit.
             CommitOutcome::RolledBack { why: RollbackCause::Statement { error, .. } } => {
-                self.cuts.remember(message.id, Last::Cut);
+                self.interruptions.remember(message.id, Last::Cut);
                 Err(FailureKind::Cut { error })
             }
             CommitOutcome::RolledBack { why } => {
                 if began.elapsed() >= DATABASE_COMMIT_WITHIN {
-                    self.cuts.remember(message.id, Last::SlowCommit);
+                    self.interruptions.remember(message.id, Last::SlowCommit);
                 }
-                count(&self.tally.rolled_back);
-                Err(FailureKind::Away { at: TroubleAt::Database, what: why.to_string() })
+                count(&self.counters.rolled_back);
+                Err(FailureKind::Unavailable { at: Dependency::Database, what: why.to_string() })
             }
             CommitOutcome::Heuristic { heuristic, transaction } => {
-                count(&self.tally.heuristic);
+                count(&self.counters.heuristic);
                 let id = transaction.id();
                 tracing::error!(
                     "message {}: its transaction ended as {heuristic}; see: handfast transaction show {id}",
                     message.id
                 );
-                Ok(Turn::Done)
+                Ok(Iteration::Done)
             }
             CommitOutcome::Unknown(transaction) => {
-                count(&self.tally.unknown);
+                count(&self.counters.unknown);
                 tracing::error!("message {}: the outcome of transaction {} is not known", message.id, transaction.id());
-                Ok(Turn::Done)
+                Ok(Iteration::Done)
             }
         }
     }
@@ -392,7 +398,7 @@ impl Runner {
             match in_doubt.ask_again().await {
                 Ok(KnownOutcome::Undecided { state }) => {
                     let what = format!("transaction {} is {state}", in_doubt.id());
-                    self.condition.troubled(TroubleAt::Database, &what);
+                    self.health.failed(Dependency::Database, &what);
                 }
                 Ok(KnownOutcome::Committed) => return CommitOutcome::Committed,
                 Ok(KnownOutcome::RolledBack { reason }) => {
@@ -402,7 +408,7 @@ impl Runner {
                     return CommitOutcome::Heuristic { heuristic, transaction: in_doubt };
                 }
                 Ok(KnownOutcome::Forgotten) => break,
-                Err(error) => self.condition.troubled(TroubleAt::Server, &error.to_string()),
+                Err(error) => self.health.failed(Dependency::Server, &error.to_string()),
             }
             self.unless_stopped(tokio::time::sleep(Duration::from_millis(200))).await;
         }

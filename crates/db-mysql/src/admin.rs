@@ -11,33 +11,33 @@ use tokio::time::{Instant, sleep};
 
 use crate::address::MysqlAddress;
 use crate::connect::{connect, mysql_text};
-use crate::limits::BETWEEN_LOOKS;
+use crate::limits::POLL_INTERVAL;
 use crate::run::run;
 
 /// Transactions that hold locks, but for this session's own.
 const WRITERS: &str = "SELECT CONCAT('the open transaction of connection ', trx_mysql_thread_id) \
     FROM information_schema.innodb_trx WHERE trx_rows_modified > 0 AND trx_mysql_thread_id <> CONNECTION_ID()";
 
-pub struct MysqlOnlooker(Conn);
+pub struct MysqlAdmin(Conn);
 
-impl MysqlOnlooker {
+impl MysqlAdmin {
     /// A database that was crashed needs a while: it is tried for this long.
-    pub async fn connect(address: &str, within: Duration) -> Result<MysqlOnlooker, LookError> {
+    pub async fn connect(address: &str, within: Duration) -> Result<MysqlAdmin, LookError> {
         let address: MysqlAddress = address.parse().map_err(failed)?;
         let nobody = ResourceName::new("look").map_err(failed)?;
         let until = Instant::now() + within;
         loop {
             match connect(&address, &nobody, &Secrets::from_environment(), within).await {
-                Ok(conn) => return Ok(MysqlOnlooker(conn)),
+                Ok(conn) => return Ok(MysqlAdmin(conn)),
                 Err(error) if Instant::now() > until => return Err(failed(error)),
-                Err(_) => sleep(BETWEEN_LOOKS).await,
+                Err(_) => sleep(POLL_INTERVAL).await,
             }
         }
     }
 }
 
 #[async_trait]
-impl Onlooker for MysqlOnlooker {
+impl Onlooker for MysqlAdmin {
     async fn run(&mut self, sql: &str) -> Result<(), LookError> {
         run(&mut self.0, sql).await.result.map_err(|error| mysql(&error))
     }
@@ -61,7 +61,7 @@ impl Onlooker for MysqlOnlooker {
             if writers.is_empty() || Instant::now() > until {
                 return Ok(writers);
             }
-            sleep(BETWEEN_LOOKS).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

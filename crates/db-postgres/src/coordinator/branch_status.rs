@@ -1,6 +1,6 @@
 //! Reads the status of one transaction for display to operators, without changing anything.
 
-use handfast_db::{Secrets, Session as _, Sighting, look_within_time};
+use handfast_db::{Secrets, Session as _, Sighting, status_with_timeout};
 use handfast_protocol::{CallFailed, GlobalId, PreparedName, Resource};
 use tokio_postgres::types::{ToSql, Type};
 
@@ -21,5 +21,5 @@ pub async fn sight(resource: &Resource, id: GlobalId, secrets: &Secrets) -> Resu
         let row = session.client.query_typed_one(&sql, &parameters).await?;
         Ok(Sighting::new(row.try_get::<_, Option<&str>>(0)?, row.try_get(1)?))
     };
-    look_within_time::<super::failure::Failure>(resource, look).await
+    status_with_timeout::<super::failure::Failure>(resource, look).await
 }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::runner::limits::PROGRESS_EVERY;
 
 #[derive(Debug, Default)]
-pub struct Tally {
+pub struct Counters {
     pub committed: AtomicU64,
     pub failed_attempts: AtomicU64,
     pub dead_lettered: AtomicU64,
@@ -41,7 +41,7 @@ pub struct Summary {
     pub rate: f64,
 }
 
-impl Tally {
+impl Counters {
     /// Whether anything was committed in this run.
     pub fn has_committed(&self) -> bool {
         self.committed.load(Ordering::Relaxed) > 0

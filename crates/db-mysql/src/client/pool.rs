@@ -12,8 +12,8 @@ use super::branch::MysqlBranch;
 use super::connection::MysqlConnection;
 
 #[derive(Debug, Default)]
-pub struct MysqlSite {
-    pub(super) kept: IdleConnections<MysqlConnection>,
+pub struct MysqlPool {
+    pub(super) idle: IdleConnections<MysqlConnection>,
 }
 
 /// The application's own connection, and the channel that returns it.
@@ -21,7 +21,7 @@ pub struct MysqlSite {
 pub struct LentConn(pub Conn, pub oneshot::Sender<Conn>);
 
 #[async_trait]
-impl Site for MysqlSite {
+impl Site for MysqlPool {
     async fn join(self: Arc<Self>, joining: Joining<'_>) -> Result<Box<dyn DatabaseBranch>, JoinError> {
         let Joining { resource, lent, until, runtime } = joining;
         let connection = match lent {
@@ -29,7 +29,7 @@ impl Site for MysqlSite {
                 let LentConn(conn, back) = *lent.downcast().map_err(|_| JoinError::Broken)?;
                 MysqlConnection::lend(resource, conn, back).await?
             }
-            None => match self.kept.take(resource) {
+            None => match self.idle.take(resource) {
                 Some(idle) => idle,
                 None => MysqlConnection::connect(resource).await?,
             },

@@ -10,31 +10,31 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::tls::{ChannelBinding, TlsStream};
 
 /// `AuthenticationCleartextPassword`, whole.
-const ASKS_IN_CLEAR: [u8; 9] = [b'R', 0, 0, 0, 8, 0, 0, 0, 3];
+const CLEARTEXT_REQUEST: [u8; 9] = [b'R', 0, 0, 0, 8, 0, 0, 0, 3];
 
 #[derive(Debug)]
-pub struct NeverInClear<S> {
+pub struct CleartextGuard<S> {
     stream: S,
-    /// The number of bytes so far that match [`ASKS_IN_CLEAR`]. `None` after one that did not.
+    /// The number of bytes so far that match [`CLEARTEXT_REQUEST`]. `None` after one that did not.
     alike: Option<usize>,
 }
 
-impl<S> NeverInClear<S> {
-    pub fn new(stream: S) -> NeverInClear<S> {
-        NeverInClear { stream, alike: Some(0) }
+impl<S> CleartextGuard<S> {
+    pub fn new(stream: S) -> CleartextGuard<S> {
+        CleartextGuard { stream, alike: Some(0) }
     }
 
     /// For a server that may have the password in clear.
-    pub fn unwatched(stream: S) -> NeverInClear<S> {
-        NeverInClear { stream, alike: None }
+    pub fn unwatched(stream: S) -> CleartextGuard<S> {
+        CleartextGuard { stream, alike: None }
     }
 
     fn look(&mut self, bytes: &[u8]) -> io::Result<()> {
         let Some(alike) = self.alike else { return Ok(()) };
-        let expected = &ASKS_IN_CLEAR[alike..];
+        let expected = &CLEARTEXT_REQUEST[alike..];
         let seen = bytes.len().min(expected.len());
         self.alike = (bytes[..seen] == expected[..seen]).then_some(alike + seen);
-        if self.alike != Some(ASKS_IN_CLEAR.len()) {
+        if self.alike != Some(CLEARTEXT_REQUEST.len()) {
             return Ok(());
         }
         Err(io::Error::new(
@@ -45,7 +45,7 @@ impl<S> NeverInClear<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for NeverInClear<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for CleartextGuard<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
@@ -53,7 +53,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for NeverInClear<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for NeverInClear<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for CleartextGuard<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(cx, bytes)
     }
@@ -67,7 +67,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for NeverInClear<S> {
     }
 }
 
-impl<S: TlsStream + Unpin> TlsStream for NeverInClear<S> {
+impl<S: TlsStream + Unpin> TlsStream for CleartextGuard<S> {
     fn channel_binding(&self) -> ChannelBinding {
         self.stream.channel_binding()
     }
@@ -98,15 +98,16 @@ mod tests {
             answer.truncate(length);
             answer
         });
-        let connected = Config::new().user("app").password("s3cret").connect_raw(NeverInClear::new(ours), NoTls).await;
+        let connected =
+            Config::new().user("app").password("s3cret").connect_raw(CleartextGuard::new(ours), NoTls).await;
         let error = connected.map(drop).unwrap_err();
         let cause = std::error::Error::source(&error).map(ToString::to_string).unwrap_or_default();
         (server.await.unwrap(), cause)
     }
 
     #[tokio::test]
-    async fn s13_a_false_server_that_asks_for_the_password_in_clear_hears_nothing() {
-        let (answer, cause) = answer_to(&ASKS_IN_CLEAR).await;
+    async fn s13_a_cleartext_password_request_gets_no_response() {
+        let (answer, cause) = answer_to(&CLEARTEXT_REQUEST).await;
         assert_eq!(answer, b"");
         assert!(cause.starts_with("the server requests a cleartext password"), "{cause}");
         // AuthenticationMD5Password with its salt: the client answers with a hash, and not with the password.

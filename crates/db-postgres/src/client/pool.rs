@@ -14,8 +14,8 @@ use super::connection::PostgresConnection;
 use crate::values::Queries;
 
 #[derive(Debug, Default)]
-pub struct PostgresSite {
-    pub(super) kept: IdleConnections<PostgresConnection>,
+pub struct PostgresPool {
+    pub(super) idle: IdleConnections<PostgresConnection>,
     pub(super) queries: Queries,
 }
 
@@ -24,7 +24,7 @@ pub struct PostgresSite {
 pub struct LentClient(pub Client, pub oneshot::Sender<Client>);
 
 #[async_trait]
-impl Site for PostgresSite {
+impl Site for PostgresPool {
     async fn join(self: Arc<Self>, joining: Joining<'_>) -> Result<Box<dyn DatabaseBranch>, JoinError> {
         let Joining { resource, lent, runtime, .. } = joining;
         let (connection, is_due) = match lent {
@@ -34,7 +34,7 @@ impl Site for PostgresSite {
                 connection.begin().await.map_err(|cause| JoinError::Database(cause.into()))?;
                 (connection, false)
             }
-            None => match self.kept.take(resource) {
+            None => match self.idle.take(resource) {
                 Some(idle) => (idle, true),
                 None => (PostgresConnection::connect(resource).await?, true),
             },
@@ -48,9 +48,9 @@ impl Site for PostgresSite {
     }
 }
 
-impl PostgresSite {
+impl PostgresPool {
     /// For a connection whose transaction has just ended for certain.
     pub(super) fn put_ended(&self, connection: PostgresConnection) {
-        self.kept.put_if(connection.end());
+        self.idle.put_if(connection.end());
     }
 }

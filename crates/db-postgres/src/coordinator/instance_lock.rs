@@ -7,7 +7,7 @@
 
 use std::sync::LazyLock;
 
-use handfast_db::{Judgement, LastVisit, Secrets, catch_panic};
+use handfast_db::{AttachVerdict, AttachmentRecord, Secrets, catch_panic};
 use handfast_protocol::{CoordinatorId, Identity, Resource};
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
@@ -18,9 +18,9 @@ use uuid::Uuid;
 
 use super::failure::Failure;
 use super::session::Session;
-use super::shared::{attach, read_last_visit};
+use super::shared::{attach, read_attachment};
 use super::tables::Tables;
-use crate::limits::{PRESENCE_BEAT, PRESENCE_LOOK, PRESENCE_WAIT};
+use crate::limits::{LOCK_HEARTBEAT, LOCK_HOLDER_WAIT, LOCK_POLL_INTERVAL};
 
 /// The name of the sessions that hold the lock: one for each process, which may know a database by several names.
 static PROCESS: LazyLock<String> = LazyLock::new(|| format!("{PRODUCT}{}", Uuid::now_v7().simple()));
@@ -28,7 +28,7 @@ const PRODUCT: &str = "handfast ";
 
 /// The lock by which this server excludes copies of itself from one database.
 #[derive(Debug)]
-pub struct Presence {
+pub struct InstanceLock {
     resource: Resource,
     secrets: Secrets,
     keeper: Mutex<Option<Keeper>>,
@@ -51,45 +51,54 @@ enum Holder {
     AnotherServer,
 }
 
-impl Presence {
-    pub fn new(resource: &Resource, secrets: &Secrets) -> Presence {
-        Presence { resource: resource.clone(), secrets: secrets.clone(), keeper: Mutex::new(None) }
+impl InstanceLock {
+    pub fn new(resource: &Resource, secrets: &Secrets) -> InstanceLock {
+        InstanceLock { resource: resource.clone(), secrets: secrets.clone(), keeper: Mutex::new(None) }
     }
 
     /// Attaches like [`attach`], unless another server with this id uses the database. This server keeps the lock only if it may
     /// use the database.
-    pub async fn attach(&self, session: &mut Session, identity: Identity, adopt: bool) -> Result<Judgement, Failure> {
+    pub async fn attach(
+        &self,
+        session: &mut Session,
+        identity: Identity,
+        adopt: bool,
+    ) -> Result<AttachVerdict, Failure> {
         let mut keeper = self.keeper.lock().await;
-        let visit = self.last_visit(session, identity).await?;
-        let judged = Judgement::of(visit, identity, adopt);
-        if judged != Judgement::Advance {
+        let record = self.attachment_record(session, identity).await?;
+        let verdict = AttachVerdict::of(record, identity, adopt);
+        if verdict != AttachVerdict::Advance {
             *keeper = None;
-            return Ok(judged);
+            return Ok(verdict);
         }
         if keeper.is_none() {
             let lock = Lock::open(&self.resource, &self.secrets, identity.coordinator).await?;
-            match (lock.wait().await?, visit) {
+            match (lock.wait().await?, record) {
                 (Holder::ThisProcess, _) => *keeper = Some(Keeper(tokio::spawn(keep(lock, self.secrets.clone())))),
                 // The other server counts as ahead, whatever its epoch is.
-                (Holder::AnotherServer, Some(LastVisit { incarnation, epoch })) if !adopt => {
-                    return Ok(Judgement::Ahead(Identity { incarnation, epoch, ..identity }));
+                (Holder::AnotherServer, Some(AttachmentRecord { incarnation, epoch })) if !adopt => {
+                    return Ok(AttachVerdict::Ahead(Identity { incarnation, epoch, ..identity }));
                 }
                 (Holder::AnotherServer, _) => return Err(Failure::OtherServer),
             }
         }
-        let judged = attach(session, &self.resource, identity, adopt).await;
-        if !matches!(judged, Ok(Judgement::Advance)) {
+        let verdict = attach(session, &self.resource, identity, adopt).await;
+        if !matches!(verdict, Ok(AttachVerdict::Advance)) {
             *keeper = None;
         }
-        judged
+        verdict
     }
 
-    async fn last_visit(&self, session: &mut Session, identity: Identity) -> Result<Option<LastVisit>, Failure> {
+    async fn attachment_record(
+        &self,
+        session: &mut Session,
+        identity: Identity,
+    ) -> Result<Option<AttachmentRecord>, Failure> {
         session.check_resource(&self.resource).await?;
         let transaction = session.client.transaction().await?;
-        let visit = read_last_visit(&transaction, &Tables::of(&self.resource), identity).await?;
+        let record = read_attachment(&transaction, &Tables::of(&self.resource), identity).await?;
         transaction.rollback().await?;
-        Ok(visit)
+        Ok(record)
     }
 }
 
@@ -110,7 +119,7 @@ impl Lock {
 
     /// Takes the lock. If another session has it, this looks whether that session is in use.
     async fn wait(&self) -> Result<Holder, Failure> {
-        let until = Instant::now() + PRESENCE_WAIT;
+        let until = Instant::now() + LOCK_HOLDER_WAIT;
         let mut seen = None;
         while Instant::now() < until {
             if self.is_taken().await? {
@@ -129,7 +138,7 @@ impl Lock {
                 }
                 seen = now;
             }
-            sleep(PRESENCE_LOOK).await;
+            sleep(LOCK_POLL_INTERVAL).await;
         }
         Err(Failure::OtherServer)
     }
@@ -149,7 +158,7 @@ impl Lock {
 async fn keep(mut lock: Lock, secrets: Secrets) {
     let mut was_taken = false;
     loop {
-        sleep(PRESENCE_BEAT).await;
+        sleep(LOCK_HEARTBEAT).await;
         let Ok(Ok(taken)) = catch_panic(lock.is_taken()).await else {
             if let Ok(Ok(again)) = catch_panic(Lock::open(&lock.resource, &secrets, lock.coordinator)).await {
                 lock = again;

@@ -6,17 +6,17 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 
-use handfast_db::{Judgement, LastVisit, Secrets, catch_panic};
+use handfast_db::{AttachVerdict, AttachmentRecord, Secrets, catch_panic};
 use handfast_protocol::{Identity, Resource};
 use mysql_async::prelude::Queryable;
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
 use tracing::warn;
 
+use super::attachment::{attach, read};
 use super::failure::Failure;
 use super::session::Session;
-use super::visits::{attach, read};
-use crate::limits::{PRESENCE_BEAT, PRESENCE_ENDS_AFTER};
+use crate::limits::{LOCK_HEARTBEAT, LOCK_SESSION_TIMEOUT};
 use crate::tables::Tables;
 
 /// The locks of this process. It may know a database by several names.
@@ -27,7 +27,7 @@ static TAKING: LazyLock<Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>> = 
 
 /// The lock by which this server excludes copies of itself from one database.
 #[derive(Debug)]
-pub struct Presence {
+pub struct InstanceLock {
     resource: Resource,
     secrets: Secrets,
     keeper: tokio::sync::Mutex<Option<Arc<Keeper>>>,
@@ -43,36 +43,41 @@ impl Drop for Keeper {
     }
 }
 
-impl Presence {
-    pub fn new(resource: &Resource, secrets: &Secrets) -> Presence {
-        Presence { resource: resource.clone(), secrets: secrets.clone(), keeper: tokio::sync::Mutex::new(None) }
+impl InstanceLock {
+    pub fn new(resource: &Resource, secrets: &Secrets) -> InstanceLock {
+        InstanceLock { resource: resource.clone(), secrets: secrets.clone(), keeper: tokio::sync::Mutex::new(None) }
     }
 
     /// [`attach`], unless another server with this id is there. Only a server that may use the database keeps the lock.
-    pub async fn attach(&self, session: &mut Session, identity: Identity, adopt: bool) -> Result<Judgement, Failure> {
+    pub async fn attach(
+        &self,
+        session: &mut Session,
+        identity: Identity,
+        adopt: bool,
+    ) -> Result<AttachVerdict, Failure> {
         let mut keeper = self.keeper.lock().await;
         session.check_resource(&self.resource).await?;
-        let visit = read(session, &Tables::of(&self.resource), identity).await?;
-        if Judgement::of(visit, identity, adopt) != Judgement::Advance {
+        let record = read(session, &Tables::of(&self.resource), identity).await?;
+        if AttachVerdict::of(record, identity, adopt) != AttachVerdict::Advance {
             *keeper = None;
-            return Ok(Judgement::of(visit, identity, adopt));
+            return Ok(AttachVerdict::of(record, identity, adopt));
         }
         if keeper.is_none() {
             *keeper = self.take_lock(identity).await?;
-            match visit {
+            match record {
                 _ if keeper.is_some() => {}
                 // The other one is ahead, whatever its epoch is.
-                Some(LastVisit { incarnation, epoch }) if !adopt => {
-                    return Ok(Judgement::Ahead(Identity { incarnation, epoch, ..identity }));
+                Some(AttachmentRecord { incarnation, epoch }) if !adopt => {
+                    return Ok(AttachVerdict::Ahead(Identity { incarnation, epoch, ..identity }));
                 }
                 _ => return Err(Failure::OtherServer),
             }
         }
-        let judged = attach(session, &self.resource, identity, adopt).await;
-        if !matches!(judged, Ok(Judgement::Advance)) {
+        let verdict = attach(session, &self.resource, identity, adopt).await;
+        if !matches!(verdict, Ok(AttachVerdict::Advance)) {
             *keeper = None;
         }
-        judged
+        verdict
     }
 
     /// `None`: another server has it.
@@ -98,7 +103,7 @@ impl Presence {
 
 /// Takes the lock, and waits for it a little longer than a silent session may have it.
 async fn lock(session: &mut Session, name: &str) -> Result<bool, Failure> {
-    let silent = PRESENCE_ENDS_AFTER.as_secs();
+    let silent = LOCK_SESSION_TIMEOUT.as_secs();
     session.run(&format!("SET SESSION wait_timeout = {silent}")).await.result?;
     take(session, name, silent + 1).await
 }
@@ -114,7 +119,7 @@ async fn take(session: &mut Session, name: &str, seconds: u64) -> Result<bool, F
 async fn keep(mut session: Session, name: String, resource: Resource, secrets: Secrets) {
     let mut was_taken = true;
     loop {
-        sleep(PRESENCE_BEAT).await;
+        sleep(LOCK_HEARTBEAT).await;
         let Ok(Ok(is_taken)) = catch_panic(take(&mut session, &name, 0)).await else {
             let Ok(address) = resource.address.parse() else { return };
             if let Ok(Ok(mut again)) = catch_panic(Session::connect(&address, &resource.name, &secrets)).await {

@@ -15,7 +15,7 @@ const PAGE: u32 = 1_000;
 const FORCED: &str = "forced";
 
 #[derive(Debug, Default)]
-pub struct Aftermath {
+pub struct InDoubtCheck {
     known: Mutex<Known>,
 }
 
@@ -27,7 +27,7 @@ struct Known {
     bound: Option<GlobalId>,
 }
 
-impl Aftermath {
+impl InDoubtCheck {
     pub fn begun(&self, id: GlobalId) {
         let mut known = self.known();
         known.begun = known.begun.max(Some(id));

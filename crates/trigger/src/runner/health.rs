@@ -4,26 +4,26 @@ use std::sync::{Mutex, PoisonError};
 
 /// A service that the trigger depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TroubleAt {
+pub enum Dependency {
     Server,
     Database,
 }
 
 /// Shared by the workers.
 #[derive(Debug, Default)]
-pub struct Condition {
-    trouble: Mutex<Option<TroubleAt>>,
+pub struct HealthLog {
+    failing: Mutex<Option<Dependency>>,
 }
 
-impl Condition {
-    pub fn troubled(&self, at: TroubleAt, what: &str) {
+impl HealthLog {
+    pub fn failed(&self, at: Dependency, what: &str) {
         if self.change(Some(at)) != Some(at) {
             tracing::warn!("{what}; retrying");
         }
     }
 
     /// To be called when work has succeeded that needs both the server and the database.
-    pub fn well(&self) {
+    pub fn recovered(&self) {
         if self.change(None).is_some() {
             tracing::warn!("working again");
         }
@@ -31,13 +31,13 @@ impl Condition {
 
     /// Call this when the server has responded.
     pub fn reached(&self) {
-        if *self.trouble.lock().unwrap_or_else(PoisonError::into_inner) == Some(TroubleAt::Server) {
-            self.well();
+        if *self.failing.lock().unwrap_or_else(PoisonError::into_inner) == Some(Dependency::Server) {
+            self.recovered();
         }
     }
 
     /// Changes the state, and returns the one before.
-    fn change(&self, to: Option<TroubleAt>) -> Option<TroubleAt> {
-        std::mem::replace(&mut *self.trouble.lock().unwrap_or_else(PoisonError::into_inner), to)
+    fn change(&self, to: Option<Dependency>) -> Option<Dependency> {
+        std::mem::replace(&mut *self.failing.lock().unwrap_or_else(PoisonError::into_inner), to)
     }
 }

@@ -15,16 +15,16 @@ use super::connection::{MarkedConnection, SqliteConnection};
 use super::thread::Source;
 
 #[derive(Debug)]
-pub struct SqliteSite {
+pub struct SqlitePool {
     // Locked for a look, never over an await.
     idle: Mutex<Option<SqliteConnection>>,
     /// Transactions wait here for their turn, in order.
-    turn: Arc<Semaphore>,
+    permit: Arc<Semaphore>,
 }
 
-impl Default for SqliteSite {
-    fn default() -> SqliteSite {
-        SqliteSite { idle: Mutex::new(None), turn: Arc::new(Semaphore::new(1)) }
+impl Default for SqlitePool {
+    fn default() -> SqlitePool {
+        SqlitePool { idle: Mutex::new(None), permit: Arc::new(Semaphore::new(1)) }
     }
 }
 
@@ -33,12 +33,12 @@ impl Default for SqliteSite {
 pub struct LentConnection(pub Connection, pub oneshot::Sender<Connection>);
 
 #[async_trait]
-impl Site for SqliteSite {
+impl Site for SqlitePool {
     async fn join(self: Arc<Self>, joining: Joining<'_>) -> Result<Box<dyn DatabaseBranch>, JoinError> {
         let Joining { resource, lent, until, .. } = joining;
         let left = until.saturating_duration_since(Instant::now());
-        let turn = timeout_at(until, Arc::clone(&self.turn).acquire_owned()).await;
-        let turn = turn.map_err(|_| JoinError::TimedOut { within: left })?.map_err(|_| JoinError::Broken)?;
+        let permit = timeout_at(until, Arc::clone(&self.permit).acquire_owned()).await;
+        let permit = permit.map_err(|_| JoinError::TimedOut { within: left })?.map_err(|_| JoinError::Broken)?;
         let source = match lent {
             Some(lent) => {
                 let LentConnection(connection, back) = *lent.downcast().map_err(|_| JoinError::Broken)?;
@@ -51,7 +51,7 @@ impl Site for SqliteSite {
             Some(connection) => connection,
             None => SqliteConnection::open(resource, source).await?,
         };
-        Ok(Box::new(SqliteBranch::start(connection, turn, self).await))
+        Ok(Box::new(SqliteBranch::start(connection, permit, self).await))
     }
 
     async fn is_well(&self, resource: &Arc<Resource>) -> bool {
@@ -59,7 +59,7 @@ impl Site for SqliteSite {
     }
 }
 
-impl SqliteSite {
+impl SqlitePool {
     fn take(&self, resource: &Resource) -> Option<SqliteConnection> {
         self.idle().take().filter(|connection| connection.fits(resource))
     }
@@ -79,13 +79,13 @@ impl SqliteSite {
 #[derive(Debug)]
 pub struct Marked {
     connection: MarkedConnection,
-    turn: OwnedSemaphorePermit,
-    home: Arc<SqliteSite>,
+    permit: OwnedSemaphorePermit,
+    pool: Arc<SqlitePool>,
 }
 
 impl Marked {
-    pub fn new(connection: MarkedConnection, turn: OwnedSemaphorePermit, home: Arc<SqliteSite>) -> Marked {
-        Marked { connection, turn, home }
+    pub fn new(connection: MarkedConnection, permit: OwnedSemaphorePermit, pool: Arc<SqlitePool>) -> Marked {
+        Marked { connection, permit, pool }
     }
 }
 
@@ -96,16 +96,16 @@ impl LastResource for Marked {
     }
 
     async fn commit(self: Box<Self>) -> Decision {
-        let Marked { connection, turn, home } = *self;
+        let Marked { connection, permit, pool } = *self;
         let (decision, connection) = connection.commit().await;
-        home.put_if(connection);
-        drop(turn);
+        pool.put_if(connection);
+        drop(permit);
         decision
     }
 
     async fn roll_back(self: Box<Self>) {
-        let Marked { connection, turn, home } = *self;
-        home.put_if(connection.roll_back().await);
-        drop(turn);
+        let Marked { connection, permit, pool } = *self;
+        pool.put_if(connection.roll_back().await);
+        drop(permit);
     }
 }

@@ -12,7 +12,7 @@ const UNFILLED_COLUMN: &str =
     "select 1 from pragma_table_xinfo(?1) where name = ?2 and dflt_value is null and hidden = 0";
 
 /// Whether SQLite refuses the statement with these words whatever the message.
-pub(super) async fn is_mistake(connection: &mut SqliteConnection, statement: &Statement, error: &str) -> bool {
+pub(super) async fn is_statement_error(connection: &mut SqliteConnection, statement: &Statement, error: &str) -> bool {
     if statement.words.first() == "PRAGMA" {
         return true;
     }

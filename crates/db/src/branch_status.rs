@@ -7,7 +7,7 @@ use handfast_protocol::marker::{COMMITTED, ROLLED_BACK};
 use handfast_protocol::{CallFailed, Outcome, Resource};
 use tokio::time::timeout;
 
-use crate::driver::Unanswered;
+use crate::driver::CallError;
 
 /// Short, because an operator is waiting for the response.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -35,7 +35,7 @@ impl Sighting {
 }
 
 /// Runs a status query with a short timeout.
-pub async fn look_within_time<F: Unanswered>(
+pub async fn status_with_timeout<F: CallError>(
     resource: &Resource,
     look: impl Future<Output = Result<Sighting, F>>,
 ) -> Result<Sighting, CallFailed> {

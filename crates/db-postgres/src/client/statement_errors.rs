@@ -24,46 +24,52 @@ const UNFILLED_COLUMN: &str = "\
     where not exists (select from pg_catalog.pg_trigger where tgrelid = refusing and tgtype & 7 = 7)";
 
 /// Whether PostgreSQL refuses the statement in this way whatever the message.
-pub(super) async fn is_mistake(resource: &Arc<Resource>, statement: &Statement, query: &Query, said: &DbError) -> bool {
-    if is_wrong_command(statement, said) {
+pub(super) async fn is_statement_error(
+    resource: &Arc<Resource>,
+    statement: &Statement,
+    query: &Query,
+    db_error: &DbError,
+) -> bool {
+    if is_wrong_command(statement, db_error) {
         true
-    } else if *said.code() == SqlState::NOT_NULL_VIOLATION && said.where_().is_none() {
-        leaves_column_out(resource, statement, said).await.unwrap_or(false)
+    } else if *db_error.code() == SqlState::NOT_NULL_VIOLATION && db_error.where_().is_none() {
+        leaves_column_out(resource, statement, db_error).await.unwrap_or(false)
     } else {
-        Refusal::from(said).may_come_from_planning() && is_never_planned(resource, query, said.code()).await
+        Refusal::from(db_error).may_come_from_planning() && is_never_planned(resource, query, db_error.code()).await
     }
 }
 
 /// PostgreSQL looks up the names in commands such as COPY, REFRESH and DO only when it runs them.
-fn is_wrong_command(statement: &Statement, said: &DbError) -> bool {
+fn is_wrong_command(statement: &Statement, db_error: &DbError) -> bool {
     if !statement.parameters.is_empty() || check(Dialect::Postgres, &statement.sql) != Ok(Nature::Session) {
         return false;
     }
-    match (statement.words.first(), said.where_()) {
-        ("DO", Some(context)) => is_wrong_block(statement, said, context),
+    match (statement.words.first(), db_error.where_()) {
+        ("DO", Some(context)) => is_wrong_block(statement, db_error, context),
         // From other statements this code means that a pooler has lost the session.
-        ("EXECUTE" | "DEALLOCATE", None) => *said.code() == SqlState::INVALID_SQL_STATEMENT_NAME,
+        ("EXECUTE" | "DEALLOCATE", None) => *db_error.code() == SqlState::INVALID_SQL_STATEMENT_NAME,
         // A query can read values that an earlier statement has left.
-        (_, context) => context.is_none() && !statement.words.has("SELECT") && Refusal::from(said).is_of_command(),
+        (_, context) => context.is_none() && !statement.words.has("SELECT") && Refusal::from(db_error).is_of_command(),
     }
 }
 
 /// Whether a statement of the DO block itself has a wrong name or wrong SQL. EXECUTE may make its text of a message's values.
-fn is_wrong_block(block: &Statement, said: &DbError, context: &str) -> bool {
+fn is_wrong_block(block: &Statement, db_error: &DbError, context: &str) -> bool {
     let context = context.to_ascii_uppercase();
-    let is_unreadable = context.lines().count() == 1 && matches!(said.position(), Some(ErrorPosition::Internal { .. }));
+    let is_unreadable =
+        context.lines().count() == 1 && matches!(db_error.position(), Some(ErrorPosition::Internal { .. }));
     let inner = context.strip_prefix("SQL STATEMENT \"").filter(|_| context.matches("PL/PGSQL").count() == 1);
     let is_of_command = matches!(
         inner.and_then(|sql| sql.split_whitespace().next()),
         Some("ALTER" | "DROP" | "LOCK" | "REFRESH" | "TRUNCATE")
     );
-    said.code().code().starts_with("42")
+    db_error.code().code().starts_with("42")
         && (is_unreadable || is_of_command)
         && !block.sql.to_ascii_uppercase().contains("EXECUTE")
 }
 
-async fn leaves_column_out(resource: &Arc<Resource>, statement: &Statement, said: &DbError) -> Option<bool> {
-    let (schema, table, column) = (said.schema()?, said.table()?, said.column()?);
+async fn leaves_column_out(resource: &Arc<Resource>, statement: &Statement, db_error: &DbError) -> Option<bool> {
+    let (schema, table, column) = (db_error.schema()?, db_error.table()?, db_error.column()?);
     // Most statements name the column, and then nobody has to be asked.
     if statement.words.inserts_without(column, usize::MAX).is_empty() {
         return Some(false);

@@ -21,21 +21,21 @@ const WRITERS: &str = "select coalesce('the open transaction of process ' || pid
     where relation = to_regclass($1::text) and mode = 'RowExclusiveLock' \
     and database = (select oid from pg_database where datname = current_database())";
 
-pub struct PostgresOnlooker {
+pub struct PostgresAdmin {
     client: Client,
     io: AbortHandle,
 }
 
-impl PostgresOnlooker {
+impl PostgresAdmin {
     /// Tries again for up to `within`, because a database needs a while after a crash.
-    pub async fn connect(url: &str, within: Duration) -> Result<PostgresOnlooker, LookError> {
+    pub async fn connect(url: &str, within: Duration) -> Result<PostgresAdmin, LookError> {
         let until = Instant::now() + within;
         let config = config_of(url).map_err(failed)?;
         let nobody = ResourceName::new("look").map_err(|error| LookError(error.into()))?;
         let target = Target { resource: &nobody, address: url, config: &config, passwords_bound: true };
         loop {
             match connect(target, &Secrets::from_environment(), within).await {
-                Ok(Connected { client, io, .. }) => return Ok(PostgresOnlooker { client, io: io.abort_handle() }),
+                Ok(Connected { client, io, .. }) => return Ok(PostgresAdmin { client, io: io.abort_handle() }),
                 Err(error) if Instant::now() > until => return Err(LookError(error.into())),
                 Err(_) => sleep(PAUSE * 10).await,
             }
@@ -43,14 +43,14 @@ impl PostgresOnlooker {
     }
 }
 
-impl Drop for PostgresOnlooker {
+impl Drop for PostgresAdmin {
     fn drop(&mut self) {
         self.io.abort();
     }
 }
 
 #[async_trait]
-impl Onlooker for PostgresOnlooker {
+impl Onlooker for PostgresAdmin {
     async fn run(&mut self, sql: &str) -> Result<(), LookError> {
         self.client.batch_execute(sql).await.map_err(failed)
     }

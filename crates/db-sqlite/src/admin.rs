@@ -9,19 +9,19 @@ use handfast_db::{LookError, Onlooker};
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Error, ErrorCode};
 
-pub struct SqliteOnlooker(Connection);
+pub struct SqliteAdmin(Connection);
 
-impl SqliteOnlooker {
+impl SqliteAdmin {
     /// Makes the file, if it is not there.
-    pub fn open(path: &Path) -> Result<SqliteOnlooker, LookError> {
+    pub fn open(path: &Path) -> Result<SqliteAdmin, LookError> {
         let database = Connection::open(path).map_err(failed)?;
         database.pragma_update(None, "journal_mode", "wal").map_err(failed)?;
-        Ok(SqliteOnlooker(database))
+        Ok(SqliteAdmin(database))
     }
 }
 
 #[async_trait]
-impl Onlooker for SqliteOnlooker {
+impl Onlooker for SqliteAdmin {
     async fn run(&mut self, sql: &str) -> Result<(), LookError> {
         self.0.execute_batch(sql).map_err(failed)
     }

@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use handfast_protocol::MessageId;
 
-use crate::runner::limits::CUTS_KEPT_MAX;
+use crate::runner::limits::INTERRUPTIONS_MAX;
 
 /// How the work of a message ended the last time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,25 +19,25 @@ pub enum Last {
 
 /// Shared by the workers.
 #[derive(Debug, Default)]
-pub struct Cuts(Mutex<VecDeque<(MessageId, Last)>>);
+pub struct Interruptions(Mutex<VecDeque<(MessageId, Last)>>);
 
-impl Cuts {
+impl Interruptions {
     /// How the message's work ended the last time, if that is remembered. Forgets it.
     pub fn take(&self, message: MessageId) -> Option<Last> {
-        let mut kept = self.kept();
-        let at = kept.iter().position(|(id, _)| *id == message)?;
-        kept.remove(at).map(|(_, last)| last)
+        let mut entries = self.entries();
+        let at = entries.iter().position(|(id, _)| *id == message)?;
+        entries.remove(at).map(|(_, last)| last)
     }
 
     pub fn remember(&self, message: MessageId, last: Last) {
-        let mut kept = self.kept();
-        if kept.len() >= CUTS_KEPT_MAX {
-            kept.pop_front();
+        let mut entries = self.entries();
+        if entries.len() >= INTERRUPTIONS_MAX {
+            entries.pop_front();
         }
-        kept.push_back((message, last));
+        entries.push_back((message, last));
     }
 
-    fn kept(&self) -> MutexGuard<'_, VecDeque<(MessageId, Last)>> {
+    fn entries(&self) -> MutexGuard<'_, VecDeque<(MessageId, Last)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

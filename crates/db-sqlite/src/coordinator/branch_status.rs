@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use handfast_db::{Sighting, look_within_time};
+use handfast_db::{Sighting, status_with_timeout};
 use handfast_protocol::{CallFailed, GlobalId, Resource};
 use rusqlite::OptionalExtension;
 use tokio::task::spawn_blocking;
@@ -19,7 +19,7 @@ pub async fn sight(resource: &Resource, id: GlobalId) -> Result<Sighting, CallFa
             Err(ended) => std::panic::resume_unwind(ended.into_panic()),
         }
     };
-    look_within_time(resource, look).await
+    status_with_timeout(resource, look).await
 }
 
 fn look(resource: &Resource, id: GlobalId) -> Result<Sighting, Failure> {

@@ -1,6 +1,6 @@
 //! Reads the status of one transaction for display to operators, without changing anything.
 
-use handfast_db::{Secrets, Session as _, Sighting, look_within_time};
+use handfast_db::{Secrets, Session as _, Sighting, status_with_timeout};
 use handfast_protocol::{CallFailed, GlobalId, Resource};
 use mysql_async::prelude::Queryable;
 
@@ -16,5 +16,5 @@ pub async fn sight(resource: &Resource, id: GlobalId, secrets: &Secrets) -> Resu
         let marker: Option<String> = session.conn.query_first(sql).await?;
         Ok(Sighting::new(marker.as_deref(), false))
     };
-    look_within_time::<Failure>(resource, look).await
+    status_with_timeout::<Failure>(resource, look).await
 }
