@@ -1,7 +1,7 @@
-//! Proposals a second through log and Raft, at 1, 64 and 256 in flight: propose, fdatasync, apply.
+//! Measures proposal throughput (propose, fsync, apply) with 1, 64 and 256 proposals in flight.
 //!
-//! `cargo bench -p handfast-replica` (in a temporary directory; `HANDFAST_BENCH_DIR` for another
-//! file system).
+//! Run `cargo bench -p handfast-replica`. It uses a temporary directory; set `HANDFAST_BENCH_DIR` to measure another
+//! file system.
 
 use std::env;
 use std::time::{Duration, Instant};

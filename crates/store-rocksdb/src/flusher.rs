@@ -1,4 +1,4 @@
-//! Flushes of a store that another thread owns.
+//! A second handle to the store, so that flushes, checkpoints and metrics do not block the thread that owns it.
 
 use std::fmt;
 use std::path::Path;
@@ -13,14 +13,13 @@ use rocksdb::{DB, FlushOptions};
 use super::limits;
 use super::rocks_store::{failed_whole, handle};
 
-/// Flushes the store it came from, while the store's owner reads and writes. The files stay open as long as one of the two
-/// lives.
+/// Flushes a store while its owner keeps reading and writing. The database stays open until both handles are dropped.
 #[derive(Clone)]
 pub struct Flusher {
     database: Arc<DB>,
 }
 
-/// A database handle has no useful form.
+/// Omits the database handle, which has no useful debug output.
 impl fmt::Debug for Flusher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Flusher").finish_non_exhaustive()
@@ -32,12 +31,12 @@ impl Flusher {
         Flusher { database }
     }
 
-    /// Whether nobody else has the store open.
+    /// Whether this is the last handle to the store.
     pub fn is_last(&self) -> bool {
         Arc::strong_count(&self.database) == 1
     }
 
-    /// Its memory and number of records (G7). Figures that RocksDB does not tell are left out.
+    /// The store's memory use and estimated key count. Omits values that RocksDB does not report.
     pub fn gauges(&self) -> impl Iterator<Item = Gauge> {
         let sum = |property: &PropName| {
             let each = Family::ALL.map(|family| {
@@ -47,19 +46,20 @@ impl Flusher {
         };
         let cache =
             self.database.property_int_value_cf(handle(&self.database, Family::State), properties::BLOCK_CACHE_USAGE);
-        let memtables = sum(properties::SIZE_ALL_MEM_TABLES)
-            .map(|bytes| Gauge::new("store_memtable_bytes", "Memtables of the store", bytes).of(limits::MEMTABLES_MAX));
+        let memtables = sum(properties::SIZE_ALL_MEM_TABLES).map(|bytes| {
+            Gauge::new("store_memtable_bytes", "Memory used by the store's memtables", bytes).of(limits::MEMTABLES_MAX)
+        });
         let cache = cache.ok().flatten().map(|bytes| {
-            Gauge::new("store_cache_bytes", "Blocks of the store's files in memory", bytes).of(limits::BLOCK_CACHE)
+            Gauge::new("store_cache_bytes", "Memory used by the store's block cache", bytes).of(limits::BLOCK_CACHE)
         });
         let keys = sum(properties::ESTIMATE_NUM_KEYS)
-            .map(|keys| Gauge::new("store_keys", "Records of the store, about", keys));
+            .map(|keys| Gauge::new("store_keys", "Estimated number of keys in the store", keys));
         [memtables, cache, keys].into_iter().flatten()
     }
 
-    /// Returns when every write that had returned before this call is durable, in all families; writes made during the
-    /// call may or may not be. So take the applied position before the call, if the log is to be purged up to it. An
-    /// error is fatal, because writes since the last flush may never become durable (D12).
+    /// Makes every write that completed before this call durable, in all column families. Concurrent writes may or may
+    /// not be included, so read the applied position first if the log will be purged up to it. An error is fatal,
+    /// because the writes since the last flush may never become durable.
     pub fn flush(&self) -> Result<(), StoreError> {
         let mut options = FlushOptions::default();
         options.set_wait(true);
@@ -67,8 +67,8 @@ impl Flusher {
         self.database.flush_cfs_opt(&families, &options).map_err(|error| failed_whole("flush", &error))
     }
 
-    /// Copies the store to `dir`, which is not there yet. The copy is the store at one moment of this call, and durable. Its files are
-    /// links where the file system allows that: the store never changes a file that it has written.
+    /// Creates a RocksDB checkpoint in `dir`, which must not exist. The checkpoint is a durable, point-in-time copy.
+    /// Its files are hard links where possible, which is safe because the table files are immutable.
     pub fn copy_to(&self, dir: &Path) -> Result<(), StoreError> {
         let copied = Checkpoint::new(&self.database).and_then(|checkpoint| checkpoint.create_checkpoint(dir));
         copied.map_err(|error| failed_whole("copy", &error))

@@ -1,7 +1,7 @@
-//! The store on disk: RocksDB behind [`handfast_store::Store`]. Only this and its tests name RocksDB.
+//! The on-disk store: an implementation of [`handfast_store::Store`] on RocksDB.
 //!
-//! RocksDB is an index here and the log is the truth (design D1): its own write-ahead log is off. If the process dies,
-//! writes since the last flush are lost, and are replayed from our log.
+//! RocksDB's own write-ahead log is disabled, because Handfast's log is the source of truth. If the process crashes,
+//! the writes since the last flush are lost from the store and replayed from that log.
 
 mod flusher;
 mod limits;

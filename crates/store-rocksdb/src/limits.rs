@@ -1,5 +1,5 @@
-//! The limits of the store, above all of its memory, which must not grow with the backlog (G7). Together it is at most
-//! [`MEMORY_MAX`], however full the queues are.
+//! The sizes and limits of the store. Memory use must not grow with the backlog (G7): the memtables and the block cache
+//! stay within [`MEMORY_MAX`], however full the queues are.
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ const MIB: usize = 1024 * KIB;
 /// Memtable of the small records. These are often rewritten: the larger the memtable is, the fewer copies reach a file.
 pub const STATE_MEMTABLE: usize = 16 * MIB;
 
-/// Memtable of the messages: some 30,000 messages of 1 KiB. A message that is sent and received while it lies here leaves only
-/// a tombstone to the files.
+/// Memtable of the messages: about 30,000 messages of 1 KiB. A message that is sent and received before a flush leaves
+/// only a tombstone on disk.
 pub const MESSAGES_MEMTABLE: usize = 32 * MIB;
 
 /// Memtable of the bodies that are stored apart from their messages. A body comes in pieces of at most 256 KiB.
@@ -19,17 +19,17 @@ pub const BODIES_MEMTABLE: usize = 16 * MIB;
 /// One memtable that is written, and one that is flushed. A writer that is faster than the disk has to wait.
 pub const MEMTABLES_PER_FAMILY: i32 = 2;
 
-/// When all memtables that are written hold this much together, the store flushes by itself. Below the sum of the three, so that
-/// no family waits for its own to fill.
+/// RocksDB flushes when the active memtables together reach this size. It is below the sum of the three, so that no
+/// column family waits for its own memtable to fill.
 pub const MEMTABLES_WRITTEN: usize = 48 * MIB;
 
 /// Cache for blocks of the files, their indexes and filters included. Messages are read once and in order, and State
 /// mostly from the memtable, so a larger cache would not help.
 pub const BLOCK_CACHE: usize = 32 * MIB;
 
-/// The cache has four parts. A block that is larger than a part is never kept. By default RocksDB's parts have half a
-/// megabyte, which is less than a large body's block or the filter of a file. Only one thread reads, so smaller parts
-/// would save no waiting.
+/// The block cache has four shards. A block larger than a shard is never cached, and RocksDB's default shard of 512 KiB
+/// is smaller than the block of a large body or the filter of a file. Only one thread reads, so more shards would not
+/// reduce contention.
 pub const BLOCK_CACHE_SHARD_BITS: i32 = 2;
 
 /// The memtables at their fullest, those that are flushed included.
@@ -48,14 +48,14 @@ pub const STATE_BLOCK: usize = 4 * KIB;
 /// Messages and bodies are read in order: a block serves several.
 pub const SCAN_BLOCK: usize = 16 * KIB;
 
-/// Indexes and filters are read in pieces of this size.
+/// The partition size of indexes and filters.
 pub const METADATA_BLOCK: usize = 4 * KIB;
 
-/// The filter is wrong for one missing key in a hundred, and takes 1.25 bytes a key. State is often asked for missing
-/// keys: outcomes of unknown transactions, and new producers.
+/// Bloom filter bits per key: 1% false positives for 1.25 bytes per key. `State` is often queried for missing keys,
+/// such as outcomes of unknown transactions and new producers.
 pub const STATE_FILTER_BITS: f64 = 10.0;
 
-/// A file as written by a flush or a compaction: small enough that dropping a consumed stretch of a queue rewrites little else.
+/// The target size of an SST file. It is small enough that dropping a consumed range of a queue rewrites little else.
 pub const FILE: u64 = 32 * MIB as u64;
 
 /// A file with this share of deletions is compacted early, so that consumed messages soon free their disk space. The
@@ -80,8 +80,8 @@ pub const OPEN_FILES: i32 = 256;
 /// which took as long as the rest of the start.
 pub const OPENING_THREADS: i32 = 4;
 
-/// Written files are handed to the disk in steps, so that the sync at the end does not delay the log's syncs.
+/// RocksDB starts writeback in steps of this size, so that the final fsync of a file does not delay the log's fsyncs.
 pub const SYNC_STEP: u64 = MIB as u64;
 
-/// The list of files is written anew beyond this size; RocksDB's own default is a gigabyte.
+/// The MANIFEST is rewritten when it exceeds this size. RocksDB's default is 1 GiB.
 pub const MANIFEST: usize = 16 * MIB;

@@ -1,42 +1,42 @@
-//! The end of RocksDB's list of its files, its MANIFEST, after a power cut.
+//! Repairs a torn write at the end of RocksDB's MANIFEST, the file that lists the store's SST files.
 //!
-//! RocksDB appends the changes of a flush or a compaction, and syncs them before it relies on them. A power cut before
-//! the sync may leave the first pages of a record, followed by zeros. Such a torn record is no damage, because nothing
-//! relies on it. But RocksDB takes it for damage, and refuses to open the store.
+//! RocksDB appends a record for each flush or compaction, and fsyncs it before relying on it. A power loss before the
+//! fsync may leave the first pages of the record followed by zeros. Nothing depends on that record, but RocksDB reports
+//! it as corruption and refuses to open the store.
 //!
-//! So the torn record is cut off. Its flushed entries are still in the log, which is purged only after a flush. Even if
-//! the record was complete once, its loss would be noticed: the server refuses to start if the log begins after the
-//! store's position, or if the list names files that are missing.
+//! This module truncates the torn record. The affected entries are still in the log, which is purged only after a
+//! flush. If the record had in fact been complete, its loss would be detected: the server refuses to start if the log
+//! begins after the store's position, or if the MANIFEST lists missing files.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-/// RocksDB's write-ahead log format: blocks, and in them records of a head (checksum 4, length 2, kind 1) and a
-/// payload. No record reaches from one block into the next.
+/// The MANIFEST uses RocksDB's log format: blocks of records, each with a header (checksum 4 bytes, length 2, type 1)
+/// and a payload. No record crosses a block boundary.
 const BLOCK_BYTES: usize = 32 << 10;
 const HEADER_BYTES: usize = 7;
 
-/// Kinds of records that occur only in a log that reuses an older log's file. A list never reuses a file.
+/// Record types that occur only in recycled log files. A MANIFEST is never recycled.
 const RECYCLABLE_RECORD_TYPES: [u8; 6] = [5, 6, 7, 8, 11, 131];
 
-/// Disks write these whole or not at all.
+/// The unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
 
-/// A list whose torn end was cut off, until it is known whether the store opens with the rest.
+/// A truncated MANIFEST and its backup, held until it is known whether the store opens.
 #[derive(Debug)]
 pub struct TornManifest {
     manifest: PathBuf,
-    /// A copy of the list as it was found.
+    /// A copy of the original MANIFEST.
     backup: PathBuf,
     /// The bytes that were cut off.
     pub torn: Range<usize>,
 }
 
 impl TornManifest {
-    /// Cuts off the torn end of the list of the store in `dir`. Returns `None` and changes nothing if the list is not
-    /// torn or cannot be read.
+    /// Truncates the torn end of the MANIFEST in `dir`. Returns `None` and changes nothing if it is not torn or cannot
+    /// be read.
     pub fn truncate(dir: &Path) -> io::Result<Option<TornManifest>> {
         let Some((manifest, bytes)) = read_manifest(dir) else { return Ok(None) };
         let Some(start) = torn_at(&bytes) else { return Ok(None) };
@@ -51,38 +51,34 @@ impl TornManifest {
         Ok(Some(repair))
     }
 
-    /// To be called if the store opened: keeps the shortened list.
+    /// Keeps the truncated MANIFEST. Call this if the store opened.
     pub fn keep(self) -> io::Result<()> {
         fs::remove_file(self.backup)
     }
 
-    /// To be called if the store did not open: restores the list as it was found.
+    /// Restores the original MANIFEST. Call this if the store did not open.
     pub fn undo(self) -> io::Result<()> {
         fs::rename(self.backup, self.manifest)
     }
 }
 
-/// The list of the store in `dir`; `None` if it cannot be found or read.
+/// The path and contents of the current MANIFEST, or `None` if it cannot be read.
 fn read_manifest(dir: &Path) -> Option<(PathBuf, Vec<u8>)> {
     let manifest = dir.join(fs::read_to_string(dir.join("CURRENT")).ok()?.trim_end());
     let bytes = fs::read(&manifest).ok()?;
     Some((manifest, bytes))
 }
 
-/// Describes the damage in the list of the store in `dir`, if RocksDB would read it for ever. RocksDB does so at a
-/// record of a kind that only a log in a reused file has. One wrong bit can give any record such a kind.
+/// Describes the corruption if the MANIFEST has a record of a recyclable type, on which RocksDB would loop forever. A
+/// single flipped bit can give any record such a type.
 pub fn find_recyclable_record(dir: &Path) -> Option<String> {
     let (manifest, contents) = read_manifest(dir)?;
     let mut at = 0;
     while let Some(header) = header(&contents, at) {
         if RECYCLABLE_RECORD_TYPES.contains(&contents[header.covered]) {
-            return Some(format!(
-                "{} has a record of no kind that it can have before byte {}",
-                manifest.display(),
-                header.end
-            ));
+            return Some(format!("{} has a record of an invalid type before byte {}", manifest.display(), header.end));
         }
-        // After a record that is not whole, RocksDB goes on with the next block.
+        // After an invalid record, RocksDB continues with the next block.
         at = if header.is_valid(&contents) { header.end } else { header.covered.next_multiple_of(BLOCK_BYTES) };
     }
     None
@@ -116,8 +112,8 @@ impl RecordHeader {
     }
 }
 
-/// The head of the record at `at`, or at the beginning of the next block if this one has no room for it; `None` at the
-/// end.
+/// The header at `at`, or at the start of the next block if this block has no space for one. `None` at the end of the
+/// file.
 fn header(contents: &[u8], at: usize) -> Option<RecordHeader> {
     let rest = BLOCK_BYTES - at % BLOCK_BYTES;
     let at = if rest < HEADER_BYTES { at + rest } else { at };

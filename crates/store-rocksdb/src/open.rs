@@ -1,8 +1,8 @@
-//! Creates a store, or opens an existing one.
+//! Creates a store or opens an existing one.
 //!
-//! An existing directory always holds a whole store, because a new store is made under a name that ends in `.new` and
-//! then renamed. So a missing file means damage, never a store that was just begun (P29). RocksDB alone would begin an
-//! empty store if its file `CURRENT` was lost.
+//! A new store is built in a directory ending in `.new` and then renamed, so an existing directory always holds a
+//! complete store. A missing file therefore means corruption (P29). RocksDB by itself would silently create an empty
+//! store if its `CURRENT` file were lost.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
@@ -27,7 +27,7 @@ pub fn open(dir: &Path, db_options: &Options) -> Result<DB, OpenError> {
     }
     match DB::open_cf_descriptors(db_options, dir, options::families()) {
         Ok(database) => Ok(database),
-        Err(error) => match open_after_power_cut(dir, db_options, &error).map_err(directory(dir, "mend"))? {
+        Err(error) => match open_after_power_cut(dir, db_options, &error).map_err(directory(dir, "repair"))? {
             Some(database) => Ok(database),
             None => Err(classify(dir, &error)),
         },
@@ -40,8 +40,8 @@ pub fn open_to_read(dir: &Path, db_options: &Options) -> Result<DB, OpenError> {
     opened.map_err(|error| classify(dir, &error))
 }
 
-/// Cuts off a torn end of the store's list of files, which RocksDB takes for damage, and opens the store. `None` if
-/// that is not the reason for `error`.
+/// Truncates a torn MANIFEST, which RocksDB reports as corruption, and opens the store. Returns `None` if that was not
+/// the cause of `error`.
 fn open_after_power_cut(dir: &Path, db_options: &Options, error: &Error) -> io::Result<Option<DB>> {
     if error.kind() != ErrorKind::Corruption {
         return Ok(None);
@@ -49,7 +49,7 @@ fn open_after_power_cut(dir: &Path, db_options: &Options, error: &Error) -> io::
     let Some(repair) = TornManifest::truncate(dir)? else { return Ok(None) };
     match DB::open_cf_descriptors(db_options, dir, options::families()) {
         Ok(database) => {
-            tracing::warn!(store = %dir.display(), torn = ?repair.torn, "a power cut tore the end of the store's list of files, which is cut off");
+            tracing::warn!(store = %dir.display(), torn = ?repair.torn, "truncated a torn write at the end of the RocksDB MANIFEST");
             repair.keep()?;
             Ok(Some(database))
         }
@@ -71,7 +71,7 @@ fn create(dir: &Path, mut db_options: Options) -> Result<(), OpenError> {
     name.push(".new");
     let new = PathBuf::from(name);
     if new.exists() {
-        // A process began it, and died before it could use it.
+        // An earlier process crashed while creating the store.
         fs::remove_dir_all(&new).map_err(directory(&new, "remove"))?;
     }
     DirBuilder::new().mode(MODE).create(&new).map_err(directory(&new, "create"))?;
@@ -80,13 +80,13 @@ fn create(dir: &Path, mut db_options: Options) -> Result<(), OpenError> {
     let database = DB::open_cf_descriptors(&db_options, &new, options::families());
     // Close it before the rename, because RocksDB remembers the name of its directory.
     drop(database.map_err(|error| classify(&new, &error))?);
-    sync(&new).map_err(directory(&new, "sync"))?;
+    sync(&new).map_err(directory(&new, "fsync"))?;
     fs::rename(&new, dir).map_err(directory(dir, "create"))?;
     let parent = match dir.parent() {
         Some(parent) if parent != Path::new("") => parent,
         _ => Path::new("."),
     };
-    sync(parent).map_err(directory(parent, "sync"))
+    sync(parent).map_err(directory(parent, "fsync"))
 }
 
 fn sync(dir: &Path) -> io::Result<()> {

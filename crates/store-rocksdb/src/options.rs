@@ -1,5 +1,5 @@
-//! RocksDB's options for queues, whose data is written in order, read in order and soon deleted. All checks that
-//! RocksDB offers are on.
+//! RocksDB options tuned for queues, whose data is written in order, read in order and soon deleted. Paranoid checks
+//! and checksum verification are enabled.
 
 use handfast_store::Family;
 use rocksdb::{
@@ -22,7 +22,7 @@ pub fn name(family: Family) -> &'static str {
 /// Options of the database as a whole.
 pub fn database() -> Options {
     let mut options = Options::default();
-    // A crash between two families' flushes would otherwise leave a message without its mark.
+    // Without atomic flushes, a crash could leave the column families at different log positions.
     options.set_atomic_flush(true);
     options.set_paranoid_checks(true);
     options.set_max_background_jobs(limits::BACKGROUND_JOBS);
@@ -76,8 +76,8 @@ fn family(family: Family, cache: &Cache) -> Options {
     // Indexes and filters count against the cache, which is bounded. By default they would grow with the backlog (G7).
     table.set_cache_index_and_filter_blocks(true);
     table.set_cache_index_and_filter_blocks_with_high_priority(true);
-    // Indexes and filters are split into pieces. The whole filter of a file would not fit into a part of the cache, and
-    // would be read again for every key.
+    // Partition indexes and filters. The whole filter of a file would not fit in a cache shard, and would be read again
+    // for every key.
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_partition_filters(true);
     table.set_metadata_block_size(limits::METADATA_BLOCK);
@@ -93,7 +93,7 @@ fn family(family: Family, cache: &Cache) -> Options {
     // The compression is the same on every level, so that a file that overlaps no other moves down without being
     // rewritten.
     options.set_compression_type(DBCompressionType::Lz4);
-    // Files are judged by their share of deletions alone, not by the number of deletions in a row.
+    // Only the ratio of deletions triggers a compaction, not the number of consecutive deletions.
     options.add_compact_on_deletion_collector_factory(0, 0, limits::DELETIONS_SHARE);
     options.set_ttl(limits::DELETIONS_AGE.as_secs());
     options
@@ -106,7 +106,7 @@ pub fn write() -> WriteOptions {
     options
 }
 
-/// Every block that is read from a file is checked against its sum (P29).
+/// Verifies the checksum of every block that is read from a file (P29).
 pub fn read() -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_verify_checksums(true);

@@ -1,4 +1,4 @@
-//! Reads and writes of the store in which a queue manager keeps its state. The module `open` opens it.
+//! [`RocksStore`], which implements reads, scans, atomic writes and flushes on RocksDB.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -22,20 +22,19 @@ pub struct RocksStore {
 }
 
 impl RocksStore {
-    /// Opens the store in `dir`, or begins an empty one if there is no such directory or nothing in it.
+    /// Opens the store in `dir`. Creates an empty store if the directory is missing or empty.
     pub fn open(dir: &Path) -> Result<RocksStore, OpenError> {
         RocksStore::open_with(dir, &options::database())
     }
 
-    /// The same in another environment than the operating system's own. Tests use one that loses writes and refuses
-    /// calls.
+    /// Like [`RocksStore::open`], in a custom RocksDB environment. Tests use this to inject I/O faults.
     pub fn open_in(environment: &Env, dir: &Path) -> Result<RocksStore, OpenError> {
         let mut db_options = options::database();
         db_options.set_env(environment);
         RocksStore::open_with(dir, &db_options)
     }
 
-    /// Opens a store that nobody writes to, and leaves it as it is.
+    /// Opens a store read-only, without changing it. No other process may be writing to it.
     pub fn open_to_read(dir: &Path) -> Result<RocksStore, OpenError> {
         Ok(RocksStore::over(open::open_to_read(dir, &options::database())?))
     }
@@ -48,7 +47,7 @@ impl RocksStore {
         RocksStore { database: Arc::new(database), write_options: options::write(), read_options: options::read() }
     }
 
-    /// Flushes this store from another thread.
+    /// Returns a handle that flushes this store from another thread.
     pub fn flusher(&self) -> Flusher {
         Flusher::new(Arc::clone(&self.database))
     }

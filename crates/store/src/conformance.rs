@@ -1,7 +1,7 @@
-//! The suite that every [`Store`] must pass: [`check`] for each property by itself, [`follow_model`] for all of them together
-//! over a script of bytes and crashes. It panics with what it found.
+//! The conformance suite that every [`Store`] must pass. [`check`] tests each property separately, and [`follow_model`]
+//! compares the store with a model over a script of operations and crashes. Both panic on a violation.
 //!
-//! Not checked: what several threads see, and what a disk that lies about its flush loses.
+//! The suite does not cover concurrent access, or disks that ignore fsync.
 
 mod model;
 mod properties;
@@ -31,7 +31,7 @@ impl<S: Reopen> Reopen for Deferred<S> {
     }
 }
 
-/// Every property by itself, each on a store of its own that `fresh` makes, empty.
+/// Checks each property on a separate empty store from `fresh`.
 pub fn check<S: Reopen>(mut fresh: impl FnMut() -> S) {
     properties::a_value_is_read_back_whole(fresh());
     properties::a_big_value_is_read_back_whole(fresh());

@@ -1,4 +1,4 @@
-//! A store that delays a write until there is time for it, or until somebody reads the store.
+//! A store wrapper that postpones the latest write, so that the server can send responses before it updates the store.
 
 use std::cell::{Ref, RefCell};
 
@@ -6,10 +6,9 @@ use bytes::Bytes;
 
 use crate::{Family, Store, StoreError, Visit, WriteBatch};
 
-/// Keeps the last batch back until [`Deferred::write_out`]. Any other operation writes the batch first, so the promises
-/// of [`Store`] hold all the same. A crash may lose the batch, like every write that was not flushed.
-///
-/// So the owner can answer first: a message counts as sent once the log has it.
+/// Holds back the last batch until [`Deferred::write_out`]. Every other operation writes that batch first, so the
+/// contract of [`Store`] still holds. A crash may lose the batch, like any unflushed write. Responding first is safe,
+/// because the log already has the entry.
 #[allow(missing_debug_implementations, reason = "a store has no useful debug form")]
 pub struct Deferred<S> {
     state: RefCell<State<S>>,
@@ -36,8 +35,7 @@ impl<S: Store> Deferred<S> {
     }
 
     fn written(&self) -> Result<Ref<'_, S>, StoreError> {
-        // A scan's visitor may read the store too. No batch waits then, so the state is not borrowed a second time to
-        // write.
+        // A scan's callback may read the store too. No batch is pending then, so the mutable borrow is skipped.
         if self.state.borrow().batch.is_some() {
             self.state.borrow_mut().write_out()?;
         }

@@ -1,11 +1,11 @@
-//! The errors of a store. Each is fatal to the process that uses the store (D12, P29).
+//! The errors of a store. Each is fatal to the process (D12, P29).
 
 use crate::Family;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    #[error("the store failed to {operation} in {family:?}: {cause}")]
+    #[error("store {operation} failed in column family {family:?}: {cause}")]
     Failed { operation: &'static str, family: Family, cause: String },
     /// An operation on all families at once: a batch, a flush.
     #[error("the store failed to {operation}: {cause}")]

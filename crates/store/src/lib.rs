@@ -1,9 +1,8 @@
-//! The ordered key-value store that the cores keep their durable state in: the trait, an in-memory store for tests and the
-//! simulator, and the conformance suite that every store must pass. It knows keys and bytes, nothing of queues.
+//! The ordered key-value store that holds the state of the state machines. This crate has the [`Store`] trait, an
+//! in-memory implementation for tests and simulation, and a conformance suite. It knows only keys and bytes.
 //!
-//! A store is an index over the log (design D1): writes are atomic at once and durable at the next [`Store::flush`]. A
-//! crash may lose writes after the last flush, but only the latest ones, without a gap. A start then replays the log
-//! from there.
+//! The store is derived from the write-ahead log (D1). A write is atomic immediately, and durable after the next
+//! [`Store::flush`]. A crash may lose a suffix of the unflushed writes, which the next start replays from the log.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_types, clippy::disallowed_methods, clippy::disallowed_macros))]
 
@@ -24,14 +23,14 @@ pub use mem_store::MemStore;
 pub use overlay::Overlay;
 pub use write_batch::{Write, WriteBatch};
 
-/// The keyspaces of a store. Each has its own order; a batch spans them all.
+/// The column families of a store. Each is ordered separately, and one batch can write to all of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Family {
     /// Everything small: positions, queues, branches, transactions, outcomes, producers, indexes.
     State,
     /// Messages in their queues, with small bodies inline: written once, read in order, deleted soon.
     Messages,
-    /// Bodies that rest apart from their message: large ones, and those of branches not yet committed.
+    /// Bodies stored separately from their message: large bodies, and those of uncommitted branches.
     Bodies,
 }
 
@@ -39,7 +38,7 @@ impl Family {
     pub const ALL: [Family; 3] = [Family::State, Family::Messages, Family::Bodies];
 }
 
-/// The visitor of a scan: it is called with each key and value.
+/// The callback of a scan, called with each key and value.
 pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 
 /// An ordered map of byte keys to byte values in each [`Family`].
@@ -47,7 +46,8 @@ pub trait Store: Send {
     /// The value of `key`, if there is one. An error is fatal: a bad block is never a missing key (P29).
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
 
-    /// Visits the entries with `start <= key < end` in ascending order until the visitor breaks. An empty `end` is unbounded.
+    /// Calls `visit` for the entries with `start <= key < end`, in ascending order, until it breaks. An empty `end` is
+    /// unbounded.
     fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut Visit<'_>) -> Result<(), StoreError>;
 
     /// Applies the whole batch or, on an error, nothing; later reads see it. Not durable before the next flush.

@@ -1,4 +1,4 @@
-//! A store in memory whose crash goes back to what was last flushed, or to any write after it.
+//! An in-memory store for tests and simulation. It can simulate a crash that loses any suffix of the unflushed writes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -21,7 +21,7 @@ pub struct MemStore {
 }
 
 impl MemStore {
-    /// The store as it may be found after a crash that kept the first `surviving` of the unflushed batches.
+    /// The store after a crash in which the first `surviving` unflushed batches were preserved.
     #[must_use]
     pub fn crashed(&self, surviving: usize) -> MemStore {
         let mut entries = self.flushed.clone();

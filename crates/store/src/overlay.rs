@@ -1,4 +1,5 @@
-//! Reads that see the writes of a batch before the batch is written.
+//! A write buffer over a store, with read-your-writes semantics. It collects the effects of a log entry into one atomic
+//! batch.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};

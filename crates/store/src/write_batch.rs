@@ -1,4 +1,4 @@
-//! Writes that take effect together.
+//! [`WriteBatch`], a list of puts and deletes that a store applies atomically.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! The conformance suite on the store in memory, by itself and behind one that defers its writes.
+//! Runs the conformance suite on `MemStore`, directly and wrapped in `Deferred`.
 
 use handfast_store::{Deferred, MemStore, conformance};
 use proptest::collection::vec;

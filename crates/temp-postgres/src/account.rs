@@ -1,4 +1,4 @@
-//! The user that PostgreSQL's programs run as. It is the one who runs the test, but never root, because the programs refuse that.
+//! Chooses the OS user that runs PostgreSQL: the current user, unless that is root, which PostgreSQL refuses.
 
 use std::fs;
 use std::os::unix::fs::chown;

@@ -1,4 +1,4 @@
-//! Finds PostgreSQL's programs.
+//! Finds the PostgreSQL binaries in `PATH` or in Debian's versioned directories.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs};
@@ -16,7 +16,7 @@ pub struct Binaries {
 }
 
 impl Binaries {
-    /// Finds all programs in one folder, so that their versions agree.
+    /// Finds all binaries in one directory, so that their versions match.
     pub fn find() -> Result<Binaries, PostgresError> {
         let path = env::var_os("PATH").unwrap_or_default();
         let folders: Vec<PathBuf> = env::split_paths(&path).chain(debian_folders()).collect();

@@ -1,4 +1,5 @@
-//! The data directory of a server. `initdb` makes one for this process, and each server gets a copy, which is ten times as fast.
+//! Creates data directories. `initdb` runs once per process, and each server gets a copy of the result, which is ten
+//! times faster.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

@@ -1,4 +1,4 @@
-//! The reasons why a test gets no PostgreSQL.
+//! The errors from setting up or running a temporary PostgreSQL server.
 
 use std::io;
 use std::path::PathBuf;
@@ -8,10 +8,11 @@ use std::time::Duration;
 #[non_exhaustive]
 pub enum PostgresError {
     #[error(
-        "PostgreSQL's program {binary} is neither in PATH nor in /usr/lib/postgresql/*/bin: install Debian's package postgresql"
+        "cannot find the PostgreSQL binary {binary} in PATH or /usr/lib/postgresql/*/bin; install PostgreSQL \
+         (Debian package: postgresql)"
     )]
     NotInstalled { binary: &'static str },
-    #[error("PostgreSQL refuses to run as root and /etc/passwd has neither the user postgres nor nobody: add one")]
+    #[error("PostgreSQL cannot run as root, and /etc/passwd has no user postgres or nobody; create one of them")]
     NoAccount,
     #[error("cannot {action} {path}: {cause}", path = path.display())]
     File { action: &'static str, path: PathBuf, cause: io::Error },
@@ -19,9 +20,9 @@ pub enum PostgresError {
     Spawn { binary: PathBuf, cause: io::Error },
     #[error("{binary} failed ({status}): {output}", binary = binary.display())]
     CommandFailed { binary: PathBuf, status: String, output: String },
-    #[error("PostgreSQL ended before it was ready; the end of its log:\n{log}")]
+    #[error("PostgreSQL exited during startup; last lines of its log:\n{log}")]
     Ended { log: String },
-    #[error("PostgreSQL was not ready within {within:?}; the end of its log:\n{log}")]
+    #[error("PostgreSQL was not ready within {within:?}; last lines of its log:\n{log}")]
     NotReady { within: Duration, log: String },
     #[error("no free port on 127.0.0.1 between {first} and {last}")]
     NoPort { first: u16, last: u16 },

@@ -1,18 +1,19 @@
-//! A private PostgreSQL server for tests and comparisons. It uses the system's binaries, a temporary directory and a free port on
-//! loopback. It starts in about a second, and a test may kill it at any moment. Never use it for data that you want to keep.
+//! A throwaway PostgreSQL server for tests, benchmarks and the demo. It uses the installed binaries, a temporary
+//! directory and a free loopback port. It starts in about a second and can be killed at any moment. Never use it for
+//! data that you want to keep.
 //!
 //! ```no_run
-//! use handfast_private_postgres::{Options, PostgresServer};
+//! use handfast_temp_postgres::{Options, PostgresServer};
 //!
 //! let mut server = PostgresServer::start(Options::default())?;
-//! let url = server.url(); // connect, work
-//! server.kill(); // every process of it, as `kill -9` does
-//! server.restart()?; // the same directory and the same port: it recovers from its log
-//! # Ok::<(), handfast_private_postgres::PostgresError>(())
+//! let url = server.url(); // connect and run queries
+//! server.kill(); // SIGKILL to all its processes
+//! server.restart()?; // same directory and port; runs crash recovery
+//! # Ok::<(), handfast_temp_postgres::PostgresError>(())
 //! ```
 //!
-//! PostgreSQL refuses to run as root. If you are root, the server runs as the user `postgres`, or as `nobody` if there is no such
-//! user.
+//! PostgreSQL refuses to run as root. Under root, the server runs as the user `postgres`, or as `nobody` if there is no
+//! such user.
 
 mod account;
 mod binaries;

@@ -1,4 +1,4 @@
-//! One run of a server, from its launch to its end.
+//! Launches, stops and kills the postmaster, PostgreSQL's main process, together with its children.
 
 use std::collections::VecDeque;
 use std::fs;

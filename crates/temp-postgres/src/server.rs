@@ -1,4 +1,4 @@
-//! A server that a test owns, with its directory, its port, and its process while it runs.
+//! [`PostgresServer`], which owns the directory, the port and the process of a temporary server.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,5 @@
-//! Committed and prepared work survives a kill of the server. Neither processes nor directories are left behind, even if the test
-//! itself was killed.
+//! Tests that committed and prepared transactions survive a kill of the server, and that no process or directory is
+//! left behind, even if the test itself is killed.
 
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};

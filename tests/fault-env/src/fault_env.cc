@@ -1,6 +1,6 @@
-// RocksDB's own fault-injecting file system behind a C interface, and above it a layer that counts what changes files and
-// strikes at one of these changes. The file system below cannot: it asks for faults by thread, and RocksDB flushes on
-// threads of its own; it has no error for a sync, and of a write that fails nothing arrives.
+// A C interface to RocksDB's FaultInjectionTestFS, with a layer on top that counts file operations and fails the nth.
+// FaultInjectionTestFS cannot do that itself: its faults are per thread while RocksDB flushes on background threads, it
+// cannot fail an fsync, and it has no partial writes.
 
 #include <atomic>
 #include <filesystem>
@@ -119,8 +119,8 @@ class Syncs {
     return Next();
   }
 
-  // To be told of each sync of a file, with what was synced of it before. It is done all the same, as the file system below
-  // takes away what is not synced when a file is closed; the power cut is made up for in Drop.
+  // Call for each file fsync, with the size that was synced before. Even a skipped fsync really runs, because the
+  // underlying file system discards unsynced data on close; Drop truncates the file afterwards.
   void File(const std::string& name, uint64_t synced) {
     std::lock_guard<std::mutex> lock(mutex_);
     if (Next()) {
@@ -234,7 +234,7 @@ class CountedDirectory : public FSDirectoryWrapper {
   Faults* faults_;
 };
 
-// RocksDB's own log of warnings is no part of the store: it is neither counted nor status.
+// RocksDB's info log is not part of the store, so it is never counted or failed.
 bool IsInfoLog(const std::string& name) {
   const size_t start = name.find_last_of('/') + 1;
   return name.compare(start, 3, "LOG") == 0;

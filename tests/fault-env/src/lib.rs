@@ -1,13 +1,12 @@
-//! The file system between RocksDB and its files, for tests: what is not synced can be lost, the nth change can fail, the nth
-//! write can fail half done, and the nth sync can be left out.
+//! A RocksDB environment that injects I/O faults: it can lose unsynced data, fail the nth file operation, cut the nth
+//! write short, and skip the nth fsync. It wraps RocksDB's own `FaultInjectionTestFS` for use with `Options::set_env`.
 //!
-//! RocksDB brings such a file system along for its own tests; this crate makes an environment of it that
-//! `Options::set_env` takes. It models a power cut, with the store's process still alive:
+//! A test simulates a power loss without ending the process:
 //!
-//! 1. [`FaultEnv::cut`], or a change that [`FaultEnv::fail_after`] or [`FaultEnv::cut_short`] names: from here on nothing reaches a
-//!    file.
-//! 2. The store is closed.
-//! 3. [`FaultEnv::restore`] says what the power cut leaves of what was not synced, and the store can be opened again.
+//! 1. It calls [`FaultEnv::cut`], or schedules a failure with [`FaultEnv::fail_after`] or [`FaultEnv::cut_short`]. From
+//! then on nothing reaches a file.
+//! 2. It closes the store.
+//! 3. It calls [`FaultEnv::restore`] to choose which unsynced data survives, and reopens the store.
 
 #![allow(unsafe_code, reason = "RocksDB's file system is C++: its functions are called here and nowhere else")]
 
@@ -83,14 +82,15 @@ impl FaultEnv {
         unsafe { c::handfast_fault_env_cut_short(self.faults.as_ptr(), after, eighths, failing == Failing::Once) }
     }
 
-    /// Whether the change or the write that was last told to fail has come.
+    /// Whether the last scheduled failure has occurred.
     pub fn has_failed(&self) -> bool {
         // SAFETY: `faults` lives as long as self.
         unsafe { c::handfast_fault_env_has_failed(self.faults.as_ptr()) }
     }
 
-    /// From now on `after` syncs of files or directories are done. The next one is answered and not done, as if the store had
-    /// left it out. [`Surviving::Nothing`] and [`FaultEnv::lose_unsynced_names`] take away the data that it should have kept.
+    /// Lets `after` fsyncs of files or directories run, and skips the next one while reporting success.
+    /// [`Surviving::Nothing`] and [`FaultEnv::lose_unsynced_names`] then discard the data that it should have made
+    /// durable.
     pub fn skip_sync(&self, after: u64) {
         // SAFETY: `faults` lives as long as self, and is safe to call from any thread.
         unsafe { c::handfast_fault_env_skip_sync(self.faults.as_ptr(), after) }

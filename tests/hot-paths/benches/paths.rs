@@ -1,4 +1,4 @@
-//! The time that a message takes on each path: `cargo bench -p handfast-benches`.
+//! Measures the CPU time per message on each hot path. Run `cargo bench -p handfast-hot-paths`.
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use handfast_hot_paths::Path;

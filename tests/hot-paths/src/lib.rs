@@ -1,8 +1,8 @@
-//! The hot paths of the cores, the codec and the log, each in memory and without waiting. They show the processor time of a
-//! message without the network, the store's files and the disk.
+//! Microbenchmarks of the state machines, the codec and the log. They run in memory, so they show the CPU cost of a
+//! message without network or disk I/O.
 //!
-//! `cargo bench -p handfast-benches` measures their time (on a quiet machine, please); `tests/instructions.rs` counts their
-//! instructions, which are the same on a busy one, and compares them with `instructions.toml`.
+//! `cargo bench -p handfast-hot-paths` measures time and needs an idle host. `tests/instructions.rs` counts
+//! instructions, which do not depend on load, and compares them with `instructions.toml`.
 
 mod member;
 mod path;

@@ -1,5 +1,5 @@
-//! `hot-paths PATH MESSAGES [PREPARED]` takes MESSAGES messages through a path, after it has prepared the path for PREPARED
-//! of them. It is for profilers and other tools that watch the program while it runs.
+//! A binary for profilers. `hot-paths PATH MESSAGES [PREPARED]` sets up a path for PREPARED messages, and runs MESSAGES
+//! messages through it.
 
 use std::process::ExitCode;
 

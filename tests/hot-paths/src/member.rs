@@ -1,4 +1,4 @@
-//! One member over a store in memory, whose log commits at once.
+//! A single member with an in-memory store, whose proposals commit immediately.
 
 use bytes::Bytes;
 use handfast_coordinator::{self as coordinator, Ask, CallId, Resource, Told};
@@ -79,7 +79,7 @@ impl Member {
         self.step(Event::Request { caller: Caller::administrator(request, CONNECTION), ask });
     }
 
-    /// Answers all questions to databases, as healthy ones would.
+    /// Responds to all pending resource requests as healthy databases would.
     pub fn complete_resource_calls(&mut self) {
         for (call, ask) in std::mem::take(&mut self.calls) {
             let told = match ask {

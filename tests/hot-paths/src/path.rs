@@ -1,4 +1,4 @@
-//! The measured paths. Messages go through a path some at a time, as they would come from many clients.
+//! The measured paths. Messages go through a path in groups, as they would with many concurrent clients.
 
 use std::time::Duration;
 
@@ -129,7 +129,7 @@ impl Path {
         }
     }
 
-    /// Some transactions side by side, from their begin to their end.
+    /// Runs `count` concurrent transactions to completion.
     fn transactions(self, member: &mut Member, count: u64) {
         for _ in 0..count {
             member.request(Request::BeginReceive { timeout: Duration::ZERO, queue: source(), wait: Duration::ZERO });

@@ -1,8 +1,7 @@
-//! The number of instructions that a message costs on each path, as valgrind counts them. It is the same on a busy machine
-//! and on a quiet one.
+//! A performance regression test that counts the instructions per message on each path with valgrind.
 //!
-//! `instructions.toml` has the last accepted numbers. The test fails if a path costs over a tenth more. It also fails at
-//! over a tenth less, so that the gain is written down and cannot be lost unseen. `UPDATE=1` writes the file anew.
+//! `instructions.toml` holds the accepted counts. The test fails at 10% more, and also at 10% less, so that an
+//! improvement is recorded and cannot be lost unnoticed. `UPDATE=1` rewrites the file.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -41,8 +40,7 @@ fn no_path_costs_more_than_it_did() {
         counted.insert(path.name().to_owned(), a_message);
     }
     if std::env::var_os("UPDATE").is_some() {
-        let head =
-            "# Instructions a message, path by path; UPDATE=1 cargo test -p handfast-benches writes them anew.\n";
+        let head = "# Instructions per message on each path. To update: UPDATE=1 cargo test -p handfast-hot-paths\n";
         std::fs::write(baseline_file(), format!("{head}{}", toml::to_string(&counted).unwrap())).unwrap();
         return;
     }

@@ -1,5 +1,5 @@
-//! A replica over a simulated disk: failed writes and syncs, kills and power losses. After each of them every entry that was
-//! applied before is applied again, in the same order (G2), and nothing that was never proposed.
+//! Tests a replica on a simulated disk with I/O errors, kills and power losses. After each crash, every entry that was
+//! applied before must be applied again in the same order (G2), and nothing that was never proposed.
 
 use crate::recorder::{Contents, Record, Recorder};
 use bytes::Bytes;
@@ -77,7 +77,7 @@ fn assert_in_proposed_order(contents: &Contents, proposed: usize, what: &str) {
     }
 }
 
-/// After the first failed write or sync the log does nothing more, and the shell is told the cause (D12).
+/// The first failed write or fsync stops the replica, which reports the cause (D12).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_disk_failure_stops_the_replica_with_its_cause() {
     for nth in 0..12 {
@@ -88,7 +88,7 @@ async fn a_disk_failure_stops_the_replica_with_its_cause() {
             disk.plan(fault);
             let reason = propose_until_stopped(&replica, &mut record, &mut next).await;
             assert!(matches!(reason, StopReason::Log(LogError::Disk(_))), "{fault:?}: {reason}");
-            assert!(reason.to_string().contains("the process must end"), "{reason}");
+            assert!(reason.to_string().contains("the server must exit"), "{reason}");
 
             let applied = record.contents();
             disk.crash(Crash::PowerLoss(Survival::Nothing));
@@ -113,8 +113,8 @@ fn any_crash(random: &mut SplitMix64) -> Crash {
     }
 }
 
-/// One machine crashes again and again, sometimes during the start after a crash. Each crash sets its store back to the last
-/// flush, as it does with the real store.
+/// The host crashes repeatedly, sometimes during recovery. Each crash resets the store to its last flush, as with the
+/// real store.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_applied_is_applied_again_after_every_crash() {
     for seed in 0..12 {
@@ -145,7 +145,7 @@ async fn what_was_applied_is_applied_again_after_every_crash() {
             }
             disk.crash(any_crash(&mut random));
         }
-        assert!(starts > 10, "seed {seed}: only {starts} lives");
+        assert!(starts > 10, "seed {seed}: only {starts} starts");
         let (replica, record) = start(&disk, flushed).await.unwrap();
         assert_begins_with(&record.contents(), &applied, &format!("seed {seed}, at last"));
         assert_in_proposed_order(&record.contents(), next, &format!("seed {seed}, at last"));

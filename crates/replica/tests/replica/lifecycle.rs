@@ -1,5 +1,4 @@
-//! A replica of one over a real log in a temporary directory: order, restarts, flush marks, and how
-//! it stops.
+//! Tests a single-member replica on a real log: ordering, restarts, flush marks and shutdown.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -25,7 +24,7 @@ async fn start(directory: &Path, contents: Contents) -> (Replica, Record) {
     (replica, record)
 }
 
-/// A replica that leads, with the gate of its state machine closed.
+/// Starts a leader whose state machine is paused.
 async fn start_paused(directory: &Path) -> (Replica, Record) {
     let (replica, record) = start(directory, Contents::default()).await;
     let known = record.contents();
@@ -288,7 +287,7 @@ async fn every_call_returns_stopped_after_shutdown() {
     replica.shutdown().await.unwrap();
 }
 
-/// The shell closes its store after `shutdown`, so no apply may begin or still run after it.
+/// The server closes its store after `shutdown`, so no apply may start or still be running by then.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutdown_waits_for_a_running_apply() {
     let directory = tempfile::tempdir().unwrap();

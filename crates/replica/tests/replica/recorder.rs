@@ -1,4 +1,4 @@
-//! A state machine that records its entries, and stops or fails when a test says so.
+//! A test state machine that records the applied entries, and can be paused or made to fail.
 
 use std::sync::Arc;
 
@@ -77,7 +77,7 @@ impl Recorder {
         (recorder, record)
     }
 
-    /// Applies nothing until the gate is opened.
+    /// Applies nothing until it is resumed.
     pub fn paused(contents: Contents) -> (Recorder, Record) {
         let (contents, keep) = watch::channel(contents);
         let (highest_index, ask) = watch::channel(0);

@@ -1,5 +1,5 @@
-//! The conformance suite on the store on disk. A crash is a copy of its directory, taken while it is open: what `kill -9` leaves,
-//! since nothing that was written lies anywhere but in memory and in those files.
+//! Runs the store conformance suite on RocksDB. A crash is simulated by copying the directory of the open store, which
+//! is what `kill -9` would leave.
 
 use std::fs;
 use std::path::{Path, PathBuf};

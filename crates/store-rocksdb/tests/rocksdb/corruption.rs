@@ -1,6 +1,6 @@
-//! Below the purge point the store is the only copy (P29). If a file is damaged or missing, the store answers with an error that
-//! names the file. It never reports a missing key, begins an empty store or repairs anything. A last write that a power cut tore
-//! is no damage if nothing rested on it yet.
+//! Tests of corrupt and missing files. Below the log's purge point the store is the only copy of the data (P29), so it
+//! must return an error that names the file. It must never report a missing key, start empty or repair itself. The one
+//! exception is a torn last write that nothing depends on yet.
 
 use std::ffi::OsString;
 use std::fs;
@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 const ENTRIES: u32 = 200;
 
-/// A closed store whose messages lie in one file.
+/// A closed store whose messages are in one SST file.
 fn store_with_one_file() -> (TempDir, PathBuf) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("store");
@@ -87,7 +87,7 @@ fn a_flipped_byte_is_an_error_that_names_the_file() {
         fs::write(&file, &flipped).unwrap();
         let store = match RocksStore::open(&path) {
             Ok(store) => store,
-            // If a table's properties make no sense, RocksDB names its list of files in place of the table.
+            // If a table's properties are invalid, RocksDB names the MANIFEST instead of the table.
             Err(OpenError::Damaged { .. }) => {
                 at_open += 1;
                 continue;
@@ -126,7 +126,7 @@ fn assert_damaged(path: &Path, file: &Path) {
     let error = RocksStore::open(path).err().unwrap();
     assert!(matches!(error, OpenError::Damaged { .. }), "{error:?}");
     let text = error.to_string();
-    for part in [path.to_str().unwrap(), file.file_name().unwrap().to_str().unwrap(), "bring the directory back"] {
+    for part in [path.to_str().unwrap(), file.file_name().unwrap().to_str().unwrap(), "restore the data directory"] {
         assert!(text.contains(part), "{part} is not in: {text}");
     }
 }
@@ -147,10 +147,10 @@ const SECTOR_BYTES: usize = 512;
 /// RocksDB's names of the store's families.
 const FAMILIES: [&str; 4] = ["default", "state", "messages", "bodies"];
 
-/// A closed store. The entry of its last flush in the list of files reaches over the end of a sector.
+/// A closed store whose last MANIFEST record crosses a sector boundary.
 struct Flushed {
     dir: TempDir,
-    /// The list.
+    /// The MANIFEST.
     manifest: OsString,
     list: Vec<u8>,
     /// The offset of the last flush in the list.

@@ -1,4 +1,4 @@
-//! P18: what is deleted gives its space back while the store is open, once the deletions are flushed.
+//! Tests that deleted data frees its disk space while the store is open, once the deletions are flushed (P18).
 
 use std::fs;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! A store against the simplest model of one: an ordered map for each family. The operations come from a script of
-//! bytes, so that a property test or a fuzzer can write and shrink it.
+//! Model-based test of a store against one ordered map per column family. The operations are decoded from a byte
+//! script, so that a property test or a fuzzer can generate and shrink them.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::Reopen;
 use crate::{Family, Store, StoreError, Write, WriteBatch};
 
-/// Few bytes, so that keys meet, and both ends of the byte's range.
+/// A small alphabet, so that keys collide. It includes the lowest and the highest byte.
 const ALPHABET: [u8; 4] = [0, 1, 0x7f, 0xff];
 const KEY_BYTES_MAX: u8 = 3;
 const BATCH_WRITES_MAX: u8 = 6;
@@ -136,7 +136,7 @@ impl Model {
     }
 }
 
-/// Behind its end the script reads as zeros.
+/// A reader of the script, which returns zeros after its end.
 struct Script<'a> {
     bytes: std::slice::Iter<'a, u8>,
 }

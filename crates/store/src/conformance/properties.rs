@@ -1,4 +1,4 @@
-//! One property of a store each, on an empty store.
+//! The individual properties of the conformance suite. Each function tests one property on an empty store.
 
 use std::ops::ControlFlow;
 

@@ -1,4 +1,4 @@
-//! The commit under test: a failing seed means something only together with it.
+//! Reports the git commit under test, because a failing seed reproduces only at the same commit.
 
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;

@@ -1,6 +1,7 @@
-//! Real disks that fail on purpose, for tests: system calls that strace changes, and file systems whose power goes.
+//! Fault injection on real disks for tests: system calls that fail under strace, and loop devices with simulated power
+//! loss.
 //!
-//! Not every machine allows tracing another process, or has root and loop devices. Without them a test reports so with
+//! These need permission to trace processes, or root and loop devices. Where they are unavailable, a test calls
 //! [`skipped`] and passes.
 
 mod loop_disk;

@@ -1,5 +1,4 @@
-//! A file system on a loop device. Its power can be cut: everything that is not durable is gone at the next mount. It can also be
-//! copied as a snapshot.
+//! A file system on a loop device. A test can simulate a power loss, which discards unsynced data, or take a snapshot.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -111,10 +110,10 @@ impl LoopDisk {
         self.scratch.path().join("mounted")
     }
 
-    /// The power goes: every call from here on fails, and nothing more becomes durable.
+    /// Simulates a power loss: every later call fails, and nothing more becomes durable.
     ///
-    /// A sync that runs during the cut may answer that it is done although it is not. A real power cut leaves no process to hear
-    /// that. So reports from here on prove nothing.
+    /// A concurrent fsync may falsely report success. No process would survive a real power loss to see that, so tests
+    /// must ignore reports made after this call.
     pub fn cut(&self) {
         output(Command::new("xfs_io").args(["-x", "-c", "shutdown"]).arg(self.mount_point()))
             .expect("a file system that is mounted can be shut down");

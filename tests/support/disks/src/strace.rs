@@ -1,5 +1,5 @@
-//! System calls that fail on purpose: strace stops a process at the nth call of a kind to some files, and kills it, answers
-//! with an error, or answers with a number, without the call.
+//! Injects system call faults with strace. At the nth call of a kind on given files, strace skips the call and kills
+//! the process, returns an error, or returns a chosen value.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -20,7 +20,7 @@ pub enum Fault {
     Kill,
     /// The call fails with this error, named as in errno.h.
     Error(&'static str),
-    /// The call answers this number and does nothing. A write lies then: these bytes are not on the disk.
+    /// The call returns this value and does nothing, so a write falsely reports success.
     Returns(u64),
 }
 
@@ -37,7 +37,7 @@ pub struct Traced {
     pub ending: Ending,
     /// The count of each call to the files, in the thread that made it most often. strace counts for each thread, too.
     pub calls: BTreeMap<String, u32>,
-    /// The fault has come.
+    /// Whether the fault was injected.
     pub injected: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Why a test is skipped.
+//! The reason for skipping a test on a host that lacks a tool or a privilege.
 
 use std::fmt;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! A test binary that runs one of its own ignored tests in a process of its own, which writes and reports until it ends.
+//! Runs an ignored test of the current test binary as a child process, and reads the progress reports that it prints.
 
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Lines};

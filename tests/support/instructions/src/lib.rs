@@ -1,4 +1,5 @@
-//! Counts the instructions of a program with valgrind. They are the same on a busy or a slow machine as on any other.
+//! Counts the instructions of a process with valgrind. Unlike time, the count does not depend on the host's load or
+//! speed.
 
 use std::process::{Command, Output};
 

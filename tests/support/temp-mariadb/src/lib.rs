@@ -1,5 +1,6 @@
-//! A private MariaDB for tests: the system's programs, a temporary directory, a free port on loopback. It is killed as hard as a test
-//! wants. Never for anything that is to be kept. It is a MySQL if `HANDFAST_MYSQL` names the directory of MySQL's programs.
+//! A throwaway MariaDB server for tests, using the installed binaries, a temporary directory and a free loopback port.
+//! Tests may kill it at any moment, so never use it for data that you want to keep. Set `HANDFAST_MYSQL` to the
+//! directory of MySQL's binaries to run MySQL instead.
 
 use std::fs;
 use std::io::{BufRead, BufReader};

@@ -1,7 +1,5 @@
-//! Checks the rules that must always hold: all members have the same sequence of committed entries, and nothing that a
-//! client was told is lost.
-//!
-//! Tests of other layers check time limits, and the order in which a queue hands out its messages.
+//! Checks the safety properties: all members commit the same sequence of entries, and nothing that was acknowledged to
+//! a client is lost. Tests of other layers check timeouts and delivery order.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! Clients of the queue manager: they send, receive, and move messages from queue to queue in transactions, and go to
-//! another member when theirs does not answer.
+//! Simulated clients. They send, receive and move messages in transactions, and fail over to another member when theirs
+//! does not respond.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,7 +74,7 @@ impl Client {
         self.pending.is_none() && self.next.is_none()
     }
 
-    /// The member whose answer it waits for, and the number of that member's life.
+    /// The member whose response the client awaits, and the number of that member's process.
     pub fn waits_for(&self) -> Option<(usize, u64)> {
         self.pending.as_ref().map(|pending| (pending.member, pending.process))
     }
@@ -178,7 +178,7 @@ fn request_of(step: &Step) -> Request {
     }
 }
 
-/// Tells the judge what the answer means, and returns the next step.
+/// Reports the response to the checker, and returns the next step.
 fn after(step: Step, answer: Answer, checker: &mut Checker) -> Result<Option<Step>, Violation> {
     use coordinator::Answer::{Begun, Outcome};
     use manager::Answer::{Done, NoMessage, Received, Sent};

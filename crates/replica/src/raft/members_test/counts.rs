@@ -1,4 +1,4 @@
-//! Counts the events of the runs, because a rare state that no run has reached is not tested.
+//! Counts events across runs, so that the test fails if an important rare state was never reached.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! One member: its disk and its flushed store, which outlive its processes, and the running process, if there is one.
+//! A simulated member: its disk and flushed store, which survive crashes, and its current process.
 
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ pub(super) struct Member {
     /// A fault of its disk is planned, so its log may fail.
     pub has_planned_fault: bool,
     mutant: Option<Mutant>,
-    /// The disk that a mistake leaves behind after a loss of power.
+    /// The disk before the last fsync, which [`Mutant::AcknowledgesBeforeSync`] restores after a power loss.
     unsynced_disk: Option<SimulatedDisk>,
 }
 
@@ -95,13 +95,13 @@ impl Member {
         self.disk.plan(fault);
     }
 
-    /// Ends the process in the middle of a round of its log. The disk still takes `changes` changes of that round.
+    /// Crashes the process during a commit, of which `changes` disk changes still happen.
     pub fn crash(&mut self, crash: Crash, changes: u64) {
         if let Some(Process { runtime, shell, mut log, .. }) = self.process.take() {
             if self.mutant == Some(Mutant::FlushesAheadOfLog) {
                 self.store = flushed(shell.state().node.store());
             }
-            // This ends all tasks of the process, so nobody hears the result of the round.
+            // Dropping the runtime cancels all tasks, so the result of the commit is never delivered.
             drop(runtime);
             self.disk.plan(Fault::Halt { after: changes });
             log.commit_pending();
@@ -113,7 +113,7 @@ impl Member {
         self.has_planned_fault = false;
     }
 
-    /// Does a round of the log, or its idle work. Returns whether there was a round to do.
+    /// Runs one group commit, or else the log's idle work. Returns whether there was a commit.
     pub fn commit_log(&mut self) -> bool {
         let Some(process) = &mut self.process else { return false };
         let before = (self.mutant == Some(Mutant::AcknowledgesBeforeSync)).then(|| self.disk.fork());

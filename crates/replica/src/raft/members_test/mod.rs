@@ -1,21 +1,17 @@
-//! Three members of one group, the real code of this crate and the queue manager's own state behind it, on a simulated
-//! network and simulated disks, from one seed.
+//! Deterministic simulation of a three-member Raft cluster, with random faults drawn from one seed.
 //!
-//! These parts are real: [`Replica`](crate::Replica) with its log store, records, flush marks and leaderships; openraft; the
-//! log with its writer's rounds, done by hand instead of by a thread; the queue manager's node over a store in memory. These
-//! are simulated: the disk below the log, the network, the clock, chance, and the processes (one runtime each).
+//! The [`Replica`](crate::Replica), openraft, the log (driven without its thread) and the queue manager's state machine
+//! are the production code, on an in-memory store. The disks, the network, the clock, the randomness and the processes
+//! (one runtime each) are simulated. The code under test differs only in openraft's async runtime (`type_config.rs`).
 //!
-//! The product has no network for several members yet. `Replica::member` takes any network: the product passes `NoNetwork`,
-//! for a group of one, and these tests pass their own. They are in this crate because no other may name openraft or can make
-//! a group. The code under test differs in one thing only: the source of openraft's clock, tasks and chance
-//! (`type_config.rs`).
+//! The server has no Raft transport yet: it passes `NoNetwork` to `Replica::member`, where these tests pass a simulated
+//! network. They are in this crate because no other crate may use openraft or form a cluster.
 //!
-//! One thread runs one world, tick by tick: faults, messages, clients, then each member in turn, then its disk. The clock of
-//! a member's runtime stands still between its turns and jumps within them. openraft takes its chance from the seed. So the
-//! same seed gives the same run.
+//! One thread runs the cluster tick by tick: faults, messages, clients, and then each member and its disk. A member's
+//! clock advances only while it runs, so the same seed always gives the same run.
 //!
-//! This shell does three things that the server's shell does not, because a group of one does not need them. For each of
-//! them one of the mistakes below leaves it out.
+//! The test server in `shell.rs` takes three precautions that a single-member server does not need. Each has a mutant
+//! below that omits it.
 
 mod checker;
 mod clients;
@@ -50,17 +46,17 @@ fn seeds() -> u64 {
     if std::env::var_os("HANDFAST_NIGHTLY").is_some() { 100 } else { 40 }
 }
 
-/// Each mistake must be seen within this many seeds. Otherwise the runs do not test enough.
+/// Each mutant must be caught within this many seeds. Otherwise the simulation is too weak.
 const SEEDS_PER_MUTANT: u64 = 100;
 
 const REPLAY: &str =
     "cargo test --profile ci -p handfast-replica --lib three_members_survive_every_seed -- --nocapture";
 
-/// Mistakes that storage and shell could make. The tests make them on purpose, outside of the product's code, to prove that
-/// they would be seen. The last three leave out something that only a shell of several members has to do.
+/// Deliberate bugs in storage and server, implemented in the test code, which prove that the checker detects them. The
+/// last three omit a precaution that only a multi-member server needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mutant {
-    /// The last round of a log was answered before its sync.
+    /// The last commit of a log was acknowledged before its fsync.
     AcknowledgesBeforeSync,
     /// A restarted member does not know whom it has voted for.
     ForgetsVote,
@@ -77,7 +73,7 @@ enum Mutant {
     FlushesAheadOfLog,
 }
 
-/// Each mistake, with a part of the message that must report it.
+/// Each mutant, with a fragment of the violation that must report it.
 const MUTANTS: [(Mutant, &str); 7] = [
     (Mutant::AcknowledgesBeforeSync, "applied another entry"),
     (Mutant::ForgetsVote, "both led term"),
@@ -107,7 +103,7 @@ const REACHED: [&str; 15] = [
     "uncommitted ends taken back",
 ];
 
-/// Some mistakes do harm only together with certain faults, so their plans have more of these.
+/// Some mutants are exposed only by certain faults, so their plans make those faults more frequent.
 fn plan_for(mutant: Mutant, seed: u64) -> Plan {
     let plan = Plan::new(seed);
     match mutant {

@@ -1,4 +1,4 @@
-//! A member's end of the simulated network: its messages wait in its outbox until the world carries them.
+//! A member's end of the simulated network. Its RPCs wait in an outbox until the simulation delivers them.
 
 use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};

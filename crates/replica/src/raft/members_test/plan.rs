@@ -1,4 +1,4 @@
-//! The faults that a seed brings, and their frequency.
+//! Derives from a seed which faults a run injects, and how often.
 
 use handfast_wal::disk::{Crash, SplitMix64, Survival};
 

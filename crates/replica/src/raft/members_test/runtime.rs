@@ -1,8 +1,5 @@
-//! The runtime of openraft in these tests: one thread, a clock that moves only when it is told to, and randomness from a
-//! seed.
-//!
-//! Each member has its own runtime, which stands for its process. Dropping the runtime kills the process, whatever it is
-//! doing.
+//! A deterministic async runtime for openraft, with one thread, a paused clock and seeded randomness. Each member has
+//! its own runtime, and dropping it simulates killing the process.
 
 use std::future::Future;
 use std::pin::pin;

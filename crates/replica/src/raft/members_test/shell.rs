@@ -1,4 +1,5 @@
-//! A member's shell: the queue manager's node behind the replica, wired as the server wires it.
+//! The I/O shell of a simulated member: it connects the queue manager's state machine to the replica, as the real
+//! server does.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -32,7 +33,7 @@ const CONFIRM_WITHIN: Duration = Duration::from_millis(750);
 /// The time for which a leader may go on after a quorum has answered it.
 const LEASE_MS: u64 = ELECTION_TIMEOUT_MAX_MS;
 
-/// One applied entry, as the judge hears of it.
+/// An applied entry, as reported to the checker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Applied {
     pub index: u64,
@@ -83,7 +84,7 @@ pub(super) struct Shell {
 /// The parameters of a new process, apart from its store.
 pub(super) struct Start {
     pub id: u64,
-    /// Counts the lives of all members.
+    /// The number of this process, unique across all members and restarts.
     pub process: u64,
     pub log: LogWriter,
     pub network: SimulatedNetwork,

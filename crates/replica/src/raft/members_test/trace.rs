@@ -1,4 +1,4 @@
-//! The events of a run, line by line. They are printed, or only summed up so that two runs can be compared.
+//! The event trace of a run. It is hashed, so that two runs can be compared, and optionally printed.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 

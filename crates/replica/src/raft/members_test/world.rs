@@ -1,4 +1,4 @@
-//! Three members, their network, their clients and the faults that strike them: one run from one seed.
+//! The main loop of one simulation run, with its three members, network, clients and faults.
 
 mod faults;
 mod messages;
@@ -57,7 +57,7 @@ pub(super) struct World {
     cuts: BTreeMap<(usize, usize), u64>,
     clients: Vec<Client>,
     checker: Checker,
-    /// For each member, the last entry of its present life that the judge has heard of.
+    /// For each member, the last entry that the checker has seen from its current process.
     last_checked: Vec<u64>,
     /// For each member, the last index of its log when it was last seen.
     last_index: Vec<u64>,
@@ -202,7 +202,7 @@ impl World {
         self.reap(at)
     }
 
-    /// Passes the member's events of this tick on to the judge and the clients.
+    /// Passes the member's events of this tick to the checker and the clients.
     fn collect_events(&mut self, at: usize) -> Result<(), Violation> {
         let Some(process) = &self.members[at].process else { return Ok(()) };
         let mut state = process.shell.state();

@@ -1,4 +1,4 @@
-//! Batches that show whether a store holds all of one and nothing of the next, and the judgement that all tests here share.
+//! The write batches that all crash tests use, and the check that a recovered store holds a complete prefix of them.
 
 use std::ops::ControlFlow;
 
@@ -9,14 +9,14 @@ use handfast_store_rocksdb::{OpenError, RocksStore};
 const VALUE_BYTES: usize = 2_000;
 const COUNTER: &[u8] = b"batches";
 
-/// The numbers of batches that were written and flushed, as far as the writer was told before its end.
+/// How many batches were acknowledged as written, and as flushed, before the writer stopped.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Acknowledged {
     pub written: u64,
     pub flushed: u64,
 }
 
-/// Counts the batches in a store after its last writer was told this much, or says what is wrong.
+/// Checks the store against what its writer had acknowledged. Returns the number of batches, or what is wrong.
 pub fn verify(opened: &Result<RocksStore, OpenError>, acknowledged: Acknowledged) -> Result<u64, String> {
     let store = opened.as_ref().map_err(|error| format!("it does not open: {error}"))?;
     let count = whole(store)?;

@@ -1,4 +1,5 @@
-//! Files that refuse a change, or take a part of a write: the store says so, and no flush that it has answered is lost (D12).
+//! Injects failed file operations and short writes. The store must report the error and lose no acknowledged flush
+//! (D12).
 
 use std::path::Path;
 use std::thread;
@@ -14,8 +15,8 @@ use crate::disks::batches::{Acknowledged, batch, verify};
 /// Enough for a compaction among the flushes.
 const FLUSHES: u64 = 6;
 
-/// A compaction is late at times, and so are its changes. Only this many runs without a struck change show that there are no
-/// more.
+/// Compactions run at varying times. Only this many runs without an injected fault show that every file operation has
+/// been tried.
 const MISSED: u32 = 8;
 
 /// The kind of change that fails.
@@ -66,8 +67,8 @@ fn transient_and_permanent(test: impl Fn(Failing) + Sync) {
     });
 }
 
-/// Strikes each change or write that a store makes, in a run of its own. Returns how many there are, and how many runs were told
-/// of it.
+/// Fails each change or write of the store in a separate run. Returns how many there are, and how many runs reported an
+/// error.
 fn fail_each(what: FaultTarget, failing: Failing) -> (u64, u32) {
     let (begun, dir, faults) = (Instant::now(), memory_directory(), FaultEnv::new(Unsynced::Volatile));
     let empty = dir.path().join("empty");

@@ -1,4 +1,4 @@
-//! A real SIGKILL, while flushes run on another thread than the owner's writes.
+//! Kills a child process with SIGKILL while one thread writes to the store and another flushes it.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};

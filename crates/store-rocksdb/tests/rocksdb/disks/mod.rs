@@ -1,5 +1,5 @@
-//! G2, D1: the store after kills, lost syncs and refusals is what it was after some batch, and at least what it was at the last
-//! flush that was answered.
+//! Crash tests of the store (G2, D1). After a kill, a lost fsync or an I/O error, the store must hold a prefix of the
+//! written batches that includes the last acknowledged flush.
 
 mod batches;
 mod io_errors;

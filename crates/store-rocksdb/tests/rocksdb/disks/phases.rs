@@ -1,8 +1,9 @@
-//! The process that is traced: it begins a store, flushes to it, starts again, flushes again and has its files merged.
+//! The child process that strace traces. It creates a store, flushes, reopens it, flushes again and waits for a
+//! compaction.
 //!
-//! strace counts the calls of each thread separately, and strikes the first thread that comes to the nth. The thread that starts
-//! the store would always be first, and RocksDB's own threads would never be struck at a number that it reaches. So the files
-//! have another name in each stage. One thread changes them in a stage, and strace watches one of these names.
+//! strace counts calls per thread, and injects its fault into the first thread that reaches the nth call. That would
+//! always be the thread that opens the store, never RocksDB's background threads. So the files have a different path in
+//! each phase, only one thread changes them in a phase, and strace watches one of the paths.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -42,11 +43,11 @@ pub enum Phase {
     Compaction,
 }
 
-/// A mistake that the writer makes on purpose, for the judgement to find.
+/// A deliberate bug in the writer, which the verification must detect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mutant {
     None,
-    /// A flush is answered before it is made.
+    /// A flush is acknowledged before it has run.
     AcknowledgesEarly,
     /// A flush that fails is reported as done.
     PassesOver,
@@ -85,9 +86,9 @@ impl Phase {
     }
 }
 
-/// Makes the directory that holds the store, under the name of the first stage. The names of the other stages are links to
-/// themselves. When a stage comes, its name and the one before change places, so the old name leads to the new one. The store
-/// still finds its files by the name that it was opened under.
+/// Creates the store's parent directory under the name of the first phase. The names of the other phases are symbolic
+/// links to themselves. When a phase starts, its name is swapped with the previous one, so the old path leads to the
+/// new one and the store still finds its files.
 pub fn lay_out(parent: &Path) {
     fs::create_dir(parent.join(Phase::Start.name())).unwrap();
     for later in [Phase::Flush, Phase::Compaction] {

@@ -1,4 +1,4 @@
-//! The store on a real file system whose power is cut while a process writes and flushes.
+//! Simulates power loss on a real file system while a child process writes to the store and flushes it.
 
 use std::thread;
 use std::time::Instant;

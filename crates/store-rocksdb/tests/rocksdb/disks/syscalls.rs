@@ -1,6 +1,6 @@
-//! The store on a real disk whose nth call fails, or is the process's last. Every call that writes or syncs meets every fault
-//! that it can meet. The other calls that change a file, such as renames, meet one fault each, and all of them with
-//! `HANDFAST_NIGHTLY`.
+//! Injects faults into the store's system calls with strace: the nth call fails, or the process is killed. Every write
+//! and fsync gets every applicable fault. Other modifying calls, such as renames, get one fault each, or all faults
+//! with `HANDFAST_NIGHTLY`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -49,7 +49,7 @@ const FAULTS: [Fault; 3] = [Fault::Kill, Fault::Error("EIO"), Fault::Error("ENOS
 /// For calls that write: nothing is written, and the caller has to try again.
 const SHORT: Fault = Fault::Returns(0);
 
-/// A lie for calls that write: eight bytes are not there, and the caller goes on behind them.
+/// Makes a write report eight bytes that were not written, so that the caller continues after them.
 const FALSE_SUCCESS: Fault = Fault::Returns(8);
 
 /// Calls that may fail without an error from the store: they tidy up, reserve space, or make something that is there already. The
@@ -68,11 +68,11 @@ struct Injection {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Outcome {
     Killed,
-    /// The writer was told of the fault.
+    /// The store returned an error to the writer.
     Reported,
     /// The fault was survived: a file that is only tidied away, a reservation, a write that was tried again.
     Tolerated,
-    /// The store does not open after a lie.
+    /// The store refused to open after a write that falsely reported success.
     Detected,
     /// Another thread made the call: nothing failed, and nothing may be missing.
     NotInjected,
@@ -120,7 +120,8 @@ fn a_fault_at_every_call_keeps_what_was_flushed() {
     );
 }
 
-/// A control of the judgement: it finds a writer that reports a flush before it is made, and one that ignores a failed flush.
+/// Checks the verification itself: it must catch a writer that acknowledges a flush early, and one that ignores a
+/// failed flush.
 #[test]
 fn a_faulty_writer_is_detected() {
     let strace = match Strace::find() {
@@ -138,7 +139,7 @@ fn a_faulty_writer_is_detected() {
     }
 }
 
-/// All strikes that are due, from the calls that a writer makes without any.
+/// All faults to inject, derived from the calls of a run without faults.
 fn injections(strace: &Strace) -> Vec<Injection> {
     let is_all = std::env::var_os("HANDFAST_NIGHTLY").is_some();
     let mut injections = Vec::new();

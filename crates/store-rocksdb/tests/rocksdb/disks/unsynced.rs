@@ -1,4 +1,4 @@
-//! Power cuts, on the file system that RocksDB tests itself with: what was not synced is gone, in whole or in part.
+//! Simulates power loss with RocksDB's fault-injection file system, which discards all or part of the unsynced data.
 
 use std::path::Path;
 use std::thread;
@@ -135,8 +135,8 @@ fn cut_while_opening(faults: &FaultEnv, path: &Path, rng: &mut Rng, tally: &mut 
     faults.forget();
 }
 
-/// A control of the judgement: it finds a flush that leaves out any of its syncs except the first. The first one syncs the
-/// directory before there is anything new in it.
+/// Checks the verification itself: it must catch a flush that skips any fsync except the first. The first fsyncs the
+/// directory before it has any new files.
 #[test]
 fn every_sync_that_a_flush_leaves_out_is_missed_after_a_power_cut() {
     let dir = memory_directory();

@@ -1,4 +1,4 @@
-//! The faults that strike the members: crashes and restarts of their processes, failing disks, cuts of the network.
+//! Injects the random faults: process crashes and restarts, disk errors and network partitions.
 
 use handfast_protocol::Timestamp;
 use handfast_wal::disk::{Crash, Fault};

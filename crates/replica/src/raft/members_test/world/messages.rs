@@ -1,4 +1,4 @@
-//! Messages between the members: delayed, lost, doubled, in any order; a call that is lost is never answered.
+//! Delivers RPCs between members, with random delay, loss, duplication and reordering.
 
 use super::super::network::{Call, Outgoing, Reply};
 use super::{Scheduled, World};
