@@ -1,66 +1,54 @@
-//! The text files that the rules are about.
+//! The files of a checkout, read into memory.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
 
-use crate::source::Source;
+/// Directories whose contents are generated or must never be edited.
+const SKIPPED: [&str; 8] = [".git", ".venv", "corpus", "dist", "node_modules", "target", "upgrades", "compatibility"];
 
-/// Folders that are nobody's text.
-const SKIPPED: [&str; 3] = [".git", "target", "corpus"];
-const EXTENSIONS: [&str; 4] = ["rs", "toml", "md", "sh"];
-
-/// Paths, relative to the root and with `/`, and their text.
+/// Every file and directory by its path relative to the root. Directories and binary files have an empty text.
 #[derive(Debug, Clone, Default)]
 pub struct Repository {
-    files: BTreeMap<String, String>,
+    entries: BTreeMap<String, String>,
 }
 
 impl Repository {
     pub fn read(root: &Path) -> io::Result<Repository> {
         let mut repository = Repository::default();
-        repository.read_folder(root, "")?;
+        repository.read_directory(root, "")?;
         Ok(repository)
     }
 
-    /// A repository that is not on disk: an example for a rule.
+    /// Builds a repository from paths and texts, to test a check.
     pub fn of(files: &[(&str, &str)]) -> Repository {
-        let own = |(path, text): &(&str, &str)| ((*path).to_owned(), (*text).to_owned());
-        Repository { files: files.iter().map(own).collect() }
+        Repository { entries: files.iter().map(|&(path, text)| (path.to_owned(), text.to_owned())).collect() }
     }
 
     pub fn text(&self, path: &str) -> Option<&str> {
-        self.files.get(path).map(String::as_str)
+        self.entries.get(path).map(String::as_str)
     }
 
-    /// All files whose name ends in `suffix`.
-    pub fn ending<'a>(&'a self, suffix: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
-        let files = self.files.iter().map(|(path, text)| (path.as_str(), text.as_str()));
-        files.filter(move |(path, _)| path.ends_with(suffix))
+    pub fn entries(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.entries.iter().map(|(path, text)| (path.as_str(), text.as_str()))
     }
 
-    pub fn paths(&self) -> impl Iterator<Item = &str> {
-        self.files.keys().map(String::as_str)
-    }
-
-    pub fn sources(&self) -> impl Iterator<Item = Source<'_>> {
-        self.ending(".rs").map(|(path, text)| Source::new(path, text))
-    }
-
-    fn read_folder(&mut self, folder: &Path, prefix: &str) -> io::Result<()> {
-        for entry in fs::read_dir(folder)? {
+    fn read_directory(&mut self, directory: &Path, prefix: &str) -> io::Result<()> {
+        for entry in fs::read_dir(directory)? {
             let entry = entry?;
-            let Ok(name) = entry.file_name().into_string() else {
-                continue;
-            };
+            let name = entry.file_name().to_string_lossy().into_owned();
             let path = format!("{prefix}{name}");
+            let is_frozen = prefix.split('/').any(|parent| SKIPPED.contains(&parent));
+            let mut text = String::new();
             if entry.file_type()?.is_dir() {
-                if !SKIPPED.contains(&name.as_str()) {
-                    self.read_folder(&entry.path(), &format!("{path}/"))?;
+                // The first level of a skipped directory is listed, because docs refer to it.
+                if !is_frozen || prefix.starts_with("tests/") {
+                    self.read_directory(&entry.path(), &format!("{path}/"))?;
                 }
-            } else if name.rsplit_once('.').is_some_and(|(_, end)| EXTENSIONS.contains(&end)) {
-                self.files.insert(path, fs::read_to_string(entry.path())?);
+            } else if !is_frozen {
+                text = String::from_utf8(fs::read(entry.path())?).unwrap_or_default();
             }
+            self.entries.insert(path, text);
         }
         Ok(())
     }

@@ -1,20 +1,13 @@
-//! This checkout keeps its own rules.
-
-#![allow(clippy::unwrap_used, reason = "in a test")]
+//! Runs every check on this checkout.
 
 use std::path::Path;
 
-use handfast_test_tidy::{Repository, rules};
+use handfast_test_tidy::{Repository, checks};
 
 #[test]
-fn this_checkout_keeps_the_rules() {
+fn the_checkout_passes_every_check() {
     let repository = Repository::read(Path::new("../..")).unwrap();
     assert!(repository.text("Cargo.toml").is_some(), "the root is found");
-    let mut report = String::new();
-    for (name, check) in rules::ALL {
-        for finding in check(&repository) {
-            report.push_str(&format!("{finding} [{name}]\n"));
-        }
-    }
-    assert!(report.is_empty(), "\n{report}");
+    let violations = checks::all(&repository);
+    assert!(violations.is_empty(), "\n{}", violations.join("\n"));
 }

@@ -1,0 +1,32 @@
+//! The checks. Each returns one line per violation.
+
+mod dependencies;
+mod references;
+mod sources;
+
+use crate::Repository;
+
+/// The crates that are deterministic, so that the simulation can replay them from a seed (D3).
+const STATE_MACHINES: [&str; 7] = [
+    "coordinator",
+    "crates/access",
+    "crates/forwarder",
+    "crates/queue",
+    "crates/state-machine",
+    "crates/store",
+    "protocol",
+];
+
+pub fn all(repository: &Repository) -> Vec<String> {
+    let checks = [
+        dependencies::forbidden,
+        dependencies::undocumented,
+        references::broken_links,
+        references::missing_paths,
+        references::undefined_rules,
+        references::rules_in_user_docs,
+        sources::impure,
+        sources::bincode_outside_codecs,
+    ];
+    checks.into_iter().flat_map(|check| check(repository)).collect()
+}
