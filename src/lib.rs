@@ -1,7 +1,7 @@
-//! The queue manager's shell. It connects the pure cores with the disk, the network and the user.
+//! The Handfast server and its command line.
 //!
-//! An application can embed it: [`server::Server`]. Set an allocator there that is quick with small pieces of memory, as the
-//! programs of this package do.
+//! An application can embed the server with [`server::Server`]. It should then use an allocator that is fast for small
+//! allocations, as the `handfast` binary does with mimalloc.
 
 pub mod cli;
 pub mod server;
@@ -16,8 +16,5 @@ pub mod bench {
     pub use crate::cli::ServerPlace;
 }
 
-// A build with the mutants' mistakes must never become a program that serves.
-const _: () = assert!(
-    !handfast_state_machine::MISTAKES_BUILT_IN,
-    "the mistakes of tests/proof/simulation/mutants are for its tests alone"
-);
+const _: () =
+    assert!(!handfast_state_machine::MISTAKES_BUILT_IN, "a server must never be built with the feature `mutants`");

@@ -1,12 +1,18 @@
-//! The program `handfast`.
+//! The `handfast` binary. It acts as the standalone coordinator when the `handfast-coordinator` launcher executes it.
 
 use std::process::ExitCode;
 
-/// A message costs a few dozen small allocations on its way through sessions, Raft and the cores, made in one thread and
-/// freed in another.
+/// Each message causes a few dozen small allocations, many of which are freed by another thread. mimalloc is fast at that.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+const COORDINATOR: &str = "handfast-coordinator";
+
 fn main() -> ExitCode {
+    if std::env::args_os().next().is_some_and(|name| name == COORDINATOR) {
+        // Sets the name that `ps` and `pgrep` show. The coordinator also works without it.
+        std::fs::write("/proc/self/comm", COORDINATOR).ok();
+        return handfast::cli::coordinator::main();
+    }
     handfast::cli::main()
 }
