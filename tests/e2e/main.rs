@@ -12,4 +12,5 @@ mod harness;
 mod http;
 mod in_process;
 mod pressure;
+mod reference;
 mod trigger;
