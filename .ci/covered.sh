@@ -1,6 +1,6 @@
 #!/bin/sh
-# rustc, as cargo runs it for the crates of the workspace (RUSTC_WORKSPACE_WRAPPER): what it makes tells libFuzzer which way it
-# goes. What runs during a build has nobody to tell, and of the simulation it is the cores that count, not the world around them.
+# A rustc wrapper (RUSTC_WORKSPACE_WRAPPER) that adds libFuzzer's coverage instrumentation to the workspace's crates. It skips
+# build scripts and macros, and also the simulation and the checker, so that coverage of the state machines guides the fuzzer.
 case " $* " in
     *" --crate-name build_script_build "* | *" --crate-type proc-macro "*) exec "$@" ;;
     *" --crate-name handfast_simulation "* | *" --crate-name handfast_checker "*) exec "$@" ;;

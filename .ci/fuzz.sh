@@ -1,11 +1,10 @@
 #!/bin/sh
-# Runs each fuzz target for a while, up to two at a time on each processor:
+# Runs each fuzz target for a while, at most two at a time per processor:
 #
 #     . scripts/env.sh; .ci/fuzz.sh [TARGET...]
 #
-# HANDFAST_FUZZ_SECONDS (default 60) is how long each runs. What is found lies in fuzz/artifacts, and the target's program runs it
-# again: "$CARGO_TARGET_DIR/ci/TARGET" FILE. Inputs that reach something new are added to a corpus in the cache, never to the
-# checkout's.
+# HANDFAST_FUZZ_SECONDS (default 60) is the time per target. Failing inputs are written to fuzz/artifacts; replay one with
+# "$CARGO_TARGET_DIR/ci/TARGET" FILE. Inputs with new coverage go to a corpus in the cache, never to the checkout's.
 set -eu
 cd "$(dirname -- "$0")/.."
 
@@ -13,19 +12,18 @@ seconds=${HANDFAST_FUZZ_SECONDS:-60}
 found=$HANDFAST_CACHE/fuzz
 targets=$(sed -n 's/^path = "fuzz_targets\/\(.*\)\.rs"$/\1/p' fuzz/Cargo.toml)
 
-# As the other tests are built, and with the same libraries: only our crates tell where they go. Without sanitizers, as none of
-# them has anything unsafe.
+# Only our crates are instrumented. They have no unsafe code, so no sanitizer is needed.
 RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/covered.sh CARGO_INCREMENTAL=0 cargo build --locked --profile ci --workspace \
     --features handfast-fuzz/libfuzzer $(printf -- '--bin %s ' $targets)
 
 [ $# -gt 0 ] || set -- $targets
 mkdir -p fuzz/artifacts
-# Two share a processor, and as many run in each round.
+# Spread the targets evenly over the rounds.
 rounds=$((($# + 2 * $(nproc) - 1) / (2 * $(nproc))))
 together=$((($# + rounds - 1) / rounds))
 echo "fuzz: $# targets of $seconds s, $together at a time"
 
-# The worst of them is the exit code; each tells its last line.
+# The script fails if any target fails.
 printf '%s\n' "$@" | xargs -P "$together" -I TARGET sh -euc '
     mkdir -p "$1/TARGET"
     log=$1/TARGET.log

@@ -1,18 +1,17 @@
 #!/bin/sh
-# Holds the server to its own description of HTTP (/v1/openapi.json), which must be valid OpenAPI. schemathesis makes requests from
-# it, right ones and wrong ones, and sends them to a server of its own. No answer may have a status of 500 or above, or be outside
-# the description.
+# Checks that /v1/openapi.json is valid OpenAPI and that the server conforms to it. schemathesis generates valid and invalid
+# requests from it. No response may have a status of 500 or above, or differ from the description.
 #
 #     .ci/http.sh [REQUESTS]
 #
-# REQUESTS: the most for each path and method (default 20). HANDFAST_PROGRAM names the server's program, as for .ci/python.sh.
+# REQUESTS is the limit per path and method (default 20). HANDFAST_PROGRAM names the server binary, as for .ci/python.sh.
 set -eu
 
 requests=${1:-20}
 cache=${HANDFAST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/handfast}
 program=${HANDFAST_PROGRAM:-${CARGO_TARGET_DIR:-$cache/target}/ci/handfast}
 if ! [ -x "$program" ]; then
-    echo "$program is missing: run .ci/run, or name a program in HANDFAST_PROGRAM" >&2
+    echo "$program is missing: run .ci/run, or name a binary in HANDFAST_PROGRAM" >&2
     exit 1
 fi
 
@@ -46,6 +45,6 @@ done
 cd "$scratch"
 curl --fail --silent --show-error --output openapi.json "$url/v1/openapi.json"
 "$scratch/venv/bin/openapi-spec-validator" openapi.json
-# The stream of events has no end.
+# The event stream never ends.
 "$scratch/venv/bin/schemathesis" run "$url/v1/openapi.json" --exclude-path /events --max-examples "$requests" --seed 1 --request-timeout 70 \
     --checks not_a_server_error,status_code_conformance,content_type_conformance,response_headers_conformance,response_schema_conformance

@@ -1,8 +1,8 @@
 #!/bin/sh
-# Checks the Python client. It is packed as a wheel and installed into an environment of its own, as users do it. Then come
-# ruff, mypy and the tests, with a real server and private databases. The scripts of the packages are checked along.
+# Checks the Python client: builds its wheel, installs it into a fresh virtual environment, and runs ruff, mypy and the tests
+# against a real server and temporary databases. Also lints the Python scripts in packaging/.
 #
-# HANDFAST_PROGRAM names the server's program (default: the one that `cargo test --profile ci` has built).
+# HANDFAST_PROGRAM names the server binary (default: the one that `cargo test --profile ci` has built).
 set -eu
 
 checkout=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd)
@@ -10,7 +10,7 @@ cache=${HANDFAST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/handfast}
 HANDFAST_PROGRAM=${HANDFAST_PROGRAM:-${CARGO_TARGET_DIR:-$cache/target}/ci/handfast}
 export HANDFAST_PROGRAM
 if ! [ -x "$HANDFAST_PROGRAM" ]; then
-    echo "$HANDFAST_PROGRAM is missing: run .ci/run, or name a program in HANDFAST_PROGRAM" >&2
+    echo "$HANDFAST_PROGRAM is missing: run .ci/run, or name a binary in HANDFAST_PROGRAM" >&2
     exit 1
 fi
 
@@ -32,7 +32,6 @@ cd "$checkout/clients/python"
 ruff check .
 ruff format --check .
 mypy --strict
-# The scripts that pack the programs.
 ruff check "$checkout/packaging" --config pyproject.toml
 ruff format --check "$checkout/packaging" --config pyproject.toml
 mypy --strict "$checkout"/packaging/licences.py "$checkout"/packaging/wheel/*.py

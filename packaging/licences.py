@@ -1,4 +1,4 @@
-"""Prints the licences of all that is linked into the programs: each text once, below the names of its crates.
+"""Prints the licences of all crates that the binaries link. Each text appears once, below its crates.
 
 cargo metadata --locked --format-version 1 | python3 packaging/licences.py
 """
@@ -14,7 +14,7 @@ NAMES = re.compile(r"(un)?licen[cs]e|copyright|notice", re.IGNORECASE)
 
 
 def linked(metadata: dict[str, Any]) -> list[dict[str, Any]]:
-    """The foreign packages that `handfast` needs when it runs."""
+    """The third-party runtime dependencies of `handfast`."""
     packages = {package["id"]: package for package in metadata["packages"]}
     needs = {
         node["id"]: [need["pkg"] for need in node["deps"] if any(kind["kind"] is None for kind in need["dep_kinds"])]

@@ -1,15 +1,15 @@
-# Sourced from the checkout's root, not run: the environment that every build of it shares.
+# Sets the environment for building this checkout. Source it from the checkout's root:
 #
 #     . scripts/env.sh
 #
-# HANDFAST_CACHE (default: handfast in the user's cache) holds what is built; nothing is built inside the checkout. RocksDB is
-# built here if it is not there yet.
+# Build output goes to HANDFAST_CACHE (default: ~/.cache/handfast), never into the checkout. RocksDB is built first if the
+# cache does not have it.
 
 HANDFAST_CACHE=${HANDFAST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/handfast}
 CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$HANDFAST_CACHE/target}
 export HANDFAST_CACHE CARGO_TARGET_DIR
 
-if ! handfast_variables=$(scripts/rocksdb.sh); then
+if ! handfast_variables=$(scripts/rocksdb.sh "${handfast_rocksdb:-optimised}"); then
     return 1
 fi
 eval "$handfast_variables"

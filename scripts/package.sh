@@ -1,10 +1,10 @@
 #!/bin/sh
-# Packs the programs for users: a wheel for pip, and a .deb for Debian and Ubuntu. Prints where they are.
+# Builds a wheel for pip and a .deb for Debian and Ubuntu, and prints their paths.
 #
-#     scripts/package.sh                    # builds the programs, and packs them into dist/
-#     scripts/package.sh PROGRAMS PACKAGES  # packs the programs of one directory into another
+#     scripts/package.sh                    # builds the binaries and packages them into dist/
+#     scripts/package.sh BINARIES PACKAGES  # packages the binaries of one directory into another
 #
-# A package runs on systems with the C library of this machine or a newer one. Debian 12 is old enough for all that the README names.
+# The packages need the glibc version of the build host or a newer one. Build releases on Debian 12.
 set -eu
 cd "$(dirname -- "$0")/.."
 exec </dev/null
@@ -15,15 +15,15 @@ if [ $# -eq 0 ]; then
     host=$(rustc -vV | sed -n 's/^host: //p')
     if [ -x "$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata" ]; then
         scripts/release.sh >&2
-        programs=$HANDFAST_CACHE/release/$host/release
+        binaries=$HANDFAST_CACHE/release/$host/release
     else
         cargo build --release --locked --bins >&2
-        programs=$CARGO_TARGET_DIR/release
+        binaries=$CARGO_TARGET_DIR/release
     fi
     packages=dist
     rm -f dist/*.whl dist/*.deb
 else
-    programs=$1
+    binaries=$1
     packages=$2
 fi
 
@@ -31,12 +31,12 @@ scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 trap 'exit 1' INT TERM
 tree=$scratch/tree
-mkdir -p "$packages" "$tree/programs" "$tree/man" "$tree/completions"
+mkdir -p "$packages" "$tree/binaries" "$tree/man" "$tree/completions"
 cp -R packaging/debian packaging/wheel/* "$tree"
-for program in handfast handfast-coordinator; do
-    strip -o "$tree/programs/$program" "$programs/$program"
+for binary in handfast handfast-coordinator; do
+    strip -o "$tree/binaries/$binary" "$binaries/$binary"
 done
-handfast=$tree/programs/handfast
+handfast=$tree/binaries/handfast
 "$handfast" man-pages "$tree/man"
 "$handfast" completions bash >"$tree/completions/handfast"
 "$handfast" completions zsh >"$tree/completions/_handfast"
@@ -44,13 +44,13 @@ handfast=$tree/programs/handfast
 cargo metadata --locked --format-version 1 --filter-platform "$(rustc -vV | sed -n 's/^host: //p')" |
     python3 packaging/licences.py >"$tree/licences.txt"
 
-others=$(objdump -p "$tree"/programs/* | sed -n 's/^ *NEEDED *//p' | sort -u | grep -v -E '^(libc|libm|ld-linux.*)\.so\.' || true)
+others=$(objdump -p "$tree"/binaries/* | sed -n 's/^ *NEEDED *//p' | sort -u | grep -v -E '^(libc|libm|ld-linux.*)\.so\.' || true)
 if [ -n "$others" ]; then
-    echo "The programs need more than the C library, so they would not run everywhere:" $others >&2
+    echo "The binaries need more than the C library, so they would not run everywhere:" $others >&2
     echo "Install the static libraries of your C++ compiler (libstdc++.a, libgcc_eh.a), and run again." >&2
     exit 1
 fi
-glibc=$(objdump -T "$tree"/programs/* | grep -o 'GLIBC_2\.[0-9]*' | sort -uV | tail -n 1)
+glibc=$(objdump -T "$tree"/binaries/* | grep -o 'GLIBC_2\.[0-9]*' | sort -uV | tail -n 1)
 PLATFORM=manylinux_$(echo "${glibc#GLIBC_}" | tr . _)_$(uname -m)
 # The same commit gives the same packages.
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
@@ -62,7 +62,7 @@ export PLATFORM VERSION WHEEL_VERSION SOURCE_DATE_EPOCH
 cat >"$tree/debian/changelog" <<END
 handfast ($VERSION) unstable; urgency=medium
 
-  * The README says what is new, under "Coming from an older version".
+  * See docs/operations/upgrading.md in the source tree for changes.
 
  -- $(sed -n 's/^Maintainer: //p' packaging/debian/control)  $(date -R -u -d "@$SOURCE_DATE_EPOCH")
 END

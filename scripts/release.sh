@@ -1,10 +1,8 @@
 #!/bin/sh
-# Builds the programs for use: the compiler is told which way the code goes under load, by a first build that counts it in the
-# benchmarks. That takes twice as long as the plain release build; docs/performance.md says what it gains.
+# Builds the release binaries with profile-guided optimisation, and prints their directory. An instrumented build runs the
+# benchmarks first, so this takes twice as long as a plain release build. docs/concepts/performance.md has the gain.
 #
 #     scripts/release.sh
-#
-# Prints where the programs are.
 set -eu
 cd "$(dirname -- "$0")/.."
 exec </dev/null
@@ -14,7 +12,7 @@ scripts/setup.sh build
 host=$(rustc -vV | sed -n 's/^host: //p')
 profdata=$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata
 if [ ! -x "$profdata" ]; then
-    echo "What the first build counts is read by the compiler's own llvm-profdata, which is missing: rustup component add llvm-tools" >&2
+    echo "llvm-profdata is missing; install it with: rustup component add llvm-tools" >&2
     exit 1
 fi
 
@@ -23,26 +21,26 @@ server=''
 trap '[ -z "$server" ] || kill "$server" 2>/dev/null || true; rm -rf "$scratch"' EXIT
 trap 'exit 1' INT TERM
 
-# build DIRECTORY FLAG PROGRAMS: with a flag of the compiler's beside those of .cargo/config.toml.
+# build DIRECTORY FLAG TARGETS: adds a compiler flag to those of .cargo/config.toml.
 build() {
     cargo build --release --locked "$3" --target "$host" --target-dir "$1" --config "target.$host.rustflags = ['$2']"
 }
 
-# In the same places each time, so that what has not changed is not built again.
+# Fixed directories, so that unchanged crates are not rebuilt.
 counts=$HANDFAST_CACHE/release-counting/counts
 profile=$HANDFAST_CACHE/release/profile
 build "$HANDFAST_CACHE/release-counting" "-Cprofile-generate=$counts" --bin=handfast
 rm -rf "$counts"
 handfast=$HANDFAST_CACHE/release-counting/$host/release/handfast
-"$handfast" serve --data "$scratch/data" --listen 127.0.0.1:0 >"$scratch/said" &
+"$handfast" serve --data "$scratch/data" --listen 127.0.0.1:0 >"$scratch/stdout" &
 server=$!
-until address=$(sed -n 's/.*listening on \(http:[^ ]*\).*/\1/p' "$scratch/said") && [ -n "$address" ]; do
+until address=$(sed -n 's/.*listening on \(http:[^ ]*\).*/\1/p' "$scratch/stdout") && [ -n "$address" ]; do
     kill -0 "$server"
     sleep 0.1
 done
 export HANDFAST_SERVER="$address"
 while read -r work; do
-    echo "counting: bench $work"
+    echo "profiling: bench $work"
     # The words are separate arguments.
     # shellcheck disable=SC2086
     "$handfast" bench $work --seconds 3 >/dev/null
@@ -57,7 +55,7 @@ transfer --concurrency 64
 pair --sqlite $scratch/pair.db --concurrency 4
 compare pair --concurrency 16 --runs 1
 END
-# The counts are written when it ends.
+# The server writes its profile when it exits.
 kill "$server"
 wait "$server"
 server=''

@@ -1,15 +1,14 @@
 #!/bin/sh
-# Builds RocksDB's static library once for this machine (four minutes on two cores), outside any checkout, and prints the
-# variables that make every later build link it:
+# Builds RocksDB's static library once per host, outside the checkout, and prints the variables that make cargo link it:
 #
-#     eval "$(scripts/rocksdb.sh)"
+#     eval "$(scripts/rocksdb.sh)"        # optimised: about four minutes on two cores
+#     eval "$(scripts/rocksdb.sh quick)"  # for ./demo: unoptimised, unless the optimised library exists already
 #
-# The sources are those of the crate librocksdb-sys, at the version that Cargo.lock names, and so are the settings. Only the units
-# are larger: each includes about twenty sources, so that the compiler reads the headers 17 times and not 342 times. RocksDB
-# itself tests such a build ("make unity_test"). On a platform that this script does not know it prints nothing, and cargo builds
-# the library itself, which takes six times as long.
+# The sources and settings are those of the librocksdb-sys version in Cargo.lock. This is a unity build, which RocksDB tests
+# too ("make unity_test"): each unit includes about twenty sources, so the compiler parses the headers 17 times, not 342.
+# On an unknown platform the script prints nothing, and cargo builds the library itself, which takes six times as long.
 #
-# Progress goes to standard error. A second run takes less than a second.
+# Progress goes to standard error.
 set -eu
 
 checkout=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd)
@@ -30,23 +29,27 @@ esac
 settings="-O2 -std=c++20 -w -fPIC -ffunction-sections -fdata-sections -include cstdint -DNDEBUG=1 -DLZ4=1 -DHAVE_ALIGNED_NEW
     -DHAVE_UINT128_EXTENSION -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX $platform"
 
-# version CRATE: the one that the workspace builds with.
+# version CRATE: prints the crate's version from Cargo.lock.
 version() {
     sed -n "/^name = \"$1\"\$/{n;s/^version = \"\(.*\)\"\$/\1/p;}" "$checkout/Cargo.lock"
 }
 rocksdb=librocksdb-sys-$(version librocksdb-sys)
 lz4=lz4-sys-$(version lz4-sys)
 built=$cache/rocksdb/$rocksdb-$(printf '%s' "$settings" | cksum | cut -d ' ' -f 1)
+if [ "${1:-}" = quick ] && [ ! -f "$built/librocksdb.a" ]; then
+    settings="$settings -O0"
+    built=$built-quick
+fi
 
 # build DIRECTORY: leaves librocksdb.a there.
 build() {
-    echo "building RocksDB into $built: once for this machine, about four minutes on two cores" >&2
-    # Fetches the crates where that has not been done yet, and tells where they are.
+    echo "building RocksDB into $built: this takes a few minutes, once per host" >&2
+    # Downloads the crates if necessary, and lists their directories.
     manifests=$(cd "$checkout" && cargo metadata --locked --format-version 1 | tr ',' '\n' |
         sed -n 's/^"manifest_path":"\(.*\)\/Cargo.toml"$/\1/p')
     rocksdb_sources=$(printf '%s\n' "$manifests" | grep "/$rocksdb\$")
     lz4_sources=$(printf '%s\n' "$manifests" | grep "/$lz4\$")
-    # Neighbours share most headers, so they go into one unit, of half a megabyte each.
+    # Neighbouring sources share most headers, so they are combined into units of half a megabyte.
     (cd "$rocksdb_sources/rocksdb" && grep -v 'build_version.cc' ../rocksdb_lib_sources.txt | xargs wc -c) |
         awk -v directory="$1" '$2 != "total" {
             bytes += $1
@@ -66,11 +69,10 @@ if [ ! -f "$built/librocksdb.a" ]; then
     trap 'rm -rf "$unfinished"' EXIT
     trap 'exit 1' INT TERM
     build "$unfinished"
-    # Another run may have been quicker.
+    # A concurrent run may have finished first.
     mv -T "$unfinished" "$built" 2>/dev/null || [ -f "$built/librocksdb.a" ]
 fi
-# The linker looks here first, also for the runtime of the C++ compiler. Where its static form lies here, the programs need the
-# system's C library and nothing else.
+# The linker searches this directory first. With the static C++ runtime in it, the binaries depend on the C library only.
 static() {
     library=$("${CXX:-c++}" -print-file-name="$1")
     [ ! -f "$library" ] || [ "$(readlink "$built/$2")" = "$library" ] || ln -sf "$library" "$built/$2"

@@ -1,10 +1,10 @@
 #!/bin/sh
-# Installs from Debian's packages what the build and the tests need and this machine lacks, and says what and why. Does nothing
-# when nothing is missing. It needs no standard input, and root or sudo only if there is something to install.
+# Installs the missing Debian packages that the build and the tests need, and prints the reason for each. It needs root or
+# sudo only if something is missing, and never reads standard input.
 #
-#     scripts/setup.sh          # for the build and for all tests
-#     scripts/setup.sh nightly  # also for the tests of .ci/nightly
-#     scripts/setup.sh build    # for the build and the demo alone
+#     scripts/setup.sh          # for the build and all tests
+#     scripts/setup.sh nightly  # also for .ci/nightly
+#     scripts/setup.sh build    # for the build and the demo only
 #     scripts/setup.sh package  # for the build and the packages
 set -eu
 
@@ -23,7 +23,7 @@ have() {
     command -v "$1" >/dev/null 2>&1
 }
 
-# found FILE...: whether a pattern of the shell has found a file.
+# found FILE...: whether a glob matched a file.
 found() {
     [ -e "$1" ]
 }
@@ -37,14 +37,14 @@ found /usr/lib/llvm-*/lib/libclang.so || found /usr/lib/*/libclang.so || found /
     [ -n "${LIBCLANG_PATH:-}" ] ||
     need libclang-dev 'reads the headers of RocksDB for its Rust bindings'
 found /usr/lib/postgresql/*/bin/initdb || have initdb ||
-    need postgresql 'the tests and the demo start a private PostgreSQL from its programs'
+    need postgresql 'the tests and the demo start a private PostgreSQL from its binaries'
 if [ "$purpose" != build ]; then
     have dh || need debhelper 'makes the .deb'
     python3 -m pip --version >/dev/null 2>&1 || need python3-pip 'makes the wheel'
 fi
 if [ "$purpose" = tests ] || [ "$purpose" = nightly ]; then
     have mmdebstrap || need mmdebstrap 'a test installs the packages into an empty system'
-    have mariadbd || [ -x /usr/sbin/mariadbd ] || need mariadb-server-core 'tests start a private MariaDB from its programs'
+    have mariadbd || [ -x /usr/sbin/mariadbd ] || need mariadb-server-core 'tests start a private MariaDB from its binaries'
     have mariadb || need mariadb-client-core 'tests install the tables of MariaDB'
     python3 -c 'import ensurepip' 2>/dev/null || need python3-venv 'the Python client is tested in an environment of its own'
     have sqlite3 || need sqlite3 'a test runs the first program of the Python client'
@@ -82,7 +82,7 @@ if [ -n "$packages" ]; then
     $as_root env DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends $packages </dev/null
 fi
 
-# The version that the workspace names, the one that is there; the older of the two has to be the workspace's.
+# The installed Rust must be at least the workspace's rust-version.
 needed=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' "$checkout/Cargo.toml")
 get_rust="Install Rust $needed or newer with rustup: the Rust project's page 'Install Rust' has the command, and Debian from 13 on
 has it as a package (apt-get install rustup; rustup toolchain install stable). Then run again."
@@ -104,4 +104,4 @@ if [ "$purpose" != build ]; then
         }
     done
 fi
-echo "all that is needed for the $purpose is here"
+echo "all prerequisites are installed ($purpose)"

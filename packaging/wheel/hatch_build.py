@@ -1,4 +1,4 @@
-"""Says on which systems the programs run: scripts/package.sh has looked at what they need."""
+"""Sets the platform tag of the wheel, which scripts/package.sh derives from the binaries."""
 
 import os
 from typing import Any
