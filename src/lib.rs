@@ -17,4 +17,4 @@ pub mod bench {
 }
 
 const _: () =
-    assert!(!handfast_state_machine::MISTAKES_BUILT_IN, "a server must never be built with the feature `mutants`");
+    assert!(!handfast_state_machine::MUTANTS_BUILT_IN, "a server must never be built with the feature `mutants`");

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use handfast_db::{Database, Site};
+use handfast_db::{ConnectionPool, Database};
 use handfast_protocol::{Resource, ResourceName};
 
 use crate::dropped::DroppedMessages;
@@ -25,19 +25,19 @@ pub struct Pool {
 #[derive(Debug, Default)]
 struct PooledResource {
     /// The connection pool and its database type. The name may later be registered with another type.
-    site: Option<(&'static str, Arc<dyn Site>)>,
+    site: Option<(&'static str, Arc<dyn ConnectionPool>)>,
     /// The resource as the coordinator last described it. A last resource that is known joins with the request to commit.
     known: Option<Arc<Resource>>,
 }
 
 impl Pool {
-    pub fn site(&self, database: &dyn Database, name: &ResourceName) -> Arc<dyn Site> {
+    pub fn site(&self, database: &dyn Database, name: &ResourceName) -> Arc<dyn ConnectionPool> {
         let mut resources = self.resources();
-        let Some(pooled) = pooled(&mut resources, name) else { return database.site() };
+        let Some(pooled) = pooled(&mut resources, name) else { return database.new_pool() };
         match &pooled.site {
             Some((kind, site)) if *kind == database.name() => Arc::clone(site),
             _ => {
-                let site = database.site();
+                let site = database.new_pool();
                 pooled.site = Some((database.name(), Arc::clone(&site)));
                 site
             }

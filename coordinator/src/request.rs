@@ -199,7 +199,7 @@ pub enum RequestRefused {
     #[error("transaction {id} was rolled back: {reason}")]
     RolledBack { id: GlobalId, reason: RollbackReason },
     #[error("the commit of transaction {id} is in progress; query its outcome")]
-    CommitUnderWay { id: GlobalId },
+    CommitInProgress { id: GlobalId },
     #[error("transaction {id} can only be committed by the session that started it; start a new transaction")]
     OtherSession { id: GlobalId },
     #[error("resource {name} is not registered; add it with: handfast resource add {name} ...")]
@@ -240,7 +240,7 @@ pub enum RequestRefused {
         "the database of transaction {id} cannot be queried ({cause}); add --force only if it is permanently \
          lost"
     )]
-    DatabaseSilent { id: GlobalId, cause: CallFailed },
+    DatabaseUnavailable { id: GlobalId, cause: CallFailed },
     #[error(
         "resource {name} was last used by {}; if no other server still uses it, run: handfast resource adopt \
          {name}",

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use handfast_bench::{
-    BenchError, CONCURRENCY_MAX, Compared, Database, DiskLimit, Display, Figures, Ground, Kind, Load, Measured,
+    BenchError, CONCURRENCY_MAX, Compared, Database, DiskLimit, Display, Figures, Fixture, Kind, Load, Measured,
     SECONDS_MAX, WINDOW_MAX, measure_disk, run_load,
 };
 use handfast_client::Handfast;
@@ -266,10 +266,10 @@ pub async fn measure_limit(
     stopped: impl Future<Output = ()>,
 ) -> Result<(Figures, PathBuf), BenchError> {
     let directory = run.limit_dir(place);
-    display.say(|| format!("measuring the disk at {}", directory.display()));
+    display.show(|| format!("measuring the disk at {}", directory.display()));
     let limit = DiskLimit {
         directory: directory.clone(),
-        writers: load.under_way() as u64,
+        writers: load.in_flight() as u64,
         record_bytes: load.size,
         span: load.limit_span(),
     };
@@ -287,16 +287,16 @@ pub async fn measure(
     display: &Display,
     mut stopped: impl Future<Output = ()> + Unpin,
 ) -> Result<Measured, BenchError> {
-    let mut ground = Ground::new(handfast.clone(), kind);
+    let mut ground = Fixture::new(handfast.clone(), kind);
     let laid = tokio::select! {
-        laid = ground.lay(load, display) => laid,
+        laid = ground.prepare(load, display) => laid,
         () = &mut stopped => Err(BenchError::Interrupted),
     };
     let measured = match laid {
         Ok(work) => run_load(work.clients(handfast, load), load, display, stopped).await,
         Err(error) => Err(error),
     };
-    display.say(|| "cleaning up".to_owned());
+    display.show(|| "cleaning up".to_owned());
     let cleared = ground.clear().await;
     let measured = measured?;
     cleared.map(|()| measured)

@@ -6,7 +6,7 @@ use handfast_bench::{COMPARISONS_MAX, Display, Figures, Load};
 use serde::Serialize;
 
 use super::bench::{Run, measure, measure_limit};
-use super::bench_opponent::BaselineDatabase;
+use super::bench_baseline::BaselineDatabase;
 use super::output::print_report;
 use super::stop_signal::stop_signal;
 use super::{CommandError, Ended, Options, ServerPlace};
@@ -89,7 +89,7 @@ impl Args {
         let baseline_database = match &self.sqlite {
             Some(database) => BaselineDatabase::sqlite(database)?,
             None => {
-                display.say(|| "starting PostgreSQL".to_owned());
+                display.show(|| "starting PostgreSQL".to_owned());
                 BaselineDatabase::postgres(self.postgres.clone(), self.two_phase)?
             }
         };

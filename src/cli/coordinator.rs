@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
-use handfast_queue::manager::limits::BODY_BYTES_DEFAULT;
+use handfast_queue::leader::limits::BODY_BYTES_DEFAULT;
 
 use super::serve::{Common, data_directory, serve};
 use super::{CommandError, Ended, crash_points, environment, finish};

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub use handfast_crash_test::CrashTestError;
-use handfast_crash_test::witness::Witness;
+use handfast_crash_test::worker_recorder::WorkerRecorder;
 use handfast_crash_test::{Run, Settings, Work, draw_seed};
 use handfast_trigger::runner::{Observer, WORKERS_MAX};
 
@@ -43,7 +43,7 @@ pub struct Args {
     /// CSV file whose rows are sent to the trigger's queue
     #[arg(long, value_name = "FILE", requires = "trigger")]
     csv: Option<PathBuf>,
-    /// Application to run instead of the trigger, such as 'python worker.py'; see docs/guides/transactions.md for its
+    /// Application to run instead of the trigger, such as 'python worker.py'; see docs/guides/crash-testing.md for its
     /// requirements
     #[arg(long, value_name = "COMMAND", conflicts_with = "trigger")]
     program: Option<String>,
@@ -146,7 +146,7 @@ impl RecorderArgs {
     pub fn observer(self) -> Result<Option<Arc<dyn Observer>>, CommandError> {
         match (self.witness, self.witness_table) {
             (Some(path), Some(table)) => {
-                Ok(Some(Arc::new(Witness::create(&path, table)?.rejecting(self.witness_rejects))))
+                Ok(Some(Arc::new(WorkerRecorder::create(&path, table)?.rejecting(self.witness_rejects))))
             }
             _ => Ok(None),
         }

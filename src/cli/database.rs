@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use handfast_drivers::databases::Named;
+use handfast_drivers::databases::DatabaseLocation;
 use handfast_protocol::ResourceKind;
 
 use super::CommandError;
@@ -23,25 +23,25 @@ pub struct DatabaseArgs {
 }
 
 impl DatabaseArgs {
-    pub fn named(self) -> Result<Option<Named>, CommandError> {
+    pub fn named(self) -> Result<Option<DatabaseLocation>, CommandError> {
         if let Some(file) = self.sqlite {
-            return Ok(Some(Named::sqlite(absolute(&file)?)));
+            return Ok(Some(DatabaseLocation::sqlite(absolute(&file)?)));
         }
         if let Some(url) = self.postgres {
-            return Ok(Some(Named::postgres(url)));
+            return Ok(Some(DatabaseLocation::postgres(url)));
         }
         self.database.as_deref().map(by_url).transpose()
     }
 }
 
-pub fn by_url(url: &str) -> Result<Named, CommandError> {
-    let named = Named::by_url(url).ok_or(CommandError::UnknownDatabase)?;
+pub fn by_url(url: &str) -> Result<DatabaseLocation, CommandError> {
+    let named = DatabaseLocation::by_url(url).ok_or(CommandError::UnknownDatabase)?;
     let address = if named.database.is_file() { absolute(named.address.as_ref())? } else { named.address };
-    Ok(Named { address, ..named })
+    Ok(DatabaseLocation { address, ..named })
 }
 
 /// Returns the resource kind. Fails if the database does not support the commit mode.
-pub fn kind(named: &Named, is_two_phase: bool) -> Result<ResourceKind, CommandError> {
+pub fn kind(named: &DatabaseLocation, is_two_phase: bool) -> Result<ResourceKind, CommandError> {
     named.database.kind(is_two_phase).ok_or(CommandError::CannotPrepare { database: named.database.name() })
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 pub use handfast_crash_test::demo::Error as DemoError;
 use handfast_crash_test::demo::{KillPlan, LedgerChoice, OrderSource, OwnSql, Settings};
 use handfast_crash_test::draw_seed;
-use handfast_drivers::databases::Named;
+use handfast_drivers::databases::DatabaseLocation;
 
 use super::database::by_url;
 use super::output::print_report;
@@ -116,7 +116,7 @@ impl Args {
             sum: self.sum,
             ledger: match (self.postgres, self.database) {
                 (Some(None), _) => LedgerChoice::PrivatePostgres,
-                (Some(Some(url)), _) => LedgerChoice::Own(Named::postgres(url)),
+                (Some(Some(url)), _) => LedgerChoice::Own(DatabaseLocation::postgres(url)),
                 (None, Some(url)) => LedgerChoice::Own(by_url(&url)?),
                 (None, None) => LedgerChoice::Sqlite,
             },

@@ -6,8 +6,8 @@
 
 mod backup;
 mod bench;
+mod bench_baseline;
 mod bench_compare;
-mod bench_opponent;
 mod cancel;
 mod completions;
 mod console;

@@ -12,7 +12,7 @@ use axum::response::Response;
 use handfast_server::net::refusals::{Refused, answer};
 use handfast_wire::{NO_PAGE_HEADER, SESSION_PATH};
 
-use handfast_server::auth::authenticator::{Arrival, Authenticator, Entered, NotEntered};
+use handfast_server::auth::authenticator::{AuthError, Authenticator, ConnectionInfo, Principal};
 use handfast_server::net::host_names::HostNames;
 
 /// Paths that need no authentication. Health probes have no key, and clients fetch the CA certificate before they have
@@ -22,20 +22,20 @@ const OPEN_TO_ALL: [&str; 2] = ["/health", "/ca.pem"];
 #[derive(Debug)]
 pub struct MiddlewareState {
     pub names: HostNames,
-    pub entrance: Authenticator,
+    pub authenticator: Authenticator,
 }
 
 /// Attaches the authenticated principal to the request and passes it on, or rejects it.
 pub async fn guard(State(state): State<Arc<MiddlewareState>>, mut request: Request, next: Next) -> Response {
     let (is_api, is_console) = (handfast_http::has(request.uri().path()), handfast_console::has(request.uri().path()));
     let answer = match (is_api, is_console) {
-        (true, _) => handfast_http::not_entered,
-        (_, true) => handfast_console::not_entered,
+        (true, _) => handfast_http::rejection_response,
+        (_, true) => handfast_console::rejection_response,
         (false, false) => answer,
     };
     if let Err(refused) = validate(&state.names, request.uri(), request.headers()) {
         if refused == Refused::Origin
-            && let Some(page) = handfast_http::ForeignPage::of(&request)
+            && let Some(page) = handfast_http::CrossOriginForm::of(&request)
         {
             // The queue may accept web forms from this origin. The request has no principal, so it can do nothing else.
             request.extensions_mut().insert(page);
@@ -43,26 +43,26 @@ pub async fn guard(State(state): State<Arc<MiddlewareState>>, mut request: Reque
         }
         return answer(StatusCode::FORBIDDEN, &refused);
     }
-    if !OPEN_TO_ALL.contains(&request.uri().path()) && !handfast_console::is_open_to_all(request.uri().path()) {
-        let admit_by = if is_console { Authenticator::admit_person } else { Authenticator::admit };
-        match admit(&state.entrance, admit_by, &request) {
-            Ok(entered) => drop(request.extensions_mut().insert(entered)),
-            Err(stranger) => return answer(StatusCode::UNAUTHORIZED, &stranger),
+    if !OPEN_TO_ALL.contains(&request.uri().path()) && !handfast_console::is_public(request.uri().path()) {
+        let admit_by = if is_console { Authenticator::authenticate_console } else { Authenticator::admit };
+        match admit(&state.authenticator, admit_by, &request) {
+            Ok(principal) => drop(request.extensions_mut().insert(principal)),
+            Err(unauthenticated) => return answer(StatusCode::UNAUTHORIZED, &unauthenticated),
         }
     }
     next.run(request).await
 }
 
-type AdmitBy = fn(&Authenticator, &Arrival, &HeaderMap) -> Result<Entered, NotEntered>;
+type AdmitBy = fn(&Authenticator, &ConnectionInfo, &HeaderMap) -> Result<Principal, AuthError>;
 
-fn admit(entrance: &Authenticator, admit_by: AdmitBy, request: &Request) -> Result<Entered, NotEntered> {
+fn admit(authenticator: &Authenticator, admit_by: AdmitBy, request: &Request) -> Result<Principal, AuthError> {
     // The listener adds this extension to every request.
-    let arrival = request.extensions().get::<Arrival>().ok_or(NotEntered::Nameless)?;
-    let entered = admit_by(entrance, arrival, request.headers())?;
-    if let Some(stranger) = &arrival.stranger {
-        stranger.has_entered();
+    let connection_info = request.extensions().get::<ConnectionInfo>().ok_or(AuthError::MissingCredentials)?;
+    let principal = admit_by(authenticator, connection_info, request.headers())?;
+    if let Some(unauthenticated) = &connection_info.unauthenticated {
+        unauthenticated.mark_authenticated();
     }
-    Ok(entered)
+    Ok(principal)
 }
 
 /// Checks the host, origin and content type of a request.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use handfast_tls::Fingerprint;
 
 use super::builder::ServerBuilder;
-use handfast_server::auth::authenticator::Door;
+use handfast_server::auth::authenticator::ListenerKind;
 use handfast_server::net::builtin_ca::BuiltInCa;
 use handfast_server::net::certificates::{Certificates, Source};
 use handfast_server::net::handshakes::Handshakes;
@@ -38,13 +38,13 @@ impl PublicEndpoint {
     pub fn open(
         data: &Path,
         address: SocketAddr,
-        door: Door,
+        listener_kind: ListenerKind,
         settings: &ServerBuilder,
     ) -> Result<PublicEndpoint, TlsError> {
         let advertised = settings.advertised.as_ref();
         let mut names = HostNames::of_machine(settings.host_names.clone());
         names.add(advertised.map(|address| address.host()));
-        let speaks_tls = door == Door::Network
+        let speaks_tls = listener_kind == ListenerKind::Network
             || settings.certificate.is_some()
             || settings.client_authority.is_some()
             || BuiltInCa::exists(data);
@@ -61,12 +61,12 @@ impl PublicEndpoint {
         let host = foreign.filter(|_| advertised.is_none() && settings.certificate.is_some()).unwrap_or(usual);
         let host = if host.parse::<std::net::Ipv6Addr>().is_ok() { format!("[{host}]") } else { host };
         let port = advertised.and_then(|address| address.port()).unwrap_or(address.port());
-        let url = match (door, &tls) {
-            (Door::Network, Some(Protection { pin: Some(pin), .. })) => format!("https://{host}:{port}#{pin}"),
-            (Door::Network, _) => format!("https://{host}:{port}"),
+        let url = match (listener_kind, &tls) {
+            (ListenerKind::Network, Some(Protection { pin: Some(pin), .. })) => format!("https://{host}:{port}#{pin}"),
+            (ListenerKind::Network, _) => format!("https://{host}:{port}"),
             // The server is behind a proxy that terminates TLS.
-            (Door::Own | Door::Loopback, _) if advertised.is_some() => format!("https://{host}:{port}"),
-            (Door::Own | Door::Loopback, _) => format!("http://{address}"),
+            (ListenerKind::Own | ListenerKind::Loopback, _) if advertised.is_some() => format!("https://{host}:{port}"),
+            (ListenerKind::Own | ListenerKind::Loopback, _) => format!("http://{address}"),
         };
         Ok(PublicEndpoint { names, url, tls })
     }
@@ -106,8 +106,8 @@ mod tests {
 
     fn url(address: &str, settings: &ServerBuilder) -> String {
         let (data, address) = (tempfile::tempdir().unwrap(), address.parse::<SocketAddr>().unwrap());
-        let door = if address.ip().is_loopback() { Door::Loopback } else { Door::Network };
-        PublicEndpoint::open(data.path(), address, door, settings).unwrap().url
+        let listener_kind = if address.ip().is_loopback() { ListenerKind::Loopback } else { ListenerKind::Network };
+        PublicEndpoint::open(data.path(), address, listener_kind, settings).unwrap().url
     }
 
     #[test]

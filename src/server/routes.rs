@@ -15,7 +15,7 @@ use handfast_wire::v1::resource_manager_server::ResourceManagerServer;
 use tonic::service::Routes;
 
 use super::middleware::{MiddlewareState, guard};
-use handfast_server::auth::authenticator::Entered;
+use handfast_server::auth::authenticator::Principal;
 use handfast_server::limits::MESSAGE_BYTES_MAX;
 use handfast_server::metrics::endpoint;
 use handfast_server::metrics::stats::ServerStats;
@@ -37,19 +37,19 @@ pub fn pages(
     body_bytes_max: usize,
 ) -> Routers {
     let sessions = service.sessions.clone();
-    let accounts = Arc::clone(&service.sessions.resources.accounts);
+    let stats = Arc::clone(&service.sessions.resources.stats);
     let manager_id = service.sessions.resources.identity.manager_id;
     let grpc = HandfastServer::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let grpc = match role {
         Role::QueueManager => {
-            let participant = Participant::new(accounts.core.clone(), manager_id);
+            let participant = Participant::new(stats.core.clone(), manager_id);
             Routes::new(grpc).add_service(ResourceManagerServer::new(participant))
         }
         // A standalone coordinator is never a participant in another coordinator's transactions.
         Role::Coordinator => Routes::new(grpc),
     };
-    let grpc = grpc_tools::add_to(grpc, accounts.core.clone());
-    let pages = Router::new().route("/health", get(health)).route("/metrics", get(scrape)).with_state((accounts, role));
+    let grpc = grpc_tools::add_to(grpc, stats.core.clone());
+    let pages = Router::new().route("/health", get(health)).route("/metrics", get(scrape)).with_state((stats, role));
     let authority = Router::new().route("/ca.pem", get(show_authority)).with_state(authority);
     // A nested router does not match its root path with a trailing slash.
     let queues = Router::new()
@@ -85,8 +85,8 @@ async fn nothing_here(headers: HeaderMap) -> Response {
 }
 
 /// 200 while requests are served, 503 while the server starts or stops.
-async fn health(State((accounts, _)): State<(Arc<ServerStats>, Role)>) -> Response {
-    match accounts.core.is_leading().await {
+async fn health(State((stats, _)): State<(Arc<ServerStats>, Role)>) -> Response {
+    match stats.core.is_leading().await {
         Ok(true) => (StatusCode::OK, "serving\n").into_response(),
         Ok(false) => (StatusCode::SERVICE_UNAVAILABLE, "starting\n").into_response(),
         Err(_) => (StatusCode::SERVICE_UNAVAILABLE, "stopping\n").into_response(),
@@ -95,10 +95,10 @@ async fn health(State((accounts, _)): State<(Arc<ServerStats>, Role)>) -> Respon
 
 /// The Prometheus text format, version 0.0.4.
 async fn scrape(
-    State((accounts, role)): State<(Arc<ServerStats>, Role)>,
-    Extension(entered): Extension<Entered>,
+    State((stats, role)): State<(Arc<ServerStats>, Role)>,
+    Extension(principal): Extension<Principal>,
 ) -> Response {
-    match endpoint::render(&accounts, role, entered.user).await {
+    match endpoint::render(&stats, role, principal.user).await {
         Some(text) => ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response(),
         None => (StatusCode::SERVICE_UNAVAILABLE, "not serving\n").into_response(),
     }

@@ -18,7 +18,7 @@ use handfast_client::{Handfast, RequestError};
 use handfast_crash_points::{CrashPoint, reach};
 use handfast_drivers::{Drivers, Secrets};
 use handfast_protocol::{RemoteName, UserName};
-use handfast_queue::manager;
+use handfast_queue::leader;
 use handfast_replica::{Replica, ReplicaConfig, StartError, StopReason};
 use handfast_state_machine::{Fatal, Node, Request, Sizes};
 use handfast_store::Deferred;
@@ -119,7 +119,7 @@ pub struct Server {
     tasks: JoinSet<ServeError>,
     sessions: Arc<Sessions>,
     url: String,
-    entrance: Authenticator,
+    authenticator: Authenticator,
     /// The key that the server generated for its first user.
     first_key: Option<String>,
     stopping: watch::Sender<bool>,
@@ -146,7 +146,7 @@ impl Server {
             listeners.bind_file(path).map_err(|cause| ServeError::Socket { path: path.clone(), cause })?;
         }
         let PublicEndpoint { names, url, tls } =
-            PublicEndpoint::open(directory.path(), listeners.address, listeners.door, &settings)?;
+            PublicEndpoint::open(directory.path(), listeners.address, listeners.listener_kind, &settings)?;
         let (times, (effects, wanted)) = (Arc::new(Times::default()), effects());
         let Started { core, thread, core_ended, replica, flusher, applied } =
             start_core(&directory, sizes(&options, settings.max_stored), &times, effects).await?;
@@ -161,8 +161,8 @@ impl Server {
         let data = std::path::absolute(directory.path()).unwrap_or_else(|_| directory.path().to_owned());
         let (address, manager_id) = (listeners.address, directory.manager_id());
         let identity = SessionIdentity { manager_id, data_directory: data.clone(), address, url: url.clone() };
-        let entrance = Authenticator::new(core.users());
-        let accounts = ServerStats {
+        let authenticator = Authenticator::new(core.users());
+        let stats = ServerStats {
             core: core.clone(),
             replica: replica.clone(),
             store: flusher.clone(),
@@ -171,15 +171,15 @@ impl Server {
             sessions: Arc::default(),
             started: SystemTime::now(),
             times,
-            entrance: entrance.clone(),
+            authenticator: authenticator.clone(),
             certificates: tls.as_ref().map(|tls| Arc::clone(&tls.certificates)),
             requested: Arc::new(Semaphore::new(REQUESTED_KIB_MAX)),
         };
-        let resources = Arc::new(AdminService::new(Arc::new(accounts), drivers, identity, options.role));
+        let resources = Arc::new(AdminService::new(Arc::new(stats), drivers, identity, options.role));
         let sessions = Sessions::new(core.clone(), resources, stop.clone(), replica.leadership());
         let service = Service { sessions: sessions.clone() };
         let authority = tls.as_ref().and_then(|tls| tls.authority.clone());
-        let state = MiddlewareState { names, entrance: entrance.clone() };
+        let state = MiddlewareState { names, authenticator: authenticator.clone() };
         let pages = pages(options.role, service, state, authority, options.max_body);
         let listening = listen(listeners, pages, tls.map(|tls| tls.handshakes), stop);
         let sessions = Arc::new(sessions);
@@ -193,7 +193,7 @@ impl Server {
             tasks,
             sessions,
             url,
-            entrance,
+            authenticator,
             first_key: None,
             stopping,
             _directory: directory,
@@ -209,7 +209,9 @@ impl Server {
 
     /// Creates an administrator if there are no users yet. Returns the key if the server generated it.
     async fn add_first_user(&self, first: Option<FirstUser>) -> Result<Option<String>, ServeError> {
-        let Some(FirstUser { name, key: file }) = first.filter(|_| !self.entrance.has_users()) else { return Ok(None) };
+        let Some(FirstUser { name, key: file }) = first.filter(|_| !self.authenticator.has_users()) else {
+            return Ok(None);
+        };
         let failed = |reason: String| ServeError::FirstUser { name: name.clone(), reason };
         let key = match &file {
             Some(file) => keys::in_file(file).map_err(|error| failed(error.to_string()))?,
@@ -260,7 +262,7 @@ impl Server {
 
     /// Whether a user has ever been added, so that clients can authenticate with a key or a certificate.
     pub fn has_users(&self) -> bool {
-        self.entrance.has_users()
+        self.authenticator.has_users()
     }
 
     /// Takes the key of the first user, if this start created the user and generated the key. The key cannot be
@@ -391,7 +393,7 @@ fn failure(ended: Result<ServeError, tokio::task::JoinError>) -> ServeError {
 fn sizes(options: &ServeOptions, quota: Option<u64>) -> Sizes {
     let (body_bytes_max, reserve_bytes) = (options.max_body, options.reserve);
     let stored_bytes_max = quota.unwrap_or(u64::MAX);
-    let queues = manager::Sizes { body_bytes_max, reserve_bytes, stored_bytes_max, ..manager::Sizes::default() };
+    let queues = leader::Sizes { body_bytes_max, reserve_bytes, stored_bytes_max, ..leader::Sizes::default() };
     Sizes { queues, ..Sizes::default() }
 }
 

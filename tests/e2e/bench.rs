@@ -198,7 +198,7 @@ fn a_comparison_with_sqlite_removes_its_files() {
         left.map(|entry| entry.unwrap().file_name()).filter(|name| name != "data" && name != "serve.log").collect();
     assert!(left.is_empty(), "{left:?}");
     let no_pair = server.run(&["bench", "compare", "send", "--sqlite", "bench.db"]);
-    assert!(no_pair.refused(1).contains("say: handfast bench compare pair --sqlite FILE"), "{}", no_pair.stderr);
+    assert!(no_pair.refused(1).contains("run: handfast bench compare pair --sqlite FILE"), "{}", no_pair.stderr);
 }
 
 #[test]
@@ -246,7 +246,7 @@ fn invalid_benchmarks_are_refused_with_a_remedy() {
     let too_much = server.run(&["bench", "send", "--size", "1048576", "--concurrency", "1000"]);
     assert_eq!(
         too_much.refused(1),
-        "error: 1000 messages of 1048576 bytes are more than the 268435456 bytes that may be under way; choose a smaller \
+        "error: 1000 messages of 1048576 bytes exceed the limit of 268435456 bytes in flight; choose a smaller \
          --size or --concurrency\n"
     );
     let no_directory = server.run(&["bench", "send", "--limit-dir", "/nowhere"]);
@@ -256,10 +256,6 @@ fn invalid_benchmarks_are_refused_with_a_remedy() {
     let unreachable = server.run(&["bench", "pair", "--seconds", "1", "--postgres", "postgres://x@127.0.0.1:1/x"]);
     assert!(unreachable.refused(1).contains("resource bench cannot be added"), "{}", unreachable.stderr);
     let no_baseline = server.run(&["bench", "compare", "send", "--postgres", "postgres://x@127.0.0.1:1/x"]);
-    assert!(
-        no_baseline.refused(1).starts_with("error: the PostgreSQL that is compared with: "),
-        "{}",
-        no_baseline.stderr
-    );
+    assert!(no_baseline.refused(1).starts_with("error: the PostgreSQL baseline failed: "), "{}", no_baseline.stderr);
     assert_clean(&server);
 }

@@ -14,26 +14,26 @@ impl Ending {
     /// Blames the messages if the database is otherwise healthy. Applies to unclassified error codes, and to work that
     /// the database cancelled for the second time.
     pub(super) async fn judge(&self, failure: BranchFailure) -> BranchFailure {
-        let Some(refused) = failure.doubt() else { return failure };
+        let Some(refused) = failure.pending_refusal() else { return failure };
         let may_count = refused.fault != Fault::Cut || self.counts_cuts;
-        let is_to_blame = may_count && is_well(&self.pool, &refused.by).await;
-        failure.judged(is_to_blame)
+        let is_to_blame = may_count && is_healthy(&self.pool, &refused.by).await;
+        failure.with_blame(is_to_blame)
     }
 
     /// Overrides the application's blame if the database was at fault.
     pub(super) async fn fair(&self, blame: Blame) -> Blame {
-        let refused = self.failure.as_ref().and_then(BranchFailure::doubt);
+        let refused = self.failure.as_ref().and_then(BranchFailure::pending_refusal);
         match (refused, blame) {
             (_, Blame::Message { .. }) if self.failure.as_ref().is_some_and(BranchFailure::has_waited) => Blame::None,
-            (Some(refused), Blame::Message { .. }) if !is_well(&self.pool, &refused.by).await => Blame::None,
+            (Some(refused), Blame::Message { .. }) if !is_healthy(&self.pool, &refused.by).await => Blame::None,
             (_, blame) => blame,
         }
     }
 }
 
 /// Returns whether the database accepts a new connection.
-async fn is_well(pool: &Pool, resource: &Arc<Resource>) -> bool {
+async fn is_healthy(pool: &Pool, resource: &Arc<Resource>) -> bool {
     let Some(database) = handfast_drivers::databases::of(resource.kind) else { return false };
     let site = pool.site(database, &resource.name);
-    timeout(DATABASE_CONNECT_WITHIN, site.is_well(resource)).await.unwrap_or(false)
+    timeout(DATABASE_CONNECT_WITHIN, site.is_healthy(resource)).await.unwrap_or(false)
 }

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures_util::Stream;
-use handfast_db::is_host_here;
+use handfast_db::is_local_host;
 use handfast_tls::{Connector, Fingerprint, Trust};
 use handfast_wire::v1::handfast_client::HandfastClient;
 use handfast_wire::{from_no_page, v1};
@@ -126,7 +126,7 @@ impl Remote {
 
     /// Returns whether a key can be sent safely: over TLS or to a loopback host. Only the host name is known here.
     fn is_private(&self) -> bool {
-        self.tls.is_some() || is_host_here(self.endpoint.uri().host().unwrap_or_default())
+        self.tls.is_some() || is_local_host(self.endpoint.uri().host().unwrap_or_default())
     }
 }
 

@@ -7,7 +7,7 @@ use std::io;
 
 use bytes::Bytes;
 use futures_util::stream;
-use handfast_db::{is_here, open_first};
+use handfast_db::{is_local, open_first};
 use handfast_wire::{Delimited, HEARTBEAT, SESSION_PATH, SESSION_PROTOCOL, v1};
 use hyper::header::{AUTHORIZATION, CONNECTION, HOST, UPGRADE};
 use hyper::{Request, StatusCode};
@@ -55,7 +55,7 @@ pub async fn upgrade(remote: &Remote) -> Result<Upgraded, Box<dyn Error + Send +
         let stream = TcpStream::connect(place).await?;
         stream.set_nodelay(true)?;
         // A key never travels in clear (S4).
-        ask(stream, &address, key.filter(|_| is_here(&place))).await
+        ask(stream, &address, key.filter(|_| is_local(&place))).await
     })
     .await
 }

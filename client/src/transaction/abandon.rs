@@ -58,7 +58,7 @@ impl Drop for Transaction {
         let runtime = self.own.session.runtime().clone();
         let unknown = self.blame_of_drop();
         let failure = self.failure();
-        let is_doubtful = failure.as_ref().is_some_and(|failure| failure.doubt().is_some());
+        let is_doubtful = failure.as_ref().is_some_and(|failure| failure.pending_refusal().is_some());
         let blame = failure.map(|failure| failure.blame).unwrap_or_default();
         let is_uncertain = self.joining.is_some() || is_doubtful;
         if self.commit_request.is_some() || is_uncertain && blame != Blame::None {

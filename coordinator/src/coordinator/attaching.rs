@@ -86,7 +86,7 @@ impl Coordinator {
             }
             // The late answer to a question that was asked before the operator's.
             Ok(_) if was_attached && adopt.is_none() => Ok(Answer::Done),
-            Ok(_) if is(Mutant::AdoptsUnasked) => {
+            Ok(_) if is(Mutant::AdoptsWithoutOperator) => {
                 attachment.attach_state = AttachState::Attached;
                 attachment.adopted = true;
                 Ok(Answer::Done)

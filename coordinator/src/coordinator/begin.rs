@@ -16,7 +16,7 @@ use crate::{Answer, CallFailed, Enlisted, Remembered, RequestRefused};
 impl Coordinator {
     pub(super) fn own_id(&self, sequence: u64) -> GlobalId {
         let id = self.identity.id(sequence);
-        if is(Mutant::NamesAgain) { GlobalId { epoch: 1, ..id } } else { id }
+        if is(Mutant::ReusesTransactionIds) { GlobalId { epoch: 1, ..id } } else { id }
     }
 
     /// Whether this coordinator issued the id. An id with the current epoch that it did not issue comes from a lost

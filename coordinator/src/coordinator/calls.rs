@@ -178,7 +178,7 @@ impl Coordinator {
     /// Whether branches of this resource are told in the order of the decisions (P19).
     pub(super) fn is_ordered(&self, name: &ResourceName) -> bool {
         let is_service = |attachment: &super::attachment::Attachment| attachment.resource.kind == ResourceKind::Service;
-        self.attachments.get(name).is_some_and(is_service) && !is(Mutant::TellsOutOfOrder)
+        self.attachments.get(name).is_some_and(is_service) && !is(Mutant::NotifiesOutOfOrder)
     }
 }
 

@@ -38,7 +38,7 @@ impl Coordinator {
             self.join(id, &last.resource.name);
         }
         for waiting in self.leave_queues(id) {
-            self.answer(cx, waiting, Err(RequestRefused::CommitUnderWay { id }));
+            self.answer(cx, waiting, Err(RequestRefused::CommitInProgress { id }));
         }
         let transaction = self.transactions.get_mut(&id).expect("it is active");
         transaction.phase = Phase::Preparing;
@@ -63,7 +63,7 @@ impl Coordinator {
     /// Answers a request to commit that comes again after the end, because the first answer may have been lost.
     fn committed_before(&self, cx: &Context<'_>, id: GlobalId) -> Result<Result<Answer, RequestRefused>, StoreError> {
         if self.transactions.contains_key(&id) {
-            return Ok(Err(RequestRefused::CommitUnderWay { id }));
+            return Ok(Err(RequestRefused::CommitInProgress { id }));
         }
         Ok(match self.known(cx, id)? {
             Ok(KnownOutcome::RolledBack(reason)) => Err(RequestRefused::RolledBack { id, reason }),

@@ -34,7 +34,7 @@ impl Coordinator {
             }
             Phase::Active | Phase::Preparing => self.answer(cx, request, Err(RequestRefused::NotInDoubt { id })),
             Phase::Deciding | Phase::Delegating => {
-                self.answer(cx, request, Err(RequestRefused::CommitUnderWay { id }));
+                self.answer(cx, request, Err(RequestRefused::CommitInProgress { id }));
             }
             Phase::Delegated | Phase::InDoubt | Phase::Concluding { .. } => {
                 self.resolve_via_database(cx, id, Resolver { request, outcome, force });
@@ -44,7 +44,7 @@ impl Coordinator {
             }
             Phase::Ending { .. } if force => self.give_up(cx, request, id),
             Phase::Ending { .. } if transaction.resolvers.len() >= WAITING_FOR_ONE_MAX => {
-                self.answer(cx, request, Err(RequestRefused::CommitUnderWay { id }));
+                self.answer(cx, request, Err(RequestRefused::CommitInProgress { id }));
             }
             Phase::Ending { .. } => {
                 transaction.resolvers.push(Resolver { request, outcome, force });
@@ -80,7 +80,7 @@ impl Coordinator {
     fn resolve_via_database(&mut self, cx: &mut Context<'_>, id: GlobalId, resolver: Resolver) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         if transaction.resolvers.len() >= WAITING_FOR_ONE_MAX {
-            return self.answer(cx, resolver.request, Err(RequestRefused::CommitUnderWay { id }));
+            return self.answer(cx, resolver.request, Err(RequestRefused::CommitInProgress { id }));
         }
         transaction.resolvers.push(resolver);
         // A client that is committing is not cut short: its report, its loss or its silence comes first (P11). If the outcome is
@@ -120,7 +120,7 @@ impl Coordinator {
                 forced = forced.or(Some(resolver.outcome));
                 self.transactions.get_mut(&id).expect("it was there above").resolvers.push(resolver);
             } else {
-                let refused = RequestRefused::DatabaseSilent { id, cause: failure.clone() };
+                let refused = RequestRefused::DatabaseUnavailable { id, cause: failure.clone() };
                 self.answer(cx, resolver.request, Err(refused));
             }
         }
@@ -156,7 +156,7 @@ impl Coordinator {
         let (gone, silent): (Vec<_>, Vec<_>) = failures.partition(|(_, failure)| is_unreachable(failure));
         let Some((last, others)) = gone.split_last() else {
             let answer = match silent.into_iter().next() {
-                Some((_, cause)) => Err(RequestRefused::DatabaseSilent { id, cause }),
+                Some((_, cause)) => Err(RequestRefused::DatabaseUnavailable { id, cause }),
                 None => Ok(self.resolved(cx, id, outcome)),
             };
             return self.answer(cx, request, answer);

@@ -98,7 +98,7 @@ impl Coordinator {
     /// The refusal of a request that needs an active transaction, for one that is not active (P5).
     pub(super) fn not_active(&self, cx: &Context<'_>, id: GlobalId) -> Result<RequestRefused, StoreError> {
         if self.transactions.contains_key(&id) {
-            return Ok(RequestRefused::CommitUnderWay { id });
+            return Ok(RequestRefused::CommitInProgress { id });
         }
         Ok(match self.known(cx, id)? {
             Ok(KnownOutcome::RolledBack(reason)) => RequestRefused::RolledBack { id, reason },

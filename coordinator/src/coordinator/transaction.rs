@@ -190,7 +190,7 @@ impl LiveTransaction {
         };
         self.phase == Phase::Ending { outcome: Outcome::Committed }
             && self.branches.values().any(unacknowledged)
-            && !is(Mutant::AnswersBeforeServices)
+            && !is(Mutant::RespondsBeforeServices)
     }
 }
 

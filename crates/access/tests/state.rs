@@ -105,7 +105,7 @@ fn a_queue_belongs_to_its_creator_and_then_to_its_heir() {
 }
 
 #[test]
-fn a_key_opens_until_it_ends_or_is_removed() {
+fn a_key_is_valid_until_it_expires_or_is_removed() {
     let mut world = World::new();
     assert!(!world.state.has_users());
     let ann = world.add("ann", Kind::User);
@@ -124,7 +124,7 @@ fn a_key_opens_until_it_ends_or_is_removed() {
 }
 
 #[test]
-fn what_every_server_has_stays() {
+fn built_in_groups_cannot_be_changed() {
     let mut world = World::new();
     for built_in in ["everyone", "administrators", "administrator"] {
         let add = Command::Add { name: name(built_in), kind: Kind::User, groups: Vec::new(), key: None };

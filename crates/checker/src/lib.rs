@@ -20,6 +20,6 @@ pub mod properties;
 mod report;
 mod smallest;
 
-pub use properties::judge;
+pub use properties::check_history;
 pub use report::{Report, Verdict, Violation};
 pub use smallest::smallest;

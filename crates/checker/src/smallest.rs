@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::check_history;
 use crate::history::{Event, EventKind, Fact, Finding, History, Message, Op};
-use crate::judge;
 
 /// A part of the history that still breaks the property. Nothing more can be left out of it in one piece.
 pub fn smallest(history: &History, property: &str) -> History {
-    let breaks = |part: &History| judge(part).violations().any(|violation| violation.id == property);
+    let breaks = |part: &History| check_history(part).violations().any(|violation| violation.id == property);
     let groups = Groups::of(history);
     let kept = reduce(groups.count, |kept| breaks(&groups.part(history, kept)));
     let part = groups.part(history, &kept);

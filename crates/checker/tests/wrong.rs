@@ -9,7 +9,7 @@
 use std::path::{Path, PathBuf};
 
 use handfast_checker::history::History;
-use handfast_checker::{judge, smallest};
+use handfast_checker::{check_history, smallest};
 
 const GOOD: &str = include_str!("good.jsonl");
 
@@ -84,7 +84,7 @@ fn only_line<'a>(text: &'a str, part: &str) -> &'a str {
 
 #[test]
 fn a_valid_history_passes_and_exercises_every_property() {
-    let report = judge(&History::of_text(GOOD).unwrap());
+    let report = check_history(&History::of_text(GOOD).unwrap());
     assert_eq!(report.violations().map(|wrong| wrong.to_string()).collect::<Vec<_>>(), Vec::<String>::new());
     let idle: Vec<_> = report.verdicts.iter().filter(|verdict| verdict.checks == 0).map(|verdict| verdict.id).collect();
     assert_eq!(idle, Vec::<&str>::new());
@@ -110,13 +110,13 @@ fn nonsense_is_rejected_without_a_panic() {
     let backwards = lines.iter().rev().map(|line| line.to_string());
     let greater = lines.iter().map(|line| extreme(line));
     for text in [backwards.collect::<Vec<String>>().join("\n"), greater.collect::<Vec<String>>().join("\n")] {
-        assert!(!judge(&History::of_text(&text).unwrap()).is_good());
+        assert!(!check_history(&History::of_text(&text).unwrap()).is_good());
     }
 }
 
 #[test]
 fn each_property_detects_its_violations() {
-    let report = judge(&History::of_text(GOOD).unwrap());
+    let report = check_history(&History::of_text(GOOD).unwrap());
     for verdict in &report.verdicts {
         let path = wrong(&format!("{}.txt", verdict.id.to_lowercase()));
         let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -124,7 +124,7 @@ fn each_property_detects_its_violations() {
         assert!(cases.len() >= 2, "{} has fewer than two wrong histories", verdict.id);
         for case in &mut cases {
             let history = History::of_text(&case.corrupt()).unwrap_or_else(|error| panic!("{}: {error}", case.title));
-            let violations: Vec<String> = judge(&history).violations().map(|wrong| wrong.to_string()).collect();
+            let violations: Vec<String> = check_history(&history).violations().map(|wrong| wrong.to_string()).collect();
             let is_seen =
                 violations.iter().any(|violation| violation.starts_with(&format!("{} ({})", verdict.name, verdict.id)));
             assert!(is_seen, "{} does not see: {}; said is {violations:#?}", verdict.id, case.title);
@@ -148,9 +148,9 @@ fn a_minimal_history_keeps_the_violation() {
     for path in std::fs::read_dir(wrong("")).unwrap() {
         for case in cases(&std::fs::read_to_string(path.unwrap().path()).unwrap()) {
             let history = History::of_text(&case.corrupt()).unwrap();
-            for violation in judge(&history).violations() {
+            for violation in check_history(&history).violations() {
                 let part = smallest(&history, violation.id);
-                let breaks = |part: &History| judge(part).violations().any(|other| other.id == violation.id);
+                let breaks = |part: &History| check_history(part).violations().any(|other| other.id == violation.id);
                 assert!(breaks(&part), "{}: the part shows nothing: {}", case.title, part.to_text());
                 sizes.push((part.events.len(), violation.id, case.title.clone(), part));
             }

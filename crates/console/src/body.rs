@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
+use super::format::{grouped, visible};
 use super::limits::{BODY_SHOWN_BYTES, HEX_SHOWN_BYTES, JSON_SHOWN_BYTES};
-use super::words::{grouped, visible};
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct ShownBody {

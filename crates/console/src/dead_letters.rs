@@ -9,15 +9,15 @@ use handfast_client::{CommitOutcome, DeadLetterGroup, DeadLetterReason, PeekedMe
 use handfast_protocol::{Blame, DeadLetter, MessageId, QueueName};
 use handfast_queue::{GroupId, Grouping, QueueId};
 
+use super::alerts::sentence;
+use super::error::PageError;
 use super::fields::{Fields, address};
-use super::frame::{At, Layout};
+use super::format::{RelativeTime, counted, grouped};
+use super::layout::{At, Layout};
 use super::limits::{DEAD_LETTERS_READ_MAX, MESSAGES_SHOWN, PREVIEW_BYTES};
-use super::needs::sentence;
 use super::queue::MessageRow;
 use super::queues::redirect;
-use super::trouble::PageError;
-use super::visitor::{ConsoleUser, if_allowed};
-use super::words::{RelativeTime, counted, grouped};
+use super::user::{ConsoleUser, if_allowed};
 use super::{Console, page};
 
 /// Dead letters read per peek request.

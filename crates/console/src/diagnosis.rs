@@ -1,10 +1,10 @@
 //! Explains why a transaction is unfinished, and how to resolve it safely.
 
 use handfast_client::{BranchView, ResourceView, TransactionView};
-use handfast_drivers::Sighting;
+use handfast_drivers::BranchStatus;
 use handfast_protocol::{CallFailed, Outcome};
 
-use super::words::visible;
+use super::format::visible;
 
 /// The cause of an unfinished transaction and the action that resolves it.
 #[derive(Debug, PartialEq, Eq)]
@@ -105,18 +105,18 @@ fn sentence_of(suggestion: &str) -> String {
 }
 
 /// Describes a database's status for a transaction, as a headline and an explanation.
-pub fn describe_status(seen: &Result<Sighting, CallFailed>) -> (String, &'static str) {
+pub fn describe_status(seen: &Result<BranchStatus, CallFailed>) -> (String, &'static str) {
     match seen {
-        Ok(Sighting { marker: Some(Outcome::Committed), .. }) => {
+        Ok(BranchStatus { marker: Some(Outcome::Committed), .. }) => {
             ("Committed".to_owned(), "The transaction's marker row is present.")
         }
-        Ok(Sighting { marker: Some(Outcome::RolledBack), .. }) => {
+        Ok(BranchStatus { marker: Some(Outcome::RolledBack), .. }) => {
             ("Rolled back".to_owned(), "A marker row records the rollback and prevents a late commit.")
         }
-        Ok(Sighting { is_prepared: true, .. }) => {
+        Ok(BranchStatus { is_prepared: true, .. }) => {
             ("Prepared".to_owned(), "The branch holds its locks and is waiting for the decision.")
         }
-        Ok(Sighting { .. }) => ("Not committed".to_owned(), "There is no marker row for this transaction."),
+        Ok(BranchStatus { .. }) => ("Not committed".to_owned(), "There is no marker row for this transaction."),
         Err(failed) => (
             "No response".to_owned(),
             if matches!(failed, CallFailed::TimedOut { .. }) { "The request timed out." } else { "" },

@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use handfast_protocol::QueueName;
 use url::form_urlencoded::{Serializer, parse};
 
-use super::trouble::PageError;
+use super::error::PageError;
 
 #[derive(Debug)]
 pub struct Fields(Vec<(String, String)>);

@@ -6,12 +6,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use handfast_protocol::QueueName;
-use handfast_queue::manager::{Answer as Queued, QueueView, Request as AskQueues};
+use handfast_queue::leader::{Answer as Queued, QueueView, Request as AskQueues};
 use handfast_state_machine::{Answer, Request};
 
-use super::curve::Chart;
+use super::chart::Chart;
+use super::format::approximate;
 use super::limits::{MINUTES_MAX, QUEUES_DRAWN, RATES_MAX, SAMPLE_EVERY, SAMPLES_MAX, SAMPLES_PER_MINUTE};
-use super::words::approximate;
 use handfast_server::{Role, Sessions};
 
 /// Sampling takes at most 1/200 of the core thread's time, so a server with very many queues is sampled less often.

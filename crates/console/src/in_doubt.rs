@@ -9,13 +9,13 @@ use handfast_client::{Force, Handfast, RefusalCode, RequestError, ResourceView, 
 use handfast_protocol::{GlobalId, Outcome};
 
 use super::diagnosis::{Diagnosis, Resolution, describe_status};
+use super::error::PageError;
 use super::fields::Fields;
-use super::frame::{At, Layout};
+use super::format::{RelativeTime, approximate, grouped, visible};
+use super::layout::{At, Layout};
 use super::limits::IN_DOUBT_MAX;
 use super::queues::redirect;
-use super::trouble::PageError;
-use super::visitor::ConsoleUser;
-use super::words::{RelativeTime, approximate, grouped, visible};
+use super::user::ConsoleUser;
 use super::{Console, page};
 
 /// Transactions listed individually per cause.
@@ -165,7 +165,7 @@ async fn look(
     let of_view =
         |found: &&ResourceView| view.branches.iter().any(|branch| branch.resource == found.resource.name.as_str());
     let looks = resources.iter().filter(of_view).map(async |found| {
-        let seen = console.sessions.resources.sight(&found.resource, id).await?;
+        let seen = console.sessions.resources.branch_status(&found.resource, id).await?;
         let (headline, means) = describe_status(&seen);
         let means = seen.as_ref().err().map_or_else(|| means.to_owned(), |failed| visible(&failed.to_string()));
         Some(DatabaseStatus { resource: found.resource.name.to_string(), headline, means, is_silent: seen.is_err() })

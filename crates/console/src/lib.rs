@@ -13,24 +13,24 @@
 //! | `history`, `chart` | recent metrics and their charts |
 //! | `layout`, `fields`, `format`, `error` | navigation, form fields, formatting and error pages |
 
+mod alerts;
 mod body;
-mod curve;
+mod chart;
 mod dead_letters;
 mod diagnosis;
+mod error;
 mod fields;
-mod frame;
+mod format;
 mod history;
 mod in_doubt;
+mod layout;
 mod limits;
+mod login;
 mod message;
-mod needs;
-mod now;
+mod overview;
 mod queue;
 mod queues;
-mod sign_in;
-mod trouble;
-mod visitor;
-mod words;
+mod user;
 
 use std::sync::Arc;
 
@@ -42,11 +42,11 @@ use axum::middleware::{Next, from_fn};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{get, post};
 
+use self::error::PageError;
 use self::history::History;
-use self::trouble::PageError;
 use handfast_server::{Role, Sessions};
 
-pub use self::trouble::not_entered;
+pub use self::error::rejection_response;
 
 /// The first segments of all console paths.
 const PATH_ROOTS: [&str; 12] = [
@@ -76,7 +76,7 @@ pub fn has(path: &str) -> bool {
 }
 
 /// Whether the path is served without a login.
-pub fn is_open_to_all(path: &str) -> bool {
+pub fn is_public(path: &str) -> bool {
     PUBLIC_PATHS.contains(&path)
 }
 
@@ -105,13 +105,13 @@ pub fn routes(sessions: Sessions, role: Role) -> Router {
         .route("/dead-letters/drop", post(dead_letters::discard));
     let queues = if role == Role::QueueManager { queues } else { Router::new() };
     Router::new()
-        .route("/", get(now::show))
+        .route("/", get(overview::show))
         .merge(queues)
         .route("/in-doubt", get(in_doubt::list))
         .route("/transaction", get(in_doubt::show))
         .route("/transaction/resolve", post(in_doubt::resolve))
-        .route("/sign-in", get(sign_in::show).post(sign_in::log_in))
-        .route("/sign-out", post(sign_in::log_out))
+        .route("/sign-in", get(login::show).post(login::log_in))
+        .route("/sign-out", post(login::log_out))
         .layer(from_fn(only_own_forms))
         .route("/style.css", get(async || asset("text/css", include_str!("style.css"))))
         .route("/script.js", get(async || asset("text/javascript", include_str!("script.js"))))

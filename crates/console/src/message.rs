@@ -7,16 +7,16 @@ use handfast_client::{Handfast, Message, PeekedMessage, QueuePosition, Received}
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
 use handfast_protocol::{Priority, QueueName, SENDER_HEADER, duration_text};
 
+use super::alerts::sentence;
 use super::body::ShownBody;
 use super::dead_letters::describe_reason;
+use super::error::PageError;
 use super::fields::Fields;
-use super::frame::{At, Layout};
+use super::format::{RelativeTime, visible};
+use super::layout::{At, Layout};
 use super::limits::BODY_SHOWN_BYTES;
-use super::needs::sentence;
 use super::queues::redirect;
-use super::trouble::PageError;
-use super::visitor::ConsoleUser;
-use super::words::{RelativeTime, visible};
+use super::user::ConsoleUser;
 use super::{Console, page};
 
 #[derive(Debug, Template)]

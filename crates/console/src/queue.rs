@@ -8,16 +8,16 @@ use handfast_client::{Fate, Message, PeekedMessage, QueuePosition, QueueView, Ri
 use handfast_protocol::{QueueName, RightsOn, show_byte_count};
 
 use super::body::preview;
-use super::curve::Chart;
+use super::chart::Chart;
+use super::error::PageError;
 use super::fields::{Fields, address};
-use super::frame::{At, Layout};
+use super::format::{RelativeTime, counted, grouped, visible};
 use super::history::Past;
+use super::layout::{At, Layout};
 use super::limits::{BODY_SHOWN_BYTES, MESSAGES_SHOWN, PREVIEW_BYTES};
 use super::message::at_place;
 use super::queues::redirect;
-use super::trouble::PageError;
-use super::visitor::{ConsoleUser, if_allowed};
-use super::words::{RelativeTime, counted, grouped, visible};
+use super::user::{ConsoleUser, if_allowed};
 use super::{Console, page};
 
 #[derive(Debug, Template)]

@@ -4,15 +4,15 @@ use askama::Template;
 use axum::extract::State;
 use axum::response::{IntoResponse, Redirect, Response};
 use handfast_protocol::Settings;
-use handfast_queue::manager::{QueueOrder, QueueSearch, QueueView};
+use handfast_queue::leader::{QueueOrder, QueueSearch, QueueView};
 
+use super::error::PageError;
 use super::fields::{Fields, address};
-use super::frame::{At, Layout};
+use super::format::{approximate, grouped, rate};
+use super::layout::{At, Layout};
 use super::limits::QUEUES_SHOWN;
-use super::now::Found;
-use super::trouble::PageError;
-use super::visitor::ConsoleUser;
-use super::words::{approximate, grouped, rate};
+use super::overview::Found;
+use super::user::ConsoleUser;
 use super::{Console, page};
 use handfast_server::wall_clock;
 

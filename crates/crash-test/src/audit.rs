@@ -13,7 +13,7 @@ use handfast_protocol::{GlobalId, QueueName, QueuePart};
 use crate::database::Database;
 use crate::error::CrashTestError;
 use crate::limits::{OUTCOMES_QUERIED, PAGE, POLL_INTERVAL, SETTLE_WITHIN};
-use crate::witness::{now, told};
+use crate::worker_recorder::{history_message, now};
 
 /// Reads the server's recovery metrics: what it found in its log at startup.
 pub async fn recovered(handfast: &Handfast) -> Result<Fact, CrashTestError> {
@@ -25,22 +25,22 @@ pub async fn recovered(handfast: &Handfast) -> Result<Fact, CrashTestError> {
 
 /// Audits the given queues, the dead letters and the transactions of a server. For a standalone coordinator, `queues`
 /// is empty.
-pub async fn look_at_server(
+pub async fn audit_server(
     server: &str,
     handfast: &Handfast,
     queues: &[QueueName],
 ) -> Result<Vec<Event>, CrashTestError> {
     let mut found = Found(Vec::new());
     for queue in queues {
-        found.tell(server, audit_queue(handfast, queue, queue).await?);
+        found.record(server, audit_queue(handfast, queue, queue).await?);
     }
     if !queues.is_empty() {
-        found.tell(server, Finding::DeadLetters { dead_letters: dead_letters(handfast).await? });
+        found.record(server, Finding::DeadLetters { dead_letters: dead_letters(handfast).await? });
     }
     let transactions = handfast.transactions(TransactionFilter { in_doubt: true, after: None, limit: PAGE }).await?;
     let (heuristic, open): (Vec<_>, Vec<_>) = transactions.into_iter().partition(|view| view.state == "forced");
     let names = |views: Vec<handfast_client::TransactionView>| views.into_iter().map(|view| view.gtrid).collect();
-    found.tell(server, Finding::Transactions { open: names(open), heuristic: names(heuristic) });
+    found.record(server, Finding::Transactions { open: names(open), heuristic: names(heuristic) });
     Ok(found.0)
 }
 
@@ -49,7 +49,7 @@ pub async fn audit_remote(server: &str, remote: &Handfast, queues: &[QueueName])
     let mut found = Found(Vec::new());
     for queue in queues {
         if let Some((there, _)) = queue.at_remote() {
-            found.tell(server, audit_queue(remote, &there, queue).await?);
+            found.record(server, audit_queue(remote, &there, queue).await?);
         }
     }
     Ok(found.0)
@@ -60,10 +60,10 @@ pub async fn audit_journal(server: &str, handfast: &Handfast, queue: &QueueName)
     let mut found = Found(Vec::new());
     let journaled = |(peeked, body): &(PeekedMessage, bytes::Bytes)| {
         let transaction = peeked.message.journaled.as_ref()?.transaction.clone();
-        Some(Journaled { message: told(&peeked.message.properties, body), transaction })
+        Some(Journaled { message: history_message(&peeked.message.properties, body), transaction })
     };
     let messages = messages(handfast, &queue.with(QueuePart::Journal)).await?.iter().filter_map(journaled).collect();
-    found.tell(server, Finding::Journal { queue: queue.to_string(), messages });
+    found.record(server, Finding::Journal { queue: queue.to_string(), messages });
     Ok(found.0)
 }
 
@@ -71,27 +71,31 @@ pub async fn audit_journal(server: &str, handfast: &Handfast, queue: &QueueName)
 async fn audit_queue(handfast: &Handfast, queue: &QueueName, called: &QueueName) -> Result<Finding, CrashTestError> {
     let view = handfast.queue(queue.as_str()).await?;
     let messages = messages(handfast, queue).await?;
-    let messages = messages.iter().map(|(peeked, body)| told(&peeked.message.properties, body)).collect();
+    let messages = messages.iter().map(|(peeked, body)| history_message(&peeked.message.properties, body)).collect();
     Ok(Finding::Queue { queue: called.to_string(), messages, held: view.locked + view.in_doubt })
 }
 
 /// Audits the rows, prepared transactions and locks of a database, ignoring transactions that were prepared before the
 /// run.
-pub async fn look_at_database(
+pub async fn audit_database(
     resource: &str,
     database: &Database,
     prepared_before: &BTreeSet<String>,
 ) -> Result<Vec<Event>, CrashTestError> {
     let mut found = Found(Vec::new());
-    found.tell(resource, Finding::Rows { resource: resource.to_owned(), rows: database.rows().await? });
+    found.record(resource, Finding::Rows { resource: resource.to_owned(), rows: database.rows().await? });
     let prepared = prepared_since(database, prepared_before).await?;
-    found.tell(resource, Finding::Branches { prepared, holding: database.holding().await? });
+    found.record(resource, Finding::Branches { prepared, holding: database.holding().await? });
     Ok(found.0)
 }
 
 /// Queries the coordinator for outcomes and appends them to the history. Covers every transaction whose client never
 /// learned the outcome, and the most recent of the others.
-pub async fn ask_outcomes(coordinator: &str, handfast: &Handfast, history: &mut History) -> Result<(), CrashTestError> {
+pub async fn query_outcomes(
+    coordinator: &str,
+    handfast: &Handfast,
+    history: &mut History,
+) -> Result<(), CrashTestError> {
     let at = history.events.last().map_or(0, |event| event.at);
     let mut found = Vec::new();
     let (known, unknown) = begun(history);
@@ -152,7 +156,7 @@ pub async fn settle(
 struct Found(Vec<Event>);
 
 impl Found {
-    fn tell(&mut self, process: &str, finding: Finding) {
+    fn record(&mut self, process: &str, finding: Finding) {
         self.0.push(Event { at: now(), process: process.to_owned(), what: EventKind::Audit(finding) });
     }
 }
@@ -160,7 +164,7 @@ impl Found {
 async fn dead_letters(handfast: &Handfast) -> Result<Vec<DeadLetter>, CrashTestError> {
     let mut dead_letters = Vec::new();
     for (peeked, body) in messages(handfast, &QueueName::dead_letter()).await? {
-        let message: Message = told(&peeked.message.properties, &body);
+        let message: Message = history_message(&peeked.message.properties, &body);
         let Some(dead) = &peeked.message.dead_letter else { continue };
         dead_letters.push(DeadLetter {
             message,

@@ -4,15 +4,15 @@
 use std::path::Path;
 
 use handfast_checker::history::Row;
-use handfast_db::{Columns, Onlooker};
-use handfast_drivers::databases::Named;
+use handfast_db::{AdminConnection, Columns};
+use handfast_drivers::databases::DatabaseLocation;
 
 use crate::error::CrashTestError;
 use crate::limits::{DATABASE_WAIT, LOCKS_GO_WITHIN};
 
 #[derive(Debug, Clone)]
 pub struct Database {
-    place: Named,
+    place: DatabaseLocation,
     /// The tracking table. It has no primary key, so duplicates stay visible. Every worker transaction writes to it
     /// first.
     table: String,
@@ -22,8 +22,8 @@ pub struct Database {
 
 impl Database {
     /// `name` keeps its tables apart from those of other runs. Without a `place` it is a SQLite database in `directory`.
-    pub fn new(place: Option<Named>, directory: &Path, name: &str) -> Database {
-        let in_directory = || Named::sqlite(directory.join("database.sqlite").display().to_string());
+    pub fn new(place: Option<DatabaseLocation>, directory: &Path, name: &str) -> Database {
+        let in_directory = || DatabaseLocation::sqlite(directory.join("database.sqlite").display().to_string());
         Database {
             place: place.unwrap_or_else(in_directory),
             table: format!("handfast_crash_test_{name}"),
@@ -52,19 +52,19 @@ impl Database {
         if orders {
             sql += &format!("create table {} (id bigint not null, amount {exact} not null);", self.orders);
         }
-        Ok(self.look_on().await?.run(&sql).await?)
+        Ok(self.connect_admin().await?.run(&sql).await?)
     }
 
     /// Drops the tables of the test.
     pub async fn clear(&self) -> Result<(), CrashTestError> {
         let sql = format!("drop table if exists {}; drop table if exists {};", self.table, self.orders);
-        Ok(self.look_on().await?.run(&sql).await?)
+        Ok(self.connect_admin().await?.run(&sql).await?)
     }
 
     /// The rows that workers have left, in the order in which they were written.
     pub async fn rows(&self) -> Result<Vec<Row>, CrashTestError> {
         let sql = format!("select message, transaction_id from {} order by position", self.table);
-        let rows = self.look_on().await?.rows(&sql).await?;
+        let rows = self.connect_admin().await?.rows(&sql).await?;
         let row = |mut found: Vec<Option<String>>| {
             let by = found.pop().flatten().unwrap_or_default();
             Row { key: found.pop().flatten().unwrap_or_default(), by, tokens: 0 }
@@ -74,21 +74,21 @@ impl Database {
 
     /// The number of rows in the table of orders.
     pub async fn orders_written(&self) -> Result<u64, CrashTestError> {
-        Ok(self.look_on().await?.rows(&format!("select id from {}", self.orders)).await?.len() as u64)
+        Ok(self.connect_admin().await?.rows(&format!("select id from {}", self.orders)).await?.len() as u64)
     }
 
     /// The names of all prepared transactions in it.
     pub async fn prepared(&self) -> Result<Vec<String>, CrashTestError> {
-        Ok(self.look_on().await?.prepared().await?)
+        Ok(self.connect_admin().await?.prepared().await?)
     }
 
     /// Describes the transactions that can still write in it or hold locks. Waits a while first, so that the backends of killed
     /// workers can notice their end.
     pub async fn holding(&self) -> Result<Vec<String>, CrashTestError> {
-        Ok(self.look_on().await?.writers(&self.table, LOCKS_GO_WITHIN).await?)
+        Ok(self.connect_admin().await?.writers(&self.table, LOCKS_GO_WITHIN).await?)
     }
 
-    async fn look_on(&self) -> Result<Box<dyn Onlooker>, CrashTestError> {
-        Ok(self.place.look_on(DATABASE_WAIT).await?)
+    async fn connect_admin(&self) -> Result<Box<dyn AdminConnection>, CrashTestError> {
+        Ok(self.place.connect_admin(DATABASE_WAIT).await?)
     }
 }

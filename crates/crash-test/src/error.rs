@@ -6,7 +6,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use handfast_client::{ConnectError, ProducerError, RequestError, SendError};
-use handfast_db::LookError;
+use handfast_db::AdminError;
 use handfast_import::ImportError;
 use handfast_trigger::TriggerFileError;
 
@@ -45,7 +45,7 @@ pub enum CrashTestError {
     #[error(transparent)]
     Send(#[from] SendError),
     #[error("the database: {0}")]
-    Database(#[from] LookError),
+    Database(#[from] AdminError),
     #[error("the --crash-database command exited with {status}: {command}")]
     CrashDatabase { command: String, status: ExitStatus },
     #[error("cannot supervise the test's processes: {0}")]

@@ -34,13 +34,13 @@ mod run;
 mod sender;
 mod settings;
 mod supervisor;
-pub mod witness;
+pub mod worker_recorder;
 
 pub use database::Database;
 pub use error::CrashTestError;
 pub use handfast_checker as checker;
 pub use launcher::{Launcher, is_free};
-pub use recorder::Chronicle;
+pub use recorder::HistoryRecorder;
 pub use report::Report;
 pub use run::{Progress, Run};
 pub use settings::{Settings, Work, draw_seed};

@@ -5,26 +5,26 @@ use std::path::Path;
 use handfast_checker::history::{Event, EventKind, History};
 
 use crate::error::CrashTestError;
-use crate::witness::now;
+use crate::worker_recorder::now;
 
 /// Records the events of the test driver. Timestamps are host clock readings until [`Self::into_history`] is called.
 #[derive(Debug)]
-pub struct Chronicle {
+pub struct HistoryRecorder {
     began: u64,
     events: Vec<Event>,
 }
 
-impl Chronicle {
-    pub fn begin() -> Chronicle {
-        Chronicle { began: now(), events: Vec::new() }
+impl HistoryRecorder {
+    pub fn begin() -> HistoryRecorder {
+        HistoryRecorder { began: now(), events: Vec::new() }
     }
 
     /// Returns the events recorded so far and leaves this recorder empty.
-    pub fn take(&mut self) -> Chronicle {
-        Chronicle { began: self.began, events: std::mem::take(&mut self.events) }
+    pub fn take(&mut self) -> HistoryRecorder {
+        HistoryRecorder { began: self.began, events: std::mem::take(&mut self.events) }
     }
 
-    pub fn tell(&mut self, process: &str, what: EventKind) {
+    pub fn record(&mut self, process: &str, what: EventKind) {
         self.events.push(Event { at: now(), process: process.to_owned(), what });
     }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use handfast_checker::history::{EventKind, Fact, History, Op};
-use handfast_checker::{judge, smallest};
+use handfast_checker::{check_history, smallest};
 use serde::Serialize;
 
 use crate::error::CrashTestError;
@@ -97,7 +97,7 @@ impl Distribution {
 
 impl Report {
     pub(crate) fn new(settings: &Settings, history: History, kills: Kills, took: Duration) -> Report {
-        let checked = judge(&history);
+        let checked = check_history(&history);
         let smallest = checked.violations().next().map(|violation| smallest(&history, violation.id));
         let timeline = Timeline::of(&history);
         let count = |is_it: fn(&EventKind) -> bool| history.events.iter().filter(|event| is_it(&event.what)).count();

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use handfast_checker::history::{Event, EventKind, Fact, Finding, History, Op, Terms};
+use handfast_checker::history::{Event, EventKind, Expectations, Fact, Finding, History, Op};
 use handfast_client::{Handfast, QueueSettings};
 use handfast_protocol::{QueueName, ResourceName};
 use handfast_trigger::TriggerFile;
@@ -21,13 +21,13 @@ use crate::limits::{
     STALL_TIMEOUT, STARTS_WITHIN,
 };
 use crate::messages::{self, Outgoing};
-use crate::recorder::Chronicle;
+use crate::recorder::HistoryRecorder;
 use crate::remote::{self, REMOTE, Remote};
 use crate::report::Report;
 use crate::sender::send_all;
 use crate::settings::{Settings, Work};
 use crate::supervisor::{DATABASE, SERVER, Supervisor, TriggerProcess, Victim, Worker};
-use crate::witness::{by_hand, now};
+use crate::worker_recorder::{by_hand, now};
 
 /// The dead-letter reason of a message that the trigger failed to process.
 const MAX_ATTEMPTS: &str = "MaxAttempts";
@@ -92,10 +92,10 @@ impl Run {
     /// Runs the test and checks the history. Calls `progress` after every step.
     pub async fn run(&self, progress: impl Fn(Progress)) -> Result<Report, CrashTestError> {
         let began = Instant::now();
-        let mut recorder = Chronicle::begin();
-        recorder.tell("run", EventKind::Info(Fact::Run(self.terms())));
+        let mut recorder = HistoryRecorder::begin();
+        recorder.record("run", EventKind::Info(Fact::Run(self.expectations())));
         let program = Launcher::new(&self.settings.program, &self.settings.directory);
-        recorder.tell(SERVER, EventKind::Invoke(Op::Start));
+        recorder.record(SERVER, EventKind::Invoke(Op::Start));
         let mut server = program.serve()?;
         program.ready(&mut server).await?;
         let handfast = Handfast::connect(&program.url()).await?;
@@ -166,12 +166,12 @@ impl Run {
             });
             return Ok(history);
         }
-        supervisor.recorder.tell("run", EventKind::Audit(Finding::Broken { what }));
+        supervisor.recorder.record("run", EventKind::Audit(Finding::Broken { what }));
         let mut history = supervisor.take_recorder().into_history(&self.worker_histories())?;
         // Without an audit, the required properties cannot be checked.
         for event in &mut history.events {
-            if let EventKind::Info(Fact::Run(terms)) = &mut event.what {
-                terms.judges.clear();
+            if let EventKind::Info(Fact::Run(expectations)) = &mut event.what {
+                expectations.required.clear();
             }
         }
         Ok(history)
@@ -218,12 +218,12 @@ impl Run {
     }
 
     /// The expectations that the checker gets.
-    fn terms(&self) -> Terms {
+    fn expectations(&self) -> Expectations {
         let names = |queues: &[QueueName]| queues.iter().map(QueueName::to_string).collect();
         // With a second server, half of the kills hit that one.
         let enough = KILLS_THAT_LEAVE_DOUBT * if self.settings.remote { 2 } else { 1 };
         let required = ["A1", "A3", "A4", "A6", "A7", "A9", "A13", "A14", "A16"];
-        Terms {
+        Expectations {
             plan: format!("crash-test, seed {}", self.settings.seed),
             // A trigger with one worker reads its queue exclusively. A custom worker might not.
             ordered: if self.settings.workers == 1 && self.settings.worker.is_none() {
@@ -235,14 +235,18 @@ impl Run {
             starts_within: Some(STARTS_WITHIN.as_micros() as u64),
             journaled: if self.settings.journal { vec![self.trigger.queue.to_string()] } else { Vec::new() },
             must_recover: self.settings.work == Work::BuiltIn && self.settings.kills >= enough,
-            judges: if self.settings.work == Work::BuiltIn { required.map(str::to_owned).to_vec() } else { Vec::new() },
-            ..Terms::default()
+            required: if self.settings.work == Work::BuiltIn {
+                required.map(str::to_owned).to_vec()
+            } else {
+                Vec::new()
+            },
+            ..Expectations::default()
         }
     }
 
     async fn audit(&self, handfast: &Handfast, supervisor: &mut Supervisor) -> Result<History, CrashTestError> {
         let (there, here): (Vec<QueueName>, Vec<QueueName>) = self.queues().into_iter().partition(remote::is_there);
-        let mut found = audit::look_at_server(SERVER, handfast, &here).await?;
+        let mut found = audit::audit_server(SERVER, handfast, &here).await?;
         if let Some(remote) = supervisor.remote() {
             found.extend(audit::audit_remote(SERVER, &remote.connect().await?, &there).await?);
         }
@@ -251,7 +255,7 @@ impl Run {
         }
         if let Some(resource) = self.resource() {
             let prepared_before = &self.prepared_before;
-            found.extend(audit::look_at_database(resource.as_str(), &self.database, prepared_before).await?);
+            found.extend(audit::audit_database(resource.as_str(), &self.database, prepared_before).await?);
         }
         for outgoing in
             self.outgoing.iter().filter(|outgoing| outgoing.is_poison || self.settings.work != Work::BuiltIn)
@@ -259,7 +263,7 @@ impl Run {
             let (message, reason) = (outgoing.key.clone(), MAX_ATTEMPTS.to_owned());
             supervisor
                 .recorder
-                .tell("run", EventKind::Info(Fact::ExpectedDeadLetter { message, reason, may: !outgoing.is_poison }));
+                .record("run", EventKind::Info(Fact::ExpectedDeadLetter { message, reason, may: !outgoing.is_poison }));
         }
         let mut recorder = supervisor.take_recorder();
         if self.settings.work == Work::BuiltIn {
@@ -267,12 +271,12 @@ impl Run {
             let (orders, rows) = (self.database.orders_written().await?, self.database.rows().await?.len() as u64);
             if orders != rows {
                 let what = format!("{orders} orders were written, but the tracking table has {rows} rows");
-                recorder.tell(DATABASE, EventKind::Audit(Finding::Broken { what }));
+                recorder.record(DATABASE, EventKind::Audit(Finding::Broken { what }));
             }
         }
         recorder.add(found);
         let mut history = recorder.into_history(&self.worker_histories())?;
-        audit::ask_outcomes(SERVER, handfast, &mut history).await?;
+        audit::query_outcomes(SERVER, handfast, &mut history).await?;
         Ok(history)
     }
 }

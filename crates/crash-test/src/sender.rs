@@ -7,7 +7,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::error::CrashTestError;
 use crate::messages::Outgoing;
-use crate::witness::{now, told};
+use crate::worker_recorder::{history_message, now};
 
 /// The name of the sender in the history.
 const SENDER: &str = "sender";
@@ -23,18 +23,18 @@ pub async fn send_all(
     steps: mpsc::UnboundedSender<Event>,
 ) -> Result<(), CrashTestError> {
     // The run reads the steps at its end, even if it fails.
-    let tell = |what| steps.send(Event { at: now(), process: SENDER.to_owned(), what }).ok();
+    let record = |what| steps.send(Event { at: now(), process: SENDER.to_owned(), what }).ok();
     let mut producer = handfast.producer(SENDER).await?;
     for (number, outgoing) in (1..).zip(&outgoing) {
         if allowed.wait_for(|allowed| *allowed >= number).await.is_err() {
             break;
         }
         let message = outgoing.message();
-        let sent_message = told(&message.properties, &message.body);
+        let sent_message = history_message(&message.properties, &message.body);
         let op = Op::Send { transaction: None, queue: queue.clone(), message: sent_message };
-        tell(EventKind::Invoke(op.clone()));
+        record(EventKind::Invoke(op.clone()));
         producer.send(&queue, message).await?;
-        tell(EventKind::Ok(op));
+        record(EventKind::Ok(op));
         sent.send_replace(number);
     }
     Ok(())

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use handfast_drivers::databases::Named;
+use handfast_drivers::databases::DatabaseLocation;
 
 /// The user's choices for a crash test.
 #[derive(Debug, Clone)]
@@ -11,7 +11,7 @@ pub struct Settings {
     /// A command line that runs instead of the built-in trigger.
     pub worker: Option<String>,
     /// Without a database, the run makes a SQLite one in its directory.
-    pub database: Option<Named>,
+    pub database: Option<DatabaseLocation>,
     /// PostgreSQL commits by PREPARE TRANSACTION in place of the marker row.
     pub two_phase: bool,
     /// The number of messages processed concurrently. With one worker, ordering is strict and is checked.

@@ -14,7 +14,7 @@ use tokio::process::{Child, Command};
 use crate::audit;
 use crate::error::CrashTestError;
 use crate::launcher::Launcher;
-use crate::recorder::Chronicle;
+use crate::recorder::HistoryRecorder;
 use crate::remote::{REMOTE, Remote};
 
 /// The names of the server and the database in the history.
@@ -66,7 +66,7 @@ pub struct TriggerProcess {
 
 impl TriggerProcess {
     /// Returns the history file of one generation of the trigger process.
-    fn witness(&self, generation: u32) -> PathBuf {
+    fn history_file(&self, generation: u32) -> PathBuf {
         self.worker_histories.join(format!("{}.jsonl", trigger_name(generation)))
     }
 }
@@ -84,7 +84,7 @@ pub struct Worker {
 pub struct Supervisor {
     pub program: Launcher,
     pub kills: Kills,
-    pub recorder: Chronicle,
+    pub recorder: HistoryRecorder,
     server: Child,
     trigger_process: TriggerProcess,
     trigger: Child,
@@ -100,11 +100,11 @@ impl Supervisor {
         program: Launcher,
         server: Child,
         remote: Option<Remote>,
-        mut recorder: Chronicle,
+        mut recorder: HistoryRecorder,
         trigger_process: TriggerProcess,
         crash_database: Option<String>,
     ) -> Result<Supervisor, CrashTestError> {
-        recorder.tell(SERVER, EventKind::Ok(Op::Start));
+        recorder.record(SERVER, EventKind::Ok(Op::Start));
         let trigger = start_trigger(&program, &trigger_process, 1, false)?;
         let kills = Kills::default();
         Ok(Supervisor {
@@ -129,7 +129,7 @@ impl Supervisor {
     }
 
     /// Returns the events recorded so far.
-    pub fn take_recorder(&mut self) -> Chronicle {
+    pub fn take_recorder(&mut self) -> HistoryRecorder {
         self.recorder.take()
     }
 
@@ -149,7 +149,7 @@ impl Supervisor {
 
     /// Waits up to `within` until the trigger has a commit request in flight.
     pub async fn trigger_commits(&self, within: Duration) {
-        let history = self.trigger_process.witness(self.generation);
+        let history = self.trigger_process.history_file(self.generation);
         let began = Instant::now();
         while !last_line(&history).is_ok_and(|line| line.contains(r#""invoke","op":{"commit""#))
             && began.elapsed() < within
@@ -179,7 +179,7 @@ impl Supervisor {
         self.kills.server += 1 + starts_again;
         self.kills.while_starting += starts_again;
         let recovered = audit::recovered(&Handfast::connect(&self.program.url()).await?).await?;
-        self.recorder.tell(SERVER, EventKind::Info(recovered));
+        self.recorder.record(SERVER, EventKind::Info(recovered));
         Ok(())
     }
 
@@ -194,7 +194,7 @@ impl Supervisor {
         self.trigger.kill().await.map_err(CrashTestError::Process)?;
         self.kills.trigger += 1;
         let name = trigger_name(self.generation);
-        self.recorder.tell(&name, EventKind::Info(Fact::Crashed { how: "killed".to_owned() }));
+        self.recorder.record(&name, EventKind::Info(Fact::Crashed { how: "killed".to_owned() }));
         self.restart_trigger(false)
     }
 
@@ -206,14 +206,14 @@ impl Supervisor {
 
     async fn kill_database(&mut self) -> Result<(), CrashTestError> {
         let Some(command) = &self.crash_database else { return Ok(()) };
-        self.recorder.tell(DATABASE, EventKind::Info(Fact::Unavailable));
-        self.recorder.tell(DATABASE, EventKind::Info(Fact::Crashed { how: "by its command".to_owned() }));
+        self.recorder.record(DATABASE, EventKind::Info(Fact::Unavailable));
+        self.recorder.record(DATABASE, EventKind::Info(Fact::Crashed { how: "by its command".to_owned() }));
         let status = Command::new("sh").args(["-c", command]).status().await.map_err(CrashTestError::Process)?;
         if !status.success() {
             return Err(CrashTestError::CrashDatabase { command: command.clone(), status });
         }
         self.kills.database += 1;
-        self.recorder.tell(DATABASE, EventKind::Info(Fact::Available));
+        self.recorder.record(DATABASE, EventKind::Info(Fact::Available));
         Ok(())
     }
 
@@ -251,21 +251,21 @@ async fn kill_and_restart(
     name: &str,
     program: &Launcher,
     server: &mut Child,
-    recorder: &mut Chronicle,
+    recorder: &mut HistoryRecorder,
     again: &[Duration],
 ) -> Result<(), CrashTestError> {
-    recorder.tell(name, EventKind::Info(Fact::Unavailable));
+    recorder.record(name, EventKind::Info(Fact::Unavailable));
     for within in again.iter().map(Some).chain([None]) {
         server.kill().await.map_err(CrashTestError::Process)?;
-        recorder.tell(name, EventKind::Info(Fact::Crashed { how: "killed".to_owned() }));
-        recorder.tell(name, EventKind::Invoke(Op::Start));
+        recorder.record(name, EventKind::Info(Fact::Crashed { how: "killed".to_owned() }));
+        recorder.record(name, EventKind::Invoke(Op::Start));
         *server = program.serve()?;
         let Some(within) = within else { break };
         tokio::time::sleep(*within).await;
     }
     program.ready(server).await?;
-    recorder.tell(name, EventKind::Ok(Op::Start));
-    recorder.tell(name, EventKind::Info(Fact::Available));
+    recorder.record(name, EventKind::Ok(Op::Start));
+    recorder.record(name, EventKind::Info(Fact::Available));
     Ok(())
 }
 
@@ -275,19 +275,19 @@ fn start_trigger(
     generation: u32,
     until_empty: bool,
 ) -> Result<Child, CrashTestError> {
-    let witness = process.witness(generation);
+    let history_file = process.history_file(generation);
     if let Some(Worker { command, database, orders }) = &process.worker {
         let TriggerProcess { workers, table, .. } = process;
         let config = json!({
-            "history": witness, "table": table, "orders": orders, "database": database, "workers": workers,
+            "history": history_file, "table": table, "orders": orders, "database": database, "workers": workers,
             "until_empty": until_empty,
         });
         return program.start_worker("trigger", command, &config.to_string());
     }
-    let (file, witness, workers) =
-        (process.file.display().to_string(), witness.display().to_string(), process.workers.to_string());
+    let (file, history_file, workers) =
+        (process.file.display().to_string(), history_file.display().to_string(), process.workers.to_string());
     let mut args = vec!["trigger", "run", &file, "--workers", &workers];
-    args.extend(["--witness", &witness, "--witness-table", &process.table]);
+    args.extend(["--witness", &history_file, "--witness-table", &process.table]);
     let one_in = process.reject_one_in.map(|count| count.to_string());
     args.extend(one_in.iter().flat_map(|count| ["--witness-rejects", count]));
     args.extend(until_empty.then_some("--until-empty"));

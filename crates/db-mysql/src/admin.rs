@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use handfast_db::{LookError, Onlooker, Secrets};
+use handfast_db::{AdminConnection, AdminError, Secrets};
 use handfast_protocol::ResourceName;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row, Value};
@@ -22,7 +22,7 @@ pub struct MysqlAdmin(Conn);
 
 impl MysqlAdmin {
     /// A database that was crashed needs a while: it is tried for this long.
-    pub async fn connect(address: &str, within: Duration) -> Result<MysqlAdmin, LookError> {
+    pub async fn connect(address: &str, within: Duration) -> Result<MysqlAdmin, AdminError> {
         let address: MysqlAddress = address.parse().map_err(failed)?;
         let nobody = ResourceName::new("look").map_err(failed)?;
         let until = Instant::now() + within;
@@ -37,24 +37,24 @@ impl MysqlAdmin {
 }
 
 #[async_trait]
-impl Onlooker for MysqlAdmin {
-    async fn run(&mut self, sql: &str) -> Result<(), LookError> {
+impl AdminConnection for MysqlAdmin {
+    async fn run(&mut self, sql: &str) -> Result<(), AdminError> {
         run(&mut self.0, sql).await.result.map_err(|error| mysql(&error))
     }
 
-    async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, LookError> {
+    async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, AdminError> {
         let rows: Vec<Row> = self.0.query(sql).await.map_err(|error| mysql(&error))?;
         let texts = |row: &Row| (0..row.len()).map(|at| row.as_ref(at).and_then(text)).collect();
         Ok(rows.iter().map(texts).collect())
     }
 
     /// It prepares nothing for us.
-    async fn prepared(&mut self) -> Result<Vec<String>, LookError> {
+    async fn prepared(&mut self) -> Result<Vec<String>, AdminError> {
         Ok(Vec::new())
     }
 
     /// Asks for the right PROCESS. Which table they write to is not known.
-    async fn writers(&mut self, _: &str, within: Duration) -> Result<Vec<String>, LookError> {
+    async fn writers(&mut self, _: &str, within: Duration) -> Result<Vec<String>, AdminError> {
         let until = Instant::now() + within;
         loop {
             let writers: Vec<String> = self.0.query(WRITERS).await.map_err(|error| mysql(&error))?;
@@ -75,10 +75,10 @@ fn text(value: &Value) -> Option<String> {
     }
 }
 
-fn mysql(error: &mysql_async::Error) -> LookError {
-    LookError(mysql_text(error).into())
+fn mysql(error: &mysql_async::Error) -> AdminError {
+    AdminError(mysql_text(error).into())
 }
 
-fn failed(error: impl std::error::Error + Send + Sync + 'static) -> LookError {
-    LookError(Box::new(error))
+fn failed(error: impl std::error::Error + Send + Sync + 'static) -> AdminError {
+    AdminError(Box::new(error))
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use handfast_db::{DriverPanic, PasswordFileIgnored, Secrets, catch_panic, in_parentheses, is_here, open_first_of};
+use handfast_db::{DriverPanic, PasswordFileIgnored, Secrets, catch_panic, in_parentheses, is_local, open_first_of};
 use handfast_protocol::ResourceName;
 use handfast_tls::Connector;
 use handfast_tls::database::{DatabaseTls, TlsSettingError};
@@ -30,14 +30,14 @@ pub enum ConnectError {
     Panic(#[from] DriverPanic),
     #[error("{server} did not respond within {within:?}")]
     TimedOut { server: String, within: Duration },
-    #[error("{}{}", mysql_text(cause), hint(cause, *is_here, resource, ignored.as_ref()))]
-    Mysql { cause: Error, is_here: bool, resource: ResourceName, ignored: Option<PasswordFileIgnored> },
+    #[error("{}{}", mysql_text(cause), hint(cause, *is_local, resource, ignored.as_ref()))]
+    Mysql { cause: Error, is_local: bool, resource: ResourceName, ignored: Option<PasswordFileIgnored> },
 }
 
 /// Access denied for a user.
 const DENIED: u16 = 1045;
 
-fn hint(cause: &Error, is_here: bool, resource: &ResourceName, ignored: Option<&PasswordFileIgnored>) -> String {
+fn hint(cause: &Error, is_local: bool, resource: &ResourceName, ignored: Option<&PasswordFileIgnored>) -> String {
     match cause {
         Error::Server(db_error) if db_error.code == DENIED => {}
         Error::Driver(DriverError::UnknownAuthPlugin { .. } | DriverError::CleartextPluginDisabled) => {
@@ -47,7 +47,7 @@ fn hint(cause: &Error, is_here: bool, resource: &ResourceName, ignored: Option<&
         }
         _ => return String::new(),
     }
-    if !is_here {
+    if !is_local {
         return "; a password for a remote host needs ?ssl-mode=REQUIRED in the address, and a section with this host in \
              ~/.my.cnf"
             .to_owned();
@@ -75,7 +75,8 @@ async fn open(
     let (end, socket) = (Instant::now() + within, address.socket());
     let server = host_and_port((address.host(), address.port()));
     let timed_out = |_| ConnectError::TimedOut { server: server.clone(), within };
-    let failed = |cause, is_here, ignored| ConnectError::Mysql { cause, is_here, resource: resource.clone(), ignored };
+    let failed =
+        |cause, is_local, ignored| ConnectError::Mysql { cause, is_local, resource: resource.clone(), ignored };
     // Looked up once: the password goes to the addresses that were judged.
     let addresses: Vec<SocketAddr> = match socket {
         Some(_) => Vec::new(),
@@ -84,7 +85,7 @@ async fn open(
             Err(error) => return Err(failed(error.into(), false, None)),
         },
     };
-    let is_here = socket.is_some() || !addresses.is_empty() && addresses.iter().all(is_here);
+    let is_local = socket.is_some() || !addresses.is_empty() && addresses.iter().all(is_local);
     let (user, host, port) = (&address.user, address.host(), address.port());
     // A socket has no TLS, whatever the options are.
     let protection = match socket {
@@ -94,7 +95,7 @@ async fn open(
             options.protection().map_err(AddressRefused::from)?
         }
     };
-    let login = Login { resource, user, host, port, is_here, has_tls: protection.mode == Mode::Required };
+    let login = Login { resource, user, host, port, is_local, has_tls: protection.mode == Mode::Required };
     let PasswordLookup { password, ignored } = find(secrets, login).await;
     let password = password.map(|password| String::from_utf8_lossy(password.as_bytes()).into_owned());
     // The crate would otherwise leave this address for a socket that the server names.
@@ -107,7 +108,7 @@ async fn open(
             open_first_of(&addresses, end, |at, _| network.open(at)).await
         }
     };
-    connected.map_err(|cause| failed(cause, is_here, ignored))
+    connected.map_err(|cause| failed(cause, is_local, ignored))
 }
 
 /// The login at a server on the network.
@@ -161,8 +162,8 @@ pub async fn is_elsewhere(address: &MysqlAddress) -> Option<String> {
         return None;
     }
     let found = lookup_host((address.host(), address.port())).await;
-    let is_here = found.is_ok_and(|mut addresses| addresses.all(|address| is_here(&address)));
-    (!is_here).then(|| address.host().to_owned())
+    let is_local = found.is_ok_and(|mut addresses| addresses.all(|address| is_local(&address)));
+    (!is_local).then(|| address.host().to_owned())
 }
 
 /// Formats the server's error message, or the cause of a lost connection.

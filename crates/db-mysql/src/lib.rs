@@ -33,8 +33,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use handfast_db::sql::Dialect;
 use handfast_db::{
-    Columns, Database, Driver, Finding, InstallError, Installed, LookError, Onlooker, Registration, Secrets, Sighting,
-    Site, Target,
+    AdminConnection, AdminError, BranchStatus, Columns, ConnectionPool, Database, Driver, Finding, InstallError,
+    Installed, Registration, Secrets, Target,
 };
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
@@ -66,7 +66,7 @@ impl Database for Mysql {
         (!is_two_phase).then_some(ResourceKind::MysqlMarker)
     }
 
-    fn site(&self) -> Arc<dyn Site> {
+    fn new_pool(&self) -> Arc<dyn ConnectionPool> {
         Arc::new(client::MysqlPool::default())
     }
 
@@ -74,7 +74,7 @@ impl Database for Mysql {
         Arc::new(coordinator::MysqlMarker::new(of, secrets))
     }
 
-    async fn look_on(&self, address: &str, within: Duration) -> Result<Box<dyn Onlooker>, LookError> {
+    async fn connect_admin(&self, address: &str, within: Duration) -> Result<Box<dyn AdminConnection>, AdminError> {
         Ok(Box::new(MysqlAdmin::connect(address, within).await?))
     }
 
@@ -90,8 +90,13 @@ impl Database for Mysql {
         coordinator::examine(target, secrets).await
     }
 
-    async fn sight(&self, resource: &Resource, id: GlobalId, secrets: &Secrets) -> Result<Sighting, CallFailed> {
-        coordinator::sight(resource, id, secrets).await
+    async fn branch_status(
+        &self,
+        resource: &Resource,
+        id: GlobalId,
+        secrets: &Secrets,
+    ) -> Result<BranchStatus, CallFailed> {
+        coordinator::branch_status(resource, id, secrets).await
     }
 
     async fn install(&self, registration: Registration<'_>, secrets: &Secrets) -> Result<Installed, InstallError> {

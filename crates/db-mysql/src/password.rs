@@ -15,7 +15,7 @@ pub struct Login<'a> {
     pub user: &'a str,
     pub host: &'a str,
     pub port: u16,
-    pub is_here: bool,
+    pub is_local: bool,
     /// TLS is required. Anybody on the way can turn off TLS that is only preferred.
     pub has_tls: bool,
 }
@@ -28,10 +28,10 @@ pub struct PasswordLookup {
 
 /// The password to connect with. If there is none, the database may not ask for one.
 pub async fn find(secrets: &Secrets, login: Login<'_>) -> PasswordLookup {
-    if !login.is_here && !login.has_tls {
+    if !login.is_local && !login.has_tls {
         return PasswordLookup::default();
     }
-    if let Some((password, _)) = secrets.password_for(login.resource, "MYSQL_PWD").filter(|_| login.is_here) {
+    if let Some((password, _)) = secrets.password_for(login.resource, "MYSQL_PWD").filter(|_| login.is_local) {
         return PasswordLookup { password: Some(password), ignored: None };
     }
     let text = match secrets.home() {
@@ -50,7 +50,7 @@ impl Login<'_> {
         [format!("client_{}", self.resource), "client".to_owned()].iter().find_map(|section| {
             let value = |name| value_of(&entries, section, name);
             let is_ours = value("user").is_none_or(|user| user == self.user)
-                && value("host").map_or(self.is_here, |host| host.eq_ignore_ascii_case(self.host))
+                && value("host").map_or(self.is_local, |host| host.eq_ignore_ascii_case(self.host))
                 && value("port").is_none_or(|port| port == self.port.to_string());
             value("password").filter(|_| is_ours).map(|password| Password::new(password.to_owned()))
         })
@@ -67,8 +67,8 @@ mod tests {
 
     fn found(resource: &str, host: &str, port: u16) -> Option<String> {
         let resource = ResourceName::new(resource).unwrap();
-        let is_here = host == "127.0.0.1";
-        let login = Login { resource: &resource, user: "app", host, port, is_here, has_tls: !is_here };
+        let is_local = host == "127.0.0.1";
+        let login = Login { resource: &resource, user: "app", host, port, is_local, has_tls: !is_local };
         let found = login.look_up(FILE);
         found.map(|found| String::from_utf8(found.as_bytes().to_vec()).unwrap())
     }

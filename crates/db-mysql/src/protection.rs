@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use handfast_db::is_host_here;
+use handfast_db::is_local_host;
 use handfast_protocol::ResourceName;
 use handfast_tls::database::{ClientIdentity, DatabaseTls, TlsVersion, Verification};
 
@@ -84,7 +84,7 @@ impl TlsOptions {
         let is_for_server = |file: &PathBuf, section: &str| {
             let of_file = || entries.iter().filter(|(other, _)| other == file).map(|(_, entry)| entry);
             let value = |name| value_of(of_file(), section, name);
-            let is_host = |named: &str| named.eq_ignore_ascii_case(host) || is_host_here(named) && is_host_here(host);
+            let is_host = |named: &str| named.eq_ignore_ascii_case(host) || is_local_host(named) && is_local_host(host);
             value("host").is_none_or(is_host) && value("port").is_none_or(|named| named == port.to_string())
         };
         let mut options = TlsOptions::default();

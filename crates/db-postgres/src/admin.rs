@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use handfast_db::{LookError, Onlooker, Secrets};
+use handfast_db::{AdminConnection, AdminError, Secrets};
 use handfast_protocol::ResourceName;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
@@ -28,15 +28,15 @@ pub struct PostgresAdmin {
 
 impl PostgresAdmin {
     /// Tries again for up to `within`, because a database needs a while after a crash.
-    pub async fn connect(url: &str, within: Duration) -> Result<PostgresAdmin, LookError> {
+    pub async fn connect(url: &str, within: Duration) -> Result<PostgresAdmin, AdminError> {
         let until = Instant::now() + within;
         let config = config_of(url).map_err(failed)?;
-        let nobody = ResourceName::new("look").map_err(|error| LookError(error.into()))?;
+        let nobody = ResourceName::new("look").map_err(|error| AdminError(error.into()))?;
         let target = Target { resource: &nobody, address: url, config: &config, passwords_bound: true };
         loop {
             match connect(target, &Secrets::from_environment(), within).await {
                 Ok(Connected { client, io, .. }) => return Ok(PostgresAdmin { client, io: io.abort_handle() }),
-                Err(error) if Instant::now() > until => return Err(LookError(error.into())),
+                Err(error) if Instant::now() > until => return Err(AdminError(error.into())),
                 Err(_) => sleep(PAUSE * 10).await,
             }
         }
@@ -50,12 +50,12 @@ impl Drop for PostgresAdmin {
 }
 
 #[async_trait]
-impl Onlooker for PostgresAdmin {
-    async fn run(&mut self, sql: &str) -> Result<(), LookError> {
+impl AdminConnection for PostgresAdmin {
+    async fn run(&mut self, sql: &str) -> Result<(), AdminError> {
         self.client.batch_execute(sql).await.map_err(failed)
     }
 
-    async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, LookError> {
+    async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, AdminError> {
         let mut rows = Vec::new();
         for answer in self.client.simple_query(sql).await.map_err(failed)? {
             if let SimpleQueryMessage::Row(row) = answer {
@@ -65,12 +65,12 @@ impl Onlooker for PostgresAdmin {
         Ok(rows)
     }
 
-    async fn prepared(&mut self) -> Result<Vec<String>, LookError> {
+    async fn prepared(&mut self) -> Result<Vec<String>, AdminError> {
         let rows = self.client.query(PREPARED, &[]).await.map_err(failed)?;
         rows.iter().map(|row| row.try_get(0).map_err(failed)).collect()
     }
 
-    async fn writers(&mut self, table: &str, within: Duration) -> Result<Vec<String>, LookError> {
+    async fn writers(&mut self, table: &str, within: Duration) -> Result<Vec<String>, AdminError> {
         let until = Instant::now() + within;
         loop {
             let rows = self.client.query(WRITERS, &[&table]).await.map_err(failed)?;
@@ -82,6 +82,6 @@ impl Onlooker for PostgresAdmin {
     }
 }
 
-fn failed(error: Error) -> LookError {
-    LookError(error.into())
+fn failed(error: Error) -> AdminError {
+    AdminError(error.into())
 }

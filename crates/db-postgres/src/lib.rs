@@ -22,8 +22,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use handfast_db::sql::Dialect;
 use handfast_db::{
-    Columns, Database, Driver, Finding, InstallError, Installed, LookError, Onlooker, Registration, Secrets, Sighting,
-    Site, Target,
+    AdminConnection, AdminError, BranchStatus, Columns, ConnectionPool, Database, Driver, Finding, InstallError,
+    Installed, Registration, Secrets, Target,
 };
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
@@ -53,7 +53,7 @@ impl Database for Postgres {
         Some(if is_two_phase { ResourceKind::PostgresTwoPhase } else { ResourceKind::PostgresMarker })
     }
 
-    fn site(&self) -> Arc<dyn Site> {
+    fn new_pool(&self) -> Arc<dyn ConnectionPool> {
         Arc::new(client::PostgresPool::default())
     }
 
@@ -64,7 +64,7 @@ impl Database for Postgres {
         }
     }
 
-    async fn look_on(&self, address: &str, within: Duration) -> Result<Box<dyn Onlooker>, LookError> {
+    async fn connect_admin(&self, address: &str, within: Duration) -> Result<Box<dyn AdminConnection>, AdminError> {
         Ok(Box::new(PostgresAdmin::connect(address, within).await?))
     }
 
@@ -76,8 +76,13 @@ impl Database for Postgres {
         coordinator::examine(target, secrets).await
     }
 
-    async fn sight(&self, resource: &Resource, id: GlobalId, secrets: &Secrets) -> Result<Sighting, CallFailed> {
-        coordinator::sight(resource, id, secrets).await
+    async fn branch_status(
+        &self,
+        resource: &Resource,
+        id: GlobalId,
+        secrets: &Secrets,
+    ) -> Result<BranchStatus, CallFailed> {
+        coordinator::branch_status(resource, id, secrets).await
     }
 
     async fn install(&self, registration: Registration<'_>, secrets: &Secrets) -> Result<Installed, InstallError> {

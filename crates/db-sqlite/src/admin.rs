@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use handfast_db::{LookError, Onlooker};
+use handfast_db::{AdminConnection, AdminError};
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Error, ErrorCode};
 
@@ -13,7 +13,7 @@ pub struct SqliteAdmin(Connection);
 
 impl SqliteAdmin {
     /// Makes the file, if it is not there.
-    pub fn open(path: &Path) -> Result<SqliteAdmin, LookError> {
+    pub fn open(path: &Path) -> Result<SqliteAdmin, AdminError> {
         let database = Connection::open(path).map_err(failed)?;
         database.pragma_update(None, "journal_mode", "wal").map_err(failed)?;
         Ok(SqliteAdmin(database))
@@ -21,12 +21,12 @@ impl SqliteAdmin {
 }
 
 #[async_trait]
-impl Onlooker for SqliteAdmin {
-    async fn run(&mut self, sql: &str) -> Result<(), LookError> {
+impl AdminConnection for SqliteAdmin {
+    async fn run(&mut self, sql: &str) -> Result<(), AdminError> {
         self.0.execute_batch(sql).map_err(failed)
     }
 
-    async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, LookError> {
+    async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, AdminError> {
         let mut statement = self.0.prepare(sql).map_err(failed)?;
         let width = statement.column_count();
         let row = |row: &rusqlite::Row<'_>| (0..width).map(|index| row.get_ref(index).map(text)).collect();
@@ -35,12 +35,12 @@ impl Onlooker for SqliteAdmin {
     }
 
     /// SQLite prepares nothing.
-    async fn prepared(&mut self) -> Result<Vec<String>, LookError> {
+    async fn prepared(&mut self) -> Result<Vec<String>, AdminError> {
         Ok(Vec::new())
     }
 
     /// One writer locks the whole file.
-    async fn writers(&mut self, _: &str, within: Duration) -> Result<Vec<String>, LookError> {
+    async fn writers(&mut self, _: &str, within: Duration) -> Result<Vec<String>, AdminError> {
         self.0.busy_timeout(within).map_err(failed)?;
         match self.0.execute_batch("begin immediate; rollback") {
             Err(error) if error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy) => {
@@ -60,6 +60,6 @@ fn text(value: ValueRef<'_>) -> Option<String> {
     }
 }
 
-fn failed(error: Error) -> LookError {
-    LookError(error.into())
+fn failed(error: Error) -> AdminError {
+    AdminError(error.into())
 }

@@ -35,8 +35,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use handfast_db::sql::Dialect;
 use handfast_db::{
-    Columns, Database, Driver, Finding, InstallError, Installed, LookError, Onlooker, Registration, Secrets, Sighting,
-    Site, Target,
+    AdminConnection, AdminError, BranchStatus, Columns, ConnectionPool, Database, Driver, Finding, InstallError,
+    Installed, Registration, Secrets, Target,
 };
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
@@ -74,7 +74,7 @@ impl Database for Sqlite {
         (!is_two_phase).then_some(ResourceKind::SqliteMarker)
     }
 
-    fn site(&self) -> Arc<dyn Site> {
+    fn new_pool(&self) -> Arc<dyn ConnectionPool> {
         Arc::new(client::SqlitePool::default())
     }
 
@@ -82,7 +82,7 @@ impl Database for Sqlite {
         Arc::new(coordinator::SqliteMarker::new(of))
     }
 
-    async fn look_on(&self, address: &str, _: Duration) -> Result<Box<dyn Onlooker>, LookError> {
+    async fn connect_admin(&self, address: &str, _: Duration) -> Result<Box<dyn AdminConnection>, AdminError> {
         Ok(Box::new(SqliteAdmin::open(Path::new(address))?))
     }
 
@@ -95,8 +95,8 @@ impl Database for Sqlite {
         coordinator::examine(target).await
     }
 
-    async fn sight(&self, resource: &Resource, id: GlobalId, _: &Secrets) -> Result<Sighting, CallFailed> {
-        coordinator::sight(resource, id).await
+    async fn branch_status(&self, resource: &Resource, id: GlobalId, _: &Secrets) -> Result<BranchStatus, CallFailed> {
+        coordinator::branch_status(resource, id).await
     }
 
     async fn install(&self, registration: Registration<'_>, _: &Secrets) -> Result<Installed, InstallError> {

@@ -64,12 +64,12 @@ where
 }
 
 /// Whether `address` is a loopback address.
-pub fn is_here(address: &SocketAddr) -> bool {
+pub fn is_local(address: &SocketAddr) -> bool {
     address.ip().to_canonical().is_loopback()
 }
 
 /// Whether the host of a URL, with or without brackets, is `localhost` or a loopback address.
-pub fn is_host_here(host: &str) -> bool {
+pub fn is_local_host(host: &str) -> bool {
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
     host == "localhost" || address.is_ok_and(|address| address.to_canonical().is_loopback())
 }
@@ -109,7 +109,7 @@ mod tests {
             .into_iter()
             .chain([("10.0.0.7", false), ("::ffff:10.0.0.7", false), ("fe80::1", false)])
         {
-            assert_eq!(is_here(&SocketAddr::new(ip.parse().unwrap(), 1)), here, "{ip}");
+            assert_eq!(is_local(&SocketAddr::new(ip.parse().unwrap(), 1)), here, "{ip}");
         }
     }
 }

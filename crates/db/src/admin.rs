@@ -8,24 +8,24 @@ use async_trait::async_trait;
 
 /// A plain connection, like that of `psql` or `sqlite3`.
 #[async_trait]
-pub trait Onlooker: Send {
+pub trait AdminConnection: Send {
     /// Runs statements, with semicolons between them.
-    async fn run(&mut self, sql: &str) -> Result<(), LookError>;
+    async fn run(&mut self, sql: &str) -> Result<(), AdminError>;
 
     /// Every row, each value as text; `None` for NULL.
-    async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, LookError>;
+    async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, AdminError>;
 
     /// The names of all prepared branches, whoever prepared them.
-    async fn prepared(&mut self) -> Result<Vec<String>, LookError>;
+    async fn prepared(&mut self) -> Result<Vec<String>, AdminError>;
 
     /// Waits up to `within` for transactions that can still write to or lock `table`, and describes those that remain.
-    async fn writers(&mut self, table: &str, within: Duration) -> Result<Vec<String>, LookError>;
+    async fn writers(&mut self, table: &str, within: Duration) -> Result<Vec<String>, AdminError>;
 }
 
 /// The error of the database or of its driver.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct LookError(pub Box<dyn Error + Send + Sync>);
+pub struct AdminError(pub Box<dyn Error + Send + Sync>);
 
 /// The database-specific SQL for two column types.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -25,12 +25,12 @@ use crate::value::Value;
 
 /// The connections of one process to a registered database.
 #[async_trait]
-pub trait Site: Debug + Send + Sync {
+pub trait ConnectionPool: Debug + Send + Sync {
     /// Begins a branch. It may return before the database has begun the branch: see [`DatabaseBranch::begun`].
     async fn join(self: Arc<Self>, joining: Joining<'_>) -> Result<Box<dyn DatabaseBranch>, JoinError>;
 
     /// Whether the database accepts a new connection.
-    async fn is_well(&self, resource: &Arc<Resource>) -> bool;
+    async fn is_healthy(&self, resource: &Arc<Resource>) -> bool;
 }
 
 /// A transaction that joins a database.

@@ -15,30 +15,30 @@ const LOOK_TIMEOUT: Duration = Duration::from_secs(2);
 /// The current state of a transaction in a database. With no marker row and no prepared branch, it has not committed
 /// there yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Sighting {
+pub struct BranchStatus {
     /// The outcome in the marker row.
     pub marker: Option<Outcome>,
     /// Its branch is prepared, and waits for the decision.
     pub is_prepared: bool,
 }
 
-impl Sighting {
+impl BranchStatus {
     /// `marker`: the text in the row.
-    pub fn new(marker: Option<&str>, is_prepared: bool) -> Sighting {
+    pub fn new(marker: Option<&str>, is_prepared: bool) -> BranchStatus {
         let marker = match marker {
             Some(COMMITTED) => Some(Outcome::Committed),
             Some(ROLLED_BACK) => Some(Outcome::RolledBack),
             _ => None,
         };
-        Sighting { marker, is_prepared }
+        BranchStatus { marker, is_prepared }
     }
 }
 
 /// Runs a status query with a short timeout.
 pub async fn status_with_timeout<F: CallError>(
     resource: &Resource,
-    look: impl Future<Output = Result<Sighting, F>>,
-) -> Result<Sighting, CallFailed> {
+    look: impl Future<Output = Result<BranchStatus, F>>,
+) -> Result<BranchStatus, CallFailed> {
     match timeout(LOOK_TIMEOUT, look).await {
         Ok(seen) => seen.map_err(|failure| failure.at(resource)),
         Err(_) => Err(CallFailed::TimedOut { resource: resource.name.clone() }),

@@ -7,9 +7,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
-use crate::admin::{Columns, LookError, Onlooker};
-use crate::branch::Site;
-use crate::branch_status::Sighting;
+use crate::admin::{AdminConnection, AdminError, Columns};
+use crate::branch::ConnectionPool;
+use crate::branch_status::BranchStatus;
 use crate::driver::Driver;
 use crate::findings::{Finding, Target};
 use crate::registration::{InstallError, Installed, Registration};
@@ -43,14 +43,14 @@ pub trait Database: Debug + Send + Sync {
     fn kind(&self, is_two_phase: bool) -> Option<ResourceKind>;
 
     /// Creates the connection pool that a client process uses for one registered database.
-    fn site(&self) -> Arc<dyn Site>;
+    fn new_pool(&self) -> Arc<dyn ConnectionPool>;
 
     /// Creates the coordinator's driver for a registered database. The driver connects on its first call.
     fn driver(&self, of: &Resource, secrets: &Secrets) -> Arc<dyn Driver>;
 
     /// Opens a connection outside any Handfast transaction, retrying for up to `within` while the server is
     /// unreachable.
-    async fn look_on(&self, address: &str, within: Duration) -> Result<Box<dyn Onlooker>, LookError>;
+    async fn connect_admin(&self, address: &str, within: Duration) -> Result<Box<dyn AdminConnection>, AdminError>;
 
     fn columns(&self) -> Columns;
 
@@ -68,7 +68,12 @@ pub trait Database: Debug + Send + Sync {
     async fn install(&self, registration: Registration<'_>, secrets: &Secrets) -> Result<Installed, InstallError>;
 
     /// Reads the current status of a transaction in the database, without changing anything.
-    async fn sight(&self, resource: &Resource, id: GlobalId, secrets: &Secrets) -> Result<Sighting, CallFailed>;
+    async fn branch_status(
+        &self,
+        resource: &Resource,
+        id: GlobalId,
+        secrets: &Secrets,
+    ) -> Result<BranchStatus, CallFailed>;
 
     /// Reports a setting of the resource that may surprise its owner.
     fn setting(&self, _of: &Resource) -> Option<Finding> {

@@ -53,11 +53,13 @@ mod sessions;
 pub mod sql;
 mod value;
 
-pub use addresses::{is_here, is_host_here, open_first, open_first_of, share};
-pub use admin::{Columns, LookError, Onlooker};
+pub use addresses::{is_local, is_local_host, open_first, open_first_of, share};
+pub use admin::{AdminConnection, AdminError, Columns};
 pub use attachment::{AttachVerdict, AttachmentRecord, attachment_record, incarnation_text};
-pub use branch::{Bound, DatabaseBranch, Decision, Finished, JoinError, Joining, LastResource, Site, Stopped, Time};
-pub use branch_status::{Sighting, status_with_timeout};
+pub use branch::{
+    Bound, ConnectionPool, DatabaseBranch, Decision, Finished, JoinError, Joining, LastResource, Stopped, Time,
+};
+pub use branch_status::{BranchStatus, status_with_timeout};
 pub use database::Database;
 pub use driver::{CallError, Class, Driver};
 pub use fault::Fault;

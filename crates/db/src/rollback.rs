@@ -107,12 +107,12 @@ impl BranchFailure {
 
     /// Returns the refusal if its blame is still undecided and depends on whether the database is otherwise healthy
     /// (P22).
-    pub fn doubt(&self) -> Option<&DatabaseRefusal> {
+    pub fn pending_refusal(&self) -> Option<&DatabaseRefusal> {
         self.refused.as_ref().filter(|refused| matches!(refused.fault, Fault::Cut | Fault::Unlisted))
     }
 
     /// Returns the failure with its blame decided.
-    pub fn judged(self, is_to_blame: bool) -> BranchFailure {
+    pub fn with_blame(self, is_to_blame: bool) -> BranchFailure {
         let RollbackCause::Statement { resource, error, .. } = self.cause else { return self };
         let blame = match self.blame {
             _ if !is_to_blame => Blame::None,

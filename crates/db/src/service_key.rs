@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use handfast_protocol::{ResourceName, pgpass};
 
-use crate::addresses::is_host_here;
+use crate::addresses::is_local_host;
 use crate::secrets::{Password, PasswordElsewhere, Secrets, read_password_file};
 
 /// The file that libpq reads if `PGPASSFILE` is not set.
@@ -25,7 +25,7 @@ pub async fn service_key(
     let (host, port) = host_and_port(address);
     let variable = Secrets::variable_of(resource);
     let set = secrets.password_in(&variable);
-    if set.is_some() && is_host_here(host) {
+    if set.is_some() && is_local_host(host) {
         return Ok(set);
     }
     let text = match password_file(secrets) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_db::{Database, LookError, Onlooker};
+use handfast_db::{AdminConnection, AdminError, Database};
 use handfast_db_mysql::Mysql;
 use handfast_db_postgres::Postgres;
 use handfast_db_sqlite::Sqlite;
@@ -20,25 +20,26 @@ pub fn of(kind: ResourceKind) -> Option<&'static dyn Database> {
 
 /// A database product and an address, as given by the user.
 #[derive(Debug, Clone)]
-pub struct Named {
+pub struct DatabaseLocation {
     pub database: &'static dyn Database,
     /// The address in the form that is registered.
     pub address: String,
 }
 
-impl Named {
+impl DatabaseLocation {
     /// `postgres://app@127.0.0.1/shop`, `mysql://app@127.0.0.1/shop`, or `sqlite:ledger.db`. `None` for another database's URL.
-    pub fn by_url(url: &str) -> Option<Named> {
+    pub fn by_url(url: &str) -> Option<DatabaseLocation> {
         let all: [&'static dyn Database; 3] = [&Postgres, &Sqlite, &Mysql];
-        all.into_iter().find_map(|database| Some(Named { database, address: database.address(url)?.to_owned() }))
+        all.into_iter()
+            .find_map(|database| Some(DatabaseLocation { database, address: database.address(url)?.to_owned() }))
     }
 
-    pub fn postgres(url: String) -> Named {
-        Named { database: &Postgres, address: url }
+    pub fn postgres(url: String) -> DatabaseLocation {
+        DatabaseLocation { database: &Postgres, address: url }
     }
 
-    pub fn sqlite(path: String) -> Named {
-        Named { database: &Sqlite, address: path }
+    pub fn sqlite(path: String) -> DatabaseLocation {
+        DatabaseLocation { database: &Sqlite, address: path }
     }
 
     /// The inverse of [`Self::by_url`].
@@ -50,8 +51,8 @@ impl Named {
     /// unreachable.
     ///
     /// # Errors Those of the database.
-    pub async fn look_on(&self, within: Duration) -> Result<Box<dyn Onlooker>, LookError> {
-        self.database.look_on(&self.address, within).await
+    pub async fn connect_admin(&self, within: Duration) -> Result<Box<dyn AdminConnection>, AdminError> {
+        self.database.connect_admin(&self.address, within).await
     }
 }
 
@@ -61,7 +62,7 @@ mod tests {
 
     #[test]
     fn a_url_names_a_database() {
-        let named = |url: &str| Named::by_url(url).map(|named| (named.database.name(), named.url()));
+        let named = |url: &str| DatabaseLocation::by_url(url).map(|named| (named.database.name(), named.url()));
         for (url, name) in [
             ("postgres://app@db/shop", "postgres"),
             ("postgresql://app@db", "postgres"),

@@ -20,7 +20,9 @@ use std::sync::Arc;
 
 use handfast_protocol::Resource;
 
-pub use handfast_db::{Driver, Finding, InstallError, Installed, Secrets, Sighting, Target, conformance, service_key};
+pub use handfast_db::{
+    BranchStatus, Driver, Finding, InstallError, Installed, Secrets, Target, conformance, service_key,
+};
 pub use pool::Drivers;
 pub use registration::setting;
 

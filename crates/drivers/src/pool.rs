@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use handfast_db::{
-    CallError, Driver, Finding, InstallError, Installed, Registration, Secrets, Sighting, Target, catch_panic,
+    BranchStatus, CallError, Driver, Finding, InstallError, Installed, Registration, Secrets, Target, catch_panic,
 };
 use handfast_protocol::{Ask, CallFailed, GlobalId, Identity, Resource, ResourceKind, ResourceName, Told};
 use tokio::time::Instant;
@@ -66,8 +66,9 @@ impl Drivers {
     }
 
     /// Reads the status of a transaction in a database. `None` for a service, which tracks its own transactions.
-    pub async fn sight(&self, resource: &Resource, id: GlobalId) -> Option<Result<Sighting, CallFailed>> {
-        let sighted = catch_panic(crate::databases::of(resource.kind)?.sight(resource, id, &self.secrets)).await;
+    pub async fn branch_status(&self, resource: &Resource, id: GlobalId) -> Option<Result<BranchStatus, CallFailed>> {
+        let sighted =
+            catch_panic(crate::databases::of(resource.kind)?.branch_status(resource, id, &self.secrets)).await;
         Some(sighted.unwrap_or_else(|panic| Err(panic.at(resource))))
     }
 

@@ -60,7 +60,7 @@ fn deliveries_follow_each_other_and_their_answers_settle_them() {
 }
 
 #[test]
-fn a_window_bounds_what_is_under_way() {
+fn the_window_limits_messages_in_flight() {
     let mut forwarder = connected(&[(1, 0)]);
     let mut sent = 0;
     while send(&mut forwarder, 500).is_some() {

@@ -11,7 +11,7 @@ use tokio_stream::StreamExt;
 use super::Problem;
 use super::content_encoding::Compression;
 use super::limits::{BATCH_BYTES_MAX, BODIES_KIB_MAX, BODY_PAUSE_MAX, SMALL_BODY_BYTES_MAX};
-use super::room::{MemoryBudget, Reservation};
+use super::memory_budget::{MemoryBudget, Reservation};
 
 /// Reads request bodies, using a memory budget that all requests share.
 #[derive(Debug)]

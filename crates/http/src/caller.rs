@@ -14,17 +14,17 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{Gateway, Problem};
-use handfast_server::auth::authenticator::{Entered, NotEntered};
+use handfast_server::auth::authenticator::{AuthError, Principal};
 use handfast_server::rpc::session::Sessions;
 
 #[derive(Debug, Clone)]
 pub struct Caller {
     sessions: Sessions,
-    principal: Entered,
+    principal: Principal,
 }
 
 impl Caller {
-    pub fn new(sessions: Sessions, principal: Entered) -> Caller {
+    pub fn new(sessions: Sessions, principal: Principal) -> Caller {
         Caller { sessions, principal }
     }
 
@@ -35,8 +35,8 @@ impl Caller {
     /// Replaces `problem` with a 401 if the caller's key has since been revoked or has expired, which closes the
     /// caller's sessions.
     pub fn or_unauthenticated(&self, problem: Problem) -> Problem {
-        let expelled = self.sessions.resources.accounts.entrance.clone().expelled(self.principal.clone());
-        if expelled.now_or_never().is_none() {
+        let revoked = self.sessions.resources.stats.authenticator.clone().revoked(self.principal.clone());
+        if revoked.now_or_never().is_none() {
             return problem;
         }
         let text = "the credentials are no longer valid, and the transaction was rolled back; use a valid key";
@@ -61,8 +61,8 @@ impl FromRequestParts<Gateway> for Caller {
 
     async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Caller, Problem> {
         // The authentication middleware inserts the principal.
-        let principal = parts.extensions.get::<Entered>().cloned().ok_or_else(|| {
-            Problem::new(StatusCode::UNAUTHORIZED, RefusalCode::AccessDenied, NotEntered::Nameless.to_string())
+        let principal = parts.extensions.get::<Principal>().cloned().ok_or_else(|| {
+            Problem::new(StatusCode::UNAUTHORIZED, RefusalCode::AccessDenied, AuthError::MissingCredentials.to_string())
         })?;
         Ok(Caller { sessions: gateway.sessions.clone(), principal })
     }

@@ -14,8 +14,8 @@ use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
 use super::caller::Caller;
-use super::description::ErrorResponses;
 use super::messages::peek_page;
+use super::openapi::ErrorResponses;
 use super::pages::{Pagination, page};
 use super::parameters::{MessageInPath, Parameters, message_id};
 use super::{Gateway, Problem};

@@ -16,10 +16,10 @@ use serde::Serialize;
 use tokio::sync::watch;
 
 use super::caller::Caller;
-use super::description::ErrorResponses;
 use super::limits::{EVENTS_EVERY, EVENTS_SHARE, PAGE_MAX};
+use super::openapi::ErrorResponses;
 use super::operation::transactions_after;
-use super::shares::SessionPermit;
+use super::session_permits::SessionPermit;
 use super::{Gateway, Problem};
 
 /// The events of one client.

@@ -18,7 +18,7 @@ use handfast_client::{Message, RefusalCode};
 use handfast_import::SubmittedForm;
 use handfast_protocol::QueueName;
 use handfast_protocol::settings::{FormValues, WebForm};
-use handfast_queue::manager::{Answer as Queued, Request as AskQueues};
+use handfast_queue::leader::{Answer as Queued, Request as AskQueues};
 use handfast_state_machine::{Answer, Request as Ask};
 
 use super::accepted::Accepted;
@@ -27,7 +27,7 @@ use super::caller::Caller;
 use super::limits::{FORM_ADDRESSES_MAX, FORMS_A_SECOND_MAX};
 use super::parameters::QueueInPath;
 use super::{Gateway, Problem, ROOT};
-use handfast_server::auth::authenticator::Arrival;
+use handfast_server::auth::authenticator::ConnectionInfo;
 use handfast_server::net::refusals::Refused;
 
 /// The content type of a plain HTML form.
@@ -42,17 +42,17 @@ const FORWARDED_FOR: &str = "x-forwarded-for";
 /// The origin of a request that looks like a cross-origin form. The middleware passes such a request without
 /// authentication, and only [`take`] handles it.
 #[derive(Debug, Clone)]
-pub struct ForeignPage(String);
+pub struct CrossOriginForm(String);
 
-impl ForeignPage {
+impl CrossOriginForm {
     /// Returns `None` unless the request is a form submission to a queue.
-    pub fn of(request: &Request) -> Option<ForeignPage> {
+    pub fn of(request: &Request) -> Option<CrossOriginForm> {
         let path = request.uri().path().strip_prefix(ROOT)?;
         let is_send = path.starts_with("/queues/") && path.ends_with("/messages") && request.method() == Method::POST;
         let is_form = [FORM, MULTIPART].iter().any(|kind| has_content_type(request.headers(), kind));
         let mut origins = request.headers().get_all(header::ORIGIN).iter();
         match (origins.next()?.to_str(), origins.next()) {
-            (Ok(origin), None) if is_send && is_form => Some(ForeignPage(origin.to_owned())),
+            (Ok(origin), None) if is_send && is_form => Some(CrossOriginForm(origin.to_owned())),
             _ => None,
         }
     }
@@ -60,7 +60,7 @@ impl ForeignPage {
 
 /// Middleware that handles cross-origin forms and passes all other requests on.
 pub async fn take(State(gateway): State<Gateway>, request: Request, next: Next) -> Response {
-    let Some(page) = request.extensions().get::<ForeignPage>().cloned() else { return next.run(request).await };
+    let Some(page) = request.extensions().get::<CrossOriginForm>().cloned() else { return next.run(request).await };
     let (parts, body) = request.into_parts();
     match send(&gateway, page, parts, body).await {
         Ok(then) => (StatusCode::SEE_OTHER, [(header::LOCATION, then)]).into_response(),
@@ -69,8 +69,8 @@ pub async fn take(State(gateway): State<Gateway>, request: Request, next: Next) 
 }
 
 /// Sends the message and returns the redirect URL.
-async fn send(gateway: &Gateway, page: ForeignPage, mut parts: Parts, body: Body) -> Result<String, Problem> {
-    let connection = parts.extensions.get::<Arrival>().cloned().ok_or_else(foreign)?;
+async fn send(gateway: &Gateway, page: CrossOriginForm, mut parts: Parts, body: Body) -> Result<String, Problem> {
+    let connection = parts.extensions.get::<ConnectionInfo>().cloned().ok_or_else(foreign)?;
     gateway.forms.count(sender(&connection, &parts.headers), Instant::now())?;
     let QueueInPath(queue) = QueueInPath::from_request_parts(&mut parts, &()).await?;
     if page.0 == "null" {
@@ -88,8 +88,8 @@ async fn send(gateway: &Gateway, page: ForeignPage, mut parts: Parts, body: Body
             "multipart forms and file uploads are not supported; remove enctype from the form",
         ));
     }
-    let entrance = &gateway.sessions.resources.accounts.entrance;
-    let principal = entrance.admit_form(&connection, &queue).ok_or_else(|| {
+    let authenticator = &gateway.sessions.resources.stats.authenticator;
+    let principal = authenticator.authenticate_form(&connection, &queue).ok_or_else(|| {
         forbidden(format!(
             "the form has no permission to send to {queue}; an administrator can grant it with: handfast queue form"
         ))
@@ -97,8 +97,8 @@ async fn send(gateway: &Gateway, page: ForeignPage, mut parts: Parts, body: Body
     let caller = Caller::new(gateway.sessions.clone(), principal);
     let taken = gateway.bodies.take(caller.user(), Content::Json, &parts.headers, body).await?;
     // A complete form has arrived, so stop treating this as an idle unauthenticated connection.
-    if let Some(stranger) = &connection.stranger {
-        stranger.has_entered();
+    if let Some(unauthenticated) = &connection.unauthenticated {
+        unauthenticated.mark_authenticated();
     }
     let submitted = SubmittedForm::read(&taken.bytes, values);
     let SubmittedForm { body, once } = submitted.map_err(|error| Problem::malformed(error.to_string()))?;
@@ -112,7 +112,7 @@ async fn send(gateway: &Gateway, page: ForeignPage, mut parts: Parts, body: Body
 }
 
 /// Returns the client's IP address. Behind a local proxy, that is the last address in `X-Forwarded-For`.
-fn sender(connection: &Arrival, headers: &HeaderMap) -> Option<IpAddr> {
+fn sender(connection: &ConnectionInfo, headers: &HeaderMap) -> Option<IpAddr> {
     let named =
         || headers.get_all(FORWARDED_FOR).iter().next_back()?.to_str().ok()?.rsplit(',').next()?.trim().parse().ok();
     match connection.from {

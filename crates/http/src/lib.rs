@@ -8,12 +8,13 @@ mod body;
 mod caller;
 mod content_encoding;
 mod dead_letters;
-mod description;
 mod events;
 mod forms;
 mod limits;
+mod memory_budget;
 mod messages;
 mod open_transactions;
+mod openapi;
 mod operation;
 mod pages;
 mod parameters;
@@ -22,8 +23,7 @@ mod properties;
 mod queue_settings;
 mod queues;
 mod remotes;
-mod room;
-mod shares;
+mod session_permits;
 mod transactions;
 
 use std::fmt::Display;
@@ -39,7 +39,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 pub use caller::Caller;
-pub use forms::ForeignPage;
+pub use forms::CrossOriginForm;
 pub use problem::Problem;
 
 use self::accepted::AcceptedByRoute;
@@ -57,7 +57,7 @@ pub fn has(path: &str) -> bool {
 }
 
 /// Responds to a request that the middleware rejected.
-pub fn not_entered(status: StatusCode, reason: &dyn Display) -> Response {
+pub fn rejection_response(status: StatusCode, reason: &dyn Display) -> Response {
     Problem::new(status, RefusalCode::AccessDenied, reason.to_string()).into_response()
 }
 
@@ -76,7 +76,7 @@ pub struct Gateway {
 /// The routes below [`ROOT`], to be made inside a tokio runtime. `body_bytes_max`: the largest body of a message.
 pub fn routes(sessions: Sessions, body_bytes_max: usize) -> Router {
     let (routes, description) = described_routes().split_for_parts();
-    let description = description::to_json(&description);
+    let description = openapi::to_json(&description);
     let (accepted, description) = (Arc::new(AcceptedByRoute::of(&description)), description.to_string().into());
     let bodies = Arc::new(BodyReader::new(body_bytes_max));
     let gateway = Gateway {
@@ -97,7 +97,7 @@ pub fn routes(sessions: Sessions, body_bytes_max: usize) -> Router {
 
 /// Returns all routes with their OpenAPI descriptions. Each handler declares its own path and method.
 fn described_routes() -> OpenApiRouter<Gateway> {
-    OpenApiRouter::with_openapi(description::OpenApiHead::openapi())
+    OpenApiRouter::with_openapi(openapi::OpenApiHead::openapi())
         .routes(routes!(queues::list))
         .routes(routes!(queues::show, queues::create, queues::delete))
         .routes(routes!(messages::peek, messages::send))
@@ -117,7 +117,7 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(operation::resources))
         .routes(routes!(remotes::list))
         .routes(routes!(events::events))
-        .routes(routes!(description::show))
+        .routes(routes!(openapi::show))
 }
 
 pub async fn no_such_path() -> Problem {

@@ -15,8 +15,8 @@ use utoipa::IntoParams;
 
 use super::body::{BodyReader, Content, ReservedBody, has_content_type};
 use super::caller::Caller;
-use super::description::{ErrorResponses, MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
 use super::limits::{PAGE_BYTES_AIM, RECORDS_MAX, SCANNED_MAX};
+use super::openapi::{ErrorResponses, MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
 use super::pages::{Pagination, page};
 use super::parameters::{Parameters, QueueInPath, QueueToRead};
 use super::properties::{header_text, properties, refuse_properties};

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::caller::Caller;
-use super::description::{ErrorResponses, TransactionHeaders};
+use super::openapi::{ErrorResponses, TransactionHeaders};
 use super::pages::{Pagination, page};
 use super::parameters::{Parameters, TransactionInPath, flag};
 use super::{Gateway, Problem};

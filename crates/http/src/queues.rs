@@ -12,7 +12,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::caller::Caller;
-use super::description::ErrorResponses;
+use super::openapi::ErrorResponses;
 use super::pages::{Pagination, page};
 use super::parameters::{Parameters, QueueInPath, QueueToRead, flag};
 use super::queue_settings::{self, SettingMembers, settings};

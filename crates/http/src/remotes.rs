@@ -5,7 +5,7 @@ use handfast_json::RemoteRecord;
 
 use super::Problem;
 use super::caller::Caller;
-use super::description::ErrorResponses;
+use super::openapi::ErrorResponses;
 use handfast_server::wall_clock;
 
 /// Lists the remotes, each with its state and its waiting messages.

@@ -15,13 +15,13 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::caller::Caller;
-use super::description::{ErrorResponses, MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
 use super::limits::{TIMED_OUT_REMEMBERED, TIMEOUT_CHECK_INTERVAL, TRANSACTION_TIMEOUT_MAX, WAIT_MAX};
 use super::messages::{RequestMessages, Scheduling, read_messages, sent};
 use super::open_transactions::{NotOpen, OpenTransactions};
+use super::openapi::{ErrorResponses, MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
 use super::parameters::{MessageInPath, Parameters, QueueInPath, QueueToRead, TransactionInPath, duration};
 use super::properties::{DEADLINE, TRANSACTION, refuse_properties};
-use super::shares::{SessionPermit, SessionPermits};
+use super::session_permits::{SessionPermit, SessionPermits};
 use super::{Gateway, Problem};
 use handfast_server::runtime::wall_clock::wall_clock;
 

@@ -1,4 +1,4 @@
-//! The JSON that users see of a server, as `docs/json.md` promises it. Every record is made from the views of the client. The
+//! The JSON that users see of a server, as `docs/reference/json.md` promises it. Every record is made from the views of the client. The
 //! command line prints these records.
 //!
 //! Existing fields keep their name, type, meaning and order; new ones may be added.

@@ -151,7 +151,7 @@ mod tests {
     fn each_setting_has_its_line_in_the_documentation() {
         let page = std::fs::read_to_string("../../docs/reference/json.md").unwrap();
         for row in SETTINGS {
-            assert!(page.contains(&format!("| `{}` | ", row.field())), "docs/json.md lacks {}", row.field());
+            assert!(page.contains(&format!("| `{}` | ", row.field())), "docs/reference/json.md lacks {}", row.field());
         }
     }
 }

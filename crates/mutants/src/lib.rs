@@ -34,7 +34,7 @@ mutants! {
     /// The store is written in two steps: first an entry's position, then its effects (D1).
     WritesInTwo = "writes-in-two",
     /// After a clock was set back, time stands still until the clock has caught up (P4).
-    StandsStill = "stands-still",
+    FreezesClock = "freezes-clock",
     /// Entries that were proposed in an ended epoch take effect (P2).
     AppliesStaleEpochs = "applies-stale-epochs",
     /// Readers are served before the queue leader has processed all results of the same apply (G4).
@@ -43,9 +43,9 @@ mutants! {
     ShowsHeldSends = "shows-held-sends",
 
     /// A user is authorized once when connecting, instead of on every request (S6).
-    JudgesAtTheDoor = "judges-at-the-door",
+    AuthorizesOnlyAtConnect = "authorizes-only-at-connect",
     /// Receiving does not require the receive permission.
-    ForgetsARight = "forgets-a-right",
+    SkipsPermissionCheck = "skips-permission-check",
     /// The first sender to a queue of a remote becomes the owner of the outgoing queue (S25).
     GivesOutgoingToSender = "gives-outgoing-to-sender",
     /// A foreign transaction manager may end the branches of Handfast's coordinators (P100).
@@ -53,7 +53,7 @@ mutants! {
 
     // The coordinator.
     /// Each epoch gives the same transaction names again (P1).
-    NamesAgain = "names-again",
+    ReusesTransactionIds = "reuses-transaction-ids",
     /// The coordinator decides before it has all votes.
     DecidesBeforeVotes = "decides-before-votes",
     /// A vote to roll back is taken for one to commit.
@@ -83,12 +83,12 @@ mutants! {
     /// A branch counts as committed when it is told to commit, not when it confirms.
     ForgetsBeforeAcknowledged = "forgets-before-acknowledged",
     /// The client receives "committed" before the services have applied the commit (P19).
-    AnswersBeforeServices = "answers-before-services",
+    RespondsBeforeServices = "responds-before-services",
     /// Services are notified of commits out of order (P19).
-    TellsOutOfOrder = "tells-out-of-order",
+    NotifiesOutOfOrder = "notifies-out-of-order",
     /// The coordinator attaches to a resource that is ahead of it or does not know it, without an operator's approval
     /// (P3).
-    AdoptsUnasked = "adopts-unasked",
+    AdoptsWithoutOperator = "adopts-without-operator",
     /// Marker rows are cleared while they are still needed (P14).
     ClearsMarkersEarly = "clears-markers-early",
 
@@ -110,7 +110,7 @@ mutants! {
     /// A consumer that vanished is counted as a failed attempt (P22).
     BlamesMessages = "blames-messages",
     /// A branch that rolls back does not release its share of the memory for active branches.
-    KeepsAccount = "keeps-account",
+    LeaksMemoryBudget = "leaks-memory-budget",
     /// A branch that has voted read-only is kept.
     KeepsReadOnly = "keeps-read-only",
     /// Waiting readers are not woken when a message becomes available.
@@ -126,7 +126,7 @@ mutants! {
     /// The coordinator ignores a last resource that joins with the request to commit.
     CommitsUnjoined = "commits-unjoined",
     /// A dead letter stays in its queue as well (G5).
-    DiesAndLives = "dies-and-lives",
+    KeepsDeadLettered = "keeps-dead-lettered",
     /// A message that moves to another queue stays in its old one as well (Q9).
     MovesInTwo = "moves-in-two",
     /// A message becomes due while a prepared transaction cancels it, and is handed out (Q13).
@@ -146,7 +146,7 @@ mutants! {
 
     // Delivery to other queue managers.
     /// A message may expire or be purged while it is in flight (P32).
-    EndsWhatIsOnItsWay = "ends-what-is-on-its-way",
+    ExpiresInFlight = "expires-in-flight",
     /// Delivery positions omit the leadership, so a source that was restored from a snapshot reuses them (P33).
     NumbersWithoutLeadership = "numbers-without-leadership",
     /// Messages are transmitted before they are durably marked as in flight (P34).

@@ -1,7 +1,7 @@
 //! The queue manager's core: queues, messages and transaction branches as a deterministic state machine.
 //!
 //! [`state`] is the durable half. It changes only by applying [`Command`]s from the log to a [`handfast_store::Store`].
-//! [`manager`] is the volatile half and runs only on the leader: it tracks active branches, locks and waiting receives,
+//! [`leader`] is the volatile half and runs only on the leader: it tracks active branches, locks and waiting receives,
 //! validates requests against the state, and proposes commands. This crate performs no I/O, reads no clock, and does
 //! not depend on RocksDB, Raft, sockets or the coordinator.
 
@@ -11,9 +11,9 @@ mod codec;
 pub mod command;
 mod digest;
 mod ids;
+pub mod leader;
 pub mod limits;
 mod load;
-pub mod manager;
 mod record;
 pub mod remote;
 pub mod state;

@@ -170,14 +170,14 @@ impl StoredMessage {
 impl StoredMessage {
     /// Whether it is a dead letter from this queue, and not from an earlier one of the same name (S12). A message that was sent
     /// before the queue was created came from another one.
-    pub fn died_in(&self, queue: &QueueName, created_at: Timestamp) -> bool {
+    pub fn dead_lettered_from(&self, queue: &QueueName, created_at: Timestamp) -> bool {
         self.sent_at > created_at && self.dead_letter.as_ref().is_some_and(|dead_letter| dead_letter.queue == *queue)
     }
 
     /// The same for several queues, each with the time at which it was created.
     pub fn dead_lettered_from_any(&self, queues: &BTreeMap<QueueName, Timestamp>) -> bool {
         let origin = self.dead_letter.as_ref().and_then(|dead_letter| queues.get_key_value(&dead_letter.queue));
-        origin.is_some_and(|(name, created_at)| self.died_in(name, *created_at))
+        origin.is_some_and(|(name, created_at)| self.dead_lettered_from(name, *created_at))
     }
 }
 

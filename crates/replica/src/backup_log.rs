@@ -22,7 +22,7 @@ impl Replica {
     /// Initializes `log` for a copy of the store at `position`. The log has no entries and is purged up to that
     /// position, as after a flush. The backup therefore needs no entries from this replica's log, which may be purged
     /// in the meantime.
-    pub fn begin_log_of_copy<D: Disk>(&self, position: &[u8], log: &mut Log<D>) -> Result<(), CopyError> {
+    pub fn init_backup_log<D: Disk>(&self, position: &[u8], log: &mut Log<D>) -> Result<(), CopyError> {
         let log_id: LogIdRecord = codec::decode_position(position)?.log_id;
         let state = self.log_state().map(|stored| codec::decode_state(&stored)).transpose()?.unwrap_or_default();
         let state = StateRecord { committed: Some(log_id), ..state };

@@ -31,7 +31,7 @@ pub mod rpc;
 pub mod runtime;
 pub mod storage;
 
-pub use auth::authenticator::{Arrival, Door, Entered};
+pub use auth::authenticator::{ConnectionInfo, ListenerKind, Principal};
 pub use rpc::remote_address::check_remote_address;
 pub use rpc::session::Sessions;
 pub use runtime::role::Role;

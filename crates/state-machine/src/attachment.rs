@@ -4,7 +4,7 @@ use handfast_protocol::Incarnation;
 
 /// The incarnation and epoch with which a coordinator last attached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Visit {
+pub struct Attachment {
     pub incarnation: Incarnation,
     pub epoch: u64,
 }
@@ -26,7 +26,7 @@ pub enum Attached {
     /// The attachment is recorded, and the coordinator may proceed.
     Recorded,
     /// Another incarnation or a later epoch of the coordinator has attached before.
-    Ahead(Visit),
+    Ahead(Attachment),
     /// The coordinator has never attached.
     Unknown,
     /// The limit of attached coordinators is reached.

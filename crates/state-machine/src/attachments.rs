@@ -12,7 +12,7 @@ use handfast_protocol::CoordinatorId;
 use handfast_store::{Family, Overlay, Store, StoreError};
 use uuid::Uuid;
 
-use crate::attachment::{Approach, Attached, Visit};
+use crate::attachment::{Approach, Attached, Attachment};
 use crate::codec::{decode_attachment, encode_attachment};
 use crate::fatal::unreadable;
 use crate::limits::ATTACHMENTS_MAX;
@@ -22,7 +22,7 @@ const KEY: u8 = 0xF2;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Attachments {
-    last: BTreeMap<CoordinatorId, Visit>,
+    last: BTreeMap<CoordinatorId, Attachment>,
 }
 
 impl Attachments {
@@ -79,15 +79,15 @@ impl Attachments {
     }
 }
 
-fn attachment_of(visitor: Identity) -> Visit {
-    Visit { incarnation: visitor.incarnation, epoch: visitor.epoch }
+fn attachment_of(visitor: Identity) -> Attachment {
+    Attachment { incarnation: visitor.incarnation, epoch: visitor.epoch }
 }
 
 fn key_of(coordinator: CoordinatorId) -> Bytes {
     std::iter::once(KEY).chain(*coordinator.0.as_bytes()).collect()
 }
 
-fn read(key: &[u8], value: &[u8]) -> Result<(CoordinatorId, Visit), StoreError> {
+fn read(key: &[u8], value: &[u8]) -> Result<(CoordinatorId, Attachment), StoreError> {
     let coordinator = Uuid::from_slice(&key[1..]).map_err(|cause| unreadable("visitor's key", key, &cause))?;
     let attachment =
         decode_attachment(&Bytes::copy_from_slice(value)).map_err(|cause| unreadable("visitor", key, &cause))?;
@@ -106,15 +106,15 @@ mod tests {
     }
 
     fn attachments(count: usize) -> Attachments {
-        let attachment = Visit { incarnation: Incarnation(7), epoch: 5 };
+        let attachment = Attachment { incarnation: Incarnation(7), epoch: 5 };
         let last = (1..=count as u128).map(|id| (CoordinatorId(Uuid::from_u128(id)), attachment)).collect();
         Attachments { last }
     }
 
     #[test]
-    fn p3_a_copy_and_a_stranger_wait_for_the_operator() {
+    fn p3_a_copied_or_unknown_coordinator_waits_for_the_operator() {
         use Approach::{Adopt, Again, First};
-        let ahead = Attached::Ahead(Visit { incarnation: Incarnation(7), epoch: 5 });
+        let ahead = Attached::Ahead(Attachment { incarnation: Incarnation(7), epoch: 5 });
         let table = [
             (visitor(1, 7, 5), Again, Attached::Recorded),
             (visitor(1, 7, 6), Again, Attached::Recorded),
@@ -132,8 +132,8 @@ mod tests {
     }
 
     #[test]
-    fn a_visit_reads_back_and_a_damaged_one_is_refused() {
-        let attachment = Visit { incarnation: Incarnation(u64::MAX), epoch: 300 };
+    fn an_attachment_round_trips_and_a_damaged_one_is_refused() {
+        let attachment = Attachment { incarnation: Incarnation(u64::MAX), epoch: 300 };
         let bytes = encode_attachment(&attachment);
         assert_eq!(decode_attachment(&bytes), Ok(attachment));
         for kept in 0..bytes.len() {

@@ -30,7 +30,7 @@ impl Clock {
         let ahead = wall.max(state);
         // If they are equal, the state's time came from this clock. Restarting from it would lose a fraction of a
         // millisecond on every read.
-        if ahead > braked || is(Mutant::StandsStill) {
+        if ahead > braked || is(Mutant::FreezesClock) {
             (self.time, self.since) = (ahead, monotonic);
             return ahead;
         }

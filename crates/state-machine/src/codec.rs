@@ -8,7 +8,7 @@ use handfast_protocol::{CoordinatorId, Incarnation, MessageId, Timestamp};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::attachment::{Approach, Visit};
+use crate::attachment::{Approach, Attachment};
 use crate::command::{Batch, Command};
 use crate::identity::Identity;
 use crate::limits::{ENTRY_CAPACITY_MAX, RECORD_BYTES_MAX};
@@ -338,13 +338,13 @@ pub(crate) fn decode_received_messages(bytes: &Bytes) -> Result<(Vec<(MessageId,
     Ok((named.into_iter().map(message).collect(), more))
 }
 
-pub(crate) fn encode_attachment(attachment: &Visit) -> Bytes {
+pub(crate) fn encode_attachment(attachment: &Attachment) -> Bytes {
     let mut bytes = vec![VERSION];
     put(&mut bytes, &AttachmentV1 { incarnation: attachment.incarnation.0, epoch: attachment.epoch });
     bytes.into()
 }
 
-pub(crate) fn decode_attachment(bytes: &Bytes) -> Result<Visit, BatchUnreadable> {
+pub(crate) fn decode_attachment(bytes: &Bytes) -> Result<Attachment, BatchUnreadable> {
     let (record, _) = take::<AttachmentV1>(&versioned(bytes)?)?;
-    Ok(Visit { incarnation: Incarnation(record.incarnation), epoch: record.epoch })
+    Ok(Attachment { incarnation: Incarnation(record.incarnation), epoch: record.epoch })
 }

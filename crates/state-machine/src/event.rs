@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use handfast_coordinator as coordinator;
 use handfast_protocol::{Caller, ConnectionId, Incarnation, RemoteName, RequestId};
-use handfast_queue::manager::Space;
+use handfast_queue::leader::Space;
 use uuid::Uuid;
 
-use crate::remotes::{RemoteOrder, RemoteWord};
+use crate::remotes::{LinkAction, LinkEvent};
 use crate::request::{Answer, Refusal, Request};
 
 /// A committed log entry.
@@ -49,7 +49,7 @@ pub enum Event {
     Remote {
         remote: RemoteName,
         link: u64,
-        word: RemoteWord,
+        word: LinkEvent,
     },
     /// These entries are committed and can be applied.
     Committed {
@@ -87,7 +87,7 @@ pub enum Action {
     Remote {
         remote: RemoteName,
         link: u64,
-        order: RemoteOrder,
+        order: LinkAction,
     },
     /// Write a line to the server's log. `received` lists the affected messages, if they are known.
     Note {

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Bqual, CoordinatorId, GlobalId, Gtrid, Timestamp, Xid};
-use handfast_queue::manager::Request;
+use handfast_queue::leader::Request;
 
 use crate::limits::FOREIGN_PAGE_MAX;
 use crate::request::ForeignBranch;

@@ -10,7 +10,7 @@ use handfast_coordinator as coordinator;
 use handfast_forwarder::Forwarder;
 use handfast_protocol::{Caller, ConnectionId, Gauge, GlobalId, Outcome, RemoteName, RequestId, Timestamp, UserId};
 use handfast_queue as queue;
-use handfast_queue::manager::{self, Manager, Resolved, Space};
+use handfast_queue::leader::{self, Manager, Resolved, Space};
 use handfast_store::StoreError;
 use uuid::Uuid;
 
@@ -21,7 +21,7 @@ use crate::foreign::Via;
 use crate::limits::ID_START_MAX;
 use crate::local;
 use crate::readable_bodies::ReadableBodies;
-use crate::remotes::RemoteOrder;
+use crate::remotes::LinkAction;
 use crate::request::{Answer, Refusal, Request};
 use crate::sizes::Sizes;
 use crate::step_context::StepContext;
@@ -56,7 +56,7 @@ pub(crate) struct Leader {
     beginning: BTreeMap<RequestId, (GlobalId, Duration)>,
     shown: ReadableBodies,
     /// A reusable buffer for the queue leader's actions. It is empty between steps.
-    spare: Vec<manager::Action>,
+    spare: Vec<leader::Action>,
     forwarder: Forwarder,
     /// By link: the id of the queue manager at the other end, until the link has attached.
     meeting: BTreeMap<u64, Uuid>,
@@ -205,7 +205,7 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        ask: manager::Request,
+        ask: leader::Request,
         via: Via,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
@@ -223,10 +223,10 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        ask: manager::Request,
+        ask: leader::Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        self.step_manager(context, manager::Event::Request { caller, ask }, out)
+        self.step_manager(context, leader::Event::Request { caller, ask }, out)
     }
 
     fn handle_coordinator(
@@ -254,7 +254,7 @@ impl Leader {
         result?;
         self.shown.disconnected(connection);
         self.sources.retain(|_, heard| *heard != connection);
-        self.step_manager(context, manager::Event::Disconnected { connection }, out)
+        self.step_manager(context, leader::Event::Disconnected { connection }, out)
     }
 
     pub fn keep_alive(
@@ -263,11 +263,11 @@ impl Leader {
         connection: ConnectionId,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        self.step_manager(context, manager::Event::KeepAlive { connection }, out)
+        self.step_manager(context, leader::Event::KeepAlive { connection }, out)
     }
 
     pub fn tick(&mut self, context: StepContext<'_>, out: &mut Vec<Action>) -> Result<(), StoreError> {
-        self.step_manager(context, manager::Event::Tick, out)?;
+        self.step_manager(context, leader::Event::Tick, out)?;
         self.step_coordinator(context, coordinator::Event::Tick, out)?;
         self.drive(context, out)
     }
@@ -330,7 +330,7 @@ impl Leader {
     ) -> Result<(), StoreError> {
         match (continuation, applied) {
             (Continuation::Queue(proposal), Applied::Queue(result)) => {
-                self.step_manager(context, manager::Event::Applied { proposal, result }, out)
+                self.step_manager(context, leader::Event::Applied { proposal, result }, out)
             }
             (Continuation::Coordinator { proposal, blame }, Applied::Coordinator { result, freed }) => {
                 let has_failed = matches!(result, Ok(coordinator::Done::Decided(Outcome::RolledBack)));
@@ -372,7 +372,7 @@ impl Leader {
     fn step_manager(
         &mut self,
         context: StepContext<'_>,
-        event: manager::Event,
+        event: leader::Event,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let mut actions = mem::take(&mut self.spare);
@@ -383,16 +383,16 @@ impl Leader {
     fn carry_manager(
         &mut self,
         context: StepContext<'_>,
-        mut actions: Vec<manager::Action>,
+        mut actions: Vec<leader::Action>,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let mut unbegun = Vec::new();
         for action in actions.drain(..) {
             match action {
-                manager::Action::Propose { proposal, command } => {
+                leader::Action::Propose { proposal, command } => {
                     self.propose(context, Command::Queue(command), Continuation::Queue(proposal), out);
                 }
-                manager::Action::Answer { request, answer } => {
+                leader::Action::Answer { request, answer } => {
                     unbegun.extend(self.queue_answered(context, request, answer, out));
                 }
             }
@@ -515,7 +515,7 @@ impl Leader {
         let leave = |(remote, link): (&RemoteName, u64)| Action::Remote {
             remote: remote.clone(),
             link,
-            order: RemoteOrder::Leave,
+            order: LinkAction::Leave,
         };
         out.extend(self.forwarder.links().map(leave));
         let mut actions = Vec::new();
@@ -536,7 +536,7 @@ impl Leader {
             }
         }
         for action in actions {
-            if let manager::Action::Answer { request, answer } = action {
+            if let leader::Action::Answer { request, answer } = action {
                 let answer = answer.map(Answer::Queue).map_err(Refusal::Queue);
                 out.push(Action::Answer { request, answer });
             }

@@ -40,9 +40,9 @@ mod state;
 mod step_context;
 
 /// Whether this build contains the mutants that the simulation can activate.
-pub use handfast_mutants::BUILT_IN as MISTAKES_BUILT_IN;
+pub use handfast_mutants::BUILT_IN as MUTANTS_BUILT_IN;
 
-pub use attachment::{Approach, Attached, Visit};
+pub use attachment::{Approach, Attached, Attachment};
 pub use clock::Clock;
 pub use codec::{BatchUnreadable, commands_in, decode_batch, encode_batch};
 pub use command::{Applied, Batch, Command};
@@ -50,8 +50,8 @@ pub use event::{Action, Entry, Event, Recovery};
 pub use fatal::Fatal;
 pub use node::{Broken, Node};
 pub use remotes::{
-    Outbound, OutboundBundle, OutboundMessage, RemoteAnswer, RemoteOrder, RemoteQueueView, RemoteRequest, RemoteView,
-    RemoteWord,
+    LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, RemoteAnswer, RemoteQueueView, RemoteRequest,
+    RemoteView,
 };
 pub use request::{Answer, Denied, ForeignBranch, Refusal, Request};
 pub use sizes::Sizes;

@@ -2,7 +2,7 @@
 
 use handfast_coordinator::{Answer, BranchView, TransactionState, TransactionView};
 use handfast_protocol::ResourceName;
-use handfast_queue::manager::Manager;
+use handfast_queue::leader::Manager;
 use handfast_store::StoreError;
 
 use crate::state::{State, local_branch};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use handfast_coordinator as coordinator;
 use handfast_protocol::{Gauge, QueueName, Timestamp, Xid};
 use handfast_queue::Tally;
-use handfast_queue::manager::Space;
+use handfast_queue::leader::Space;
 use handfast_store::{Store, StoreError};
 use uuid::Uuid;
 
@@ -274,7 +274,7 @@ pub enum Broken {
     #[error(transparent)]
     Queue(#[from] handfast_queue::state::Violation),
     #[error(transparent)]
-    Manager(#[from] handfast_queue::manager::Leak),
+    Manager(#[from] handfast_queue::leader::Leak),
     #[error(transparent)]
     Coordinator(#[from] coordinator::state::InvariantBroken),
     #[error(transparent)]

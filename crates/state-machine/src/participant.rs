@@ -2,7 +2,7 @@
 //! and the simulation share this mapping.
 
 use handfast_protocol::{Heuristic, Outcome};
-use handfast_queue::manager::RequestRefused;
+use handfast_queue::leader::RequestRefused;
 
 /// The consequence of a refused prepare.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

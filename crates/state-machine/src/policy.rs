@@ -14,7 +14,7 @@ use handfast_access as access;
 use handfast_coordinator as coordinator;
 use handfast_protocol::{CoordinatorId, GlobalId, MessageId, QueueName, Rights, Xid};
 use handfast_queue::BodyId;
-use handfast_queue::manager::{self, NewMessage, Way};
+use handfast_queue::leader::{self, MoveTarget, NewMessage};
 
 use crate::remotes::RemoteRequest;
 use crate::request::Request;
@@ -162,26 +162,26 @@ fn remote_permissions(request: &RemoteRequest) -> Requirements<'_> {
     }
 }
 
-fn queue_permissions(request: &manager::Request) -> Requirements<'_> {
-    use manager::Request;
+fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
+    use leader::Request;
     match request {
         Request::CreateQueue { settings, .. } => sets(None, settings.dead_letter_queue()),
         Request::SetQueue { name, changes } => sets(Some(name), changes.dead_letter_queue()),
         Request::DeleteQueue { name, .. } => queue(name, Rights::DELETE_QUEUE, "delete"),
         Request::Purge { name, .. } => queue(name, Rights::RECEIVE_MESSAGE, "purge"),
         Request::MoveQueue { name, to, .. } => moves(Some(name), Some(to)),
-        Request::MoveReceived { xid, way: Way::To(name), .. } => {
+        Request::MoveReceived { xid, way: MoveTarget::To(name), .. } => {
             Requirements { ownership: Ownership::Branch(xid), ..queue(name, Rights::WRITE_MESSAGE, "send to") }
         }
         // A user who may consume the message may also reject it.
-        Request::MoveReceived { xid, way: Way::Rejected(_), .. } => own(Ownership::Branch(xid)),
+        Request::MoveReceived { xid, way: MoveTarget::Rejected(_), .. } => own(Ownership::Branch(xid)),
         // The list is filtered to the queues that the user may see.
         Request::ListQueues | Request::FindQueues(_) => ANY_USER,
         Request::ShowQueue { name } => queue(name, Rights::GET_QUEUE_PROPERTIES, "look at"),
-        Request::SendInLine { messages, .. } | Request::SendOnce { messages, .. } => {
+        Request::SendPipelined { messages, .. } | Request::SendOnce { messages, .. } => {
             Requirements { permission: Permission::Send(messages), ownership: Ownership::Nothing }
         }
-        Request::AskRoom { queue: name, .. } => queue(name, Rights::WRITE_MESSAGE, "send to"),
+        Request::ReserveCapacity { queue: name, .. } => queue(name, Rights::WRITE_MESSAGE, "send to"),
         Request::Send { xid, messages, .. } => {
             Requirements { permission: Permission::Send(messages), ownership: branch(xid.as_ref()) }
         }
@@ -282,43 +282,43 @@ fn access_permissions(request: &access::Request) -> Requirements<'_> {
 pub(crate) fn holds_memory(request: &Request) -> bool {
     match request {
         Request::Queue(request) => match request {
-            manager::Request::Receive { .. }
-            | manager::Request::ReceiveAt { .. }
-            | manager::Request::Cancel { .. }
-            | manager::Request::MoveReceived { .. }
-            | manager::Request::Start { .. }
-            | manager::Request::StageBody { .. } => true,
-            manager::Request::Send { xid, .. } => xid.is_some(),
-            manager::Request::CreateQueue { .. }
-            | manager::Request::SetQueue { .. }
-            | manager::Request::DeleteQueue { .. }
-            | manager::Request::Purge { .. }
-            | manager::Request::MoveQueue { .. }
-            | manager::Request::ListQueues
-            | manager::Request::FindQueues(_)
-            | manager::Request::ShowQueue { .. }
-            | manager::Request::SendInLine { .. }
-            | manager::Request::SendOnce { .. }
-            | manager::Request::AskRoom { .. }
-            | manager::Request::ShowProducer { .. }
-            | manager::Request::Peek { .. }
-            | manager::Request::PeekBack { .. }
-            | manager::Request::TakeIn { .. }
-            | manager::Request::ListGroups
-            | manager::Request::ReturnGroup { .. }
-            | manager::Request::DiscardGroup { .. }
-            | manager::Request::PeekDeadLettersOf { .. }
-            | manager::Request::ReadBody { .. }
-            | manager::Request::OpenExclusive { .. }
-            | manager::Request::CloseExclusive { .. }
-            | manager::Request::End { .. }
-            | manager::Request::Prepare { .. }
-            | manager::Request::Commit { .. }
-            | manager::Request::Forget { .. }
-            | manager::Request::Rollback { .. }
-            | manager::Request::Recover { .. }
-            | manager::Request::ShowDeadLetter { .. }
-            | manager::Request::ReturnDeadLetters { .. } => false,
+            leader::Request::Receive { .. }
+            | leader::Request::ReceiveAt { .. }
+            | leader::Request::Cancel { .. }
+            | leader::Request::MoveReceived { .. }
+            | leader::Request::Start { .. }
+            | leader::Request::StageBody { .. } => true,
+            leader::Request::Send { xid, .. } => xid.is_some(),
+            leader::Request::CreateQueue { .. }
+            | leader::Request::SetQueue { .. }
+            | leader::Request::DeleteQueue { .. }
+            | leader::Request::Purge { .. }
+            | leader::Request::MoveQueue { .. }
+            | leader::Request::ListQueues
+            | leader::Request::FindQueues(_)
+            | leader::Request::ShowQueue { .. }
+            | leader::Request::SendPipelined { .. }
+            | leader::Request::SendOnce { .. }
+            | leader::Request::ReserveCapacity { .. }
+            | leader::Request::ShowProducer { .. }
+            | leader::Request::Peek { .. }
+            | leader::Request::PeekBack { .. }
+            | leader::Request::TakeIn { .. }
+            | leader::Request::ListGroups
+            | leader::Request::ReturnGroup { .. }
+            | leader::Request::DiscardGroup { .. }
+            | leader::Request::PeekDeadLettersOf { .. }
+            | leader::Request::ReadBody { .. }
+            | leader::Request::OpenExclusive { .. }
+            | leader::Request::CloseExclusive { .. }
+            | leader::Request::End { .. }
+            | leader::Request::Prepare { .. }
+            | leader::Request::Commit { .. }
+            | leader::Request::Forget { .. }
+            | leader::Request::Rollback { .. }
+            | leader::Request::Recover { .. }
+            | leader::Request::ShowDeadLetter { .. }
+            | leader::Request::ReturnDeadLetters { .. } => false,
         },
         Request::Coordinator(request) => match request {
             coordinator::Request::Begin { .. } => true,
@@ -367,42 +367,42 @@ pub enum ResponseSize {
 pub fn response_size(request: &Request) -> ResponseSize {
     match request {
         Request::Queue(request) => match request {
-            manager::Request::Receive { .. } | manager::Request::AskRoom { .. } => ResponseSize::Message,
-            manager::Request::ReadBody { .. } => ResponseSize::BodyPart,
-            manager::Request::Peek { .. }
-            | manager::Request::PeekBack { .. }
-            | manager::Request::ShowDeadLetter { .. }
-            | manager::Request::ListGroups
-            | manager::Request::ListQueues
-            | manager::Request::FindQueues(_)
-            | manager::Request::Recover { .. } => ResponseSize::List,
-            manager::Request::CreateQueue { .. }
-            | manager::Request::SetQueue { .. }
-            | manager::Request::DeleteQueue { .. }
-            | manager::Request::Purge { .. }
-            | manager::Request::MoveQueue { .. }
-            | manager::Request::MoveReceived { .. }
-            | manager::Request::ShowQueue { .. }
-            | manager::Request::SendInLine { .. }
-            | manager::Request::SendOnce { .. }
-            | manager::Request::Send { .. }
-            | manager::Request::StageBody { .. }
-            | manager::Request::ShowProducer { .. }
-            | manager::Request::ReceiveAt { .. }
-            | manager::Request::Cancel { .. }
-            | manager::Request::TakeIn { .. }
-            | manager::Request::ReturnGroup { .. }
-            | manager::Request::DiscardGroup { .. }
-            | manager::Request::PeekDeadLettersOf { .. }
-            | manager::Request::OpenExclusive { .. }
-            | manager::Request::CloseExclusive { .. }
-            | manager::Request::Start { .. }
-            | manager::Request::End { .. }
-            | manager::Request::Prepare { .. }
-            | manager::Request::Commit { .. }
-            | manager::Request::Forget { .. }
-            | manager::Request::Rollback { .. }
-            | manager::Request::ReturnDeadLetters { .. } => ResponseSize::Small,
+            leader::Request::Receive { .. } | leader::Request::ReserveCapacity { .. } => ResponseSize::Message,
+            leader::Request::ReadBody { .. } => ResponseSize::BodyPart,
+            leader::Request::Peek { .. }
+            | leader::Request::PeekBack { .. }
+            | leader::Request::ShowDeadLetter { .. }
+            | leader::Request::ListGroups
+            | leader::Request::ListQueues
+            | leader::Request::FindQueues(_)
+            | leader::Request::Recover { .. } => ResponseSize::List,
+            leader::Request::CreateQueue { .. }
+            | leader::Request::SetQueue { .. }
+            | leader::Request::DeleteQueue { .. }
+            | leader::Request::Purge { .. }
+            | leader::Request::MoveQueue { .. }
+            | leader::Request::MoveReceived { .. }
+            | leader::Request::ShowQueue { .. }
+            | leader::Request::SendPipelined { .. }
+            | leader::Request::SendOnce { .. }
+            | leader::Request::Send { .. }
+            | leader::Request::StageBody { .. }
+            | leader::Request::ShowProducer { .. }
+            | leader::Request::ReceiveAt { .. }
+            | leader::Request::Cancel { .. }
+            | leader::Request::TakeIn { .. }
+            | leader::Request::ReturnGroup { .. }
+            | leader::Request::DiscardGroup { .. }
+            | leader::Request::PeekDeadLettersOf { .. }
+            | leader::Request::OpenExclusive { .. }
+            | leader::Request::CloseExclusive { .. }
+            | leader::Request::Start { .. }
+            | leader::Request::End { .. }
+            | leader::Request::Prepare { .. }
+            | leader::Request::Commit { .. }
+            | leader::Request::Forget { .. }
+            | leader::Request::Rollback { .. }
+            | leader::Request::ReturnDeadLetters { .. } => ResponseSize::Small,
         },
         Request::Coordinator(request) => match request {
             coordinator::Request::ListTransactions { .. } | coordinator::Request::ListResources => ResponseSize::List,
@@ -458,43 +458,43 @@ pub fn response_size(request: &Request) -> ResponseSize {
 pub fn requires_session(request: &Request) -> bool {
     match request {
         Request::Queue(request) => match request {
-            manager::Request::Start { .. }
-            | manager::Request::StageBody { .. }
-            | manager::Request::SendInLine { .. }
-            | manager::Request::AskRoom { .. }
-            | manager::Request::OpenExclusive { .. }
-            | manager::Request::CloseExclusive { .. } => true,
-            manager::Request::CreateQueue { .. }
-            | manager::Request::SetQueue { .. }
-            | manager::Request::DeleteQueue { .. }
-            | manager::Request::Purge { .. }
-            | manager::Request::MoveQueue { .. }
-            | manager::Request::MoveReceived { .. }
-            | manager::Request::ListQueues
-            | manager::Request::FindQueues(_)
-            | manager::Request::ShowQueue { .. }
-            | manager::Request::SendOnce { .. }
-            | manager::Request::Send { .. }
-            | manager::Request::ShowProducer { .. }
-            | manager::Request::Receive { .. }
-            | manager::Request::ReceiveAt { .. }
-            | manager::Request::Cancel { .. }
-            | manager::Request::Peek { .. }
-            | manager::Request::PeekBack { .. }
-            | manager::Request::TakeIn { .. }
-            | manager::Request::ListGroups
-            | manager::Request::ReturnGroup { .. }
-            | manager::Request::DiscardGroup { .. }
-            | manager::Request::PeekDeadLettersOf { .. }
-            | manager::Request::ReadBody { .. }
-            | manager::Request::End { .. }
-            | manager::Request::Prepare { .. }
-            | manager::Request::Commit { .. }
-            | manager::Request::Forget { .. }
-            | manager::Request::Rollback { .. }
-            | manager::Request::Recover { .. }
-            | manager::Request::ShowDeadLetter { .. }
-            | manager::Request::ReturnDeadLetters { .. } => false,
+            leader::Request::Start { .. }
+            | leader::Request::StageBody { .. }
+            | leader::Request::SendPipelined { .. }
+            | leader::Request::ReserveCapacity { .. }
+            | leader::Request::OpenExclusive { .. }
+            | leader::Request::CloseExclusive { .. } => true,
+            leader::Request::CreateQueue { .. }
+            | leader::Request::SetQueue { .. }
+            | leader::Request::DeleteQueue { .. }
+            | leader::Request::Purge { .. }
+            | leader::Request::MoveQueue { .. }
+            | leader::Request::MoveReceived { .. }
+            | leader::Request::ListQueues
+            | leader::Request::FindQueues(_)
+            | leader::Request::ShowQueue { .. }
+            | leader::Request::SendOnce { .. }
+            | leader::Request::Send { .. }
+            | leader::Request::ShowProducer { .. }
+            | leader::Request::Receive { .. }
+            | leader::Request::ReceiveAt { .. }
+            | leader::Request::Cancel { .. }
+            | leader::Request::Peek { .. }
+            | leader::Request::PeekBack { .. }
+            | leader::Request::TakeIn { .. }
+            | leader::Request::ListGroups
+            | leader::Request::ReturnGroup { .. }
+            | leader::Request::DiscardGroup { .. }
+            | leader::Request::PeekDeadLettersOf { .. }
+            | leader::Request::ReadBody { .. }
+            | leader::Request::End { .. }
+            | leader::Request::Prepare { .. }
+            | leader::Request::Commit { .. }
+            | leader::Request::Forget { .. }
+            | leader::Request::Rollback { .. }
+            | leader::Request::Recover { .. }
+            | leader::Request::ShowDeadLetter { .. }
+            | leader::Request::ReturnDeadLetters { .. } => false,
         },
         Request::Coordinator(request) => match request {
             coordinator::Request::Begin { .. } => true,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use handfast_protocol::{Caller, ConnectionId, RequestId, UserId};
 use handfast_queue::BodyId;
-use handfast_queue::manager::{Answer, Received, RequestRefused};
+use handfast_queue::leader::{Answer, Received, RequestRefused};
 
 use crate::limits::BODIES_SHOWN_MAX;
 

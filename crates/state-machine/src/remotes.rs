@@ -4,7 +4,7 @@
 use handfast_forwarder::{LinkView, Phase};
 use handfast_protocol::{DeliveryPlace, MessageId, Properties, QueueName, RemoteName};
 use handfast_queue::Body;
-use handfast_queue::manager::Incoming;
+use handfast_queue::leader::Incoming;
 use handfast_queue::remote::{BundleRefused, Gap};
 use std::time::Duration;
 use uuid::Uuid;
@@ -45,7 +45,7 @@ pub enum RemoteRequest {
         visitor: coordinator::Identity,
         approach: Approach,
     },
-    /// Accepts messages from the attached queue manager. -> [`handfast_queue::manager::Answer::Taken`]
+    /// Accepts messages from the attached queue manager. -> [`handfast_queue::leader::Answer::Taken`]
     TakeIn(Box<Incoming>),
 }
 
@@ -96,12 +96,12 @@ pub struct RemoteQueueView {
 
 /// An operation that the runtime must perform on a link to a remote.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum RemoteOrder {
-    /// The result is [`RemoteWord::Met`].
+pub enum LinkAction {
+    /// The result is [`LinkEvent::Met`].
     Connect { address: String },
-    /// The result is [`RemoteWord::Attached`].
+    /// The result is [`LinkEvent::Attached`].
     Attach { visitor: coordinator::Identity, approach: Approach },
-    /// The result is [`RemoteWord::Answered`]. Results arrive in the order of the deliveries.
+    /// The result is [`LinkEvent::Answered`]. Results arrive in the order of the deliveries.
     Deliver(Box<Outbound>),
     /// Closes the connection.
     Leave,
@@ -139,7 +139,7 @@ pub struct OutboundMessage {
 
 /// A response from a remote, or a change in the state of its connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum RemoteWord {
+pub enum LinkEvent {
     /// The connection is established, and this queue manager is at the other end.
     Met {
         manager: Uuid,

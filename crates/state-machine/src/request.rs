@@ -8,7 +8,7 @@ use handfast_access as access;
 use handfast_coordinator as coordinator;
 use handfast_protocol::{CoordinatorId, GlobalId, QueueName, Rights, RightsOn, Timestamp, UserName, Xid};
 use handfast_queue as queue;
-use handfast_queue::manager as queues;
+use handfast_queue::leader as queues;
 
 use crate::attachment::{Approach, Attached};
 use crate::remotes::{RemoteAnswer, RemoteRequest};

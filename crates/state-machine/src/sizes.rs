@@ -1,6 +1,6 @@
 //! Batch and buffer sizes that the process can configure.
 
-use handfast_queue::manager;
+use handfast_queue::leader;
 
 use crate::limits::{BATCH_BYTES, ENTRIES_IN_FLIGHT_MAX};
 
@@ -8,7 +8,7 @@ use crate::limits::{BATCH_BYTES, ENTRIES_IN_FLIGHT_MAX};
 /// that would otherwise need many clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sizes {
-    pub queues: manager::Sizes,
+    pub queues: leader::Sizes,
     /// See [`BATCH_BYTES`].
     pub batch_bytes: usize,
     /// See [`ENTRIES_IN_FLIGHT_MAX`]; at least 1.
@@ -28,7 +28,7 @@ impl Sizes {
 impl Default for Sizes {
     fn default() -> Sizes {
         Sizes {
-            queues: manager::Sizes::default(),
+            queues: leader::Sizes::default(),
             batch_bytes: BATCH_BYTES,
             entries_in_flight_max: ENTRIES_IN_FLIGHT_MAX,
         }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use handfast_store::{Family, Store, StoreError, Visit, Write, WriteBatch};
+use handfast_store::{Family, ScanCallback, Store, StoreError, Write, WriteBatch};
 use rocksdb::{ColumnFamily, DB, Env, Error, Options, ReadOptions, WriteOptions};
 
 use super::{Flusher, OpenError, open, options};
@@ -62,7 +62,7 @@ impl Store for RocksStore {
         }
     }
 
-    fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut Visit<'_>) -> Result<(), StoreError> {
+    fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut ScanCallback<'_>) -> Result<(), StoreError> {
         if !end.is_empty() && start >= end {
             return Ok(());
         }

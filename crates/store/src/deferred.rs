@@ -4,7 +4,7 @@ use std::cell::{Ref, RefCell};
 
 use bytes::Bytes;
 
-use crate::{Family, Store, StoreError, Visit, WriteBatch};
+use crate::{Family, ScanCallback, Store, StoreError, WriteBatch};
 
 /// Holds back the last batch until [`Deferred::write_out`]. Every other operation writes that batch first, so the
 /// contract of [`Store`] still holds. A crash may lose the batch, like any unflushed write. Responding first is safe,
@@ -54,7 +54,7 @@ impl<S: Store> Store for Deferred<S> {
         self.written()?.get(family, key)
     }
 
-    fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut Visit<'_>) -> Result<(), StoreError> {
+    fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut ScanCallback<'_>) -> Result<(), StoreError> {
         self.written()?.scan(family, start, end, visit)
     }
 

@@ -39,7 +39,7 @@ impl Family {
 }
 
 /// The callback of a scan, called with each key and value.
-pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
+pub type ScanCallback<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 
 /// An ordered map of byte keys to byte values in each [`Family`].
 pub trait Store: Send {
@@ -48,7 +48,7 @@ pub trait Store: Send {
 
     /// Calls `visit` for the entries with `start <= key < end`, in ascending order, until it breaks. An empty `end` is
     /// unbounded.
-    fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut Visit<'_>) -> Result<(), StoreError>;
+    fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut ScanCallback<'_>) -> Result<(), StoreError>;
 
     /// Applies the whole batch or, on an error, nothing; later reads see it. Not durable before the next flush.
     fn write(&mut self, batch: WriteBatch) -> Result<(), StoreError>;

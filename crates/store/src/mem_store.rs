@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::{Family, Store, StoreError, Visit, Write, WriteBatch};
+use crate::{Family, ScanCallback, Store, StoreError, Write, WriteBatch};
 
 /// A keyspace's entries, for each [`Family`] in its order. Copies share them until one of them is written to.
 type Entries = [Arc<BTreeMap<Bytes, Bytes>>; Family::ALL.len()];
@@ -40,7 +40,7 @@ impl Store for MemStore {
         Ok(self.live[family as usize].get(key).cloned())
     }
 
-    fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut Visit<'_>) -> Result<(), StoreError> {
+    fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut ScanCallback<'_>) -> Result<(), StoreError> {
         for (key, value) in self.live[family as usize].range::<[u8], _>((Bound::Included(start), Bound::Unbounded)) {
             let is_past_end = !end.is_empty() && key.as_ref() >= end;
             if is_past_end || visit(key, value).is_break() {

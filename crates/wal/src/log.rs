@@ -42,9 +42,9 @@ impl<D: Disk> Log<D> {
 
     /// Clones the log onto a copy of its disk. The two logs are independent, so a simulation can explore several
     /// continuations of one state.
-    pub fn over(&self, disk: D) -> Result<Self, DiskError> {
+    pub fn fork_onto(&self, disk: D) -> Result<Self, DiskError> {
         let mut catalog = self.catalog.clone();
-        let chain = self.chain.over(disk, &mut catalog)?;
+        let chain = self.chain.fork_onto(disk, &mut catalog)?;
         Ok(Log { chain, catalog, was_torn: self.was_torn, failure: self.failure.clone() })
     }
 

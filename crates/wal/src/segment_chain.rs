@@ -105,7 +105,7 @@ impl<D: Disk> SegmentChain<D> {
     }
 
     /// Clones the chain onto a copy of its disk, and points `catalog` at the files of the copy.
-    pub(crate) fn over(&self, disk: D, catalog: &mut Catalog) -> Result<Self, DiskError> {
+    pub(crate) fn fork_onto(&self, disk: D, catalog: &mut Catalog) -> Result<Self, DiskError> {
         let mut reopened = |sequence: Sequence| {
             let file = Arc::new(disk.open(&sequence.file_name())?);
             catalog.reattach(sequence, file.clone());

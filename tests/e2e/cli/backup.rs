@@ -125,7 +125,7 @@ fn a_server_that_is_killed_during_a_backup_starts_as_usual() {
     let half = server.path("b");
     let listen = format!("127.0.0.1:{}", free_port());
     let refused = Run::of(handfast(&["serve", "--listen", &listen, "--data"]).arg(&half));
-    let output = format!("{} is not empty and is no data directory of Handfast", half.display());
+    let output = format!("{} is not empty and is not a Handfast data directory", half.display());
     assert!(refused.refused(1).contains(&output), "{}", refused.stderr);
     server.start_again();
     assert_eq!(server.bodies("orders"), ["one"]);

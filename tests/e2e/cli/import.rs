@@ -59,7 +59,7 @@ fn a_spreadsheet_imports_with_the_flags_that_its_errors_suggest() {
     }
     let dry = server.run_with(&[&args[..], &["--dry-run"]].concat(), &file);
     let bodies = ["{\"id\":1,\"name\":\"Zo\u{eb}\",\"amount\":9.90}", "{\"id\":2,\"name\":\"Ada\",\"amount\":1234.50}"];
-    let recognised = "UTF-16; 3 columns, separated by semicolons; their names are in line 3; decimal commas";
+    let recognised = "UTF-16; 3 columns, separated by semicolons; header in line 3; decimal commas";
     let expected =
         format!("{}\n2 messages (dry run, nothing sent). Detected format: {recognised}\n", bodies.join("\n"));
     assert_eq!((dry.ok(), messages(&server)), (expected.as_str(), 0));
@@ -108,7 +108,7 @@ fn a_point_that_may_group_thousands_needs_a_decision_unless_the_import_began_wit
     let send =
         |flags: &[&str], csv: &str| server.run_with(&[&["send", "orders", "--csv"], flags].concat(), csv.as_bytes());
     let csv = "a;b\n1;980\n2;1.250\n";
-    assert!(send(&[], csv).refused(1).contains("line 3, column 2: the point in 1.250 may group thousands"));
+    assert!(send(&[], csv).refused(1).contains("line 3, column 2: the point in 1.250 may be a thousands separator"));
     let first = r#"{"a":1,"b":980}"#;
     let digest = Digest::of(&QueueName::new("orders").unwrap(), Edition::Second).with(first.as_bytes());
     let sending = async {
@@ -401,7 +401,7 @@ fn p24_another_input_under_the_same_name_is_refused_and_nothing_of_it_is_sent() 
         server.run_with(&["send", queue, "--lines", "--producer", "import", "--batch", "2"], input.as_bytes())
     };
     assert_eq!(send("orders", "a\nb\nc\n").code, Some(0));
-    let expected = "error: its first 3 records are not those that were sent before under this producer's name, to this \
+    let expected = "error: the first 3 records differ from those that this producer already sent to this \
          queue; choose another --producer; 0 messages were sent, and 3 in an earlier run\n";
     for (queue, input) in [("others", "a\nb\nc\nd\n"), ("orders", "a\nB\nc\nd\n")] {
         assert_eq!(send(queue, input).refused(1), expected, "{queue} {input}");

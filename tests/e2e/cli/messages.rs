@@ -164,7 +164,7 @@ fn bodies_have_a_limit_that_the_operator_sets() {
     let (body, too_large) = (vec![b'x'; 5 << 20], vec![b'x'; (5 << 20) + 1]);
     larger.run_with(&["send", "orders"], &body).ok();
     let refused = larger.run_with(&["send", "orders"], &too_large);
-    assert!(refused.refused(1).contains("at most 5242880; it takes larger ones with: handfast serve --max-body"));
+    assert!(refused.refused(1).contains("at most 5242880; raise the limit with: handfast serve --max-body"));
 
     let server = with_queue();
     let refused = server.run_with(&["send", "orders"], &body);
@@ -207,12 +207,12 @@ fn p18_a_full_disk_rejects_sends_but_allows_receives() {
     until("the disk is found full", || server.run(&["send", "orders", "more"]).code == Some(1));
     let refused = server.run(&["send", "orders", "more"]);
     assert!(
-        refused.stderr.contains("no disk space left for new messages; receives and commits go on"),
+        refused.stderr.contains("no disk space left for new messages; receives and commits still work"),
         "{}",
         refused.stderr
     );
-    let remedy = "It keeps 8192000000 MiB free: make room on its disk, or start it with a smaller reserve: handfast serve --reserve SIZE. \
-                  Sends go on with more than 8192000256 MiB free";
+    let remedy = "It reserves 8192000000 MiB: free some disk space, or restart it with a smaller reserve: handfast serve --reserve SIZE. \
+                  Sends resume with more than 8192000256 MiB free";
     assert!(refused.stderr.contains(remedy), "{}", refused.stderr);
     assert!(server.run(&["receive", "orders"]).ok().starts_with("first\n"));
 }
@@ -235,7 +235,7 @@ fn peek_pages_from_a_position_in_both_directions() {
     assert_eq!(long.ok().lines().collect::<Vec<_>>()[..2], ["101", "102"]);
     assert_eq!(server.run(&["peek", "orders", "--before", "7.0", "--count", "5"]).ok(), "");
     let wrong = server.run(&["peek", "orders", "--after", "17"]);
-    assert!(wrong.refused(2).contains("is no place in a queue, such as 3.17"), "{}", wrong.stderr);
+    assert!(wrong.refused(2).contains("is not a queue position such as 3.17"), "{}", wrong.stderr);
 }
 
 #[test]

@@ -103,7 +103,7 @@ fn the_first_minutes_on_a_network() {
     assert_eq!(till.run(&["receive", "orders"]).refused(1), text);
     assert_eq!(till.run(&["queue", "list", "--output", "json"]).ok().trim(), "[]");
     let refused = server.own(&["user", "remove", "ann"]);
-    assert_eq!(refused.refused(1), "error: ann owns 1 queues; name an heir with --heir\n");
+    assert_eq!(refused.refused(1), "error: ann owns 1 queues; name their new owner with --heir\n");
     let refused = server.own(&["queue", "grant", "orders", "shop", "Recieve"]);
     assert!(refused.refused(2).contains("Recieve is no right on a queue; there are: FullControl, ReceiveMessage, "));
 }
@@ -113,13 +113,16 @@ fn s1_s4_unauthenticated_clients_get_a_specific_error() {
     let mut server = NetworkServer::start(&[]);
     server.line();
     let plain = server.plain("/health");
-    assert!(plain.starts_with("HTTP/1.1 403 ") && plain.ends_with("this server speaks TLS: use https://\n"), "{plain}");
+    assert!(
+        plain.starts_with("HTTP/1.1 403 ") && plain.ends_with("this server requires TLS: use https://\n"),
+        "{plain}"
+    );
     let shop = server.add(&["shop"]);
     let entry = |server: &str, key: &str| Credentials { server: server.to_owned(), key: key.to_owned() };
     let in_clear = entry(&format!("http://127.0.0.2:{}", server.port), &shop.key);
-    assert_eq!(in_clear.run(&["queue", "list"]).refused(1), "error: this server speaks TLS: use https://\n");
+    assert_eq!(in_clear.run(&["queue", "list"]).refused(1), "error: this server requires TLS: use https://\n");
     let nobody = entry(&shop.server, "").run(&["queue", "list"]);
-    let text = "error: this server wants to know who asks: set HANDFAST_KEY; an administrator makes one with: handfast user \
+    let text = "error: authentication required: set HANDFAST_KEY; an administrator can create a key with: handfast user \
                 add NAME\n";
     assert_eq!(nobody.refused(1), text);
     let (url, pin) = shop.server.split_once('#').unwrap();
@@ -182,7 +185,7 @@ fn s6_removing_a_user_closes_its_sessions() {
     let left = waiting.end();
     assert_eq!((left.code, left.stdout.as_slice()), (Some(1), b"".as_slice()), "{}", left.stderr);
     // It depends on the moment whether the client learns more than the loss of its session.
-    let is_told = ["opens nothing here", "connection"].iter().any(|words| left.stderr.contains(words));
+    let is_told = ["the key was removed, has expired", "connection"].iter().any(|words| left.stderr.contains(words));
     assert!(is_told, "{}", left.stderr);
     assert_eq!(ann.run(&["receive", "orders"]).ok(), "secret\n");
 }
@@ -254,7 +257,7 @@ fn s3_a_first_user_closes_loopback() {
     let elsewhere = format!("http://127.0.0.1:{}", server.address().rsplit(':').next().unwrap());
     let added = server.run(&["user", "add", "shop"]);
     let note = format!(
-        "From now on {} asks for a key. Programs of your own user on this machine go on as they are.\n",
+        "{} now requires a key. Processes of the server's OS user on this host still need none.\n",
         server.address()
     );
     assert_eq!((added.done().lines().count(), added.stderr.as_str()), (2, note.as_str()));

@@ -27,7 +27,7 @@ fn queues_are_created_listed_and_shown() {
     assert_eq!((other.code, other.text()), (Some(0), "queue orders already exists\n"));
     assert_eq!(other.stderr, "queue Orders keeps --max-attempts 3; 7 was ignored\n");
     let refused = server.run(&["queue", "create", "ORDERS"]);
-    assert_eq!(refused.refused(1), "error: a queue named ORDERS exists already\n");
+    assert_eq!(refused.refused(1), "error: a queue named ORDERS already exists\n");
     server.run(&["send", "orders", "12345"]).ok();
     server.run(&["queue", "create", "shipments"]).ok();
 
@@ -138,9 +138,12 @@ fn messages_move_to_the_end_of_another_queue() {
     assert_eq!(rest, json!({"queue": "old", "to": "orders", "moved": 2, "held": 0}));
     assert_eq!(server.bodies("orders"), ["orders 1", "orders 2", "old 1", "old 2", &large]);
     assert_eq!(server.queue("old")["messages"], 0);
-    assert_eq!(server.run(&["queue", "move", "orders", "orders"]).refused(1), "error: orders is already there\n");
+    assert_eq!(
+        server.run(&["queue", "move", "orders", "orders"]).refused(1),
+        "error: the source and the destination are both orders\n"
+    );
     server.run(&["queue", "set", "old", "--quota", "1KiB"]).ok();
     let full = server.run(&["queue", "move", "orders", "old"]);
-    assert!(full.refused(1).contains("never fits into queue old"), "{}", full.stderr);
+    assert!(full.refused(1).contains("can never fit into queue old"), "{}", full.stderr);
     assert_eq!(server.queue("orders")["messages"], 5);
 }

@@ -87,11 +87,11 @@ fn invalid_remote_operations_are_explained() {
     let there = format!("handfast --server {}", berlin.url());
     assert_eq!(
         refused(&["receive", "shipments@berlin"]),
-        format!("error: shipments@berlin is sent on to berlin; receive it there: {there} receive shipments\n")
+        format!("error: shipments@berlin is forwarded to berlin; receive it there: {there} receive shipments\n")
     );
     assert_eq!(
         refused(&["queue", "create", "shipments@berlin"]),
-        format!("error: a queue of berlin is created there: {there} queue create shipments\n")
+        format!("error: a queue of remote berlin must be created there: {there} queue create shipments\n")
     );
     plant.run(&["remote", "add", "me", &plant.url()]).done();
     let stopped = |remotes: &Value| remotes.as_array().unwrap().iter().any(|remote| remote["state"] == "stopped");

@@ -40,7 +40,7 @@ fn creating_a_file_and_replacing_a_resource_are_reported() {
     let made = server.run(&["resource", "add", "ledger", "--sqlite", "new.db"]);
     assert_eq!(made.done(), "resource ledger added\n");
     let new = server.path("new.db");
-    assert!(made.stderr.contains(&format!("{} was not there and was created\n", new.display())), "{}", made.stderr);
+    assert!(made.stderr.contains(&format!("{} did not exist and was created\n", new.display())), "{}", made.stderr);
     let moved = server.run(&["resource", "add", "ledger", "--sqlite", "ledger.db"]);
     assert_eq!(moved.done(), "resource ledger added\n");
     let old = format!("resource ledger is registered as {}; replacing it with ", new.display());
@@ -68,7 +68,7 @@ fn an_invalid_address_is_refused() {
     let server = with_database();
     let refused = server.run(&["resource", "add", "ledger", "--postgres", "postgres://app:secret@127.0.0.1/shop"]);
     let refusal = refused.refused(1);
-    assert!(refusal.contains("the address holds a password") && !refusal.contains("secret"), "{refusal}");
+    assert!(refusal.contains("the address contains a password") && !refusal.contains("secret"), "{refusal}");
     let refused = server.run(&["resource", "add", "ledger", "--postgres", "localhost/shop"]);
     let expected = "error: resource ledger cannot be added: the address is not a URL of the form \
         postgres://USER@HOST:PORT/DATABASE; then run: handfast resource add ledger --postgres URL\n";

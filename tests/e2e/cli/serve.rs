@@ -120,7 +120,7 @@ fn health_and_metrics_are_on_the_same_port() {
     let session = http_get(server.address(), "/session");
     assert!(session.starts_with("HTTP/1.1 426 ") && session.contains("\r\nupgrade: handfast\r\n"), "{session}");
     let nothing = http_get(server.address(), "/nothing");
-    assert!(nothing.starts_with("HTTP/1.1 404") && nothing.contains("its console at /"), "{nothing}");
+    assert!(nothing.starts_with("HTTP/1.1 404") && nothing.contains("the console is at /"), "{nothing}");
 }
 
 /// The status shows how much of each limit is in use, and what the last start recovered. The command and the page share one list.
@@ -217,7 +217,7 @@ fn an_unrelated_directory_is_left_alone() {
     std::fs::write(directory.path().join("thesis.txt"), "years of work").unwrap();
     let refused = Run::of(handfast(&["serve", "--listen", "127.0.0.1:0", "--data"]).arg(directory.path()));
     let expected = format!(
-        "error: {} is not empty and is no data directory of Handfast; choose an empty or a new one\n",
+        "error: {} is not empty and is not a Handfast data directory; choose an empty or new directory\n",
         directory.path().display()
     );
     assert_eq!(refused.refused(1), expected);

@@ -22,7 +22,7 @@ fn a_full_queue_refuses_and_names_the_remedy() {
     assert_eq!(server.queue("orders")["full"], true);
 
     let never = server.run(&["send", "orders", &"x".repeat(10_241), "--wait", "60s"]);
-    assert!(never.refused(1).contains("never fits"), "{}", never.stderr);
+    assert!(never.refused(1).contains("can never fit"), "{}", never.stderr);
 }
 
 #[test]
@@ -86,7 +86,11 @@ fn a_setting_that_makes_no_sense_is_refused() {
         (&["orders", "--quota", "0"], 2, "to stop sends: --closed sends"),
         (&["orders", "--retry", "5x"], 2, "not a list of times, such as 1s,10s,30s"),
         (&["orders"], 2, "specify at least one setting for queue orders, such as --quota 1GiB"),
-        (&["dead-letter", "--quota", "1GiB"], 1, "the dead-letter queue takes every dead letter and has no quota"),
+        (
+            &["dead-letter", "--quota", "1GiB"],
+            1,
+            "the dead-letter queue accepts every dead letter and cannot have a quota",
+        ),
         (&["none", "--quota", "1GiB"], 1, "queue none does not exist; see: handfast queue list"),
     ];
     for (args, code, output) in table {

@@ -103,7 +103,7 @@ async fn an_undelivered_decision_is_reported() {
         format!("transaction {gtrid} is decided: committed. Not yet notified: ledger (ledger cannot be reached: ");
     assert!(resolved.ok().starts_with(&begin), "{resolved:?}");
     let listed = server.run(&["transaction", "list", "--in-doubt"]);
-    assert!(listed.ok().contains("Bring ledger back (ledger cannot be reached: "), "{listed:?}");
+    assert!(listed.ok().contains("Bring ledger back online (ledger cannot be reached: "), "{listed:?}");
     let log = server.log();
     assert_eq!(log.matches("transactions in doubt at ledger: 1. ledger cannot be reached").count(), 1, "{log}");
 }
@@ -159,11 +159,11 @@ async fn p16_force_is_for_a_database_that_is_gone_and_is_recorded() {
     }]);
     assert_eq!(shown["branches"], branches);
     let suggestion = shown["suggestion"].as_str().unwrap();
-    assert!(suggestion.contains("by hand") && suggestion.contains("forget"), "{suggestion}");
+    assert!(suggestion.contains("manually") && suggestion.contains("forget"), "{suggestion}");
     let received = format!("{message} in queue orders");
     assert!(suggestion.contains(&received), "{suggestion}");
     let log = server.log();
-    let forced = log.lines().find(|line| line.contains("by force")).unwrap_or_else(|| panic!("{log}"));
+    let forced = log.lines().find(|line| line.contains("forced an outcome")).unwrap_or_else(|| panic!("{log}"));
     assert!(forced.contains("WARN") && forced.contains(&gtrid) && forced.contains(&received), "{forced}");
     let listed = server.run(&["transaction", "list", "--output", "json"]).json();
     assert_eq!((listed.as_array().unwrap().len(), &listed[0]["gtrid"]), (1, &json!(gtrid)));

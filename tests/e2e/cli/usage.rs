@@ -73,7 +73,7 @@ fn a_server_that_is_not_there_is_named_with_the_remedy() {
         assert_eq!(refusal.lines().count(), 1, "{refusal}");
     }
     let refused = run(&["queue", "list", "--server", "not a url"]);
-    assert!(refused.refused(1).contains("it looks like http://127.0.0.1:1801"), "{}", refused.stderr);
+    assert!(refused.refused(1).contains("expected a URL such as http://127.0.0.1:1801"), "{}", refused.stderr);
 }
 
 #[test]

@@ -12,11 +12,11 @@ use std::time::{Duration, Instant};
 
 use handfast::trigger::{Observer, WorkerStep};
 use handfast_client::{Blame, GlobalId, Handfast, Message, QueueSettings, Transaction};
-use handfast_crash_test::checker::history::{EventKind, Fact, History, Op, Terms};
-use handfast_crash_test::checker::judge;
-use handfast_crash_test::witness::{Witness, insert, told};
-use handfast_crash_test::{Chronicle, Database, audit};
-use handfast_drivers::databases::Named;
+use handfast_crash_test::checker::check_history;
+use handfast_crash_test::checker::history::{EventKind, Expectations, Fact, History, Op};
+use handfast_crash_test::worker_recorder::{WorkerRecorder, history_message, insert};
+use handfast_crash_test::{Database, HistoryRecorder, audit};
+use handfast_drivers::databases::DatabaseLocation;
 use handfast_protocol::{QueueName, ResourceName};
 use handfast_temp_postgres::{Options, PostgresServer};
 
@@ -42,12 +42,12 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 struct Worker {
     handfast: Handfast,
     databases: Arc<Databases>,
-    witness: Arc<Witness>,
+    witness: Arc<WorkerRecorder>,
     number: u16,
 }
 
 impl Worker {
-    fn tell(&self, id: GlobalId, step: WorkerStep<'_>) {
+    fn record(&self, id: GlobalId, step: WorkerStep<'_>) {
         self.witness.step(self.number, id, step);
     }
 
@@ -63,14 +63,14 @@ impl Worker {
                 continue;
             };
             let id = tx.id();
-            self.tell(id, WorkerStep::Began);
+            self.record(id, WorkerStep::Began);
             if let Ok(true) = self.transfer(&mut tx, route, databases).await {
-                self.tell(id, WorkerStep::Commits);
-                self.tell(id, WorkerStep::Ended(&tx.commit().await));
+                self.record(id, WorkerStep::Commits);
+                self.record(id, WorkerStep::Ended(&tx.commit().await));
             } else {
-                self.tell(id, WorkerStep::RollsBack);
+                self.record(id, WorkerStep::RollsBack);
                 let is_certain = tx.rollback(Blame::None).await.is_ok();
-                self.tell(id, WorkerStep::RolledBack { is_certain });
+                self.record(id, WorkerStep::RolledBack { is_certain });
             }
         }
     }
@@ -80,15 +80,15 @@ impl Worker {
         let (id, [from, to]) = (tx.id(), route);
         let (source, target) = (QueueName::new(from)?, QueueName::new(to)?);
         let manager = tx.queues(from).await?;
-        self.tell(id, WorkerStep::Receives { queue: &source });
+        self.record(id, WorkerStep::Receives { queue: &source });
         let received = manager.receive_within(from, Duration::from_millis(100)).await;
         let answer = received.as_ref().ok().map(Option::as_ref);
-        self.tell(id, WorkerStep::Received { queue: &source, answer });
+        self.record(id, WorkerStep::Received { queue: &source, answer });
         let Some(message) = received? else { return Ok(false) };
-        let (key, by) = (told(&message.properties, &message.body).key, id.to_string());
+        let (key, by) = (history_message(&message.properties, &message.body).key, id.to_string());
         for &name in databases {
             let (resource, database) = (ResourceName::new(name)?, &self.databases[name]);
-            self.tell(id, WorkerStep::Writes { resource: &resource, message: &message });
+            self.record(id, WorkerStep::Writes { resource: &resource, message: &message });
             if name == SQLITE {
                 let sql = insert(database.table(), ["?1", "?2"]);
                 tx.sqlite(name).await?.execute(&sql, &[&key, &by]).await?;
@@ -96,12 +96,12 @@ impl Worker {
                 let sql = insert(database.table(), ["$1", "$2"]);
                 tx.postgres(name).await?.execute(&sql, &[&key, &by]).await?;
             }
-            self.tell(id, WorkerStep::Wrote { resource: &resource, message: &message });
+            self.record(id, WorkerStep::Wrote { resource: &resource, message: &message });
         }
         let moved = self.witness.mark_message(id, Message::bytes(message.body.clone()).correlation_id(key));
-        self.tell(id, WorkerStep::Sends { queue: &target, message: &moved });
+        self.record(id, WorkerStep::Sends { queue: &target, message: &moved });
         tx.queues(to).await?.send(to, moved.clone()).await?;
-        self.tell(id, WorkerStep::Sent { queue: &target, message: &moved });
+        self.record(id, WorkerStep::Sent { queue: &target, message: &moved });
         Ok(true)
     }
 }
@@ -111,8 +111,8 @@ const SQLITE: &str = "ledger";
 
 /// Creates the tables and registers the databases that the coordinator does not know yet.
 async fn add_databases(world: &World, postgres: &PostgresServer) -> Databases {
-    let sqlite = Named::sqlite(world.ledger().display().to_string());
-    let server = || Named::postgres(postgres.url());
+    let sqlite = DatabaseLocation::sqlite(world.ledger().display().to_string());
+    let server = || DatabaseLocation::postgres(postgres.url());
     let places = [(SQLITE, sqlite), ("books", server()), ("accounts", server())];
     let databases = places.map(|(name, place)| (name, Database::new(Some(place), Path::new(""), name)));
     for (name, database) in &databases {
@@ -129,23 +129,25 @@ async fn add_databases(world: &World, postgres: &PostgresServer) -> Databases {
 
 /// Sends the messages that the workers move. Each kill interrupts the work on some of them, and `max_abandoned` is high enough
 /// that none becomes a dead letter for that.
-async fn send_messages(world: &World, chronicle: &mut Chronicle) {
+async fn send_messages(world: &World, recorder: &mut HistoryRecorder) {
     let settings = QueueSettings { max_attempts: None, max_abandoned: Some(10 * KILLS) };
     for (name, server) in MANAGERS.into_iter().zip([&world.north, &world.south]) {
         let handfast = Handfast::connect(&server.url()).await.unwrap();
         handfast.create_queue(name, settings).await.unwrap();
         for number in 0..MESSAGES / 2 {
             let message = Message::text(number.to_string()).correlation_id(format!("{name}-{number}"));
-            let told = told(&message.properties, &message.body);
+            let history_message = history_message(&message.properties, &message.body);
             handfast.send(name, message).await.unwrap();
-            chronicle
-                .tell("sender", EventKind::Ok(Op::Send { transaction: None, queue: name.to_owned(), message: told }));
+            recorder.record(
+                "sender",
+                EventKind::Ok(Op::Send { transaction: None, queue: name.to_owned(), message: history_message }),
+            );
         }
     }
 }
 
 /// Kills servers at random. Returns how often the coordinator was killed.
-async fn kill_at_random(world: &mut World, postgres: &mut PostgresServer, chronicle: &mut Chronicle) -> u32 {
+async fn kill_at_random(world: &mut World, postgres: &mut PostgresServer, recorder: &mut HistoryRecorder) -> u32 {
     let (mut random, mut of_coordinator) = (fastrand::Rng::with_seed(SEED), 0);
     for _ in 0..KILLS {
         // The sleep waits for nothing: a random moment is the point of the test.
@@ -165,25 +167,25 @@ async fn kill_at_random(world: &mut World, postgres: &mut PostgresServer, chroni
         if victim.pid() == world.coordinator.pid() {
             of_coordinator += 1;
             let recovered = audit::recovered(&world.client().await).await.unwrap();
-            chronicle.tell("coordinator", EventKind::Info(recovered));
+            recorder.record("coordinator", EventKind::Info(recovered));
         }
     }
     of_coordinator
 }
 
 /// Everything that was reported during the run, and what the servers and databases hold after it.
-async fn history(world: &World, databases: &Databases, mut chronicle: Chronicle, witnesses: &Path) -> History {
+async fn history(world: &World, databases: &Databases, mut recorder: HistoryRecorder, witnesses: &Path) -> History {
     for (name, server) in MANAGERS.into_iter().zip([&world.north, &world.south]) {
         let handfast = Handfast::connect(&server.url()).await.unwrap();
-        chronicle.add(audit::look_at_server(name, &handfast, &[QueueName::new(name).unwrap()]).await.unwrap());
+        recorder.add(audit::audit_server(name, &handfast, &[QueueName::new(name).unwrap()]).await.unwrap());
     }
     for (name, database) in databases {
-        chronicle.add(audit::look_at_database(name, database, &BTreeSet::new()).await.unwrap());
+        recorder.add(audit::audit_database(name, database, &BTreeSet::new()).await.unwrap());
     }
     let handfast = world.client().await;
-    chronicle.add(audit::look_at_server("coordinator", &handfast, &[]).await.unwrap());
-    let mut history = chronicle.into_history(witnesses).unwrap();
-    audit::ask_outcomes("coordinator", &handfast, &mut history).await.unwrap();
+    recorder.add(audit::audit_server("coordinator", &handfast, &[]).await.unwrap());
+    let mut history = recorder.into_history(witnesses).unwrap();
+    audit::query_outcomes("coordinator", &handfast, &mut history).await.unwrap();
     history
 }
 
@@ -191,14 +193,15 @@ async fn history(world: &World, databases: &Databases, mut chronicle: Chronicle,
 async fn g1_g3_kills_at_random_moments_lose_and_double_nothing() {
     let (mut world, mut postgres) = (World::start(), PostgresServer::start(Options::default()).unwrap());
     let databases = Arc::new(add_databases(&world, &postgres).await);
-    let judges = ["A1", "A3", "A4", "A6", "A7", "A13", "A16"].map(str::to_owned).to_vec();
-    let terms = Terms { plan: "transfers".to_owned(), judges, must_recover: true, ..Terms::default() };
-    let mut chronicle = Chronicle::begin();
-    chronicle.tell("run", EventKind::Info(Fact::Run(terms)));
-    send_messages(&world, &mut chronicle).await;
+    let required = ["A1", "A3", "A4", "A6", "A7", "A13", "A16"].map(str::to_owned).to_vec();
+    let expectations =
+        Expectations { plan: "transfers".to_owned(), required, must_recover: true, ..Expectations::default() };
+    let mut recorder = HistoryRecorder::begin();
+    recorder.record("run", EventKind::Info(Fact::Run(expectations)));
+    send_messages(&world, &mut recorder).await;
 
     let (stop, witnesses) = (Arc::new(AtomicBool::new(false)), tempfile::tempdir().unwrap());
-    let witness = Arc::new(Witness::create(&witnesses.path().join("worker.jsonl"), String::new()).unwrap());
+    let witness = Arc::new(WorkerRecorder::create(&witnesses.path().join("worker.jsonl"), String::new()).unwrap());
     let mut workers = Vec::new();
     for number in 0..WORKERS {
         let (handfast, databases) = (world.client().await, Arc::clone(&databases));
@@ -206,7 +209,7 @@ async fn g1_g3_kills_at_random_moments_lose_and_double_nothing() {
         workers.push(tokio::spawn(worker.work(SEED + u64::from(number), Arc::clone(&stop))));
     }
     let began = Instant::now();
-    let of_coordinator = kill_at_random(&mut world, &mut postgres, &mut chronicle).await;
+    let of_coordinator = kill_at_random(&mut world, &mut postgres, &mut recorder).await;
     let (took, restarted) = (began.elapsed(), Instant::now());
     stop.store(true, Ordering::Relaxed);
     for worker in workers {
@@ -218,13 +221,13 @@ async fn g1_g3_kills_at_random_moments_lose_and_double_nothing() {
     // back (P8).
     until("nothing stays prepared", || postgres.psql("select count(*) from pg_prepared_xacts").unwrap() == "0");
 
-    let history = history(&world, &databases, chronicle, witnesses.path()).await;
+    let history = history(&world, &databases, recorder, witnesses.path()).await;
     let committed =
         history.events.iter().filter(|event| matches!(event.what, EventKind::Ok(Op::Commit { .. }))).count();
     println!(
         "{KILLS} kills in {took:?}, {of_coordinator} of the coordinator; {committed} transfers; quiet after {quiet:?}"
     );
-    let wrong: Vec<String> = judge(&history).violations().map(|violation| violation.to_string()).collect();
+    let wrong: Vec<String> = check_history(&history).violations().map(|violation| violation.to_string()).collect();
     if !wrong.is_empty() {
         let path = witnesses.keep().join("history.jsonl");
         std::fs::write(&path, history.to_text()).unwrap();

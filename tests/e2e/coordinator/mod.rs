@@ -3,6 +3,6 @@
 
 mod copies;
 mod kills;
+mod outcomes;
 mod participant;
-mod ways;
 mod world;

@@ -3,7 +3,7 @@
 //!
 //! `HANDFAST_KILLS` (default 60) sets the number of kills per run, and `HANDFAST_SEED` (default 1) selects the victims.
 
-mod accomplice;
+mod database_crasher;
 
 use std::os::unix::fs::{MetadataExt, chown};
 use std::os::unix::process::CommandExt;
@@ -15,7 +15,7 @@ use handfast_temp_postgres::{Options, PostgresServer};
 use handfast_test_disks::memory_directory;
 use serde_json::Value;
 
-use accomplice::DatabaseCrasher;
+use database_crasher::DatabaseCrasher;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_handfast");
 
@@ -148,7 +148,7 @@ fn lost_rows_are_detected() {
     let smallest = report["smallest"].as_array().unwrap();
     assert!((2..=20).contains(&smallest.len()), "{smallest:#?}");
     let page = std::fs::read_to_string(dir.path().join("report/report.html")).unwrap();
-    assert!(page.contains("Something is wrong") && page.contains("The smallest part of the history"));
+    assert!(page.contains("Something is wrong") && page.contains("Minimal history that shows"));
     assert!(dir.path().join("report/run/data").exists(), "everything is kept");
 }
 

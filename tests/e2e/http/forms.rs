@@ -83,7 +83,7 @@ fn s2_a_page_can_send_its_form_and_nothing_else() {
     let server = with_form();
     let refused = |response: HttpResponse| {
         let (code, detail) = response.refused(403);
-        assert!(code == "ACCESS_DENIED" && detail.contains("other web pages"), "{detail}");
+        assert!(code == "ACCESS_DENIED" && detail.contains("cross-origin requests"), "{detail}");
     };
     for (queue, origin) in
         [("tickets", "http://evil.example"), ("tickets", "null"), ("orders", SHOP), ("nothing", SHOP)]

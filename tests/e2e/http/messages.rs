@@ -181,7 +181,7 @@ fn bad_input_is_refused_in_plain_words() {
     let (_, detail) = request_with(&server, send, "handfast-lable: a\r\n", b"1").refused(400);
     assert!(detail.contains("Handfast-Label"), "{detail}");
     let (code, detail) = request_with(&server, send, "origin: https://evil.example\r\n", b"1").refused(403);
-    assert!(code == "ACCESS_DENIED" && detail.contains("other web pages"), "S2: {detail}");
+    assert!(code == "ACCESS_DENIED" && detail.contains("cross-origin requests"), "S2: {detail}");
     request_with(&server, "GET /v1/queues", "host: rebound.example\r\n", b"").refused(403);
     assert_eq!(server.bodies("orders"), [""; 0]);
 }

@@ -110,10 +110,10 @@ fn p22_a_sqlite_file_that_went_away_is_waited_for_and_costs_no_attempt() {
     trigger.signal(Signal::TERM);
     let ended = trigger.end();
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
-    assert!(ended.stderr.contains("is not here") && ended.stderr.contains("working again"), "{}", ended.stderr);
+    assert!(ended.stderr.contains("was not found") && ended.stderr.contains("working again"), "{}", ended.stderr);
 
     rename("ledger.db", "away.db");
     server.run(&["send", "orders", "3"]).ok();
-    assert!(server.run(&run).refused(1).contains("is not here"));
+    assert!(server.run(&run).refused(1).contains("was not found"));
     assert_eq!(server.bodies("orders"), ["3"]);
 }

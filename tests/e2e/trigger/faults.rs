@@ -66,7 +66,9 @@ fn p22_function_and_row_security_errors_count_against_the_message() {
 fn p22_work_that_is_cut_off_counts_from_the_second_time_on() {
     let slow = "select pg_sleep(case when :id = 1 then 30 else 0 end)";
     let insert = "insert into booking values (:id)";
-    for (setting, error) in [("0", "were not done within 1s"), ("300ms", "57014: canceling statement")] {
+    for (setting, error) in
+        [("0", "did not finish within the trigger's timeout of 1s"), ("300ms", "57014: canceling statement")]
+    {
         let (server, database) = with_ledger(&[], SCHEMA);
         database.psql(&format!("alter role handfast set statement_timeout = '{setting}'")).unwrap();
         assert_first_dead_lettered(&server, &run(&server, &[insert, slow]), error);
@@ -74,7 +76,11 @@ fn p22_work_that_is_cut_off_counts_from_the_second_time_on() {
     }
     let (server, ledger) = sqlite::with_ledger("2", SCHEMA);
     let endless = "with recursive n(i) as (select 1 union all select i + 1 from n where :id = 1) select max(i) from n";
-    assert_first_dead_lettered(&server, &run(&server, &[insert, endless]), "were not done within 1s");
+    assert_first_dead_lettered(
+        &server,
+        &run(&server, &[insert, endless]),
+        "did not finish within the trigger's timeout of 1s",
+    );
     assert_eq!(ledger.query_row("select sum(id) from booking", [], |row| row.get(0)), Ok(2));
 }
 

@@ -82,7 +82,7 @@ fn p22_a_statement_that_is_slow_by_itself_at_mariadb_counts() {
             let ended = trigger.end();
             let dead = dead_letters(&server);
             assert_eq!((ended.code, dead.len()), (Some(0), 1), "{url}: {}", ended.stderr);
-            assert!(dead[0][0] == "{\"id\":1}" && dead[0][3].contains("not done within"), "{dead:?}");
+            assert!(dead[0][0] == "{\"id\":1}" && dead[0][3].contains("did not finish within"), "{dead:?}");
         }
         assert!(others.iter().all(|other| !other.is_finished()));
         let kills = "select concat('kill ', id, ';') from information_schema.processlist \

@@ -8,10 +8,10 @@ mod foreign_keys;
 mod forms;
 mod literals;
 mod mariadb;
-mod mistakes;
 mod postgres;
 mod snapshot;
 mod sqlite;
+mod statement_errors;
 mod too_large;
 mod values;
 

@@ -101,11 +101,7 @@ fn p22_a_database_outage_costs_no_attempt() {
         database.restart().unwrap();
         let ended = trigger.end();
         assert_eq!(ended.code, Some(0), "{}", ended.stderr);
-        assert!(
-            ended.stderr.contains("trying again until it works") && ended.stderr.contains("working again"),
-            "{}",
-            ended.stderr
-        );
+        assert!(ended.stderr.contains("; retrying") && ended.stderr.contains("working again"), "{}", ended.stderr);
         assert_eq!(database.psql("select id from booking order by id").unwrap(), "1\n2");
         assert_eq!(server.bodies("shipments"), ["{\"id\":1}", "{\"id\":2}"]);
         let attempts = server.run(&["peek", "shipments", "--output", "json"]).json();

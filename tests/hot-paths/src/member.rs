@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use handfast_coordinator::{self as coordinator, Ask, CallId, Resource, Told};
 use handfast_protocol::{Caller, ConnectionId, Incarnation, Outcome, PrepareVote, QueueName, RequestId, Timestamp};
-use handfast_queue::manager;
+use handfast_queue::leader;
 use handfast_state_machine::{Action, Answer, Entry, Event, Node, Refusal, Request};
 use handfast_store::MemStore;
 use std::sync::Arc;
@@ -59,7 +59,7 @@ impl Member {
     }
 
     pub fn create(&mut self, queue: &QueueName) {
-        self.request(manager::Request::CreateQueue { name: queue.clone(), settings: Arc::default() });
+        self.request(leader::Request::CreateQueue { name: queue.clone(), settings: Arc::default() });
         self.settle();
         self.responses();
     }
@@ -155,8 +155,8 @@ impl From<Request> for CoreRequest {
     }
 }
 
-impl From<manager::Request> for CoreRequest {
-    fn from(ask: manager::Request) -> CoreRequest {
+impl From<leader::Request> for CoreRequest {
+    fn from(ask: leader::Request) -> CoreRequest {
         CoreRequest(Request::Queue(ask))
     }
 }

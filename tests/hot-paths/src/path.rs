@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use handfast_coordinator::{self as coordinator, Report, Resource, Votes};
 use handfast_protocol::{GlobalId, Properties, QueueName, ResourceKind, ResourceName};
-use handfast_queue::manager::{self, NewBody, NewMessage};
+use handfast_queue::leader::{self, NewBody, NewMessage};
 use handfast_state_machine::{Answer, Request, decode_batch, encode_batch};
 use handfast_wal::disk::SimulatedDisk;
 use handfast_wal::{Log, LogOptions, Record};
@@ -219,7 +219,7 @@ fn message(queue: &QueueName) -> NewMessage {
 fn send(member: &mut Member, queue: &QueueName, count: u64) {
     in_steps(count, |some| {
         for _ in 0..some {
-            member.request(manager::Request::Send { xid: None, producer: None, messages: vec![message(queue)] });
+            member.request(leader::Request::Send { xid: None, producer: None, messages: vec![message(queue)] });
         }
         member.settle();
         member.responses();
@@ -228,7 +228,7 @@ fn send(member: &mut Member, queue: &QueueName, count: u64) {
 
 fn send_together(member: &mut Member, queue: &QueueName, count: u64) {
     let messages = (0..count).map(|_| message(queue)).collect();
-    member.request(manager::Request::Send { xid: None, producer: None, messages });
+    member.request(leader::Request::Send { xid: None, producer: None, messages });
     member.settle();
     member.responses();
 }

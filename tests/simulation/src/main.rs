@@ -12,7 +12,7 @@
 use std::ops::Range;
 use std::process::ExitCode;
 
-use handfast_checker::judge;
+use handfast_checker::check_history;
 use handfast_simulation::plan::Plan;
 use handfast_simulation::probes::Probes;
 use handfast_simulation::reduce::reduce;
@@ -97,7 +97,7 @@ fn print_run(plan: &Plan, tracing: Tracing) -> ExitCode {
         Ok(ran) => {
             print!("{}", ran.trace);
             println!("{plan}\n{}", ran.probes);
-            let report = judge(&ran.history);
+            let report = check_history(&ran.history);
             for verdict in &report.verdicts {
                 let (id, name, checked, wrong) = (verdict.id, verdict.name, verdict.checks, verdict.wrong.len());
                 println!("{id:4} {name:12} {checked} judged, {wrong} wrong");

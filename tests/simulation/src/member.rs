@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use handfast_protocol::{Caller, ConnectionId, Incarnation, QueueName, RequestId, Timestamp, UserId};
 use handfast_queue::StoredMessage;
-use handfast_queue::manager;
-use handfast_state_machine::{Action, Answer, Entry, Event, Node, Refusal, RemoteOrder, Request};
+use handfast_queue::leader;
+use handfast_state_machine::{Action, Answer, Entry, Event, LinkAction, Node, Refusal, Request};
 use handfast_store::{MemStore, Store};
 use std::ops::ControlFlow;
 use uuid::Uuid;
@@ -19,7 +19,7 @@ pub struct Member {
     proposed: VecDeque<Bytes>,
     pub answers: Vec<(RequestId, Result<Answer, Refusal>)>,
     /// For its remote.
-    pub orders: Vec<(u64, RemoteOrder)>,
+    pub orders: Vec<(u64, LinkAction)>,
     id: u128,
     leaderships: u128,
     next_request: u64,
@@ -112,7 +112,7 @@ impl Member {
         request
     }
 
-    pub fn queues(&mut self, now: Timestamp, ask: manager::Request) -> RequestId {
+    pub fn queues(&mut self, now: Timestamp, ask: leader::Request) -> RequestId {
         self.ask(now, ConnectionId(1), Request::Queue(ask))
     }
 

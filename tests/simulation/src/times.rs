@@ -9,7 +9,7 @@ use bytes::Bytes;
 use handfast_protocol::{Bqual, ConnectionId, Gtrid, MessageId, ProducerName, Properties, QueueName, RequestId};
 use handfast_protocol::{Settings, SettingsInForce, Timestamp, Xid};
 use handfast_queue::Blame;
-use handfast_queue::manager::{self, Deliver, NewBody, NewMessage};
+use handfast_queue::leader::{self, Deliver, NewBody, NewMessage};
 use handfast_state_machine::{Answer, Clock, Event, Refusal, Request};
 use handfast_wal::disk::SplitMix64;
 
@@ -89,7 +89,7 @@ impl Times {
             crashes: seed % 3,
         };
         let settings = SettingsInForce::default().into();
-        world.ask(manager::Request::CreateQueue { name: orders(), settings });
+        world.ask(leader::Request::CreateQueue { name: orders(), settings });
         world
     }
 
@@ -155,7 +155,7 @@ impl Times {
     fn set_queue(&mut self, name: &str, value: &str) {
         let changes = Settings::new().set(name, value).expect("it is a setting");
         let now = self.now();
-        self.server.queues(now, manager::Request::SetQueue { name: orders(), changes });
+        self.server.queues(now, leader::Request::SetQueue { name: orders(), changes });
     }
 
     /// Sends the message over one of two sessions, for the first time or again.
@@ -167,7 +167,7 @@ impl Times {
             body: NewBody::Inline(Bytes::from(number.to_string())),
             deliver: Some(Deliver::After(self.sent[number].after)),
         };
-        let ask = Request::Queue(manager::Request::SendOnce { id, messages: vec![message] });
+        let ask = Request::Queue(leader::Request::SendOnce { id, messages: vec![message] });
         let (now, connection) = (self.now(), ConnectionId(1 + self.draw(2)));
         let request = self.server.ask(now, connection, ask);
         self.sent[number].open.push(request);
@@ -183,16 +183,16 @@ impl Times {
         let xid = self.new_xid();
         let id = self.sent[number].told[0];
         for ask in [
-            manager::Request::Start { xid: xid.clone(), timeout: Duration::from_hours(9) },
-            manager::Request::Cancel { xid: xid.clone(), queue: orders(), id },
-            manager::Request::End { xid: xid.clone() },
+            leader::Request::Start { xid: xid.clone(), timeout: Duration::from_hours(9) },
+            leader::Request::Cancel { xid: xid.clone(), queue: orders(), id },
+            leader::Request::End { xid: xid.clone() },
         ] {
             if !matches!(self.ask(ask), Some(Ok(_))) {
-                self.ask(manager::Request::Rollback { xid, blame: None });
+                self.ask(leader::Request::Rollback { xid, blame: None });
                 return;
             }
         }
-        if matches!(self.ask(manager::Request::Prepare { xid: xid.clone() }), Some(Ok(_))) {
+        if matches!(self.ask(leader::Request::Prepare { xid: xid.clone() }), Some(Ok(_))) {
             self.sent[number].cancel = Cancel::Prepared(xid);
         }
     }
@@ -206,8 +206,8 @@ impl Times {
             }
             let commits = self.draw(2) == 0;
             let end = match commits {
-                true => manager::Request::Commit { xid, one_phase: false },
-                false => manager::Request::Rollback { xid, blame: None },
+                true => leader::Request::Commit { xid, one_phase: false },
+                false => leader::Request::Rollback { xid, blame: None },
             };
             // Without an answer the end is asked for again later; both ends can be repeated.
             if matches!(self.ask(end), Some(Ok(_))) {
@@ -217,7 +217,7 @@ impl Times {
     }
 
     /// Asks, and lets everything that is proposed be committed.
-    fn ask(&mut self, ask: manager::Request) -> Option<Result<Answer, Refusal>> {
+    fn ask(&mut self, ask: leader::Request) -> Option<Result<Answer, Refusal>> {
         let now = self.now();
         let request = self.server.queues(now, ask);
         while self.commit() {}
@@ -225,7 +225,7 @@ impl Times {
     }
 
     fn receive(&mut self) {
-        let receive = manager::Request::Receive { xid: None, queue: orders(), wait: Duration::ZERO };
+        let receive = leader::Request::Receive { xid: None, queue: orders(), wait: Duration::ZERO };
         let now = self.now();
         let request = self.server.queues(now, receive);
         self.receives.push(request);
@@ -237,7 +237,7 @@ impl Times {
             for request in std::mem::take(&mut sent.open) {
                 match self.server.answer(request) {
                     None => sent.open.push(request),
-                    Some(Ok(Answer::Queue(manager::Answer::Sent { ids, .. }))) => {
+                    Some(Ok(Answer::Queue(leader::Answer::Sent { ids, .. }))) => {
                         sent.told.extend(ids.iter().copied());
                         if ids.len() != 1 || sent.told.iter().any(|told| *told != ids[0]) {
                             return violation(
@@ -254,7 +254,7 @@ impl Times {
         let mut received = Vec::new();
         let server = &mut self.server;
         self.receives.retain(|request| match server.answer(*request) {
-            Some(Ok(Answer::Queue(manager::Answer::Received(message)))) => {
+            Some(Ok(Answer::Queue(leader::Answer::Received(message)))) => {
                 received.push(message.message.body.clone());
                 false
             }
@@ -285,18 +285,15 @@ impl Times {
         self.set_queue("max-abandoned", &allowed.to_string());
         let body = NewBody::Inline(Bytes::from_static(b"poison"));
         let messages = vec![NewMessage { queue: orders(), properties: Properties::default(), body, deliver: None }];
-        self.ask(manager::Request::Send { xid: None, producer: None, messages });
+        self.ask(leader::Request::Send { xid: None, producer: None, messages });
         let mut deliveries = 0;
         for _ in 0..2 * allowed {
             let xid = self.new_xid();
-            self.ask(manager::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(1) });
-            let receive = manager::Request::Receive { xid: Some(xid.clone()), queue: orders(), wait: Duration::ZERO };
-            deliveries += u64::from(matches!(self.ask(receive), Some(Ok(Answer::Queue(manager::Answer::Received(_))))));
+            self.ask(leader::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(1) });
+            let receive = leader::Request::Receive { xid: Some(xid.clone()), queue: orders(), wait: Duration::ZERO };
+            deliveries += u64::from(matches!(self.ask(receive), Some(Ok(Answer::Queue(leader::Answer::Received(_))))));
             if self.draw(2) == 0 {
-                self.ask(manager::Request::Rollback {
-                    xid,
-                    blame: Some(Blame::Unknown { error: "failed".to_owned() }),
-                });
+                self.ask(leader::Request::Rollback { xid, blame: Some(Blame::Unknown { error: "failed".to_owned() }) });
             }
             // Once for the timeout, and once for the delay that follows it.
             for _ in 0..2 {

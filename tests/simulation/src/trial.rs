@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use handfast_checker::judge;
+use handfast_checker::check_history;
 use handfast_test_checkout::commit;
 
 use crate::plan::{InjectedFault, Plan, Scenario};
@@ -49,7 +49,7 @@ fn checked(ran: Result<RunResult, (RunError, String)>, plan: impl Fn() -> Plan) 
         let kinds = BTreeSet::from([stuck.kind()]);
         Failed { plan: Box::new(plan()), why: vec![stuck.to_string()], kinds }
     })?;
-    let report = judge(&ran.history);
+    let report = check_history(&ran.history);
     if report.is_good() {
         return Ok(ran);
     }

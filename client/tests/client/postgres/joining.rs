@@ -45,7 +45,7 @@ async fn p3_a_database_of_before_is_not_used_where_the_resource_is_another_now()
     let tx = world.order(gtrid(2)).await;
     let refusing = async {
         let commit = world.peer.expect_commit(gtrid(2), &[]).await;
-        world.peer.refuse(commit, Code::Resource, "it was registered anew").await;
+        world.peer.refuse(commit, Code::Resource, "was re-registered").await;
         world.peer.expect_rollback(gtrid(2)).await
     };
     let (blame, end) = tokio::join!(refusing, tx.commit());
@@ -127,7 +127,7 @@ async fn a_database_that_is_known_is_asked_for_before_a_second_one() {
                 world.peer.expect_enlist(id, &world.resource).await;
             }
             let (second, _) = world.peer.next().await;
-            world.peer.refuse(second, Code::Invalid, "only one may be").await;
+            world.peer.refuse(second, Code::Invalid, "can have only one").await;
         };
         let (_, second) = tokio::join!(script, tx.postgres("other"));
         assert!(matches!(&second, Err(EnlistError::Request(_))), "{second:?}");

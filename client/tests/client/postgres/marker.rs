@@ -93,7 +93,7 @@ async fn p12_a_commit_that_waits_for_a_fence_in_flight_is_uncertain_when_the_ser
     world.wait_until("select count(*) > 0 from pg_locks where not granted").await;
     world.postgres.kill();
     let report = world.peer.expect_report(gtrid(1), false).await;
-    world.peer.answer(report, outcome(Kind::RolledBack, "recovery ended it")).await;
+    world.peer.answer(report, outcome(Kind::RolledBack, "recovery rolled back the transaction")).await;
     let end = commit.await.unwrap();
     assert!(matches!(end, CommitOutcome::RolledBack { .. }), "{end:?}");
     assert!(driver.await.unwrap().is_err());

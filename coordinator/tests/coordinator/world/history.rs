@@ -293,7 +293,9 @@ impl World {
                 Step::Go(_) | Step::ReportCommitted(_) | Step::ReportUncertain(_) => step,
                 _ => Step::Ask(id),
             },
-            (Err(RequestRefused::NotActive { .. } | RequestRefused::CommitUnderWay { .. }), Some(id)) => Step::Ask(id),
+            (Err(RequestRefused::NotActive { .. } | RequestRefused::CommitInProgress { .. }), Some(id)) => {
+                Step::Ask(id)
+            }
             (Err(RequestRefused::NotAttached { .. }), Some(id)) => Step::Rollback(id),
             (Err(RequestRefused::Unknown), None) => Step::Begin,
             (answer, id) => panic!("{id:?} at {step:?} was answered {answer:?}"),

@@ -6,7 +6,7 @@ mod transaction;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::history::{DeadLetter, Fact, Finding, Journaled, Message, Row, Terms};
+use crate::history::{DeadLetter, Expectations, Fact, Finding, Journaled, Message, Row};
 
 pub use downtime::Downtime;
 pub use transaction::{InferredOutcome, Moment, OpResult, Receive, Send, Step, TransactionRecord, Write};
@@ -30,7 +30,7 @@ pub struct Start<'h> {
 
 #[derive(Debug, Default)]
 pub struct Analysis<'h> {
-    pub terms: Option<&'h Terms>,
+    pub expectations: Option<&'h Expectations>,
     pub events: usize,
     pub transactions: BTreeMap<&'h str, TransactionRecord<'h>>,
     /// Every acknowledged transaction start.

@@ -100,7 +100,7 @@ impl<'h> Analysis<'h> {
     fn seen(&mut self, seen: Seen<'h, Fact>) {
         let Seen { moment, process, what } = &seen;
         match what {
-            Fact::Run(terms) => self.terms = Some(terms),
+            Fact::Run(expectations) => self.expectations = Some(expectations),
             Fact::Unavailable => self.downtime.went_down(process, moment.at),
             Fact::Available => self.downtime.came_back(process, moment.at),
             Fact::State { transaction, state, epoch } => {

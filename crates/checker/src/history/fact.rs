@@ -2,13 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Terms;
+use super::Expectations;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Fact {
     /// The description of the run, and the expectations of it. This is the first line.
-    Run(Terms),
+    Run(Expectations),
     /// The process crashed in this way and lost all that it had in memory.
     Crashed { how: String },
     /// The process became unavailable: it is down, paused or partitioned.

@@ -7,16 +7,16 @@
 //! ```
 
 mod event;
+mod expectations;
 mod fact;
 mod finding;
 mod op;
-mod terms;
 
 pub use event::{Event, EventKind};
+pub use expectations::Expectations;
 pub use fact::{Fact, Outcome, State};
 pub use finding::{DeadLetter, Finding, Journaled, Known, Size};
 pub use op::{Message, Op, Row};
-pub use terms::Terms;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct History {

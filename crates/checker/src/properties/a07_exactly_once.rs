@@ -17,7 +17,8 @@ pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
             verdict.check(found >= least, || format!("{key} is lost from {queue}"));
             verdict.check(found <= most, || format!("{key} is {found} times in {queue}, and was sent {most} times"));
         }
-        if analysis.terms.is_some_and(|terms| terms.drained.iter().any(|drained| drained == queue)) {
+        if analysis.expectations.is_some_and(|expectations| expectations.drained.iter().any(|drained| drained == queue))
+        {
             verdict.check(left.is_empty(), || format!("{} messages are left in {queue}", left.len()));
         }
     }

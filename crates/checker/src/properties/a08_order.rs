@@ -25,7 +25,7 @@ pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
     for send in &sends {
         first.entry(&send.message.key).or_insert(send.moment.number);
     }
-    let moved = analysis.terms.map(|terms| terms.moved.as_slice()).unwrap_or_default();
+    let moved = analysis.expectations.map(|expectations| expectations.moved.as_slice()).unwrap_or_default();
     for (queue, left) in analysis.left.iter().filter(|(queue, _)| !moved.iter().any(|moved| moved == *queue)) {
         let mut last: BTreeMap<&str, (usize, &str)> = BTreeMap::new();
         for message in left.iter() {
@@ -39,7 +39,7 @@ pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
             }
         }
     }
-    let ordered = analysis.terms.map(|terms| terms.ordered.as_slice()).unwrap_or_default();
+    let ordered = analysis.expectations.map(|expectations| expectations.ordered.as_slice()).unwrap_or_default();
     for queue in ordered {
         let keys: Vec<&str> = analysis.delivery(queue).map(|message| message.key.as_str()).collect();
         for pair in keys.windows(2) {
@@ -65,7 +65,7 @@ fn may_be_overtaken(analysis: &Analysis<'_>, send: &Send<'_>, next: usize) -> bo
 
 /// Checks the order of commits. A message gets its place in a queue when the queue manager commits its send.
 fn read_alone(analysis: &Analysis<'_>, sends: &[&Send<'_>], verdict: &mut Verdict) {
-    let queues = analysis.terms.map(|terms| terms.read_alone.as_slice()).unwrap_or_default();
+    let queues = analysis.expectations.map(|expectations| expectations.read_alone.as_slice()).unwrap_or_default();
     for queue in queues {
         let of_queue = sends.iter().filter(|send| send.queue == queue);
         let places =

@@ -9,7 +9,7 @@ use crate::analysis::{Analysis, OpResult};
 use crate::history::Fact;
 
 pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
-    let within = analysis.terms.and_then(|terms| terms.starts_within);
+    let within = analysis.expectations.and_then(|expectations| expectations.starts_within);
     let mut facts: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     analysis.facts.iter().for_each(|seen| facts.entry(seen.process).or_default().push(seen));
     for start in &analysis.starts {

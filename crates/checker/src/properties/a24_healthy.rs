@@ -7,7 +7,7 @@ use super::Verdict;
 use crate::analysis::{Analysis, TransactionRecord};
 
 pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
-    let Some(within) = analysis.terms.and_then(|terms| terms.healthy_within) else { return };
+    let Some(within) = analysis.expectations.and_then(|expectations| expectations.healthy_within) else { return };
     for (id, record) in &analysis.transactions {
         let (Some(began), Some(ending), Some((reported, _))) = (record.began, record.ending, record.reported.first())
         else {

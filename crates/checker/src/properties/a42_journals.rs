@@ -21,7 +21,9 @@ pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
                 format!("{key} is {times} times in the journal of {queue}, and {transaction} has not received it")
             });
         }
-        let has_all = analysis.terms.is_some_and(|terms| terms.journaled.iter().any(|journaled| journaled == queue));
+        let has_all = analysis
+            .expectations
+            .is_some_and(|expectations| expectations.journaled.iter().any(|journaled| journaled == queue));
         for receive in analysis.consumed(queue).filter(|_| has_all) {
             let (key, Some(transaction)) = (receive.message.key.as_str(), receive.transaction) else { continue };
             let is_there = found.contains_key(&(transaction, key));

@@ -77,7 +77,7 @@ const PROPERTIES: [Property; 28] = [
 ];
 
 /// Checks a history against all properties.
-pub fn judge(history: &History) -> Report {
+pub fn check_history(history: &History) -> Report {
     let analysis = Analysis::of(history);
     let mut verdicts: Vec<Verdict> = PROPERTIES
         .iter()
@@ -93,7 +93,7 @@ pub fn judge(history: &History) -> Report {
 
 /// Reports each property that the run should have tested and did not.
 fn demand(analysis: &Analysis<'_>, verdicts: &mut [Verdict]) {
-    let demanded = analysis.terms.map(|terms| terms.judges.as_slice()).unwrap_or_default();
+    let demanded = analysis.expectations.map(|expectations| expectations.required.as_slice()).unwrap_or_default();
     let idle: Vec<&String> = demanded
         .iter()
         .filter(|id| !verdicts.iter().any(|verdict| verdict.id == id.as_str() && verdict.checks > 0))

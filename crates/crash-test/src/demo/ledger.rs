@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use handfast_db::{Columns, Onlooker};
-use handfast_drivers::databases::Named;
+use handfast_db::{AdminConnection, Columns};
+use handfast_drivers::databases::DatabaseLocation;
 use handfast_temp_postgres::{Options as PostgresOptions, PostgresServer};
 
 use crate::demo::orders::Orders;
@@ -19,7 +19,7 @@ pub enum Ledger {
         path: PathBuf,
     },
     /// The user's own database, which is not killed.
-    Own(Named),
+    Own(DatabaseLocation),
     Private {
         server: Box<PostgresServer>,
     },
@@ -54,11 +54,11 @@ impl Ledger {
         matches!(self, Ledger::Private { .. })
     }
 
-    fn place(&self) -> Named {
+    fn place(&self) -> DatabaseLocation {
         match self {
-            Ledger::Sqlite { path } => Named::sqlite(path.display().to_string()),
+            Ledger::Sqlite { path } => DatabaseLocation::sqlite(path.display().to_string()),
             Ledger::Own(place) => place.clone(),
-            Ledger::Private { server } => Named::postgres(server.url()),
+            Ledger::Private { server } => DatabaseLocation::postgres(server.url()),
         }
     }
 
@@ -72,8 +72,8 @@ impl Ledger {
         self.place().database.quoted(name)
     }
 
-    async fn look_on(&self) -> anyhow::Result<Box<dyn Onlooker>> {
-        self.place().look_on(RECOVERY_TIMEOUT).await.context("the database")
+    async fn connect_admin(&self) -> anyhow::Result<Box<dyn AdminConnection>> {
+        self.place().connect_admin(RECOVERY_TIMEOUT).await.context("the database")
     }
 
     /// Runs the user's SQL, or makes a table of the file's columns. The table has no key, so a row that is written twice is there
@@ -81,7 +81,7 @@ impl Ledger {
     pub async fn create(&self, settings: &Settings, orders: &Orders) -> anyhow::Result<()> {
         let own = settings.own_sql.as_ref();
         let statements = own.map_or_else(|| vec![self.table(orders)], |own| own.create.clone());
-        let mut database = self.look_on().await?;
+        let mut database = self.connect_admin().await?;
         for sql in statements {
             database.run(&sql).await.with_context(|| sql.clone())?;
         }
@@ -104,7 +104,7 @@ impl Ledger {
         let sum = orders.sum_column.as_deref().map_or_else(|| "null".to_owned(), |column| self.quoted(column));
         let of_our_table = || format!("select {LINE}, {sum} from orders order by handfast_position");
         let sql = settings.own_sql.as_ref().map_or_else(of_our_table, |own| own.audit.clone());
-        let rows = self.look_on().await?.rows(&sql).await.with_context(|| sql.clone())?;
+        let rows = self.connect_admin().await?.rows(&sql).await.with_context(|| sql.clone())?;
         let value = |row: &[Option<String>], index: usize| row.get(index).cloned().flatten();
         rows.iter().map(|row| written(value(row, 0).as_deref(), value(row, 1))).collect()
     }

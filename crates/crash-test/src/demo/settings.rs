@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use handfast_drivers::databases::Named;
+use handfast_drivers::databases::DatabaseLocation;
 
 /// The column that the demo's own table adds to those of the file; the messages have it too.
 pub const LINE: &str = "handfast_line";
@@ -39,7 +39,7 @@ pub enum OrderSource {
 pub enum LedgerChoice {
     Sqlite,
     /// The user's own database, which is not killed.
-    Own(Named),
+    Own(DatabaseLocation),
     /// A server that is started for the run, and killed like the other processes.
     PrivatePostgres,
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use handfast_db::{DatabaseBranch, IdleConnections, JoinError, Joining, Site};
+use handfast_db::{ConnectionPool, DatabaseBranch, IdleConnections, JoinError, Joining};
 use handfast_protocol::Resource;
 use mysql_async::Conn;
 use tokio::sync::oneshot;
@@ -21,7 +21,7 @@ pub struct MysqlPool {
 pub struct LentConn(pub Conn, pub oneshot::Sender<Conn>);
 
 #[async_trait]
-impl Site for MysqlPool {
+impl ConnectionPool for MysqlPool {
     async fn join(self: Arc<Self>, joining: Joining<'_>) -> Result<Box<dyn DatabaseBranch>, JoinError> {
         let Joining { resource, lent, until, runtime } = joining;
         let connection = match lent {
@@ -37,7 +37,7 @@ impl Site for MysqlPool {
         Ok(Box::new(MysqlBranch::new(connection, until, self, runtime.clone())))
     }
 
-    async fn is_well(&self, resource: &Arc<Resource>) -> bool {
+    async fn is_healthy(&self, resource: &Arc<Resource>) -> bool {
         // It is closed at once: each refused message may ask.
         MysqlConnection::connect(resource).await.is_ok()
     }

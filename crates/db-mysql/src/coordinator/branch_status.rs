@@ -1,6 +1,6 @@
 //! Reads the status of one transaction for display to operators, without changing anything.
 
-use handfast_db::{Secrets, Session as _, Sighting, status_with_timeout};
+use handfast_db::{BranchStatus, Secrets, Session as _, status_with_timeout};
 use handfast_protocol::{CallFailed, GlobalId, Resource};
 use mysql_async::prelude::Queryable;
 
@@ -8,13 +8,13 @@ use super::failure::Failure;
 use super::session::Session;
 use crate::tables::Tables;
 
-pub async fn sight(resource: &Resource, id: GlobalId, secrets: &Secrets) -> Result<Sighting, CallFailed> {
+pub async fn branch_status(resource: &Resource, id: GlobalId, secrets: &Secrets) -> Result<BranchStatus, CallFailed> {
     let look = async {
         let mut session = Session::open(resource, secrets).await?;
         let outcome = Tables::of(resource).outcome;
         let sql = format!("SELECT outcome FROM {outcome} WHERE gtrid = X'{}'", id.to_gtrid());
         let marker: Option<String> = session.conn.query_first(sql).await?;
-        Ok(Sighting::new(marker.as_deref(), false))
+        Ok(BranchStatus::new(marker.as_deref(), false))
     };
     status_with_timeout::<Failure>(resource, look).await
 }

@@ -10,7 +10,7 @@ mod instance_lock;
 mod marker;
 mod session;
 
-pub use branch_status::sight;
+pub use branch_status::branch_status;
 pub use examination::examine;
 pub use installation::install;
 pub use marker::MysqlMarker;

@@ -7,7 +7,8 @@ use std::time::Duration;
 use handfast_db::conformance::Client;
 use handfast_db::sql::{Dialect, Statement};
 use handfast_db::{
-    Bound, Database, DatabaseBranch, Decision, Fault, Finished, Joining, LastResource, Lent, Site, Stopped, Time, Value,
+    Bound, ConnectionPool, Database, DatabaseBranch, Decision, Fault, Finished, Joining, LastResource, Lent, Stopped,
+    Time, Value,
 };
 use handfast_db_mysql::{LentConn, Mysql, MysqlBranch, MysqlStatementError};
 use handfast_protocol::{Ask, GlobalId, Outcome, Resource, Told};
@@ -23,7 +24,7 @@ use crate::world::{IDENTITY, MysqlClient, add, secrets};
 pub struct World {
     pub client: MysqlClient,
     pub resource: Arc<Resource>,
-    site: Arc<dyn Site>,
+    pool: Arc<dyn ConnectionPool>,
 }
 
 impl World {
@@ -32,13 +33,13 @@ impl World {
         let resource = Arc::new(add(&server.url()).await);
         let client = MysqlClient::new(server).await;
         client.run("CREATE TABLE booking (id int PRIMARY KEY, amount decimal(9,2), note text)").await;
-        World { client, resource, site: Mysql.site() }
+        World { client, resource, pool: Mysql.new_pool() }
     }
 
     async fn join_with(&self, lent: Option<Box<dyn Any + Send>>) -> Box<MysqlBranch> {
         let (until, runtime) = (Instant::now() + Duration::from_secs(30), Handle::current());
         let joining = Joining { resource: &self.resource, lent, until, runtime: &runtime };
-        let branch = Arc::clone(&self.site).join(joining).await.unwrap();
+        let branch = Arc::clone(&self.pool).join(joining).await.unwrap();
         (branch as Box<dyn Any>).downcast().unwrap()
     }
 
@@ -154,7 +155,7 @@ async fn p49_nothing_commits_while_the_server_does_not_flush() {
     assert!(matches!(last.commit().await, Decision::RolledBack(_)));
     assert_eq!(world.bookings().await, "");
     let joining = Joining { resource: &world.resource, lent: None, until: Instant::now(), runtime: &Handle::current() };
-    let refused = Mysql.site().join(joining).await.unwrap_err();
+    let refused = Mysql.new_pool().join(joining).await.unwrap_err();
     assert!(format!("{refused:?}").contains("NotFlushed { flush: 2"), "{refused:?}");
 }
 

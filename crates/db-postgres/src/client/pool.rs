@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use handfast_db::{DatabaseBranch, IdleConnections, JoinError, Joining, Site};
+use handfast_db::{ConnectionPool, DatabaseBranch, IdleConnections, JoinError, Joining};
 use handfast_protocol::Resource;
 use tokio::sync::oneshot;
 use tokio_postgres::Client;
@@ -24,7 +24,7 @@ pub struct PostgresPool {
 pub struct LentClient(pub Client, pub oneshot::Sender<Client>);
 
 #[async_trait]
-impl Site for PostgresPool {
+impl ConnectionPool for PostgresPool {
     async fn join(self: Arc<Self>, joining: Joining<'_>) -> Result<Box<dyn DatabaseBranch>, JoinError> {
         let Joining { resource, lent, runtime, .. } = joining;
         let (connection, is_due) = match lent {
@@ -42,7 +42,7 @@ impl Site for PostgresPool {
         Ok(Box::new(PostgresBranch::new(connection, is_due, self, runtime.clone())))
     }
 
-    async fn is_well(&self, resource: &Arc<Resource>) -> bool {
+    async fn is_healthy(&self, resource: &Arc<Resource>) -> bool {
         // It is closed at once: each refused message may ask.
         PostgresConnection::connect(resource).await.is_ok()
     }

@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_db::{Password, PasswordElsewhere, PasswordFileIgnored, Secrets, in_parentheses, is_here, share};
+use handfast_db::{Password, PasswordElsewhere, PasswordFileIgnored, Secrets, in_parentheses, is_local, share};
 use handfast_protocol::ResourceName;
 use handfast_tls::database::TlsSettingError;
 use rustls::ClientConfig;
@@ -120,8 +120,8 @@ impl Search<'_> {
         let found = timeout_at(end, server.addresses()).await;
         // The driver reports a name that has no address.
         let addresses = found.ok().and_then(Result::ok).unwrap_or_default();
-        let is_here = server.is_unix_socket() || !addresses.is_empty() && addresses.iter().all(is_here);
-        let login = match self.login(server, secrets, is_here).await {
+        let is_local = server.is_unix_socket() || !addresses.is_empty() && addresses.iter().all(is_local);
+        let login = match self.login(server, secrets, is_local).await {
             Ok(login) => login,
             Err(error) => {
                 self.failure = error;
@@ -149,7 +149,7 @@ impl Search<'_> {
         &self,
         server: &'s Server,
         secrets: &Secrets,
-        is_here: bool,
+        is_local: bool,
     ) -> Result<ServerLogin<'s>, ConnectError> {
         let protection = Protection::of(&self.settings, server.is_unix_socket())?;
         let Target { resource, config, passwords_bound, .. } = self.target;
@@ -161,10 +161,10 @@ impl Search<'_> {
             port: server.port(),
             database: config.get_dbname().unwrap_or(user),
             user,
-            may_use_variables: is_here || !passwords_bound,
+            may_use_variables: is_local || !passwords_bound,
         };
         let found = password::find(secrets, &login).await?;
-        let allows_cleartext = is_here || !passwords_bound;
+        let allows_cleartext = is_local || !passwords_bound;
         let (tls, tls_failure) = match protection.client_config() {
             Ok(tls) => (tls.map(Arc::new), None),
             Err(error) if protection.mode == Mode::Require => return Err(error.into()),

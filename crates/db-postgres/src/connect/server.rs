@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use handfast_db::is_here;
+use handfast_db::is_local;
 use tokio::net::lookup_host;
 use tokio_postgres::Config;
 use tokio_postgres::config::{Host, SslMode};
@@ -126,7 +126,7 @@ impl Server {
 pub async fn is_elsewhere(config: &Config) -> Option<String> {
     for server in Server::all_of(config) {
         let addresses = server.addresses().await.unwrap_or_default();
-        if !server.is_unix_socket() && !addresses.iter().all(is_here) {
+        if !server.is_unix_socket() && !addresses.iter().all(is_local) {
             return Some(server.name());
         }
     }

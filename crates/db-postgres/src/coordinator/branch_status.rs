@@ -1,13 +1,13 @@
 //! Reads the status of one transaction for display to operators, without changing anything.
 
-use handfast_db::{Secrets, Session as _, Sighting, status_with_timeout};
+use handfast_db::{BranchStatus, Secrets, Session as _, status_with_timeout};
 use handfast_protocol::{CallFailed, GlobalId, PreparedName, Resource};
 use tokio_postgres::types::{ToSql, Type};
 
 use super::session::Session;
 use super::tables::Tables;
 
-pub async fn sight(resource: &Resource, id: GlobalId, secrets: &Secrets) -> Result<Sighting, CallFailed> {
+pub async fn branch_status(resource: &Resource, id: GlobalId, secrets: &Secrets) -> Result<BranchStatus, CallFailed> {
     let look = async {
         let session = Session::open(resource, secrets).await?;
         let sql = format!(
@@ -19,7 +19,7 @@ pub async fn sight(resource: &Resource, id: GlobalId, secrets: &Secrets) -> Resu
         let gtrid = gtrid.as_slice();
         let parameters: [(&(dyn ToSql + Sync), Type); 2] = [(&gtrid, Type::BYTEA), (&name, Type::TEXT)];
         let row = session.client.query_typed_one(&sql, &parameters).await?;
-        Ok(Sighting::new(row.try_get::<_, Option<&str>>(0)?, row.try_get(1)?))
+        Ok(BranchStatus::new(row.try_get::<_, Option<&str>>(0)?, row.try_get(1)?))
     };
     status_with_timeout::<super::failure::Failure>(resource, look).await
 }

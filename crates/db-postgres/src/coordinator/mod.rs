@@ -16,7 +16,7 @@ mod tables;
 mod two_phase;
 
 pub use address::{AddressRefused, PostgresAddress};
-pub use branch_status::sight;
+pub use branch_status::branch_status;
 pub use examination::examine;
 pub use failure::postgres_words;
 pub use installation::install;

@@ -40,8 +40,8 @@ impl Session {
                 Ok(Session { client, server, is_encrypted: tls.is_some(), tls_failure, io })
             }
             Err(ConnectError::Postgres { cause, ignored }) if is_refused_login(&cause) => {
-                let is_here = is_elsewhere(address.config()).await.is_none();
-                let variable = (is_here || !passwords_bound).then(|| Secrets::variable_of(name));
+                let is_local = is_elsewhere(address.config()).await.is_none();
+                let variable = (is_local || !passwords_bound).then(|| Secrets::variable_of(name));
                 Err(Failure::Authentication { user: address.user().to_owned(), variable, ignored, cause })
             }
             Err(ConnectError::Postgres { cause, .. }) => Err(Failure::Postgres(cause)),

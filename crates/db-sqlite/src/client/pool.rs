@@ -4,7 +4,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
-use handfast_db::{DatabaseBranch, Decision, JoinError, Joining, LastResource, Site};
+use handfast_db::{ConnectionPool, DatabaseBranch, Decision, JoinError, Joining, LastResource};
 use handfast_protocol::Resource;
 use rusqlite::Connection;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
@@ -33,7 +33,7 @@ impl Default for SqlitePool {
 pub struct LentConnection(pub Connection, pub oneshot::Sender<Connection>);
 
 #[async_trait]
-impl Site for SqlitePool {
+impl ConnectionPool for SqlitePool {
     async fn join(self: Arc<Self>, joining: Joining<'_>) -> Result<Box<dyn DatabaseBranch>, JoinError> {
         let Joining { resource, lent, until, .. } = joining;
         let left = until.saturating_duration_since(Instant::now());
@@ -54,7 +54,7 @@ impl Site for SqlitePool {
         Ok(Box::new(SqliteBranch::start(connection, permit, self).await))
     }
 
-    async fn is_well(&self, resource: &Arc<Resource>) -> bool {
+    async fn is_healthy(&self, resource: &Arc<Resource>) -> bool {
         SqliteConnection::open(resource, Source::File).await.is_ok()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use handfast_db::{Sighting, status_with_timeout};
+use handfast_db::{BranchStatus, status_with_timeout};
 use handfast_protocol::{CallFailed, GlobalId, Resource};
 use rusqlite::OptionalExtension;
 use tokio::task::spawn_blocking;
@@ -11,7 +11,7 @@ use super::database_file::DatabaseFile;
 use super::failure::Failure;
 use super::tables::SELECT_OUTCOME;
 
-pub async fn sight(resource: &Resource, id: GlobalId) -> Result<Sighting, CallFailed> {
+pub async fn branch_status(resource: &Resource, id: GlobalId) -> Result<BranchStatus, CallFailed> {
     let of = resource.clone();
     let look = async {
         match spawn_blocking(move || look(&of, id)).await {
@@ -22,9 +22,9 @@ pub async fn sight(resource: &Resource, id: GlobalId) -> Result<Sighting, CallFa
     status_with_timeout(resource, look).await
 }
 
-fn look(resource: &Resource, id: GlobalId) -> Result<Sighting, Failure> {
+fn look(resource: &Resource, id: GlobalId) -> Result<BranchStatus, Failure> {
     let file = DatabaseFile::open(Path::new(&resource.address))?;
     file.check_resource(resource)?;
     let marker = file.connection.query_row(SELECT_OUTCOME, [id.to_bytes().as_slice()], |row| row.get::<_, String>(0));
-    Ok(Sighting::new(marker.optional()?.as_deref(), false))
+    Ok(BranchStatus::new(marker.optional()?.as_deref(), false))
 }

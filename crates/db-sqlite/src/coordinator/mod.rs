@@ -10,7 +10,7 @@ mod marker;
 mod network;
 mod tables;
 
-pub use branch_status::sight;
+pub use branch_status::branch_status;
 pub use examination::examine;
 pub use foreign_keys::foreign_keys_finding;
 pub use installation::install;

@@ -6,7 +6,7 @@ use std::io;
 use std::task::{Context, Poll};
 
 use handfast_db::limits::{CONNECT_TIMEOUT, STATEMENT_TIMEOUT};
-use handfast_db::{Secrets, is_here, open_first, service_key};
+use handfast_db::{Secrets, is_local, open_first, service_key};
 use handfast_protocol::{Identity, ResourceName};
 use handfast_tls::{Connector, Fingerprint, Trust};
 use handfast_wire::v1::resource_manager_client::ResourceManagerClient;
@@ -67,7 +67,7 @@ pub async fn connect(name: &ResourceName, address: &str, secrets: &Secrets) -> R
             }
             None => endpoint.connect_with_connector(OneConnection(Some(stream))).await?,
         };
-        let mark = Mark { key: key.clone().filter(|_| tls.is_some() || is_here(&place)) };
+        let mark = Mark { key: key.clone().filter(|_| tls.is_some() || is_local(&place)) };
         let mut client = ResourceManagerClient::with_interceptor(channel, mark);
         // A port may still accept connections for a dead service. In that case the next address is tried.
         if !is_only {

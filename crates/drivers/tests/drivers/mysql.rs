@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use handfast_drivers::Target;
-use handfast_drivers::databases::Named;
+use handfast_drivers::databases::DatabaseLocation;
 use handfast_protocol::ResourceKind;
 use handfast_temp_mariadb::MariadbServer;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -58,7 +58,8 @@ async fn each_option_that_asks_for_protection_is_honoured() {
     check(&by_name, &files, &[("ssl-mode=VERIFY_IDENTITY&ssl-ca=@ca.pem", "", "encrypted")]).await;
 
     // More than the sockets of the relay can buffer, in both directions.
-    let mut session = Named::by_url(&server.url()).unwrap().look_on(Duration::from_secs(60)).await.unwrap();
+    let mut session =
+        DatabaseLocation::by_url(&server.url()).unwrap().connect_admin(Duration::from_secs(60)).await.unwrap();
     let large = "x".repeat(12 << 20);
     assert!(session.rows(&format!("SELECT '{large}' AS large")).await.unwrap() == [[Some(large)]]);
 

@@ -99,7 +99,7 @@ impl State {
         to: QueueId,
         change: impl FnOnce(&mut StoredMessage),
     ) -> Result<MessageKey, StoreError> {
-        let stays = if to == QueueId::DEAD_LETTER { Mutant::DiesAndLives } else { Mutant::MovesInTwo };
+        let stays = if to == QueueId::DEAD_LETTER { Mutant::KeepsDeadLettered } else { Mutant::MovesInTwo };
         if !is(stays) {
             self.take(overlay, &RemovableMessage::of(from, &message))?;
         }

@@ -134,7 +134,7 @@ impl State {
 
     /// Whether the message may have been forwarded, in which case it must not be removed locally (P32).
     pub fn is_in_flight(&self, key: &MessageKey) -> bool {
-        key.queue.is_outgoing() && key.sequence < self.cleared(key.queue, key.band) && !is(Mutant::EndsWhatIsOnItsWay)
+        key.queue.is_outgoing() && key.sequence < self.cleared(key.queue, key.band) && !is(Mutant::ExpiresInFlight)
     }
 
     /// The approximate number of the queue's messages that are in flight.

@@ -1,5 +1,5 @@
 //! Authenticates each request from its headers and its connection, before any of its body is read (S1). The result is a
-//! [`Entered`], which the state machine then authorizes.
+//! [`Principal`], which the state machine then authorizes.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::runtime::wall_clock::wall_clock;
 
 /// The kind of listener that accepted a connection. It determines whether credentials are required.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Door {
+pub enum ListenerKind {
     /// A Unix socket, used by the local administrator: the server's own OS user or root. No key is required (S20).
     Own,
     /// A loopback address. Credentials are required once a user exists (S3).
@@ -38,29 +38,29 @@ pub struct ClientCertificate {
 
 /// The properties of a connection. Each of its requests carries a copy.
 #[derive(Debug, Clone)]
-pub struct Arrival {
-    pub door: Door,
+pub struct ConnectionInfo {
+    pub listener_kind: ListenerKind,
     pub peer: Peer,
     /// The client's address; `None` for a local socket.
     pub from: Option<IpAddr>,
     /// The certificate that the client presented.
     pub certificate: Option<Arc<ClientCertificate>>,
     /// Counts the connection as unauthenticated until one of its requests authenticates (S17).
-    pub stranger: Option<Arc<UnauthenticatedConnection>>,
+    pub unauthenticated: Option<Arc<UnauthenticatedConnection>>,
 }
 
 /// An authenticated user.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Entered {
+pub struct Principal {
     pub user: UserId,
     pub peer: Peer,
     credential: Credential,
 }
 
-impl Entered {
+impl Principal {
     /// The principal of clients in the server's own process.
-    pub fn own() -> Entered {
-        Entered { user: UserId::ADMINISTRATOR, peer: Peer::Local, credential: Credential::Own }
+    pub fn own() -> Principal {
+        Principal { user: UserId::ADMINISTRATOR, peer: Peer::Local, credential: Credential::Own }
     }
 }
 
@@ -78,19 +78,19 @@ enum Credential {
 
 /// Returns the principal that the middleware attached to a gRPC call.
 #[allow(clippy::result_large_err, reason = "a status is tonic's, and is sent at once")]
-pub fn entered<T>(request: &tonic::Request<T>) -> Result<Entered, Status> {
-    let entered = request.extensions().get::<Entered>().cloned();
-    entered.ok_or_else(|| Status::unauthenticated(NotEntered::Nameless.to_string()))
+pub fn principal<T>(request: &tonic::Request<T>) -> Result<Principal, Status> {
+    let principal = request.extensions().get::<Principal>().cloned();
+    principal.ok_or_else(|| Status::unauthenticated(AuthError::MissingCredentials.to_string()))
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NotEntered {
+pub enum AuthError {
     #[error(
         "authentication required: set HANDFAST_KEY; an administrator can create a key with: handfast user add NAME"
     )]
-    Nameless,
+    MissingCredentials,
     #[error("this server has no users yet; create the first user on the server's host with: handfast user add NAME")]
-    NobodyYet,
+    NoUsers,
     #[error("authentication failed: the key was removed, has expired, or belongs to another server")]
     WrongKey,
     #[error(
@@ -106,12 +106,12 @@ pub enum NotEntered {
 pub struct Authenticator {
     users: watch::Receiver<Arc<State>>,
     /// The login sessions of the web console.
-    pub sign_ins: Arc<ConsoleSessions>,
+    pub console_sessions: Arc<ConsoleSessions>,
 }
 
 impl Authenticator {
     pub fn new(users: watch::Receiver<Arc<State>>) -> Authenticator {
-        Authenticator { users, sign_ins: Arc::default() }
+        Authenticator { users, console_sessions: Arc::default() }
     }
 
     /// Whether a user has ever been added, so that clients can authenticate with a key or a certificate.
@@ -120,7 +120,7 @@ impl Authenticator {
     }
 
     /// Returns the earliest expiry time of any key.
-    pub fn first_end(&self) -> Option<Timestamp> {
+    pub fn earliest_key_expiry(&self) -> Option<Timestamp> {
         self.users.borrow().keys().filter_map(|(_, key)| key.ends).min()
     }
 
@@ -129,46 +129,50 @@ impl Authenticator {
     }
 
     /// Authenticates a request to the console, which accepts a session cookie in place of a key.
-    pub fn admit_person(&self, arrival: &Arrival, headers: &HeaderMap) -> Result<Entered, NotEntered> {
-        let signed_in = self.sign_ins.user_of(headers).filter(|entered| {
+    pub fn authenticate_console(
+        &self,
+        connection_info: &ConnectionInfo,
+        headers: &HeaderMap,
+    ) -> Result<Principal, AuthError> {
+        let signed_in = self.console_sessions.user_of(headers).filter(|principal| {
             // The credential used for the login may have been revoked or have expired since (S6).
-            let held = holds(&self.users.borrow(), &entered.credential, wall_clock());
-            held.is_some_and(|(user, _)| user == entered.user)
+            let held = holds(&self.users.borrow(), &principal.credential, wall_clock());
+            held.is_some_and(|(user, _)| user == principal.user)
         });
         match signed_in {
-            Some(entered) => Ok(Entered { peer: arrival.peer, ..entered }),
-            None => self.admit(arrival, headers),
+            Some(principal) => Ok(Principal { peer: connection_info.peer, ..principal }),
+            None => self.admit(connection_info, headers),
         }
     }
 
-    pub fn admit(&self, arrival: &Arrival, headers: &HeaderMap) -> Result<Entered, NotEntered> {
+    pub fn admit(&self, connection_info: &ConnectionInfo, headers: &HeaderMap) -> Result<Principal, AuthError> {
         let users = Arc::clone(&self.users.borrow());
-        let credential = match arrival.door {
+        let credential = match connection_info.listener_kind {
             // A local client that presents a key acts as that key's user.
-            Door::Own if users.has_users() && headers.contains_key(header::AUTHORIZATION) => {
-                shown(&users, arrival, headers)?
+            ListenerKind::Own if users.has_users() && headers.contains_key(header::AUTHORIZATION) => {
+                shown(&users, connection_info, headers)?
             }
-            Door::Own => Credential::Own,
-            Door::Loopback if !users.has_users() => Credential::Open,
-            Door::Network if !users.has_users() => return Err(NotEntered::NobodyYet),
-            Door::Loopback | Door::Network => shown(&users, arrival, headers)?,
+            ListenerKind::Own => Credential::Own,
+            ListenerKind::Loopback if !users.has_users() => Credential::Open,
+            ListenerKind::Network if !users.has_users() => return Err(AuthError::NoUsers),
+            ListenerKind::Loopback | ListenerKind::Network => shown(&users, connection_info, headers)?,
         };
         let (user, _) = holds(&users, &credential, wall_clock()).ok_or_else(|| wrong(&credential))?;
-        Ok(Entered { user, peer: arrival.peer, credential })
+        Ok(Principal { user, peer: connection_info.peer, credential })
     }
 
     /// Returns the principal that sends the web forms of a queue. There is no other way to authenticate as this user.
-    pub fn admit_form(&self, arrival: &Arrival, queue: &QueueName) -> Option<Entered> {
+    pub fn authenticate_form(&self, connection_info: &ConnectionInfo, queue: &QueueName) -> Option<Principal> {
         let user = self.users.borrow().id_of(&UserName::new(&WebForm::user(queue)).ok()?)?;
-        Some(Entered { user, peer: arrival.peer, credential: Credential::Form(user) })
+        Some(Principal { user, peer: connection_info.peer, credential: Credential::Form(user) })
     }
 
     /// Waits until the principal's credential is revoked or expires (S6).
-    pub async fn expelled(mut self, entered: Entered) {
+    pub async fn revoked(mut self, principal: Principal) {
         loop {
             let now = wall_clock();
-            let held = holds(&self.users.borrow_and_update(), &entered.credential, now);
-            let Some((_, ends)) = held.filter(|(user, _)| *user == entered.user) else { return };
+            let held = holds(&self.users.borrow_and_update(), &principal.credential, now);
+            let Some((_, ends)) = held.filter(|(user, _)| *user == principal.user) else { return };
             let ended = async {
                 match ends {
                     Some(ends) => tokio::time::sleep(ends.since(now)).await,
@@ -189,13 +193,13 @@ impl Authenticator {
 }
 
 /// Returns the credential that a request presents: its key, or else the certificate of its connection.
-fn shown(users: &State, arrival: &Arrival, headers: &HeaderMap) -> Result<Credential, NotEntered> {
+fn shown(users: &State, connection_info: &ConnectionInfo, headers: &HeaderMap) -> Result<Credential, AuthError> {
     let mut proofs = headers.get_all(header::AUTHORIZATION).iter();
-    match (proofs.next(), proofs.next(), &arrival.certificate) {
-        (Some(header), None, _) => key(users, header).ok_or(NotEntered::WrongKey),
-        (Some(_), Some(_), _) => Err(NotEntered::WrongKey),
+    match (proofs.next(), proofs.next(), &connection_info.certificate) {
+        (Some(header), None, _) => key(users, header).ok_or(AuthError::WrongKey),
+        (Some(_), Some(_), _) => Err(AuthError::WrongKey),
         (None, _, Some(certificate)) => Ok(Credential::Certificate(Arc::clone(certificate))),
-        (None, _, None) => Err(NotEntered::Nameless),
+        (None, _, None) => Err(AuthError::MissingCredentials),
     }
 }
 
@@ -222,10 +226,10 @@ fn holds(users: &State, credential: &Credential, now: Timestamp) -> Option<(User
     }
 }
 
-fn wrong(credential: &Credential) -> NotEntered {
+fn wrong(credential: &Credential) -> AuthError {
     match credential {
-        Credential::Certificate(shown) => NotEntered::WrongCertificate { name: Arc::clone(&shown.name) },
-        Credential::Own | Credential::Open | Credential::Key(_) | Credential::Form(_) => NotEntered::WrongKey,
+        Credential::Certificate(shown) => AuthError::WrongCertificate { name: Arc::clone(&shown.name) },
+        Credential::Own | Credential::Open | Credential::Key(_) | Credential::Form(_) => AuthError::WrongKey,
     }
 }
 
@@ -270,8 +274,8 @@ mod tests {
         }
     }
 
-    fn arrival(door: Door) -> Arrival {
-        Arrival { door, peer: Peer::Local, from: None, certificate: None, stranger: None }
+    fn connection_info(listener_kind: ListenerKind) -> ConnectionInfo {
+        ConnectionInfo { listener_kind, peer: Peer::Local, from: None, certificate: None, unauthenticated: None }
     }
 
     fn with(key: &str) -> HeaderMap {
@@ -279,57 +283,63 @@ mod tests {
     }
 
     #[test]
-    fn s3_s4_s20_each_door_lets_in_whom_it_should() {
-        let (mut world, entrance) = World::new();
+    fn s3_s4_s20_each_listener_kind_requires_the_right_credentials() {
+        let (mut world, authenticator) = World::new();
         let (key, none) = (key_of([7; 32]), HeaderMap::new());
-        let user = |door, headers: &HeaderMap| entrance.admit(&arrival(door), headers).map(|entered| entered.user);
+        let user = |listener_kind, headers: &HeaderMap| {
+            authenticator.admit(&connection_info(listener_kind), headers).map(|principal| principal.user)
+        };
         let administrator = Ok(UserId::ADMINISTRATOR);
-        let doors = [Door::Own, Door::Loopback, Door::Network];
-        let before = [administrator.clone(), administrator.clone(), Err(NotEntered::NobodyYet)];
-        assert_eq!(doors.map(|door| user(door, &none)), before);
-        assert_eq!(doors.map(|door| user(door, &with(&key))), before);
+        let doors = [ListenerKind::Own, ListenerKind::Loopback, ListenerKind::Network];
+        let before = [administrator.clone(), administrator.clone(), Err(AuthError::NoUsers)];
+        assert_eq!(doors.map(|listener_kind| user(listener_kind, &none)), before);
+        assert_eq!(doors.map(|listener_kind| user(listener_kind, &with(&key))), before);
         let shop = world.add("shop", &key, None);
-        let nameless = Err(NotEntered::Nameless);
-        assert_eq!(doors.map(|door| user(door, &none)), [administrator.clone(), nameless.clone(), nameless]);
-        assert_eq!(doors.map(|door| user(door, &with(&key))), [Ok(shop), Ok(shop), Ok(shop)]);
-        let wrong = || Err(NotEntered::WrongKey);
-        assert_eq!(doors.map(|door| user(door, &with("guest"))), [wrong(), wrong(), wrong()]);
+        let nameless = Err(AuthError::MissingCredentials);
+        assert_eq!(
+            doors.map(|listener_kind| user(listener_kind, &none)),
+            [administrator.clone(), nameless.clone(), nameless]
+        );
+        assert_eq!(doors.map(|listener_kind| user(listener_kind, &with(&key))), [Ok(shop), Ok(shop), Ok(shop)]);
+        let wrong = || Err(AuthError::WrongKey);
+        assert_eq!(doors.map(|listener_kind| user(listener_kind, &with("guest"))), [wrong(), wrong(), wrong()]);
         // Removing the last key does not disable authentication.
         world.apply(Command::RemoveKey { key: KeyHash(sha256(key.as_bytes())) });
-        let nameless = || Err(NotEntered::Nameless);
-        assert_eq!(doors.map(|door| user(door, &none)), [administrator, nameless(), nameless()]);
+        let nameless = || Err(AuthError::MissingCredentials);
+        assert_eq!(doors.map(|listener_kind| user(listener_kind, &none)), [administrator, nameless(), nameless()]);
     }
 
     #[test]
     fn a_certificate_counts_for_the_user_it_is_bound_to() {
-        let (mut world, entrance) = World::new();
+        let (mut world, authenticator) = World::new();
         let shop = world.add("shop", "key", None);
         let ends = wall_clock().after(Duration::from_secs(60));
         let shown = |ends| Some(Arc::new(ClientCertificate { name: "CN=till".into(), ends }));
-        let shows = Arrival { certificate: shown(ends), ..arrival(Door::Network) };
-        let refused = NotEntered::WrongCertificate { name: "CN=till".into() };
-        assert_eq!(entrance.admit(&shows, &HeaderMap::new()), Err(refused));
+        let shows = ConnectionInfo { certificate: shown(ends), ..connection_info(ListenerKind::Network) };
+        let refused = AuthError::WrongCertificate { name: "CN=till".into() };
+        assert_eq!(authenticator.admit(&shows, &HeaderMap::new()), Err(refused));
         world.apply(Command::BindCertificate { name: "CN=till".to_owned(), user: Some(shop) });
-        assert_eq!(entrance.admit(&shows, &HeaderMap::new()).map(|entered| entered.user), Ok(shop));
-        let ended = Arrival { certificate: shown(Timestamp(1)), ..shows };
-        assert!(entrance.admit(&ended, &HeaderMap::new()).is_err());
+        assert_eq!(authenticator.admit(&shows, &HeaderMap::new()).map(|principal| principal.user), Ok(shop));
+        let ended = ConnectionInfo { certificate: shown(Timestamp(1)), ..shows };
+        assert!(authenticator.admit(&ended, &HeaderMap::new()).is_err());
     }
 
     #[tokio::test]
-    async fn s6_a_session_ends_with_the_proof_of_its_user() {
-        let (mut world, entrance) = World::new();
-        let open = entrance.admit(&arrival(Door::Loopback), &HeaderMap::new()).unwrap();
+    async fn s6_a_session_ends_when_its_credential_is_revoked() {
+        let (mut world, authenticator) = World::new();
+        let open = authenticator.admit(&connection_info(ListenerKind::Loopback), &HeaderMap::new()).unwrap();
         let in_an_hour = wall_clock().after(Duration::from_secs(3600));
         let shop = world.add("shop", "long", None);
         world.add("till", "short", Some(in_an_hour));
-        entrance.clone().expelled(open).await;
-        let [long, short] = ["long", "short"].map(|key| entrance.admit(&arrival(Door::Network), &with(key)).unwrap());
-        let mut long = Box::pin(entrance.clone().expelled(long));
-        for stays in [entrance.clone().expelled(short), entrance.clone().expelled(Entered::own())] {
+        authenticator.clone().revoked(open).await;
+        let [long, short] = ["long", "short"]
+            .map(|key| authenticator.admit(&connection_info(ListenerKind::Network), &with(key)).unwrap());
+        let mut long = Box::pin(authenticator.clone().revoked(long));
+        for stays in [authenticator.clone().revoked(short), authenticator.clone().revoked(Principal::own())] {
             assert!(tokio::time::timeout(Duration::from_millis(5), stays).await.is_err());
         }
         assert!(tokio::time::timeout(Duration::from_millis(5), &mut long).await.is_err());
-        assert_eq!(entrance.first_end(), Some(in_an_hour));
+        assert_eq!(authenticator.earliest_key_expiry(), Some(in_an_hour));
         world.apply(Command::Remove { member: shop, heir: None });
         long.await;
     }

@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, header};
 use handfast_protocol::UserId;
 use handfast_tls::sha256;
 
-use super::authenticator::Entered;
+use super::authenticator::Principal;
 use super::keys;
 
 /// The lifetime of a console session.
@@ -43,36 +43,36 @@ type Tokens = BTreeMap<[u8; 32], Token>;
 
 #[derive(Debug)]
 struct Token {
-    entered: Entered,
+    principal: Principal,
     ends: Instant,
 }
 
 impl ConsoleSessions {
     /// Creates a one-time login link and returns its secret.
-    pub fn link(&self, entered: Entered) -> Result<String, getrandom::Error> {
-        issue(&mut self.lock().links, entered, LINK_LIFETIME)
+    pub fn link(&self, principal: Principal) -> Result<String, getrandom::Error> {
+        issue(&mut self.lock().links, principal, LINK_LIFETIME)
     }
 
     /// Consumes a login link and returns its principal.
-    pub fn open_link(&self, secret: &str) -> Option<Entered> {
+    pub fn open_link(&self, secret: &str) -> Option<Principal> {
         let token = self.lock().links.remove(&sha256(secret.as_bytes()))?;
-        (Instant::now() < token.ends).then_some(token.entered)
+        (Instant::now() < token.ends).then_some(token.principal)
     }
 
     /// Starts a console session. Returns the value of the `Set-Cookie` header.
-    pub fn sign_in(&self, entered: Entered, by_tls: bool) -> Result<String, getrandom::Error> {
-        let secret = issue(&mut self.lock().open, entered, SESSION_LIFETIME)?;
+    pub fn sign_in(&self, principal: Principal, by_tls: bool) -> Result<String, getrandom::Error> {
+        let secret = issue(&mut self.lock().open, principal, SESSION_LIFETIME)?;
         let (name, lasts) = (cookie_name(&secret), SESSION_LIFETIME.as_secs());
         let secure = if by_tls { "; Secure" } else { "" };
         Ok(format!("{name}={secret}; Path=/; HttpOnly; SameSite=Strict; Max-Age={lasts}{secure}"))
     }
 
     /// Returns the principal of a valid session cookie in the request.
-    pub fn user_of(&self, headers: &HeaderMap) -> Option<Entered> {
+    pub fn user_of(&self, headers: &HeaderMap) -> Option<Principal> {
         let tables = self.lock();
         let mut tokens = secrets(headers).filter_map(|secret| tables.open.get(&sha256(secret.as_bytes())));
         let now = Instant::now();
-        tokens.find(|token| now < token.ends).map(|token| token.entered.clone())
+        tokens.find(|token| now < token.ends).map(|token| token.principal.clone())
     }
 
     /// Ends the sessions of a browser. Returns a `Set-Cookie` value for each, which deletes its cookie.
@@ -87,22 +87,22 @@ impl ConsoleSessions {
     }
 }
 
-fn issue(tokens: &mut Tokens, entered: Entered, lasts: Duration) -> Result<String, getrandom::Error> {
+fn issue(tokens: &mut Tokens, principal: Principal, lasts: Duration) -> Result<String, getrandom::Error> {
     let secret = keys::draw()?;
     let now = Instant::now();
     tokens.retain(|_, token| now < token.ends);
-    let own = |token: &&Token| token.entered.user == entered.user;
+    let own = |token: &&Token| token.principal.user == principal.user;
     if tokens.values().filter(own).count() >= TOKENS_PER_USER_MAX {
-        remove_oldest(tokens, Some(entered.user));
+        remove_oldest(tokens, Some(principal.user));
     } else if tokens.len() >= TOKENS_MAX {
         remove_oldest(tokens, None);
     }
-    tokens.insert(sha256(secret.as_bytes()), Token { entered, ends: now + lasts });
+    tokens.insert(sha256(secret.as_bytes()), Token { principal, ends: now + lasts });
     Ok(secret)
 }
 
 fn remove_oldest(tokens: &mut Tokens, of: Option<UserId>) {
-    let counted = tokens.iter().filter(|(_, token)| of.is_none_or(|user| token.entered.user == user));
+    let counted = tokens.iter().filter(|(_, token)| of.is_none_or(|user| token.principal.user == user));
     let oldest = counted.min_by_key(|(_, token)| token.ends).map(|(hash, _)| *hash);
     oldest.and_then(|hash| tokens.remove(&hash));
 }
@@ -134,28 +134,28 @@ mod tests {
 
     #[test]
     fn a_link_works_once_and_a_cookie_until_its_end() {
-        let sign_ins = ConsoleSessions::default();
-        let link = sign_ins.link(Entered::own()).unwrap();
-        assert_eq!(sign_ins.open_link("another"), None);
-        assert_eq!(sign_ins.open_link(&link), Some(Entered::own()));
-        assert_eq!(sign_ins.open_link(&link), None);
-        let set = sign_ins.sign_in(Entered::own(), true).unwrap();
+        let console_sessions = ConsoleSessions::default();
+        let link = console_sessions.link(Principal::own()).unwrap();
+        assert_eq!(console_sessions.open_link("another"), None);
+        assert_eq!(console_sessions.open_link(&link), Some(Principal::own()));
+        assert_eq!(console_sessions.open_link(&link), None);
+        let set = console_sessions.sign_in(Principal::own(), true).unwrap();
         assert!(set.ends_with("; Path=/; HttpOnly; SameSite=Strict; Max-Age=43200; Secure"), "{set}");
         let shown = with_cookie(&set);
-        assert_eq!(sign_ins.user_of(&HeaderMap::new()), None);
-        assert_eq!(sign_ins.user_of(&shown), Some(Entered::own()));
-        assert_eq!(sign_ins.sign_out(&shown).len(), 1);
-        assert_eq!(sign_ins.user_of(&shown), None);
+        assert_eq!(console_sessions.user_of(&HeaderMap::new()), None);
+        assert_eq!(console_sessions.user_of(&shown), Some(Principal::own()));
+        assert_eq!(console_sessions.sign_out(&shown).len(), 1);
+        assert_eq!(console_sessions.user_of(&shown), None);
     }
 
     #[test]
     fn s16_one_user_cannot_sign_in_without_bound() {
-        let sign_ins = ConsoleSessions::default();
-        let first = with_cookie(&sign_ins.sign_in(Entered::own(), false).unwrap());
+        let console_sessions = ConsoleSessions::default();
+        let first = with_cookie(&console_sessions.sign_in(Principal::own(), false).unwrap());
         for _ in 0..TOKENS_PER_USER_MAX {
-            sign_ins.sign_in(Entered::own(), false).unwrap();
+            console_sessions.sign_in(Principal::own(), false).unwrap();
         }
-        assert_eq!(sign_ins.lock().open.len(), TOKENS_PER_USER_MAX);
-        assert_eq!(sign_ins.user_of(&first), None);
+        assert_eq!(console_sessions.lock().open.len(), TOKENS_PER_USER_MAX);
+        assert_eq!(console_sessions.user_of(&first), None);
     }
 }

@@ -7,7 +7,7 @@ use handfast_access::Request as Access;
 use handfast_coordinator::{Answer as Coordinated, Ended, Request as Ask, ResourceView, TransactionView};
 use handfast_protocol::{DeadLetterReason, Gauge, Rights, UserId};
 use handfast_queue::Tally;
-use handfast_queue::manager::{Answer as Queued, QueueView, Request as QueueAsk};
+use handfast_queue::leader::{Answer as Queued, QueueView, Request as QueueAsk};
 use handfast_state_machine::{Answer, ForeignBranch, RemoteView, Request};
 
 use super::exposition::{MetricKind, Page};
@@ -24,8 +24,8 @@ const QUEUES_SHOWN_MAX: usize = 1000;
 const IN_DOUBT_MAX: usize = 10_000;
 
 /// Renders the metrics that this user may see. Returns `None` while the server is not serving.
-pub async fn render(accounts: &ServerStats, role: Role, user: UserId) -> Option<String> {
-    let core = &accounts.core;
+pub async fn render(stats: &ServerStats, role: Role, user: UserId) -> Option<String> {
+    let core = &stats.core;
     let mut page = Page::default();
     let sees_all = Access::May { rights: Rights::GET_PROPERTIES, verb: "see all figures" };
     if user != UserId::ADMINISTRATOR && core.ask_for(user, Request::Access(sees_all), None).await.ok()?.is_err() {
@@ -34,7 +34,7 @@ pub async fn render(accounts: &ServerStats, role: Role, user: UserId) -> Option<
         write_busiest(&mut page, core, queues).await?;
         return Some(page.into_text());
     }
-    write_server(&mut page, accounts);
+    write_server(&mut page, stats);
     let (messages, ended) = core.counts().await.ok()??;
     write_ended(&mut page, ended);
     match role {
@@ -56,7 +56,7 @@ pub async fn render(accounts: &ServerStats, role: Role, user: UserId) -> Option<
         }
         Role::Coordinator => {}
     }
-    for Gauge { name, what, value, limit } in accounts.gauges().await? {
+    for Gauge { name, what, value, limit } in stats.gauges().await? {
         let kind = if name.ends_with("_total") { MetricKind::Counter } else { MetricKind::Gauge };
         page.single(kind, &format!("handfast_{name}"), what, value);
         if let Some(limit) = limit {
@@ -97,10 +97,10 @@ async fn ask_queues(core: &Core, user: UserId) -> Option<Vec<QueueView>> {
     }
 }
 
-fn write_server(page: &mut Page, accounts: &ServerStats) {
+fn write_server(page: &mut Page, stats: &ServerStats) {
     page.head(MetricKind::Gauge, "handfast_build_info", "The version of the server, with the value 1");
     page.line("handfast_build_info", &[("version", env!("CARGO_PKG_VERSION"))], 1);
-    let started = seconds(accounts.started);
+    let started = seconds(stats.started);
     page.single(
         MetricKind::Gauge,
         "handfast_start_time_seconds",
@@ -114,9 +114,9 @@ fn write_server(page: &mut Page, accounts: &ServerStats) {
         (
             "handfast_certificate_ends_seconds",
             certificate,
-            accounts.certificates.as_ref().map(|shown| seconds(shown.ends())),
+            stats.certificates.as_ref().map(|shown| seconds(shown.ends())),
         ),
-        ("handfast_key_ends_seconds", key, accounts.entrance.first_end().map(|ends| ends.0 / 1000)),
+        ("handfast_key_ends_seconds", key, stats.authenticator.earliest_key_expiry().map(|ends| ends.0 / 1000)),
     ];
     for (name, help, ends) in ends {
         if let Some(ends) = ends {
@@ -124,9 +124,9 @@ fn write_server(page: &mut Page, accounts: &ServerStats) {
         }
     }
     let commits = "Commit latency, from request to response";
-    page.histogram("handfast_commit_seconds", commits, &accounts.times.commits);
+    page.histogram("handfast_commit_seconds", commits, &stats.times.commits);
     let forced = "Latency of an fsync of the log";
-    page.histogram("handfast_forced_write_seconds", forced, &accounts.times.fsyncs);
+    page.histogram("handfast_forced_write_seconds", forced, &stats.times.fsyncs);
 }
 
 fn seconds(time: SystemTime) -> u64 {

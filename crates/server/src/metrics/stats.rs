@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use handfast_protocol::Gauge;
-use handfast_queue::manager;
+use handfast_queue::leader;
 use handfast_replica::{LOG_MEMORY_BYTES_MAX, Replica, UNFLUSHED_BYTES_MAX};
 use handfast_state_machine::{Recovery, RemoteRequest, Request};
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
@@ -32,7 +32,7 @@ pub struct ServerStats {
     pub sessions: Arc<()>,
     pub started: SystemTime,
     pub times: Arc<Times>,
-    pub entrance: Authenticator,
+    pub authenticator: Authenticator,
     /// `None` without TLS.
     pub certificates: Option<Arc<Certificates>>,
     /// One permit per KiB of messages that open requests may hold.
@@ -67,7 +67,7 @@ impl ServerStats {
         gauges.push(latest.of(LOG_MEMORY_BYTES_MAX));
         gauges.extend(self.store.gauges());
         gauges.extend(self.disk());
-        let (recovery, core) = self.core.accounts().await.ok()?;
+        let (recovery, core) = self.core.stats().await.ok()?;
         gauges.extend(recovery.into_iter().flat_map(recovered));
         gauges.extend(core);
         Some(gauges)
@@ -95,12 +95,12 @@ impl ServerStats {
 fn message_bytes(ask: &Request) -> usize {
     match ask {
         Request::Queue(
-            manager::Request::Send { messages, .. }
-            | manager::Request::SendInLine { messages, .. }
-            | manager::Request::SendOnce { messages, .. },
+            leader::Request::Send { messages, .. }
+            | leader::Request::SendPipelined { messages, .. }
+            | leader::Request::SendOnce { messages, .. },
         )
-        | Request::SendCommit { messages, .. } => messages.iter().map(manager::NewMessage::bytes).sum(),
-        Request::Queue(manager::Request::StageBody { bytes, .. }) => bytes.len(),
+        | Request::SendCommit { messages, .. } => messages.iter().map(leader::NewMessage::bytes).sum(),
+        Request::Queue(leader::Request::StageBody { bytes, .. }) => bytes.len(),
         Request::Remote(RemoteRequest::TakeIn(incoming)) => incoming.bytes(),
         _ => 0,
     }

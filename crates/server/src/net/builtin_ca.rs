@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_authority_is_made_once_and_is_private() {
+    fn the_built_in_ca_is_created_once_and_is_private() {
         let data = tempfile::tempdir().unwrap();
         assert!(!BuiltInCa::exists(data.path()));
         let first = BuiltInCa::open(data.path()).unwrap();

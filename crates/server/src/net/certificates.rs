@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_exchanged_before_it_ends() {
+    fn a_certificate_is_renewed_before_it_expires() {
         let (_data, certificates) = own(&["queue.example.org", "127.0.0.1"]);
         assert_eq!(certificates.names(), ["queue.example.org"]);
         let now = SystemTime::now();

@@ -26,7 +26,7 @@ use super::log_throttle::LogThrottle;
 use super::refusals::too_many_connections;
 use super::unauthenticated::{UnauthenticatedConnection, UnauthenticatedConnections};
 use super::unread_body::drained;
-use crate::auth::authenticator::{Arrival, Door};
+use crate::auth::authenticator::{ConnectionInfo, ListenerKind};
 use crate::limits::{
     ACCEPT_PAUSE, HEAD_BYTES_MAX, HTTP2_FRAME_BYTES, HTTP2_STREAMS_MAX, HTTP2_WINDOW_BYTES, LISTEN_BACKLOG,
     REFUSALS_MAX, REFUSED_WITHIN, UNAUTHENTICATED_OF_ADDRESS_MAX,
@@ -36,7 +36,7 @@ use crate::rpc::session::Peer;
 /// The sockets of a server, not yet registered with a runtime.
 pub struct Listeners {
     pub address: SocketAddr,
-    pub door: Door,
+    pub listener_kind: ListenerKind,
     port: net::TcpListener,
     local: Option<LocalListener>,
     file: Option<LocalListener>,
@@ -58,9 +58,9 @@ impl Listeners {
         socket.bind(address)?;
         let port = socket.listen(LISTEN_BACKLOG)?.into_std()?;
         let address = port.local_addr()?;
-        let door = if address.ip().is_loopback() { Door::Loopback } else { Door::Network };
-        let local = LocalListener::bind(address, door)?;
-        Ok(Listeners { address, door, port, local, file: None })
+        let listener_kind = if address.ip().is_loopback() { ListenerKind::Loopback } else { ListenerKind::Network };
+        let local = LocalListener::bind(address, listener_kind)?;
+        Ok(Listeners { address, listener_kind, port, local, file: None })
     }
 
     /// Also listens on a Unix socket at this path.
@@ -80,7 +80,7 @@ impl Listeners {
         let port = TcpListener::from_std(self.port)?;
         let local = self.local.map(LocalListener::listen).transpose()?;
         let file = self.file.map(LocalListener::listen).transpose()?;
-        let connections = Connections::new(self.door, pages);
+        let connections = Connections::new(self.listener_kind, pages);
         let refusals = [(); 3].map(|()| Arc::new(Semaphore::new(REFUSALS_MAX)));
         // Dropping this set closes the connections that have not sent their first byte or finished their handshake.
         let mut greeted = JoinSet::new();
@@ -90,15 +90,15 @@ impl Listeners {
                 accepted = with_permit(&refusals[0], port.accept()) => accepted.map(|((stream, from), permit)| {
                     // A response of several segments must not wait for the client to acknowledge the first ones.
                     stream.set_nodelay(true).ok();
-                    if let Some(admission) = connections.admit(&stream, self.door, Some(from), permit) {
+                    if let Some(admission) = connections.admit(&stream, self.listener_kind, Some(from), permit) {
                         greeted.spawn(greet(stream, admission, tls.clone(), Arc::clone(&connections.warnings)));
                     }
                 }),
                 accepted = with_permit(&refusals[1], accept(local.as_ref())) => {
-                    accepted.map(|((stream, door), permit)| connections.serve_local(stream, door, permit))
+                    accepted.map(|((stream, listener_kind), permit)| connections.serve_local(stream, listener_kind, permit))
                 }
                 accepted = with_permit(&refusals[2], accept(file.as_ref())) => {
-                    accepted.map(|((stream, door), permit)| connections.serve_local(stream, door, permit))
+                    accepted.map(|((stream, listener_kind), permit)| connections.serve_local(stream, listener_kind, permit))
                 }
                 Some(greeted) = greeted.join_next() => {
                     if let Ok(Some((stream, admission))) = greeted {
@@ -130,7 +130,7 @@ async fn with_permit<T>(
     Ok((accept.await?, permit))
 }
 
-async fn accept(local: Option<&Listening>) -> io::Result<(UnixStream, Door)> {
+async fn accept(local: Option<&Listening>) -> io::Result<(UnixStream, ListenerKind)> {
     match local {
         Some(local) => local.accept().await,
         None => std::future::pending().await,
@@ -139,8 +139,8 @@ async fn accept(local: Option<&Listening>) -> io::Result<(UnixStream, Door)> {
 
 /// The decision about an accepted connection.
 struct Admission {
-    arrival: Arrival,
-    stranger: Arc<UnauthenticatedConnection>,
+    connection_info: ConnectionInfo,
+    unauthenticated: Arc<UnauthenticatedConnection>,
     /// Present if the connection only gets a "too many connections" response.
     refusal: Option<OwnedSemaphorePermit>,
 }
@@ -152,7 +152,7 @@ impl Admission {
             biased;
             done = step => Some(done),
             () = tokio::time::sleep(REFUSED_WITHIN), if self.refusal.is_some() => None,
-            () = self.stranger.outstays() => None,
+            () = self.unauthenticated.outstays() => None,
         }
     }
 }
@@ -174,8 +174,8 @@ async fn greet(
     warnings: Arc<LogThrottle>,
 ) -> Option<(Greeted, Admission)> {
     let Some(tls) = tls else { return Some((Greeted::Plain(stream), admission)) };
-    let from = admission.arrival.from.map(tracing::field::display);
-    if admission.refusal.is_none() && admission.stranger.await_slot().await.is_none() {
+    let from = admission.connection_info.from.map(tracing::field::display);
+    if admission.refusal.is_none() && admission.unauthenticated.await_slot().await.is_none() {
         if let Some(suppressed) = warnings.pass("turn") {
             tracing::warn!(from, suppressed, "a connection is closed: too many others have not authenticated yet");
         }
@@ -186,12 +186,12 @@ async fn greet(
     if first != [HANDSHAKE] {
         return Some((Greeted::Plain(stream), admission));
     }
-    admission.stranger.report_progress();
+    admission.unauthenticated.report_progress();
     let shaken = admission.in_time(tls.shake(stream)).await;
     match shaken.unwrap_or_else(|| Err("the client has not finished it in time".to_owned())) {
         Ok((stream, certificate)) => {
-            admission.stranger.report_progress();
-            admission.arrival.certificate = certificate;
+            admission.unauthenticated.report_progress();
+            admission.connection_info.certificate = certificate;
             Some((Greeted::Protected(Box::new(stream)), admission))
         }
         Err(cause) => {
@@ -214,9 +214,9 @@ struct Connections {
 }
 
 impl Connections {
-    fn new(door: Door, pages: Routers) -> Connections {
+    fn new(listener_kind: ListenerKind, pages: Routers) -> Connections {
         Connections {
-            http: http(door),
+            http: http(listener_kind),
             pages,
             full: Router::new().fallback(too_many_connections),
             connections: UnauthenticatedConnections::new(),
@@ -230,15 +230,15 @@ impl Connections {
     fn admit(
         &self,
         stream: &impl AsRawFd,
-        door: Door,
+        listener_kind: ListenerKind,
         from: Option<SocketAddr>,
         permit: OwnedSemaphorePermit,
     ) -> Option<Admission> {
-        let stranger = Arc::new(match from {
-            Some(from) if door == Door::Network => self.count_remote(from)?,
+        let unauthenticated = Arc::new(match from {
+            Some(from) if listener_kind == ListenerKind::Network => self.count_remote(from)?,
             _ => self.connections.local(),
         });
-        let refusal = (!descriptors::can_keep(stream, door)).then_some(permit);
+        let refusal = (!descriptors::can_keep(stream, listener_kind)).then_some(permit);
         if refusal.is_some() {
             self.connections.report_shortage();
             if let Some(suppressed) = self.warnings.pass("descriptors") {
@@ -252,33 +252,41 @@ impl Connections {
         }
         let peer = if from.is_some() { Peer::at(from) } else { Peer::Local };
         let from = from.map(|from| from.ip());
-        let arrival = Arrival { door, peer, from, certificate: None, stranger: Some(Arc::clone(&stranger)) };
-        Some(Admission { arrival, stranger, refusal })
+        let connection_info = ConnectionInfo {
+            listener_kind,
+            peer,
+            from,
+            certificate: None,
+            unauthenticated: Some(Arc::clone(&unauthenticated)),
+        };
+        Some(Admission { connection_info, unauthenticated, refusal })
     }
 
     /// Counts a connection from another host. One address can never take all descriptors without authenticating.
     fn count_remote(&self, from: SocketAddr) -> Option<UnauthenticatedConnection> {
         let most = UNAUTHENTICATED_OF_ADDRESS_MAX.min(descriptors::ceiling(descriptors::limit()) / 4 * 3);
-        let stranger = self.connections.remote(from.ip(), most);
-        if stranger.is_none()
+        let unauthenticated = self.connections.remote(from.ip(), most);
+        if unauthenticated.is_none()
             && let Some(suppressed) = self.warnings.pass("address")
         {
             let from = from.ip();
             tracing::warn!(%from, suppressed, "a connection is closed: {most} of this address have not authenticated yet");
         }
-        stranger
+        unauthenticated
     }
 
     fn welcome(&self, stream: Greeted, admission: Admission) {
-        match (stream, admission.arrival.door) {
+        match (stream, admission.connection_info.listener_kind) {
             (Greeted::Protected(stream), _) => self.answer(*stream, admission, &self.pages.served),
-            (Greeted::Plain(stream), Door::Network) => self.answer(stream, admission, &self.pages.plain),
-            (Greeted::Plain(stream), Door::Own | Door::Loopback) => self.answer(stream, admission, &self.pages.served),
+            (Greeted::Plain(stream), ListenerKind::Network) => self.answer(stream, admission, &self.pages.plain),
+            (Greeted::Plain(stream), ListenerKind::Own | ListenerKind::Loopback) => {
+                self.answer(stream, admission, &self.pages.served)
+            }
         }
     }
 
-    fn serve_local(&self, stream: UnixStream, door: Door, permit: OwnedSemaphorePermit) {
-        if let Some(admission) = self.admit(&stream, door, None, permit) {
+    fn serve_local(&self, stream: UnixStream, listener_kind: ListenerKind, permit: OwnedSemaphorePermit) {
+        if let Some(admission) = self.admit(&stream, listener_kind, None, permit) {
             self.answer(stream, admission, &self.pages.served);
         }
     }
@@ -290,9 +298,9 @@ impl Connections {
         routes: &Router,
     ) {
         let routes = if admission.refusal.is_some() { &self.full } else { routes }.clone();
-        let arrival = admission.arrival.clone();
+        let connection_info = admission.connection_info.clone();
         let service = service_fn(move |mut request| {
-            request.extensions_mut().insert(arrival.clone());
+            request.extensions_mut().insert(connection_info.clone());
             routes.clone().call(drained(request))
         });
         let connection = self.http.serve_connection_with_upgrades(TokioIo::new(stream), service).into_owned();
@@ -307,7 +315,7 @@ impl Connections {
     }
 }
 
-fn http(door: Door) -> auto::Builder<TokioExecutor> {
+fn http(listener_kind: ListenerKind) -> auto::Builder<TokioExecutor> {
     let mut http = auto::Builder::new(TokioExecutor::new());
     // Without a timer, hyper would wait for a request forever.
     http.http1().timer(TokioTimer::new());
@@ -317,7 +325,7 @@ fn http(door: Door) -> auto::Builder<TokioExecutor> {
         .initial_connection_window_size(HTTP2_WINDOW_BYTES)
         .max_concurrent_streams(HTTP2_STREAMS_MAX)
         .max_frame_size(HTTP2_FRAME_BYTES);
-    if door == Door::Network {
+    if listener_kind == ListenerKind::Network {
         http.http1().max_buf_size(HEAD_BYTES_MAX as usize);
         http.http2().max_header_list_size(HEAD_BYTES_MAX);
     }

@@ -8,7 +8,7 @@ use std::os::fd::AsRawFd;
 
 use rustix::process::{Resource, getrlimit};
 
-use crate::auth::authenticator::Door;
+use crate::auth::authenticator::ListenerKind;
 use crate::limits::{ADMINISTRATOR_DESCRIPTORS, DESCRIPTORS_RESERVED, OUTGOING_DESCRIPTORS_SHARE};
 
 /// The process's limit of open files. It is read each time, so that `prlimit` takes effect without a restart.
@@ -24,8 +24,8 @@ pub fn ceiling(limit: u64) -> u64 {
 }
 
 /// Whether the server can keep this connection, which it has just accepted.
-pub fn can_keep(connection: &impl AsRawFd, door: Door) -> bool {
-    let extra = if door == Door::Own { ADMINISTRATOR_DESCRIPTORS } else { 0 };
+pub fn can_keep(connection: &impl AsRawFd, listener_kind: ListenerKind) -> bool {
+    let extra = if listener_kind == ListenerKind::Own { ADMINISTRATOR_DESCRIPTORS } else { 0 };
     u64::try_from(connection.as_raw_fd()).is_ok_and(|descriptor| descriptor < ceiling(limit()) + extra)
 }
 

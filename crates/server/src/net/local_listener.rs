@@ -14,7 +14,7 @@ use rustix::process::geteuid;
 use tokio::io::Interest;
 use tokio::net::{UnixListener, UnixStream};
 
-use crate::auth::authenticator::Door;
+use crate::auth::authenticator::ListenerKind;
 
 /// The bound socket, not yet registered with a runtime.
 pub struct LocalListener {
@@ -27,7 +27,7 @@ pub struct LocalListener {
 enum Guests {
     /// The server's own user and root. If the server runs as root, other users may connect too, and authenticate as on
     /// the TCP port.
-    Own { port: Door },
+    Own { port: ListenerKind },
     /// Every user who can open the socket file.
     All,
 }
@@ -40,7 +40,7 @@ impl LocalListener {
     /// # Errors
     ///
     /// Fails if another process has bound the name, because local clients would connect to that process.
-    pub fn bind(address: SocketAddr, port: Door) -> io::Result<Option<LocalListener>> {
+    pub fn bind(address: SocketAddr, port: ListenerKind) -> io::Result<Option<LocalListener>> {
         if !cfg!(target_os = "linux") {
             return Ok(None);
         }
@@ -95,14 +95,14 @@ pub struct Listening {
 impl Listening {
     /// Accepts the next client and determines how it authenticates. Firewall rules for the port do not apply to this
     /// socket, so a server that does not run as root accepts only its own user and root.
-    pub async fn accept(&self) -> io::Result<(UnixStream, Door)> {
+    pub async fn accept(&self) -> io::Result<(UnixStream, ListenerKind)> {
         loop {
             let (stream, _) = self.ready.async_io(Interest::READABLE, || self.listener.accept()).await?;
             stream.set_nonblocking(true)?;
             let stream = UnixStream::from_std(stream)?;
             let client = stream.peer_cred()?.uid();
-            if let Some(door) = self.guests.door(geteuid().as_raw(), client) {
-                return Ok((stream, door));
+            if let Some(listener_kind) = self.guests.listener_kind(geteuid().as_raw(), client) {
+                return Ok((stream, listener_kind));
             }
         }
     }
@@ -111,10 +111,10 @@ impl Listening {
 const ROOT: u32 = 0;
 
 impl Guests {
-    fn door(self, server: u32, client: u32) -> Option<Door> {
+    fn listener_kind(self, server: u32, client: u32) -> Option<ListenerKind> {
         match self {
-            Guests::All => Some(Door::Own),
-            Guests::Own { .. } if client == server || client == ROOT => Some(Door::Own),
+            Guests::All => Some(ListenerKind::Own),
+            Guests::Own { .. } if client == server || client == ROOT => Some(ListenerKind::Own),
             Guests::Own { port } => (server == ROOT).then_some(port),
         }
     }
@@ -126,11 +126,20 @@ mod tests {
 
     #[test]
     fn s3_s20_only_its_own_user_and_root_are_administrators_without_a_key() {
-        let own = Guests::Own { port: Door::Network };
+        let own = Guests::Own { port: ListenerKind::Network };
         let seen = [(1000, 1000), (1000, ROOT), (1000, 1001), (ROOT, ROOT), (ROOT, 1001)];
-        let doors = seen.map(|(server, client)| own.door(server, client));
-        assert_eq!(doors, [Some(Door::Own), Some(Door::Own), None, Some(Door::Own), Some(Door::Network)]);
-        assert_eq!(Guests::All.door(1000, 1001), Some(Door::Own));
+        let doors = seen.map(|(server, client)| own.listener_kind(server, client));
+        assert_eq!(
+            doors,
+            [
+                Some(ListenerKind::Own),
+                Some(ListenerKind::Own),
+                None,
+                Some(ListenerKind::Own),
+                Some(ListenerKind::Network)
+            ]
+        );
+        assert_eq!(Guests::All.listener_kind(1000, 1001), Some(ListenerKind::Own));
     }
 
     #[tokio::test]

@@ -139,7 +139,7 @@ impl UnauthenticatedConnection {
     }
 
     /// Releases the slots, because a user has authenticated on this connection.
-    pub fn has_entered(&self) {
+    pub fn mark_authenticated(&self) {
         if lock(&self.held).take().is_some() {
             self.report_progress();
         }
@@ -179,8 +179,8 @@ mod tests {
 
     use super::*;
 
-    fn has_turn(stranger: &UnauthenticatedConnection) -> bool {
-        tokio::task::unconstrained(stranger.await_slot()).now_or_never().is_some()
+    fn has_turn(unauthenticated: &UnauthenticatedConnection) -> bool {
+        tokio::task::unconstrained(unauthenticated.await_slot()).now_or_never().is_some()
     }
 
     #[tokio::test]
@@ -190,8 +190,11 @@ mod tests {
         let from_one: Vec<UnauthenticatedConnection> = std::iter::from_fn(|| connections.remote(one, most)).collect();
         assert_eq!(from_one.len() as u64, most);
         assert!(connections.remote("::ffff:192.0.2.1".parse().unwrap(), most).is_none(), "the same address");
-        assert_eq!(from_one.iter().filter(|stranger| has_turn(stranger)).count(), UNAUTHENTICATED_SLOTS_PER_ADDRESS);
-        from_one[0].has_entered();
+        assert_eq!(
+            from_one.iter().filter(|unauthenticated| has_turn(unauthenticated)).count(),
+            UNAUTHENTICATED_SLOTS_PER_ADDRESS
+        );
+        from_one[0].mark_authenticated();
         assert!(has_turn(from_one.last().unwrap()));
         let others = (0..).map(|number: u32| IpAddr::from((0x0a00_0000 | number).to_be_bytes()));
         let others: Vec<UnauthenticatedConnection> =

@@ -3,17 +3,17 @@
 
 use handfast_coordinator::Identity;
 use handfast_protocol::{CoordinatorId, Incarnation, Outcome, PrepareVote, UserId, Xid};
-use handfast_queue::manager;
-use handfast_queue::manager::RequestRefused;
+use handfast_queue::leader;
+use handfast_queue::leader::RequestRefused;
 use handfast_state_machine::participant::{self, NoVote};
-use handfast_state_machine::{Answer, Approach, Attached, Refusal, Request, Visit};
+use handfast_state_machine::{Answer, Approach, Attached, Attachment, Refusal, Request};
 use handfast_wire::v1;
 use handfast_wire::v1::attach_reply::Kind;
 use handfast_wire::v1::resource_manager_server::ResourceManager;
 use tonic::{Response, Status};
 use uuid::Uuid;
 
-use crate::auth::authenticator::entered;
+use crate::auth::authenticator::principal;
 use crate::runtime::core_thread::Core;
 
 #[derive(Debug)]
@@ -35,8 +35,8 @@ impl Participant {
     async fn ask_queues(
         &self,
         user: UserId,
-        ask: manager::Request,
-    ) -> Result<Result<manager::Answer, RequestRefused>, Status> {
+        ask: leader::Request,
+    ) -> Result<Result<leader::Answer, RequestRefused>, Status> {
         match self.ask(user, Request::Participant(ask)).await? {
             Ok(Answer::Queue(answer)) => Ok(Ok(answer)),
             Err(Refusal::Queue(refused)) => Ok(Err(refused)),
@@ -56,9 +56,7 @@ impl Participant {
         match participant::prepare_refused(&refused) {
             NoVote::RolledBack => {}
             NoVote::Unknown => return Err(unknown(&refused)),
-            NoVote::RollBackFirst => {
-                drop(self.ask_queues(user, manager::Request::Rollback { xid, blame: None }).await?)
-            }
+            NoVote::RollBackFirst => drop(self.ask_queues(user, leader::Request::Rollback { xid, blame: None }).await?),
         }
         Ok(vote(PrepareVote::Rollback, refused.to_string()))
     }
@@ -68,7 +66,7 @@ fn vote(vote: PrepareVote, reason: String) -> v1::PrepareReply {
     v1::PrepareReply { vote: v1::PrepareVote::from(vote).into(), reason }
 }
 
-fn ended(told: Outcome, answer: Result<manager::Answer, RequestRefused>) -> Result<Response<v1::EndReply>, Status> {
+fn ended(told: Outcome, answer: Result<leader::Answer, RequestRefused>) -> Result<Response<v1::EndReply>, Status> {
     let heuristic = match answer {
         Ok(_) => None,
         Err(refusal) => match participant::ended_before(told, &refusal) {
@@ -116,10 +114,10 @@ fn coordinator(bytes: &[u8]) -> Result<CoordinatorId, Status> {
 impl ResourceManager for Participant {
     /// Votes to roll back if the branch is unknown here or was rolled back, because it can never commit (P5).
     async fn prepare(&self, request: tonic::Request<v1::PrepareRequest>) -> Result<Response<v1::PrepareReply>, Status> {
-        let user = entered(&request)?.user;
+        let user = principal(&request)?.user;
         let xid = xid(request.into_inner().xid)?;
-        let reply = match self.ask_queues(user, manager::Request::Prepare { xid: xid.clone() }).await? {
-            Ok(manager::Answer::Voted(voted)) => vote(voted, String::new()),
+        let reply = match self.ask_queues(user, leader::Request::Prepare { xid: xid.clone() }).await? {
+            Ok(leader::Answer::Voted(voted)) => vote(voted, String::new()),
             Ok(other) => return Err(Status::internal(format!("not an answer to prepare: {other:?}"))),
             Err(refused) => self.vote_to_roll_back(user, xid, refused).await?,
         };
@@ -127,21 +125,21 @@ impl ResourceManager for Participant {
     }
 
     async fn commit(&self, request: tonic::Request<v1::CommitRequest>) -> Result<Response<v1::EndReply>, Status> {
-        let user = entered(&request)?.user;
+        let user = principal(&request)?.user;
         let xid = xid(request.into_inner().xid)?;
-        let answer = self.ask_queues(user, manager::Request::Commit { xid, one_phase: false }).await?;
+        let answer = self.ask_queues(user, leader::Request::Commit { xid, one_phase: false }).await?;
         ended(Outcome::Committed, answer)
     }
 
     async fn rollback(&self, request: tonic::Request<v1::RollbackRequest>) -> Result<Response<v1::EndReply>, Status> {
-        let user = entered(&request)?.user;
+        let user = principal(&request)?.user;
         let xid = xid(request.into_inner().xid)?;
-        let answer = self.ask_queues(user, manager::Request::Rollback { xid, blame: None }).await?;
+        let answer = self.ask_queues(user, leader::Request::Rollback { xid, blame: None }).await?;
         ended(Outcome::RolledBack, answer)
     }
 
     async fn recover(&self, request: tonic::Request<v1::RecoverRequest>) -> Result<Response<v1::RecoverReply>, Status> {
-        let user = entered(&request)?.user;
+        let user = principal(&request)?.user;
         let v1::RecoverRequest { coordinator: id, after, limit } = request.into_inner();
         let coordinator = coordinator(&id)?;
         let after = after.map(|after| xid(Some(after))).transpose()?;
@@ -155,16 +153,16 @@ impl ResourceManager for Participant {
     }
 
     async fn forget(&self, request: tonic::Request<v1::ForgetRequest>) -> Result<Response<v1::ForgetReply>, Status> {
-        let user = entered(&request)?.user;
+        let user = principal(&request)?.user;
         let xid = xid(request.into_inner().xid)?;
-        match self.ask_queues(user, manager::Request::Forget { xid }).await? {
+        match self.ask_queues(user, leader::Request::Forget { xid }).await? {
             Ok(_) => Ok(Response::new(v1::ForgetReply {})),
             Err(other) => Err(refused(&other)),
         }
     }
 
     async fn attach(&self, request: tonic::Request<v1::AttachRequest>) -> Result<Response<v1::AttachReply>, Status> {
-        let user = entered(&request)?.user;
+        let user = principal(&request)?.user;
         let v1::AttachRequest { coordinator: id, incarnation, epoch, adopt, first } = request.into_inner();
         let visitor = Identity { coordinator: coordinator(&id)?, incarnation: Incarnation(incarnation), epoch };
         let approach = match (adopt, first) {
@@ -186,8 +184,8 @@ impl ResourceManager for Participant {
         Ok(Response::new(v1::AttachReply {
             kind: kind.into(),
             resource_id: self.resource_id.into_bytes().to_vec().into(),
-            found_incarnation: found.map_or(0, |Visit { incarnation, .. }| incarnation.0),
-            found_epoch: found.map_or(0, |Visit { epoch, .. }| epoch),
+            found_incarnation: found.map_or(0, |Attachment { incarnation, .. }| incarnation.0),
+            found_epoch: found.map_or(0, |Attachment { epoch, .. }| epoch),
             // Prepared branches have no limit. Memory limits the active ones, and the disk can hold more than any
             // coordinator creates.
             slots: None,

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_pending_leaves_in_messages_of_bounded_size_and_its_units_come_back_once_it_left() {
+    async fn responses_are_batched_and_release_their_units_once_sent() {
         let (answers, receiver) = mpsc::channel(8);
         let window = Arc::new(Semaphore::new(0));
         let mut messages = ResponseStream::new(receiver, Arc::clone(&window), Arc::default());

@@ -20,7 +20,7 @@ use tonic::Status;
 use super::convert::{Decoded, OLDEST};
 use super::responses::{Response, ResponseStream, SessionResponse};
 use super::unary::AdminService;
-use crate::auth::authenticator::Entered;
+use crate::auth::authenticator::Principal;
 use crate::limits::{
     BODY_PARTS_OPEN_MAX, KEEP_ALIVE, LISTS_OPEN_MAX, RECEIVES_OPEN_MAX, SESSION_UNITS_MAX, STAGING_WINDOW,
 };
@@ -56,7 +56,7 @@ impl Sessions {
     }
 
     /// Starts a session over the frames that a client sends. Returns the messages for the client.
-    pub fn open(&self, frames: impl ClientFrames, entered: Entered) -> ResponseStream {
+    pub fn open(&self, frames: impl ClientFrames, principal: Principal) -> ResponseStream {
         let connection = ConnectionId(self.next_connection.fetch_add(1, Ordering::Relaxed));
         // Each response holds at least one unit of the window, so this channel never fills up.
         let (answers, answered) = mpsc::channel(SESSION_UNITS_MAX);
@@ -65,9 +65,9 @@ impl Sessions {
         let reader = Reader {
             core: self.core.clone(),
             resources: Arc::clone(&self.resources),
-            _counted: Arc::clone(&self.resources.accounts.sessions),
+            _counted: Arc::clone(&self.resources.stats.sessions),
             connection,
-            entered,
+            principal,
             answers,
             window: Arc::clone(&window),
             version: Arc::clone(&version),
@@ -87,7 +87,7 @@ pub struct OwnProcess(pub Weak<Sessions>);
 impl InProcess for OwnProcess {
     fn open(&self, frames: mpsc::Receiver<v1::ClientFrames>) -> ServerFrames {
         match self.0.upgrade() {
-            Some(sessions) => Box::pin(sessions.open(ReceiverStream::new(frames).map(Ok), Entered::own())),
+            Some(sessions) => Box::pin(sessions.open(ReceiverStream::new(frames).map(Ok), Principal::own())),
             None => Box::pin(tokio_stream::empty()),
         }
     }
@@ -98,7 +98,7 @@ struct Reader {
     resources: Arc<AdminService>,
     _counted: Arc<()>,
     connection: ConnectionId,
-    entered: Entered,
+    principal: Principal,
     answers: mpsc::Sender<SessionResponse>,
     window: Arc<Semaphore>,
     version: Arc<AtomicU32>,
@@ -113,15 +113,15 @@ impl Reader {
         mut stopping: watch::Receiver<bool>,
         mut leadership: watch::Receiver<Leadership>,
     ) {
-        let expelled = self.resources.accounts.entrance.clone().expelled(self.entered.clone());
-        tokio::pin!(expelled);
+        let revoked = self.resources.stats.authenticator.clone().revoked(self.principal.clone());
+        tokio::pin!(revoked);
         loop {
             let message = tokio::select! {
                 message = frames.next() => message,
                 // The client is not at fault for a shutdown, so its messages must not count as abandoned (P22).
                 _ = stopping.wait_for(|stopping| *stopping) => return,
                 _ = leadership.changed() => break,
-                () = &mut expelled => break,
+                () = &mut revoked => break,
             };
             let Some(Ok(message)) = message else { break };
             for frame in message.frames {
@@ -148,9 +148,9 @@ impl Reader {
                 let units = units(&ask);
                 let Ok(permit) = self.window.acquire_many(units).await else { return false };
                 permit.forget();
-                let Ok(messages) = self.resources.accounts.hold_messages(&ask).await else { return false };
+                let Ok(messages) = self.resources.stats.hold_messages(&ask).await else { return false };
                 let waiter = Waiter::Session { frame: id, units, answers: self.answers.clone(), messages };
-                let caller = self.core.caller(self.connection, self.entered.user);
+                let caller = self.core.caller(self.connection, self.principal.user);
                 self.core.send(Input::Request { caller, ask, waiter }).await.is_ok()
             }
             Ok(asked) => {
@@ -175,14 +175,14 @@ impl Reader {
                 let welcome = self.resources.identity.welcome(version);
                 self.reply(id, v1::Reply { answer: Some(v1::reply::Answer::Welcome(welcome)) }).await;
             }
-            Decoded::ShowServer => self.reply(id, self.resources.identity.server(self.entered.peer)).await,
+            Decoded::ShowServer => self.reply(id, self.resources.identity.server(self.principal.peer)).await,
             asked => {
                 let (resources, answers) = (Arc::clone(&self.resources), self.answers.clone());
-                let entered = self.entered.clone();
+                let principal = self.principal.clone();
                 let Ok(permit) = self.window.acquire().await else { return };
                 permit.forget();
                 tokio::spawn(async move {
-                    let response = Box::new(Response::Shell(resources.answer(asked, &entered).await));
+                    let response = Box::new(Response::Shell(resources.answer(asked, &principal).await));
                     put(&answers, SessionResponse { frame: id, units: 1, response });
                 });
             }
@@ -259,12 +259,12 @@ impl SessionIdentity {
 #[cfg(test)]
 mod tests {
     use handfast_protocol::QueueName;
-    use handfast_queue::manager as queues;
+    use handfast_queue::leader as queues;
 
     use super::*;
 
     #[test]
-    fn a_request_takes_the_more_of_the_window_the_larger_its_answer_may_be() {
+    fn a_larger_response_takes_more_of_the_window() {
         let queue = QueueName::new("orders").unwrap();
         let peek = queues::Request::Peek { queue: queue.clone(), after: None, limit: 1, body_bytes: 1, held: false };
         let receive = queues::Request::Receive { xid: None, queue, wait: std::time::Duration::ZERO };
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_client_of_this_machine_learns_where_the_data_is() {
+    fn only_a_local_client_gets_the_data_directory() {
         let manager_id = uuid::Uuid::from_u128(7);
         let identity = SessionIdentity {
             manager_id,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use handfast_access::{Kind, Request as Access};
 use handfast_coordinator::{Answer as Coordinated, CallFailed, Identity, Request as Ask, Resource, ResourceView};
-use handfast_drivers::{Drivers, Finding, Installed, Sighting, Target, setting};
+use handfast_drivers::{BranchStatus, Drivers, Finding, Installed, Target, setting};
 use handfast_protocol::{Gauge, GlobalId, ResourceKind, ResourceName, Rights, UserId};
 use handfast_state_machine::{Answer, Refusal, Request, policy};
 use handfast_wire::v1;
@@ -16,7 +16,7 @@ use tonic::{Status, Streaming};
 use super::convert::{self, Decoded, OLDEST};
 use super::responses::ResponseStream;
 use super::session::{Peer, SessionIdentity, Sessions};
-use crate::auth::authenticator::{Entered, entered};
+use crate::auth::authenticator::{Principal, principal};
 use crate::auth::keys::{self, KeyOwner, KeyRequest};
 use crate::metrics::stats::ServerStats;
 use crate::runtime::core_thread::Core;
@@ -30,18 +30,13 @@ pub struct AdminService {
     core: Core,
     drivers: Arc<Drivers>,
     role: Role,
-    pub accounts: Arc<ServerStats>,
+    pub stats: Arc<ServerStats>,
     pub identity: SessionIdentity,
 }
 
 impl AdminService {
-    pub fn new(
-        accounts: Arc<ServerStats>,
-        drivers: Arc<Drivers>,
-        identity: SessionIdentity,
-        role: Role,
-    ) -> AdminService {
-        AdminService { core: accounts.core.clone(), drivers, role, accounts, identity }
+    pub fn new(stats: Arc<ServerStats>, drivers: Arc<Drivers>, identity: SessionIdentity, role: Role) -> AdminService {
+        AdminService { core: stats.core.clone(), drivers, role, stats, identity }
     }
 
     /// Decodes a request. Refuses it if it is malformed, or if this server's role does not serve it.
@@ -66,7 +61,7 @@ impl AdminService {
 
     /// Handles a request that does not go to the state machine. The leader authorizes it first, like any other request
     /// (S6), so that it cannot overtake a revocation.
-    pub async fn answer(&self, asked: Decoded, entered: &Entered) -> v1::Reply {
+    pub async fn answer(&self, asked: Decoded, principal: &Principal) -> v1::Reply {
         let needed = match &asked {
             Decoded::AddResource { .. } | Decoded::TestResource { .. } => {
                 (Rights::SET_PROPERTIES, "change or test resources")
@@ -74,14 +69,14 @@ impl AdminService {
             Decoded::ShowStatus => (Rights::GET_PROPERTIES, "see the status"),
             Decoded::BackUp { .. } => (Rights::NONE, "back up the server"),
             // The login link carries only this user's own permissions.
-            Decoded::OpenConsole => return self.open_console(entered),
+            Decoded::OpenConsole => return self.open_console(principal),
             // The leader authorizes the resulting change.
-            Decoded::MakeKey(wanted) => return self.make_key(wanted.clone(), entered.user).await,
+            Decoded::MakeKey(wanted) => return self.make_key(wanted.clone(), principal.user).await,
             Decoded::StateMachine(_) | Decoded::Hello(_) | Decoded::KeepAlive | Decoded::ShowServer => {
                 return convert::refused(Code::NotHere, "this request needs a session");
             }
         };
-        if let Err(refused) = self.authorize(entered.user, needed).await {
+        if let Err(refused) = self.authorize(principal.user, needed).await {
             return *refused;
         }
         match asked {
@@ -89,7 +84,7 @@ impl AdminService {
                 self.add(name, kind, &address, foreign_keys).await
             }
             Decoded::TestResource { name } => self.test(&name).await,
-            Decoded::BackUp { directory } => self.back_up(directory, entered.peer).await,
+            Decoded::BackUp { directory } => self.back_up(directory, principal.peer).await,
             _ => self.status().await,
         }
     }
@@ -115,7 +110,7 @@ impl AdminService {
             KeyOwner::New { name, groups } => Access::Add { name, kind: Kind::User, groups, key: Some(stored) },
             KeyOwner::Known(user) => Access::AddKey { user, key: stored },
         };
-        let is_first = !self.accounts.entrance.has_users();
+        let is_first = !self.stats.authenticator.has_users();
         let reply = self.ask(Request::Access(ask), user).await;
         if !matches!(reply.answer, Some(v1::reply::Answer::Done(_))) {
             return reply;
@@ -127,10 +122,10 @@ impl AdminService {
         v1::Reply { answer: Some(v1::reply::Answer::KeyMade(v1::KeyMade { key, server: url.clone(), notes })) }
     }
 
-    fn open_console(&self, entered: &Entered) -> v1::Reply {
+    fn open_console(&self, principal: &Principal) -> v1::Reply {
         // The CA fingerprint is for Handfast clients. A browser would treat it as a page anchor.
         let url = self.identity.url.split('#').next().unwrap_or_default();
-        match self.accounts.entrance.sign_ins.link(entered.clone()) {
+        match self.stats.authenticator.console_sessions.link(principal.clone()) {
             Ok(link) => {
                 let url = format!("{url}/sign-in?link={link}");
                 v1::Reply { answer: Some(v1::reply::Answer::ConsoleOpened(v1::ConsoleOpened { url })) }
@@ -141,8 +136,8 @@ impl AdminService {
 
     /// Queries a resource for the current status of a transaction's branch. Returns `None` if the resource is not a
     /// database. The caller already knows the resource and the transaction, so no further authorization is needed.
-    pub async fn sight(&self, resource: &Resource, id: GlobalId) -> Option<Result<Sighting, CallFailed>> {
-        self.drivers.sight(resource, id).await
+    pub async fn branch_status(&self, resource: &Resource, id: GlobalId) -> Option<Result<BranchStatus, CallFailed>> {
+        self.drivers.branch_status(resource, id).await
     }
 
     async fn add(&self, name: ResourceName, kind: ResourceKind, address: &str, foreign_keys: bool) -> v1::Reply {
@@ -175,7 +170,7 @@ impl AdminService {
     }
 
     async fn status(&self) -> v1::Reply {
-        let Some(gauges) = self.accounts.gauges().await else { return convert::stopping() };
+        let Some(gauges) = self.stats.gauges().await else { return convert::stopping() };
         let gauge = |Gauge { name, what, value, limit }: Gauge| v1::Gauge {
             name: name.to_owned(),
             what: what.to_owned(),
@@ -190,7 +185,7 @@ impl AdminService {
         if peer == Peer::Remote {
             return convert::refused(Code::NotHere, "a backup is written on the server's host; run the command there");
         }
-        match back_up(Arc::clone(&self.accounts), self.role, self.identity.manager_id, directory).await {
+        match back_up(Arc::clone(&self.stats), self.role, self.identity.manager_id, directory).await {
             Ok(backed_up) => v1::Reply { answer: Some(v1::reply::Answer::BackedUp(backed_up)) },
             Err(error) => convert::refused(error.code(), error),
         }
@@ -239,7 +234,7 @@ impl AdminService {
 
     /// Makes a request outside any session.
     pub async fn ask(&self, request: Request, user: UserId) -> v1::Reply {
-        let Ok(messages) = self.accounts.hold_messages(&request).await else { return convert::stopping() };
+        let Ok(messages) = self.stats.hold_messages(&request).await else { return convert::stopping() };
         match self.core.ask_for(user, request, messages).await {
             Ok(Ok(answer)) => convert::reply(answer),
             Ok(Err(refusal)) => convert::refusal(&refusal),
@@ -262,20 +257,20 @@ impl v1::handfast_server::Handfast for Service {
         &self,
         request: tonic::Request<Streaming<v1::ClientFrames>>,
     ) -> Result<tonic::Response<Self::SessionStream>, Status> {
-        let entered = entered(&request)?;
-        Ok(tonic::Response::new(self.sessions.open(request.into_inner(), entered)))
+        let principal = principal(&request)?;
+        Ok(tonic::Response::new(self.sessions.open(request.into_inner(), principal)))
     }
 
     async fn call(&self, request: tonic::Request<v1::Request>) -> Result<tonic::Response<v1::Reply>, Status> {
         let resources = Arc::clone(&self.sessions.resources);
-        let entered = entered(&request)?;
+        let principal = principal(&request)?;
         let reply = match resources.decode(request.into_inner()) {
-            Ok(Decoded::ShowServer) => resources.identity.server(entered.peer),
+            Ok(Decoded::ShowServer) => resources.identity.server(principal.peer),
             Ok(Decoded::StateMachine(request)) if policy::requires_session(&request) => {
                 convert::refused(Code::NotHere, "this request requires a session")
             }
-            Ok(Decoded::StateMachine(request)) => resources.ask(request, entered.user).await,
-            Ok(asked) => resources.answer(asked, &entered).await,
+            Ok(Decoded::StateMachine(request)) => resources.ask(request, principal.user).await,
+            Ok(asked) => resources.answer(asked, &principal).await,
             Err(refused) => *refused,
         };
         Ok(tonic::Response::new(convert::for_version(OLDEST, reply)))

@@ -17,14 +17,14 @@ use tonic::Status;
 
 use super::responses::ResponseStream;
 use super::session::Sessions;
-use crate::auth::authenticator::Entered;
+use crate::auth::authenticator::Principal;
 use crate::limits::MESSAGE_BYTES_MAX;
 
 /// Accepts the upgrade, and hands the connection to a session once the response is sent. A web page cannot make a
 /// browser request this upgrade.
 pub async fn upgrade(
     State(sessions): State<Sessions>,
-    Extension(entered): Extension<Entered>,
+    Extension(principal): Extension<Principal>,
     mut request: Request,
 ) -> Response {
     let upgrade = [(CONNECTION, "upgrade"), (UPGRADE, SESSION_PROTOCOL)];
@@ -35,7 +35,7 @@ pub async fn upgrade(
     let upgraded = hyper::upgrade::on(&mut request);
     tokio::spawn(async move {
         let served = match upgraded.await {
-            Ok(upgraded) => serve(TokioIo::new(upgraded), &sessions, entered).await,
+            Ok(upgraded) => serve(TokioIo::new(upgraded), &sessions, principal).await,
             Err(error) => Err(Status::unavailable(error.to_string())),
         };
         if let Err(error) = served {
@@ -46,14 +46,14 @@ pub async fn upgrade(
 }
 
 /// Serves a session until it ends.
-async fn serve(stream: TokioIo<Upgraded>, sessions: &Sessions, entered: Entered) -> Result<(), Status> {
+async fn serve(stream: TokioIo<Upgraded>, sessions: &Sessions, principal: Principal) -> Result<(), Status> {
     let (reading, mut writing) = tokio::io::split(stream);
     let incoming = (reading, Delimited::new(MESSAGE_BYTES_MAX));
     let incoming = stream::try_unfold(incoming, async |(mut reading, mut incoming)| {
         let message = incoming.next(&mut reading).await?;
         Ok(message.map(|message| (message, (reading, incoming))))
     });
-    let answered = write(sessions.open(Box::pin(incoming), entered), &mut writing).await;
+    let answered = write(sessions.open(Box::pin(incoming), principal), &mut writing).await;
     // Signal the end to the client now. The read half keeps the connection open until its task has finished.
     writing.shutdown().await?;
     answered

@@ -17,7 +17,7 @@ use handfast_coordinator as coordinator;
 use handfast_coordinator::{Ended, Identity, Note};
 use handfast_crash_points::{CrashPoint, is_armed, reach_about};
 use handfast_protocol::{Caller, ConnectionId, Gauge, QueueName, RequestId, Timestamp, UserId};
-use handfast_queue::{Tally, manager};
+use handfast_queue::{Tally, leader};
 use handfast_state_machine::{Action, Answer, Clock, Entry, Event, Fatal, Node, Recovery, Refusal, Request};
 use handfast_store::{Deferred, Store, StoreError};
 use tokio::runtime::{Builder, Handle};
@@ -76,7 +76,7 @@ fn is_commit(ask: &Request) -> bool {
         ask,
         Request::SendCommit { .. }
             | Request::Coordinator(coordinator::Request::Commit { .. })
-            | Request::Queue(manager::Request::Commit { .. })
+            | Request::Queue(leader::Request::Commit { .. })
     )
 }
 
@@ -226,10 +226,10 @@ impl Core {
     }
 
     /// See [`Input::Gauges`].
-    pub async fn accounts(&self) -> Result<(Option<Recovery>, Vec<Gauge>), Stopped> {
-        let (reply, accounts) = oneshot::channel();
+    pub async fn stats(&self) -> Result<(Option<Recovery>, Vec<Gauge>), Stopped> {
+        let (reply, stats) = oneshot::channel();
         self.send(Input::Gauges(reply)).await?;
-        accounts.await.map_err(|_| Stopped)
+        stats.await.map_err(|_| Stopped)
     }
 
     pub async fn position(&self) -> Result<Option<Bytes>, Stopped> {

@@ -12,9 +12,9 @@ use handfast_client::{ConnectError, DeliverySession, RefusalCode, RequestError};
 use handfast_drivers::{Secrets, service_key};
 use handfast_protocol::{DeliveryPlace, Incarnation, Properties, QueueName, RemoteName, ResourceName};
 use handfast_queue::remote::{BundleRefused, Gap, Refusal};
-use handfast_queue::{Body, BodyId, manager};
+use handfast_queue::{Body, BodyId, leader};
 use handfast_state_machine::{
-    Answer, Approach, Attached, Event, Outbound, OutboundMessage, RemoteOrder, RemoteWord, Request, Visit,
+    Answer, Approach, Attached, Attachment, Event, LinkAction, LinkEvent, Outbound, OutboundMessage, Request,
 };
 use handfast_wire::v1;
 use handfast_wire::v1::source_attached::Result as AttachResult;
@@ -28,7 +28,7 @@ use crate::limits::REMOTE_CONNECT_WITHIN;
 pub struct LinkCommand {
     pub remote: RemoteName,
     pub link: u64,
-    pub order: RemoteOrder,
+    pub order: LinkAction,
 }
 
 /// Routes commands to their links until the core thread ends. `name` is this queue manager's name as remotes know it.
@@ -38,10 +38,10 @@ pub async fn run_links(
     name: Option<RemoteName>,
     mut link_commands: mpsc::UnboundedReceiver<LinkCommand>,
 ) {
-    let mut links: BTreeMap<u64, mpsc::UnboundedSender<RemoteOrder>> = BTreeMap::new();
+    let mut links: BTreeMap<u64, mpsc::UnboundedSender<LinkAction>> = BTreeMap::new();
     while let Some(LinkCommand { remote, link, order }) = link_commands.recv().await {
         match order {
-            RemoteOrder::Connect { address } => {
+            LinkAction::Connect { address } => {
                 links.retain(|_, orders| !orders.is_closed());
                 // The forwarder limits what is in flight to a remote.
                 let (orders, taken) = mpsc::unbounded_channel();
@@ -50,11 +50,11 @@ pub async fn run_links(
                 let link = Link { core, remote, link, name };
                 tokio::spawn(async move {
                     if let Err(problem) = link.run(&address, &secrets, taken).await {
-                        link.say(RemoteWord::Lost { problem }).await;
+                        link.say(LinkEvent::Lost { problem }).await;
                     }
                 });
             }
-            RemoteOrder::Leave => drop(links.remove(&link)),
+            LinkAction::Leave => drop(links.remove(&link)),
             order => {
                 // If the connection was lost, its task reports that to the state machine.
                 if let Some(orders) = links.get(&link) {
@@ -73,7 +73,7 @@ struct Link {
 }
 
 impl Link {
-    async fn say(&self, word: RemoteWord) {
+    async fn say(&self, word: LinkEvent) {
         self.core.event(Event::Remote { remote: self.remote.clone(), link: self.link, word }).await.ok();
     }
 
@@ -82,10 +82,10 @@ impl Link {
         &self,
         address: &str,
         secrets: &Secrets,
-        mut orders: mpsc::UnboundedReceiver<RemoteOrder>,
+        mut orders: mpsc::UnboundedReceiver<LinkAction>,
     ) -> Result<(), String> {
         let session = in_time(self.connect(address, secrets)).await??;
-        self.say(RemoteWord::Met { manager: session.manager_id() }).await;
+        self.say(LinkEvent::Met { manager: session.manager_id() }).await;
         let mut in_flight = FuturesOrdered::new();
         loop {
             tokio::select! {
@@ -95,7 +95,7 @@ impl Link {
                     self.say(answered(answer.map_err(text)?)?).await;
                 }
                 order = orders.recv() => match order {
-                    Some(RemoteOrder::Attach { visitor, approach }) => {
+                    Some(LinkAction::Attach { visitor, approach }) => {
                         let approach = match approach {
                             Approach::First => v1::attach_source::Approach::First,
                             Approach::Again => v1::attach_source::Approach::Again,
@@ -108,13 +108,13 @@ impl Link {
                             approach: approach.into(),
                         };
                         let attached = attached(in_time(session.attach(attach)).await?.map_err(text)?)?;
-                        self.say(RemoteWord::Attached(attached)).await;
+                        self.say(LinkEvent::Attached(attached)).await;
                     }
-                    Some(RemoteOrder::Deliver(outbound)) => {
+                    Some(LinkAction::Deliver(outbound)) => {
                         let deliver = self.deliver(&session, *outbound).await?;
                         in_flight.push_back(session.deliver(deliver).await.map_err(text)?);
                     }
-                    Some(RemoteOrder::Connect { .. } | RemoteOrder::Leave) | None => return Ok(()),
+                    Some(LinkAction::Connect { .. } | LinkAction::Leave) | None => return Ok(()),
                 },
                 () = session.lost() => return Err("the connection was lost".to_owned()),
             }
@@ -203,9 +203,9 @@ impl Link {
             if whole.len() as u64 >= length {
                 break;
             }
-            let ask = Request::Queue(manager::Request::ReadBody { body, part });
+            let ask = Request::Queue(leader::Request::ReadBody { body, part });
             match self.core.ask(ask).await.map_err(text)?.map_err(text)? {
-                Answer::Queue(manager::Answer::BodyPart(bytes)) => whole.extend_from_slice(&bytes),
+                Answer::Queue(leader::Answer::BodyPart(bytes)) => whole.extend_from_slice(&bytes),
                 _ => return Err("a body could not be read".to_owned()),
             }
         }
@@ -228,19 +228,19 @@ fn place(place: DeliveryPlace) -> v1::DeliveryPlace {
 fn attached(result: AttachResult) -> Result<Attached, String> {
     match result {
         AttachResult::Recorded => Ok(Attached::Recorded),
-        AttachResult::Ahead => Ok(Attached::Ahead(Visit { incarnation: Incarnation(0), epoch: 0 })),
+        AttachResult::Ahead => Ok(Attached::Ahead(Attachment { incarnation: Incarnation(0), epoch: 0 })),
         AttachResult::Unknown => Ok(Attached::Unknown),
         AttachResult::TooMany => Ok(Attached::TooMany),
         AttachResult::Unspecified => Err("the remote sent a response that this version does not support".to_owned()),
     }
 }
 
-fn answered(wire: v1::Delivered) -> Result<RemoteWord, String> {
+fn answered(wire: v1::Delivered) -> Result<LinkEvent, String> {
     let refused = |wire: v1::BundleRefused| {
         let refusal = Refusal { reason: wire.reason.parse().map_err(text)?, text: wire.text };
         Ok(BundleRefused { bundle: wire.bundle, refusal })
     };
-    Ok(RemoteWord::Answered {
+    Ok(LinkEvent::Answered {
         through: wire.through,
         refused: wire.refused.into_iter().map(refused).collect::<Result<_, String>>()?,
         gap: wire.gap.then_some(Gap { reached: wire.reached }),

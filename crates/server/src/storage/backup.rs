@@ -65,19 +65,19 @@ impl BackupError {
 
 /// Copies the data of this server to a new or empty directory.
 pub async fn back_up(
-    accounts: Arc<ServerStats>,
+    stats: Arc<ServerStats>,
     role: Role,
     manager_id: Uuid,
     to: PathBuf,
 ) -> Result<v1::BackedUp, BackupError> {
     let up_to = wall_clock();
     // After the flush, the store contains every acknowledged write.
-    flush(&accounts.core, &accounts.replica, &accounts.store).await?;
+    flush(&stats.core, &stats.replica, &stats.store).await?;
     let copying = spawn_blocking(move || {
-        let [_, store] = &accounts.directories;
+        let [_, store] = &stats.directories;
         let directory = BackupDirectory::claim(to)?;
-        directory.check_space(store, accounts.reserve)?;
-        copy(&accounts, &directory)?;
+        directory.check_space(store, stats.reserve)?;
+        copy(&stats, &directory)?;
         reach(CrashPoint::BackupCopied);
         write_identity_of_copy(directory.path(), role, manager_id)?;
         Ok::<u64, BackupError>(directory.keep()?)
@@ -86,13 +86,13 @@ pub async fn back_up(
     Ok(v1::BackedUp { bytes, up_to_ms: up_to.0 })
 }
 
-fn copy(accounts: &ServerStats, to: &BackupDirectory) -> Result<(), BackupError> {
-    accounts.store.copy_to(&to.store())?;
+fn copy(stats: &ServerStats, to: &BackupDirectory) -> Result<(), BackupError> {
+    stats.store.copy_to(&to.store())?;
     let position = position_of(&to.store())?.ok_or(BackupError::Cut)?;
     // This log holds two records and is read once, so the smallest segment is enough.
     let options = LogOptions { segment_bytes: SEGMENT_BYTES_MIN, ..LogOptions::default() };
     let mut log = Log::open(RealDisk::open(&to.log())?, options)?;
-    Ok(accounts.replica.begin_log_of_copy(&position, &mut log)?)
+    Ok(stats.replica.init_backup_log(&position, &mut log)?)
 }
 
 /// Returns the position of the last entry that is in the store.

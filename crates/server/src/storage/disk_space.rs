@@ -4,8 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use handfast_protocol::show_byte_count;
-use handfast_queue::manager::Space;
-use handfast_queue::manager::limits::space_margin;
+use handfast_queue::leader::Space;
+use handfast_queue::leader::limits::space_margin;
 use handfast_state_machine::Event;
 use tokio::sync::Notify;
 
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn p18_low_space_asks_for_flushes_as_long_as_there_is_room_for_them() {
+    fn p18_low_space_requests_flushes_while_they_fit() {
         let mut watch = Watch { reserve: 2 * FLUSH_SPACE_BYTES, known: Space::Ample, looks: 0 };
         let mut flushes = |free: u64, looks: u32| (0..looks).filter(|_| watch.look(free).flush_now).count();
         assert_eq!(flushes(u64::MAX, 3 * LOOKS_PER_FLUSH), 0);

@@ -10,7 +10,7 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::{
     Caller, CoordinatorId, GlobalId, MessageId, QueueName, QueuePart, Rights, SENDER_HEADER, Timestamp, UserId, Xid,
 };
-use handfast_queue::manager::{self, QueueSearch, RequestRefused};
+use handfast_queue::leader::{self, QueueSearch, RequestRefused};
 use handfast_queue::{QueueId, QueueRecord};
 use handfast_store::StoreError;
 
@@ -40,9 +40,9 @@ impl Leader {
         }
         if let Err(refusal) = self.authorize(context, caller, &ask)? {
             out.push(Action::Answer { request: caller.request, answer: Err(refusal) });
-            if let Request::Queue(manager::Request::SendInLine { line, messages }) = &ask {
+            if let Request::Queue(leader::Request::SendPipelined { line, messages }) = &ask {
                 let (mut actions, queues) = (Vec::new(), &context.state.queue);
-                self.manager.refuse_line(
+                self.manager.refuse_pipeline(
                     queues,
                     context.store,
                     context.now,
@@ -69,7 +69,7 @@ impl Leader {
         ask: &Request,
     ) -> Result<Result<(), Refusal>, StoreError> {
         let access = &context.state.access;
-        if !access.knows(caller.user) && !is(Mutant::JudgesAtTheDoor) {
+        if !access.knows(caller.user) && !is(Mutant::AuthorizesOnlyAtConnect) {
             return Ok(Err(Refusal::NoUser));
         }
         if holds_memory(ask)
@@ -77,7 +77,7 @@ impl Leader {
         {
             return Ok(Err(Refusal::Queue(refused)));
         }
-        if access.is_administrator(caller.user) || is(Mutant::JudgesAtTheDoor) {
+        if access.is_administrator(caller.user) || is(Mutant::AuthorizesOnlyAtConnect) {
             return Ok(Ok(()));
         }
         let Requirements { permission, ownership } = required_permissions(ask);
@@ -86,7 +86,7 @@ impl Leader {
         }
         Ok(match permission {
             Permission::Authenticated => Ok(()),
-            Permission::Queue { rights: Rights::RECEIVE_MESSAGE, .. } if is(Mutant::ForgetsARight) => Ok(()),
+            Permission::Queue { rights: Rights::RECEIVE_MESSAGE, .. } if is(Mutant::SkipsPermissionCheck) => Ok(()),
             Permission::Queue { name, rights, verb } => authorize_queue(context, caller.user, name, rights, verb),
             Permission::Send(messages) => messages.iter().try_for_each(|message| {
                 authorize_queue(context, caller.user, &message.queue, Rights::WRITE_MESSAGE, "send to")
@@ -178,27 +178,27 @@ impl Leader {
             }
             Request::BeginReceive { .. }
             | Request::Queue(
-                manager::Request::Receive { .. }
-                | manager::Request::ReceiveAt { .. }
-                | manager::Request::Peek { .. }
-                | manager::Request::PeekBack { .. }
-                | manager::Request::ShowDeadLetter { .. },
+                leader::Request::Receive { .. }
+                | leader::Request::ReceiveAt { .. }
+                | leader::Request::Peek { .. }
+                | leader::Request::PeekBack { .. }
+                | leader::Request::ShowDeadLetter { .. },
             ) => self.shown.expect(caller),
             _ => {}
         }
         match ask {
-            Request::Queue(manager::Request::Peek { queue, after, limit, body_bytes, held: _ })
+            Request::Queue(leader::Request::Peek { queue, after, limit, body_bytes, held: _ })
                 if queue == QueueName::dead_letter() && !sees_all_dead_letters(context, caller.user) =>
             {
                 let origins = origins(context, caller.user);
-                Request::Queue(manager::Request::PeekDeadLettersOf { origins, after, limit, body_bytes })
+                Request::Queue(leader::Request::PeekDeadLettersOf { origins, after, limit, body_bytes })
             }
-            Request::Queue(manager::Request::FindQueues(search))
+            Request::Queue(leader::Request::FindQueues(search))
                 if !context.state.access.is_administrator(caller.user) =>
             {
                 let among = context.state.queue.queues().filter(|queue| may_look(context, caller.user, &queue.name));
                 let among = Some(among.map(|queue| queue.id).collect());
-                Request::Queue(manager::Request::FindQueues(QueueSearch { among, ..search }))
+                Request::Queue(leader::Request::FindQueues(QueueSearch { among, ..search }))
             }
             ask => ask,
         }
@@ -210,7 +210,7 @@ impl Leader {
 /// take them over (S11).
 fn name_sender(context: StepContext<'_>, user: UserId, ask: &mut Request) {
     let messages = match ask {
-        Request::Queue(manager::Request::Send { producer, messages, .. }) => {
+        Request::Queue(leader::Request::Send { producer, messages, .. }) => {
             if let Some(at) =
                 producer.as_mut().filter(|_| user == UserId::ADMINISTRATOR && context.state.access.has_users())
             {
@@ -218,19 +218,19 @@ fn name_sender(context: StepContext<'_>, user: UserId, ask: &mut Request) {
             }
             messages
         }
-        Request::Queue(manager::Request::SendOnce { id, messages }) => {
+        Request::Queue(leader::Request::SendOnce { id, messages }) => {
             if user == UserId::ADMINISTRATOR && context.state.access.has_users() {
                 *id = id.clone().of_administrator();
             }
             messages
         }
-        Request::Queue(manager::Request::ShowProducer { producer }) => {
+        Request::Queue(leader::Request::ShowProducer { producer }) => {
             if user == UserId::ADMINISTRATOR && context.state.access.has_users() {
                 *producer = producer.clone().of_administrator();
             }
             return;
         }
-        Request::Queue(manager::Request::SendInLine { messages, .. }) | Request::SendCommit { messages, .. } => {
+        Request::Queue(leader::Request::SendPipelined { messages, .. }) | Request::SendCommit { messages, .. } => {
             messages
         }
         _ => return,
@@ -285,7 +285,7 @@ fn may_look(context: StepContext<'_>, user: UserId, queue: &QueueName) -> bool {
 /// Filters a list of queues to those that the user may see.
 fn hide_queues(context: StepContext<'_>, caller: Caller, answers: &mut [Action]) {
     for action in answers {
-        if let Action::Answer { request, answer: Ok(Answer::Queue(manager::Answer::Queues(queues))) } = action
+        if let Action::Answer { request, answer: Ok(Answer::Queue(leader::Answer::Queues(queues))) } = action
             && *request == caller.request
         {
             queues.retain(|view| may_look(context, caller.user, &view.name));
@@ -410,7 +410,7 @@ fn origin_of(context: StepContext<'_>, id: MessageId) -> Result<Option<&QueueRec
     let Some(key) = queues.dead_letter_key(context.store, id)? else { return Ok(None) };
     let Some(message) = queues.message(context.store, &key)? else { return Ok(None) };
     let origin = message.dead_letter.as_ref().and_then(|letter| queues.queue_named(&letter.queue));
-    Ok(origin.filter(|queue| message.died_in(&queue.name, queue.created_at)))
+    Ok(origin.filter(|queue| message.dead_lettered_from(&queue.name, queue.created_at)))
 }
 
 fn denied(

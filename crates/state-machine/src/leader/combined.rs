@@ -6,7 +6,7 @@ use std::time::Duration;
 use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, GlobalId, QueueName, RequestId};
-use handfast_queue::manager;
+use handfast_queue::leader;
 use handfast_store::StoreError;
 
 use super::Leader;
@@ -34,7 +34,7 @@ impl Leader {
         match started {
             Ok(id) => {
                 self.beginning.insert(caller.request, (id, timeout));
-                let ask = manager::Request::Receive { xid: Some(local_branch(id)), queue, wait };
+                let ask = leader::Request::Receive { xid: Some(local_branch(id)), queue, wait };
                 self.submit_to_queues(context, caller, ask, out)
             }
             Err(refusal) => {
@@ -50,7 +50,7 @@ impl Leader {
         context: StepContext<'_>,
         caller: Caller,
         (id, votes): (GlobalId, coordinator::Votes),
-        messages: Vec<manager::NewMessage>,
+        messages: Vec<leader::NewMessage>,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         if self.coordinator.takes_commit(id, caller.connection, &votes) {
@@ -74,13 +74,13 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         request: RequestId,
-        answer: Result<manager::Answer, manager::RequestRefused>,
+        answer: Result<leader::Answer, leader::RequestRefused>,
         out: &mut Vec<Action>,
     ) -> Option<GlobalId> {
         self.shown.answered(request, &answer);
         let mut unbegun = None;
         let answer = match (self.beginning.remove(&request), answer) {
-            (Some((id, timeout)), Ok(manager::Answer::Received(received))) => {
+            (Some((id, timeout)), Ok(leader::Answer::Received(received))) => {
                 let deadline = self.coordinator.restart_clock(context.now, id, timeout);
                 Ok(Answer::Begun { id, deadline, received })
             }

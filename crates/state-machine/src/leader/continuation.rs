@@ -3,12 +3,12 @@
 use handfast_coordinator as coordinator;
 use handfast_protocol::{RemoteName, RequestId, Xid};
 use handfast_queue as queue;
-use handfast_queue::{QueueId, manager};
+use handfast_queue::{QueueId, leader};
 
 /// The part of the leader that gets the result of a command, once it is applied.
 #[derive(Debug, Clone)]
 pub(super) enum Continuation {
-    Queue(manager::Proposal),
+    Queue(leader::Proposal),
     /// `blame` applies to the messages of a delegated transaction if it is rolled back. It is kept only in memory, so a
     /// crash loses it, as it does for an active transaction.
     Coordinator {

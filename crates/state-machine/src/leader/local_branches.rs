@@ -6,7 +6,7 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::{GlobalId, Outcome, RollbackReason, Timestamp, UserId, Xid};
 use handfast_queue as queue;
 use handfast_queue::MessageKey;
-use handfast_queue::manager::Resolved;
+use handfast_queue::leader::Resolved;
 use handfast_store::StoreError;
 
 use super::Leader;

@@ -10,8 +10,8 @@ use handfast_protocol::{
 };
 use handfast_queue as queue;
 use handfast_queue::QueueId;
+use handfast_queue::leader::{self, Incoming, RequestRefused};
 use handfast_queue::limits::CLEARED_AHEAD;
-use handfast_queue::manager::{self, Incoming, RequestRefused};
 use handfast_queue::remote::{Clear, Departure, Refusal as DeliveryRefusal, RemoteChange, RemoteCommand};
 use handfast_store::StoreError;
 use uuid::Uuid;
@@ -22,7 +22,7 @@ use super::continuation::{Continuation, RemoteContinuation};
 use crate::attachment::{Approach, Attached};
 use crate::command::Command;
 use crate::event::Action;
-use crate::remotes::{Outbound, OutboundBundle, OutboundMessage, RemoteAnswer, RemoteOrder, RemoteRequest, RemoteWord};
+use crate::remotes::{LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, RemoteAnswer, RemoteRequest};
 use crate::request::{Answer, Refusal};
 use crate::step_context::StepContext;
 
@@ -173,7 +173,7 @@ impl Leader {
             let Some(address) = context.state.queue.remote(&remote).map(|remote| remote.address.clone()) else {
                 continue;
             };
-            out.push(Action::Remote { remote, link, order: RemoteOrder::Connect { address } });
+            out.push(Action::Remote { remote, link, order: LinkAction::Connect { address } });
         }
         for id in self.forwarder.waited(context.now) {
             self.open_queue(context, QueueId(id), out);
@@ -239,7 +239,7 @@ impl Leader {
             bundles: bundles(context, departing.messages),
         };
         self.forwarder.sent(&delivery, sent);
-        let order = RemoteOrder::Deliver(Box::new(outbound));
+        let order = LinkAction::Deliver(Box::new(outbound));
         out.push(Action::Remote { remote: delivery.remote, link: delivery.link, order });
         Ok(())
     }
@@ -249,22 +249,22 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         (remote, link): (RemoteName, u64),
-        word: RemoteWord,
+        word: LinkEvent,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         if !self.forwarder.is_current_link(&remote, link) {
             return Ok(());
         }
         match word {
-            RemoteWord::Met { manager } => match self.check_destination(context, &remote, manager) {
+            LinkEvent::Met { manager } => match self.check_destination(context, &remote, manager) {
                 Ok((visitor, approach)) => {
                     self.meeting.insert(link, manager);
-                    out.push(Action::Remote { remote, link, order: RemoteOrder::Attach { visitor, approach } });
+                    out.push(Action::Remote { remote, link, order: LinkAction::Attach { visitor, approach } });
                 }
                 Err(problem) => self.stop_remote(context, &remote, link, problem, out),
             },
-            RemoteWord::Attached(attached) => self.attached_at(context, &remote, link, attached, out),
-            RemoteWord::Answered { through, refused, gap, waits } => {
+            LinkEvent::Attached(attached) => self.attached_at(context, &remote, link, attached, out),
+            LinkEvent::Answered { through, refused, gap, waits } => {
                 let answer = DeliveryResponse { through, gap: gap.is_some(), waits: waits.is_some() };
                 if let Some(reason) = waits {
                     self.forwarder.note_backpressure(&remote, shortened(reason));
@@ -286,7 +286,7 @@ impl Leader {
                     self.stop_remote(context, &remote, link, problem, out);
                 }
             }
-            RemoteWord::Lost { problem } => {
+            LinkEvent::Lost { problem } => {
                 self.meeting.remove(&link);
                 let closed = self.forwarder.lost(context.now, &remote, problem);
                 self.close_queues(context, closed, out);
@@ -419,7 +419,7 @@ impl Leader {
             headers
                 .extend(name.iter().map(|name| (SENDER_HEADER.to_owned(), name.as_str().as_bytes().to_vec().into())));
         }
-        let ask = manager::Request::TakeIn { incoming: Box::new(incoming), denied };
+        let ask = leader::Request::TakeIn { incoming: Box::new(incoming), denied };
         self.submit_to_queues(context, caller, ask, out)
     }
 }
@@ -449,7 +449,7 @@ fn shortened(mut text: String) -> String {
 }
 
 fn leave(remote: &RemoteName, link: u64) -> Action {
-    Action::Remote { remote: remote.clone(), link, order: RemoteOrder::Leave }
+    Action::Remote { remote: remote.clone(), link, order: LinkAction::Leave }
 }
 
 pub(super) fn outgoing_of(context: StepContext<'_>, remote: &RemoteName) -> Vec<QueueId> {

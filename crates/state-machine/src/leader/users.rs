@@ -4,7 +4,7 @@ use handfast_access as access;
 use handfast_access::On;
 use handfast_protocol::{Caller, CoordinatorId, QueueName, RequestId, Rights, UserId, UserName};
 use handfast_queue::QueueId;
-use handfast_queue::manager::RequestRefused;
+use handfast_queue::leader::RequestRefused;
 use handfast_store::StoreError;
 
 use super::Leader;

@@ -2,7 +2,7 @@
 
 use handfast_coordinator::CallFailed;
 use handfast_protocol::{DeadLetterReason, GlobalId, Message, ResourceKind, ResourceName, Settings, Timestamp};
-use handfast_queue::{Blame, manager};
+use handfast_queue::{Blame, leader};
 use handfast_state_machine::{Event, Request};
 
 use crate::world::{World, queue, resource};
@@ -11,7 +11,7 @@ fn with_order() -> World {
     let mut world = World::new();
     world.create("orders");
     let changes = Settings::new().set("max-abandoned", "3").unwrap().set("retry", "5s").unwrap();
-    world.queues(manager::Request::SetQueue { name: queue("orders"), changes }).unwrap();
+    world.queues(leader::Request::SetQueue { name: queue("orders"), changes }).unwrap();
     world.send(None, "orders", "bad");
     world
 }
@@ -33,9 +33,9 @@ fn pass(world: &mut World, seconds: u64) {
 }
 
 fn first(world: &mut World, name: &str) -> Message {
-    let peek = manager::Request::Peek { queue: queue(name), after: None, limit: 1, body_bytes: 9, held: false };
+    let peek = leader::Request::Peek { queue: queue(name), after: None, limit: 1, body_bytes: 9, held: false };
     match world.queues(peek) {
-        Ok(manager::Answer::Peeked(mut page)) => page.remove(0).message,
+        Ok(leader::Answer::Peeked(mut page)) => page.remove(0).message,
         other => panic!("{other:?}"),
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use handfast_coordinator::{self as coordinator, KnownOutcome, Votes};
 use handfast_protocol::{ConnectionId, GlobalId, ResourceKind, RollbackReason, Timestamp};
-use handfast_queue::manager::{self, RequestRefused, Space};
+use handfast_queue::leader::{self, RequestRefused, Space};
 use handfast_state_machine::{Answer, Event, Refusal, Request};
 
 use crate::world::{World, message, queue, resource};
@@ -60,7 +60,7 @@ fn two_requests_and_one_entry_move_a_message() {
 #[test]
 fn without_a_message_there_is_no_transaction() {
     let mut world = with_queues();
-    let none = Ok(Answer::Queue(manager::Answer::NoMessage));
+    let none = Ok(Answer::Queue(leader::Answer::NoMessage));
     assert_eq!(world.get(begin_receive(0)), none);
     let waiting = world.ask(begin_receive(5));
     world.settle();
@@ -153,7 +153,7 @@ fn a_commit_that_is_refused_has_sent_nothing() {
 /// A transaction that waits for its first message is listed, so another client can send in it. Discarding it then
 /// proposes a command, after those that the queue leader proposed in the same step.
 #[test]
-fn what_strangers_send_into_it_goes_with_it() {
+fn sends_of_other_clients_are_discarded_with_the_transaction() {
     let mut world = with_queues();
     let waiting = world.ask(begin_receive(5));
     world.settle();
@@ -165,12 +165,12 @@ fn what_strangers_send_into_it_goes_with_it() {
     }
     let mut expiring = message("shipments", "late");
     expiring.properties.time_to_be_received = Some(Duration::from_secs(4));
-    let send = manager::Request::Send { xid: None, producer: None, messages: vec![expiring] };
+    let send = leader::Request::Send { xid: None, producer: None, messages: vec![expiring] };
     world.queues(send).unwrap();
     world.now = Timestamp(world.now.0 + 5_000);
     world.step(Event::Tick);
     world.settle();
-    assert_eq!(world.answer(waiting), Some(Ok(Answer::Queue(manager::Answer::NoMessage))));
+    assert_eq!(world.answer(waiting), Some(Ok(Answer::Queue(leader::Answer::NoMessage))));
     assert_eq!((world.count("shipments"), open_transactions(&mut world)), (0, 0));
     world.check();
 }

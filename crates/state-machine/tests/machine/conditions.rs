@@ -2,15 +2,15 @@
 
 use bytes::Bytes;
 use handfast_protocol::Properties;
-use handfast_queue::manager::{self, NewBody, NewMessage, RequestRefused, Space};
+use handfast_queue::leader::{self, NewBody, NewMessage, RequestRefused, Space};
 use handfast_state_machine::{Event, Refusal, Sizes};
 
 use crate::world::{World, queue};
 
-fn send(bytes: usize) -> manager::Request {
+fn send(bytes: usize) -> leader::Request {
     let body = NewBody::Inline(Bytes::from(vec![b'x'; bytes]));
     let message = NewMessage { queue: queue("orders"), properties: Properties::default(), body, deliver: None };
-    manager::Request::Send { xid: None, producer: None, messages: vec![message] }
+    leader::Request::Send { xid: None, producer: None, messages: vec![message] }
 }
 
 /// If the disk is full before an epoch begins, it is full in that epoch and in the next one (P18).
@@ -35,14 +35,14 @@ fn p18_a_leadership_begins_with_the_space_that_there_is() {
 
 #[test]
 fn bodies_have_the_limit_that_the_operator_sets() {
-    let queues = manager::Sizes { body_bytes_max: 100, ..manager::Sizes::default() };
+    let queues = leader::Sizes { body_bytes_max: 100, ..leader::Sizes::default() };
     let mut world = World::new().with_sizes(Sizes { queues, ..Sizes::default() });
     world.create("orders");
     for _ in 0..2 {
         assert!(world.queues(send(100)).is_ok());
         let refused = RequestRefused::BodyTooLarge { bytes: 101, limit: 100 };
         assert_eq!(world.queues(send(101)), Err(Refusal::Queue(refused)));
-        let stage = manager::Request::StageBody { body: None, bytes: Bytes::from(vec![b'x'; 200]) };
+        let stage = leader::Request::StageBody { body: None, bytes: Bytes::from(vec![b'x'; 200]) };
         let refused = RequestRefused::BodyTooLarge { bytes: 200, limit: 100 };
         assert_eq!(world.queues(stage), Err(Refusal::Queue(refused)));
         world.lead();

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use handfast_protocol::{Incarnation, Timestamp};
-use handfast_queue::manager::{self, RequestRefused};
+use handfast_queue::leader::{self, RequestRefused};
 use handfast_state_machine::limits::FEATURE_LEVEL;
 use handfast_state_machine::{Answer, Batch, Command, Entry, Event, Fatal, Node, Refusal, Request, encode_batch};
 use handfast_store::MemStore;
@@ -13,7 +13,7 @@ use uuid::Uuid;
 use crate::world::{World, queue};
 
 fn create(name: &str) -> Request {
-    Request::Queue(manager::Request::CreateQueue { name: queue(name), settings: Arc::default() })
+    Request::Queue(leader::Request::CreateQueue { name: queue(name), settings: Arc::default() })
 }
 
 #[test]
@@ -23,7 +23,7 @@ fn nothing_is_served_before_the_epoch_has_begun() {
     let request = world.ask(create("orders"));
     assert_eq!(world.answer(request), Some(Err(Refusal::NotLeader)));
     world.settle();
-    assert_eq!(world.get(create("orders")), Ok(Answer::Queue(manager::Answer::Done)));
+    assert_eq!(world.get(create("orders")), Ok(Answer::Queue(leader::Answer::Done)));
     assert_eq!(world.node.identity().unwrap().epoch, 2);
 }
 
@@ -44,7 +44,7 @@ fn p2_what_an_older_epoch_proposed_is_without_effect() {
 
     world.proposed.push(late);
     world.settle();
-    let show = manager::Request::ShowQueue { name: queue("orders") };
+    let show = leader::Request::ShowQueue { name: queue("orders") };
     let missing = RequestRefused::QueueNotFound { name: queue("orders") };
     assert_eq!(world.queues(show), Err(Refusal::Queue(missing)));
     world.check();
@@ -81,7 +81,7 @@ fn p1_an_epoch_that_was_lost_gave_other_ids() {
 
 /// An entry from a newer binary stops an older one, which applies none of it (P31).
 #[test]
-fn p31_an_older_program_stops_before_what_a_newer_one_wrote() {
+fn p31_an_older_binary_stops_at_an_entry_from_a_newer_one() {
     let level = FEATURE_LEVEL + 1;
     let (leadership, manager_id, incarnation) = (Uuid::from_u128(1), Uuid::from_u128(7), Incarnation(1));
     let begin = Command::BeginEpoch { leadership, manager_id, incarnation, level };
@@ -101,7 +101,7 @@ fn p4_time_never_goes_back() {
     world.create("orders");
     world.now = Timestamp(5_000);
     world.create("shipments");
-    let Ok(manager::Answer::Queues(views)) = world.queues(manager::Request::ListQueues) else { panic!() };
+    let Ok(leader::Answer::Queues(views)) = world.queues(leader::Request::ListQueues) else { panic!() };
     let created: Vec<_> =
         views.iter().filter(|view| view.name != queue("dead-letter")).map(|view| view.created_at).collect();
     assert_eq!(created, vec![Timestamp(10_000); 2]);

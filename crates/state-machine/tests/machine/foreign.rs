@@ -6,8 +6,8 @@ use handfast_coordinator::Identity;
 use handfast_protocol::{
     Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, PrepareVote, ResourceKind, Timestamp, Xid,
 };
-use handfast_queue::manager;
-use handfast_state_machine::{Answer, Approach, Attached, ForeignBranch, Refusal, Request, Visit, local_branch};
+use handfast_queue::leader;
+use handfast_state_machine::{Answer, Approach, Attached, Attachment, ForeignBranch, Refusal, Request, local_branch};
 use uuid::Uuid;
 
 use crate::world::{World, queue, resource};
@@ -29,11 +29,11 @@ fn branch(coordinator: u128, sequence: u64) -> Xid {
 fn prepare(world: &mut World, xid: &Xid) {
     let (xid, wait) = (xid.clone(), Duration::ZERO);
     world.send(None, "orders", "order");
-    world.queues(manager::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(60) }).unwrap();
-    world.queues(manager::Request::Receive { xid: Some(xid.clone()), queue: queue("orders"), wait }).unwrap();
-    world.queues(manager::Request::End { xid: xid.clone() }).unwrap();
-    let voted = world.get(Request::Participant(manager::Request::Prepare { xid }));
-    assert_eq!(voted, Ok(Answer::Queue(manager::Answer::Voted(PrepareVote::Commit))));
+    world.queues(leader::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(60) }).unwrap();
+    world.queues(leader::Request::Receive { xid: Some(xid.clone()), queue: queue("orders"), wait }).unwrap();
+    world.queues(leader::Request::End { xid: xid.clone() }).unwrap();
+    let voted = world.get(Request::Participant(leader::Request::Prepare { xid }));
+    assert_eq!(voted, Ok(Answer::Queue(leader::Answer::Voted(PrepareVote::Commit))));
 }
 
 fn recover(world: &mut World, coordinator: u128, after: Option<&Xid>, limit: usize) -> Vec<Xid> {
@@ -46,7 +46,7 @@ fn recover(world: &mut World, coordinator: u128, after: Option<&Xid>, limit: usi
 
 /// The last attachment survives any crash, because it is in the log before the response is sent (P3).
 #[test]
-fn p3_a_visit_is_durable_before_it_is_answered() {
+fn p3_an_attachment_is_durable_before_the_response() {
     let mut world = World::new();
     let request = world.ask(Request::Attach { visitor: visitor(3, 1, 4), approach: Approach::First });
     assert_eq!(world.answer(request), None, "it is only proposed");
@@ -54,7 +54,7 @@ fn p3_a_visit_is_durable_before_it_is_answered() {
     assert_eq!(world.answer(request), Some(Ok(Answer::Attached(Attached::Recorded))));
     for kept in [0, 1, usize::MAX] {
         world = world.crash(kept);
-        let ahead = Attached::Ahead(Visit { incarnation: Incarnation(1), epoch: 4 });
+        let ahead = Attached::Ahead(Attachment { incarnation: Incarnation(1), epoch: 4 });
         let table = [
             (visitor(3, 1, 3), Approach::Again, ahead),
             (visitor(3, 2, 9), Approach::Again, ahead),
@@ -67,7 +67,7 @@ fn p3_a_visit_is_durable_before_it_is_answered() {
 }
 
 #[test]
-fn a_visit_that_is_recorded_needs_no_entry() {
+fn a_recorded_attachment_needs_no_entry() {
     let mut world = World::new();
     attach(&mut world, visitor(3, 1, 4), Approach::First).unwrap();
     let entries = world.log.len();
@@ -151,14 +151,14 @@ fn p100_a_session_neither_lists_nor_ends_the_branches_of_handfasts_coordinators(
     prepare(&mut world, &standalone);
     prepare(&mut world, &foreign);
 
-    let listed = world.queues(manager::Request::Recover { after: None, limit: 1 });
-    assert_eq!(listed, Ok(manager::Answer::Branches(vec![foreign.clone()])));
+    let listed = world.queues(leader::Request::Recover { after: None, limit: 1 });
+    assert_eq!(listed, Ok(leader::Answer::Branches(vec![foreign.clone()])));
     let verbs = |xid: &Xid| {
         [
-            manager::Request::Rollback { xid: xid.clone(), blame: None },
-            manager::Request::Commit { xid: xid.clone(), one_phase: false },
-            manager::Request::Prepare { xid: xid.clone() },
-            manager::Request::Forget { xid: xid.clone() },
+            leader::Request::Rollback { xid: xid.clone(), blame: None },
+            leader::Request::Commit { xid: xid.clone(), one_phase: false },
+            leader::Request::Prepare { xid: xid.clone() },
+            leader::Request::Forget { xid: xid.clone() },
         ]
     };
     for xid in [&own, &standalone] {
@@ -170,7 +170,7 @@ fn p100_a_session_neither_lists_nor_ends_the_branches_of_handfasts_coordinators(
         assert_eq!(world.get(Request::Participant(verb)), Err(Refusal::ReservedXid { xid: own.clone() }));
     }
     let active = local_branch(world.begin());
-    assert_eq!(world.queues(manager::Request::End { xid: active.clone() }), Err(Refusal::ReservedXid { xid: active }));
+    assert_eq!(world.queues(leader::Request::End { xid: active.clone() }), Err(Refusal::ReservedXid { xid: active }));
     assert!([&own, &standalone].iter().all(|xid| world.node.state().queue.is_prepared(xid)));
 
     let [rollback, ..] = verbs(&standalone);

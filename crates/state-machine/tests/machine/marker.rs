@@ -6,7 +6,7 @@ use handfast_coordinator::{Answer, Ask, CallFailed, KnownOutcome, Note, Report, 
 use handfast_protocol::{
     ConnectionId, GlobalId, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason, Timestamp,
 };
-use handfast_queue::manager;
+use handfast_queue::leader;
 use handfast_state_machine::limits::LINGER;
 use handfast_state_machine::{Event, Refusal};
 
@@ -61,14 +61,14 @@ fn assert_followed(world: &mut World, report: RequestId, entries: usize) {
 }
 
 #[test]
-fn what_nobody_waits_for_shares_a_forced_write_with_what_comes_next() {
+fn an_unawaited_command_shares_an_fsync_with_the_next_one() {
     let (mut world, report, before) = reported_ahead();
     world.send(None, "orders", "two");
     assert_followed(&mut world, report, before + 1);
 }
 
 #[test]
-fn what_nobody_waits_for_is_written_soon_if_nothing_comes() {
+fn an_unawaited_command_is_written_after_the_linger_time() {
     let (mut world, report, before) = reported_ahead();
     let due = world.now.after(LINGER);
     assert_eq!(world.node.next_tick(), Some(due));
@@ -126,9 +126,9 @@ fn failures(world: &mut World) -> (u32, u32) {
     world.now = world.now.after(Duration::from_secs(60));
     world.step(Event::Tick);
     world.settle();
-    let receive = manager::Request::Receive { xid: None, queue: queue("orders"), wait: Duration::ZERO };
+    let receive = leader::Request::Receive { xid: None, queue: queue("orders"), wait: Duration::ZERO };
     match world.queues(receive) {
-        Ok(manager::Answer::Received(received)) => (received.message.attempts, received.message.abandoned),
+        Ok(leader::Answer::Received(received)) => (received.message.attempts, received.message.abandoned),
         other => panic!("no order: {other:?}"),
     }
 }
@@ -152,10 +152,10 @@ fn p11_p22_a_client_gives_its_go_back_with_its_blame() {
 #[test]
 fn p17_p22_a_purge_ends_with_what_is_given_back() {
     let (mut world, id) = delegated();
-    let purge = manager::Request::Purge { name: queue("orders"), to_dead_letter: true };
+    let purge = leader::Request::Purge { name: queue("orders"), to_dead_letter: true };
     world.ask(handfast_state_machine::Request::Queue(purge));
     let name = handfast_protocol::QueueName::dead_letter();
-    let wait = manager::Request::Receive { xid: None, queue: name, wait: Duration::from_secs(10) };
+    let wait = leader::Request::Receive { xid: None, queue: name, wait: Duration::from_secs(10) };
     let waiting = world.ask(handfast_state_machine::Request::Queue(wait));
     world.settle();
     assert_eq!(world.answer(waiting), None);
@@ -163,7 +163,7 @@ fn p17_p22_a_purge_ends_with_what_is_given_back() {
     world.get(handfast_state_machine::Request::Rollback { id, blame }).unwrap();
     let served = world.answer(waiting);
     assert!(
-        matches!(served, Some(Ok(handfast_state_machine::Answer::Queue(manager::Answer::Received(_))))),
+        matches!(served, Some(Ok(handfast_state_machine::Answer::Queue(leader::Answer::Received(_))))),
         "{served:?}"
     );
     world.check();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use handfast_coordinator::{Answer, Ask, KnownOutcome, Request, Told, Votes};
 use handfast_protocol::{GlobalId, Heuristic, ResourceKind, ResourceName, RollbackReason};
-use handfast_queue::manager;
+use handfast_queue::leader;
 use handfast_state_machine::local_branch;
 use handfast_store::{Family, Overlay};
 
@@ -129,16 +129,16 @@ fn p10_sends_released_in_one_entry_are_handed_out_in_their_order() {
     });
     assert_eq!(world.receive(None, "shipments"), None, "both are passed over");
     let name = queue("shipments");
-    world.queues(manager::Request::OpenExclusive { queue: name.clone(), wait: Duration::ZERO }).unwrap();
+    world.queues(leader::Request::OpenExclusive { queue: name.clone(), wait: Duration::ZERO }).unwrap();
     let reader = Some(local_branch(world.begin()));
-    let receive = manager::Request::Receive { xid: reader, queue: name, wait: Duration::from_secs(5) };
+    let receive = leader::Request::Receive { xid: reader, queue: name, wait: Duration::from_secs(5) };
     let receive = world.ask(handfast_state_machine::Request::Queue(receive));
     for id in [second, first] {
         let of = |ask: &Ask| matches!(ask, Ask::Commit { xid } if GlobalId::try_from(xid) == Ok(id));
         world.told_unsettled(of, Ok(Told::Done));
     }
     assert!(world.commit_one());
-    let Some(Ok(handfast_state_machine::Answer::Queue(manager::Answer::Received(received)))) = world.answer(receive)
+    let Some(Ok(handfast_state_machine::Answer::Queue(leader::Answer::Received(received)))) = world.answer(receive)
     else {
         panic!("both are free, and nothing is handed out");
     };
@@ -154,7 +154,7 @@ fn p17_a_conflict_at_apply_rolls_everything_back() {
     let id = world.begin();
     world.enlist(id, "ledger");
     world.send(Some(id), "shipments", "one");
-    let delete = manager::Request::DeleteQueue { name: queue("shipments"), discard: true, journal: false };
+    let delete = leader::Request::DeleteQueue { name: queue("shipments"), discard: true, journal: false };
     let (deleting, deciding) = (
         world.ask(handfast_state_machine::Request::Queue(delete)),
         world.ask(handfast_state_machine::Request::Coordinator(commit(id, &["ledger"]))),

@@ -10,7 +10,7 @@ use handfast_protocol::{
     Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, MessageId, Outcome, ProducerName, QueueName, ResourceKind,
     ResourceName, Rights, Settings, UserId, UserName, Xid,
 };
-use handfast_queue::manager::{self, QueueSearch, RequestRefused};
+use handfast_queue::leader::{self, QueueSearch, RequestRefused};
 use handfast_queue::{Blame, BodyId, Load};
 use handfast_state_machine::{Answer, Approach, Refusal, Request, local_branch};
 use uuid::Uuid;
@@ -52,10 +52,10 @@ pub fn grant(world: &mut World, on: Option<&str>, to: &str, give: Rights, take: 
 
 /// A queue with a message and a dead letter, a transaction, and a branch of another coordinator. All are this user's.
 fn belongings(world: &mut World, owner: UserId) -> Things {
-    let create = manager::Request::CreateQueue { name: queue("orders"), settings: Arc::default() };
+    let create = leader::Request::CreateQueue { name: queue("orders"), settings: Arc::default() };
     world.get_as(owner, Request::Queue(create)).unwrap();
     world.now.0 += 1;
-    let send = |body| manager::Request::Send { xid: None, producer: None, messages: vec![message("orders", body)] };
+    let send = |body| leader::Request::Send { xid: None, producer: None, messages: vec![message("orders", body)] };
     world.get_as(owner, Request::Queue(send("bad"))).unwrap();
     let begin = Request::BeginReceive { timeout: Duration::from_secs(60), queue: queue("orders"), wait: WAIT };
     let id = match world.get_as(owner, begin) {
@@ -65,9 +65,9 @@ fn belongings(world: &mut World, owner: UserId) -> Things {
     let blame = Some(Blame::Reject { error: "no".to_owned() });
     world.get_as(owner, Request::Rollback { id, blame }).unwrap();
     let peek =
-        manager::Request::Peek { queue: QueueName::dead_letter(), after: None, limit: 1, body_bytes: 9, held: false };
+        leader::Request::Peek { queue: QueueName::dead_letter(), after: None, limit: 1, body_bytes: 9, held: false };
     let letter = match world.queues(peek) {
-        Ok(manager::Answer::Peeked(page)) => page[0].message.id,
+        Ok(leader::Answer::Peeked(page)) => page[0].message.id,
         other => panic!("{other:?}"),
     };
     world.get_as(owner, Request::Queue(send("good"))).unwrap();
@@ -77,7 +77,7 @@ fn belongings(world: &mut World, owner: UserId) -> Things {
         other => panic!("{other:?}"),
     };
     let xid = Xid { format_id: 9, gtrid: Gtrid::new(&b"java"[..]).unwrap(), bqual: Bqual::new(&b"1"[..]).unwrap() };
-    let start = manager::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(60) };
+    let start = leader::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(60) };
     let leader = world.node.state().access.name_of(owner).to_string();
     grant(world, None, &leader, Rights::COORDINATE, Rights::NONE);
     world.get_as(owner, Request::Queue(start)).unwrap();
@@ -86,14 +86,14 @@ fn belongings(world: &mut World, owner: UserId) -> Things {
 }
 
 fn of_queues(things: &Things) -> Vec<Row> {
-    use manager::Request as Q;
+    use leader::Request as Q;
     let orders = || queue("orders");
     let xid = || things.xid.clone();
     let send = |xid| Q::Send { xid, producer: None, messages: vec![message("orders", "x")] };
     let receive = |xid| Q::Receive { xid, queue: orders(), wait: WAIT };
     let create = Q::CreateQueue { name: queue("new"), settings: Arc::default() };
-    let line = Q::SendInLine { line: 1, messages: vec![message("orders", "x")] };
-    let room = Q::AskRoom { queue: orders(), load: Load::default(), wait: WAIT };
+    let line = Q::SendPipelined { line: 1, messages: vec![message("orders", "x")] };
+    let room = Q::ReserveCapacity { queue: orders(), load: Load::default(), wait: WAIT };
     let all = [
         ("create-queue", Given::Manager(Rights::CREATE_QUEUE), create, ["yes", "yes", "yes"]),
         (
@@ -161,8 +161,8 @@ const Q_ONLY_NO: [&str; 3] = ["yes", "yes", "no"];
 const GIVEN: [&str; 3] = ["no", "yes", "no"];
 const ADMINISTRATORS: [&str; 3] = ["no", "no", "no"];
 
-fn peek(queue: QueueName) -> manager::Request {
-    manager::Request::Peek { queue, after: None, limit: 10, body_bytes: 10, held: false }
+fn peek(queue: QueueName) -> leader::Request {
+    leader::Request::Peek { queue, after: None, limit: 10, body_bytes: 10, held: false }
 }
 
 fn of_coordinator(things: &Things) -> Vec<Row> {
@@ -296,7 +296,7 @@ fn ask(row: usize, who: &str) -> &'static str {
 }
 
 #[test]
-fn s6_each_request_needs_its_right() {
+fn s6_each_request_requires_its_permission() {
     let mut world = World::new();
     let ann = add(&mut world, "ann");
     let things = belongings(&mut world, ann);

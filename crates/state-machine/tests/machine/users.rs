@@ -9,7 +9,7 @@ use handfast_protocol::{
     Bqual, ConnectionId, CoordinatorId, GlobalId, Gtrid, Incarnation, ProducerName, ProducerSequence, QueueName,
     Rights, SENDER_HEADER, UserId, UserName, Xid,
 };
-use handfast_queue::manager::{self, RequestRefused};
+use handfast_queue::leader::{self, RequestRefused};
 use handfast_state_machine::{Answer, Approach, Attached, Refusal, Request};
 use uuid::Uuid;
 
@@ -17,12 +17,12 @@ use crate::rights::{add, grant};
 use crate::world::{World, message, queue};
 
 fn receive(wait: Duration) -> Request {
-    Request::Queue(manager::Request::Receive { xid: None, queue: queue("orders"), wait })
+    Request::Queue(leader::Request::Receive { xid: None, queue: queue("orders"), wait })
 }
 
 fn bodies(answer: Result<Answer, Refusal>) -> Vec<String> {
     match answer {
-        Ok(Answer::Queue(manager::Answer::Peeked(page))) => {
+        Ok(Answer::Queue(leader::Answer::Peeked(page))) => {
             page.iter().map(|found| String::from_utf8(found.message.body.to_vec()).unwrap()).collect()
         }
         other => panic!("{other:?}"),
@@ -31,7 +31,7 @@ fn bodies(answer: Result<Answer, Refusal>) -> Vec<String> {
 
 /// Sixteen receives are waiting when their permission is revoked. None of them gets a message that arrives later.
 #[test]
-fn s6_a_receive_that_waits_ends_with_its_right() {
+fn s6_revoking_a_permission_ends_waiting_receives() {
     let mut world = World::new();
     world.create("orders");
     let ann = add(&mut world, "ann");
@@ -47,7 +47,7 @@ fn s6_a_receive_that_waits_ends_with_its_right() {
         }
         world.send(None, "orders", "late");
         for request in waiting {
-            assert_eq!(world.answer(request), Some(Ok(Answer::Queue(manager::Answer::NoMessage))));
+            assert_eq!(world.answer(request), Some(Ok(Answer::Queue(leader::Answer::NoMessage))));
         }
         assert_eq!(world.receive(None, "orders").as_deref(), Some("late"));
     }
@@ -56,14 +56,14 @@ fn s6_a_receive_that_waits_ends_with_its_right() {
 }
 
 #[test]
-fn s7_a_queue_without_any_right_is_a_queue_that_does_not_exist() {
+fn s7_a_queue_without_any_permission_appears_not_to_exist() {
     let mut world = World::new();
     world.create("orders");
     let ann = add(&mut world, "ann");
     let not_there = RequestRefused::QueueNotFound { name: queue("orders") };
     assert_eq!(world.get_as(ann, receive(Duration::ZERO)), Err(Refusal::Queue(not_there)));
-    let queues = world.get_as(ann, Request::Queue(manager::Request::ListQueues));
-    assert_eq!(queues, Ok(Answer::Queue(manager::Answer::Queues(Vec::new()))));
+    let queues = world.get_as(ann, Request::Queue(leader::Request::ListQueues));
+    assert_eq!(queues, Ok(Answer::Queue(leader::Answer::Queues(Vec::new()))));
     grant(&mut world, Some("orders"), "ann", Rights::WRITE_MESSAGE, Rights::NONE);
     let denied = world.get_as(ann, receive(Duration::ZERO)).unwrap_err().to_string();
     let expected = "ann may not receive from orders: ReceiveMessage is missing; an administrator grants it with: handfast \
@@ -82,7 +82,7 @@ fn s16_a_user_who_begins_without_end_does_not_stop_the_others() {
     let start = |number: u64| {
         let gtrid = Gtrid::new(number.to_be_bytes().to_vec()).unwrap();
         let xid = Xid { format_id: 9, gtrid, bqual: Bqual::new(&b"1"[..]).unwrap() };
-        Request::Queue(manager::Request::Start { xid, timeout: Duration::from_secs(60) })
+        Request::Queue(leader::Request::Start { xid, timeout: Duration::from_secs(60) })
     };
     let begun = (0..200_000).find(|number| world.get_as(till, start(*number)).is_err());
     let refused = world.get_as(till, start(300_000));
@@ -95,14 +95,14 @@ fn s16_a_user_who_begins_without_end_does_not_stop_the_others() {
 fn a_message_names_the_user_who_sent_it_whatever_it_says_itself() {
     let mut world = World::new();
     let ann = add(&mut world, "ann");
-    let create = manager::Request::CreateQueue { name: queue("orders"), settings: Arc::default() };
+    let create = leader::Request::CreateQueue { name: queue("orders"), settings: Arc::default() };
     world.get_as(ann, Request::Queue(create)).unwrap();
     let mut forged = message("orders", "1");
     forged.properties.extension = vec![(SENDER_HEADER.to_owned(), "boss".into()), ("till".to_owned(), "4".into())];
-    let send = manager::Request::Send { xid: None, producer: None, messages: vec![forged] };
+    let send = leader::Request::Send { xid: None, producer: None, messages: vec![forged] };
     world.get_as(ann, Request::Queue(send)).unwrap();
     let received = match world.get_as(ann, receive(Duration::ZERO)) {
-        Ok(Answer::Queue(manager::Answer::Received(received))) => received.message.properties.extension,
+        Ok(Answer::Queue(leader::Answer::Received(received))) => received.message.properties.extension,
         other => panic!("{other:?}"),
     };
     assert_eq!(received, [("till".to_owned(), "4".into()), (SENDER_HEADER.to_owned(), "ann".into())]);
@@ -119,7 +119,7 @@ fn s9_nobody_ends_a_branch_of_the_servers_own_coordinator() {
         Ok(Answer::Coordinator(handfast_coordinator::Answer::Begun { id, .. })) => id,
         other => panic!("{other:?}"),
     };
-    let rollback = manager::Request::Rollback { xid: handfast_state_machine::local_branch(id), blame: None };
+    let rollback = leader::Request::Rollback { xid: handfast_state_machine::local_branch(id), blame: None };
     assert_eq!(world.get_as(ann, Request::Queue(rollback)), Err(Refusal::OtherUsers));
 }
 
@@ -131,7 +131,7 @@ fn s11_an_administrators_stream_is_not_taken_over() {
     let send = |sequence| {
         let producer = ProducerName::new("import").unwrap();
         let producer = Some(ProducerSequence { producer, epoch: 1, sequence, mark: 0 });
-        Request::Queue(manager::Request::Send { xid: None, producer, messages: vec![message("orders", "row")] })
+        Request::Queue(leader::Request::Send { xid: None, producer, messages: vec![message("orders", "row")] })
     };
     world.get(send(0)).unwrap();
     let ann = add(&mut world, "ann");
@@ -140,20 +140,20 @@ fn s11_an_administrators_stream_is_not_taken_over() {
     assert!(matches!(world.get_as(ann, send(2)), Err(Refusal::Queue(_))), "ann has a stream of her own");
     world.get_as(ann, send(0)).unwrap();
     world.get(send(2)).unwrap();
-    let show = Request::Queue(manager::Request::ShowQueue { name: queue("orders") });
+    let show = Request::Queue(leader::Request::ShowQueue { name: queue("orders") });
     match world.get(show) {
-        Ok(Answer::Queue(manager::Answer::Queue(shown))) => assert_eq!(shown.messages, 4),
+        Ok(Answer::Queue(leader::Answer::Queue(shown))) => assert_eq!(shown.messages, 4),
         other => panic!("{other:?}"),
     }
 }
 
 /// A pipelined send does not overtake an earlier refused one, even if the permission was granted in between (Q5).
 #[test]
-fn q5_a_right_that_comes_late_lets_no_message_overtake() {
+fn q5_a_late_grant_lets_no_message_overtake() {
     let mut world = World::new();
     world.create("orders");
     let ann = add(&mut world, "ann");
-    let send = || Request::Queue(manager::Request::SendInLine { line: 1, messages: vec![message("orders", "1")] });
+    let send = || Request::Queue(leader::Request::SendPipelined { line: 1, messages: vec![message("orders", "1")] });
     assert!(world.get_as(ann, send()).is_err());
     grant(&mut world, Some("orders"), "ann", Rights::WRITE_MESSAGE, Rights::NONE);
     assert_eq!(world.get_as(ann, send()), Err(Refusal::Queue(RequestRefused::BehindRefused)));
@@ -165,7 +165,7 @@ fn rights_are_as_durable_as_queues() {
     let mut world = World::new();
     world.create("old");
     let ann = add(&mut world, "ann");
-    let create = manager::Request::CreateQueue { name: queue("orders"), settings: Arc::default() };
+    let create = leader::Request::CreateQueue { name: queue("orders"), settings: Arc::default() };
     world.get_as(ann, Request::Queue(create)).unwrap();
     for kept in [0, usize::MAX] {
         world = world.crash(kept);
@@ -179,7 +179,7 @@ fn rights_are_as_durable_as_queues() {
         assert_eq!(owners, [("administrators".to_owned(), true), ("ann".to_owned(), true)]);
     }
     // A new queue with the same name inherits nothing from the deleted one.
-    let delete = manager::Request::DeleteQueue { name: queue("orders"), discard: true, journal: false };
+    let delete = leader::Request::DeleteQueue { name: queue("orders"), discard: true, journal: false };
     world.get_as(ann, Request::Queue(delete)).unwrap();
     world.create("orders");
     assert!(matches!(world.get_as(ann, receive(Duration::ZERO)), Err(Refusal::Queue(_))));
@@ -201,7 +201,7 @@ fn s9_a_coordinator_belongs_to_the_first_user_who_attached_as_it() {
     let id = GlobalId { coordinator, incarnation: Incarnation(1), epoch: 1, sequence: 1 };
     let commit = |user: UserId, world: &mut World| {
         let xid = id.branch(Bqual::new("north").unwrap());
-        world.get_as(user, Request::Participant(manager::Request::Commit { xid, one_phase: false }))
+        world.get_as(user, Request::Participant(leader::Request::Commit { xid, one_phase: false }))
     };
     assert_eq!(commit(thief, &mut world), Err(Refusal::OtherUsers));
     assert!(matches!(commit(north, &mut world), Err(Refusal::Queue(RequestRefused::TransactionNotActive { .. }))));
@@ -216,15 +216,14 @@ fn s12_dead_letters_keep_the_rights_of_their_queue() {
     grant(&mut world, Some("payroll"), "ann", Rights::PEEK_MESSAGE, Rights::NONE);
     world.now.0 += 1;
     world.send(None, "payroll", "secret");
-    world.queues(manager::Request::Purge { name: queue("payroll"), to_dead_letter: true }).unwrap();
+    world.queues(leader::Request::Purge { name: queue("payroll"), to_dead_letter: true }).unwrap();
     let name = QueueName::dead_letter();
-    let peek =
-        Request::Queue(manager::Request::Peek { queue: name, after: None, limit: 9, body_bytes: 9, held: false });
+    let peek = Request::Queue(leader::Request::Peek { queue: name, after: None, limit: 9, body_bytes: 9, held: false });
     assert_eq!(bodies(world.get_as(ann, peek.clone())), ["secret"]);
     assert_eq!(bodies(world.get_as(bob, peek.clone())), [""; 0]);
-    world.queues(manager::Request::DeleteQueue { name: queue("payroll"), discard: true, journal: false }).unwrap();
+    world.queues(leader::Request::DeleteQueue { name: queue("payroll"), discard: true, journal: false }).unwrap();
     world.now.0 += 1;
-    let create = manager::Request::CreateQueue { name: queue("payroll"), settings: Arc::default() };
+    let create = leader::Request::CreateQueue { name: queue("payroll"), settings: Arc::default() };
     world.get_as(bob, Request::Queue(create)).unwrap();
     assert_eq!(bodies(world.get_as(bob, peek)), [""; 0]);
 }
@@ -238,14 +237,14 @@ fn s10_a_body_is_read_through_its_message() {
     let (ann, bob) = (add(&mut world, "ann"), add(&mut world, "bob"));
     grant(&mut world, Some("orders"), "ann", Rights::PEEK_MESSAGE, Rights::NONE);
     let large = "x".repeat(100_000);
-    let send = manager::Request::Send { xid: None, producer: None, messages: vec![message("orders", &large)] };
+    let send = leader::Request::Send { xid: None, producer: None, messages: vec![message("orders", &large)] };
     world.queues(send).unwrap();
-    let peek = manager::Request::Peek { queue: queue("orders"), after: None, limit: 1, body_bytes: 0, held: false };
+    let peek = leader::Request::Peek { queue: queue("orders"), after: None, limit: 1, body_bytes: 0, held: false };
     let body = match world.queues(peek.clone()) {
-        Ok(manager::Answer::Peeked(page)) => page[0].apart.unwrap().0,
+        Ok(leader::Answer::Peeked(page)) => page[0].apart.unwrap().0,
         other => panic!("{other:?}"),
     };
-    let read = Request::Queue(manager::Request::ReadBody { body, part: 0 });
+    let read = Request::Queue(leader::Request::ReadBody { body, part: 0 });
     let refused = Err(Refusal::Queue(RequestRefused::BodyNotStaged { body }));
     assert_eq!([ann, bob].map(|user| world.get_as(user, read.clone())), [refused.clone(), refused.clone()]);
     world.get_as(ann, Request::Queue(peek)).unwrap();

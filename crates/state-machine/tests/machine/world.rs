@@ -7,7 +7,7 @@ use handfast_protocol::{
     Caller, ConnectionId, GlobalId, Incarnation, Properties, QueueName, RequestId, ResourceKind, ResourceName,
     Timestamp, UserId,
 };
-use handfast_queue::manager::{self, NewBody, NewMessage};
+use handfast_queue::leader::{self, NewBody, NewMessage};
 use handfast_state_machine::{Action, Answer, Entry, Event, Node, Refusal, Request, Sizes, local_branch};
 use handfast_store::MemStore;
 use uuid::Uuid;
@@ -185,7 +185,7 @@ impl World {
         self.answer(request).expect("answered once everything is committed")
     }
 
-    pub fn queues(&mut self, ask: manager::Request) -> Result<manager::Answer, Refusal> {
+    pub fn queues(&mut self, ask: leader::Request) -> Result<leader::Answer, Refusal> {
         match self.get(Request::Queue(ask))? {
             Answer::Queue(answer) => Ok(answer),
             other => panic!("not a queue's answer: {other:?}"),
@@ -200,7 +200,7 @@ impl World {
     }
 
     pub fn create(&mut self, name: &str) {
-        let create = manager::Request::CreateQueue { name: queue(name), settings: std::sync::Arc::default() };
+        let create = leader::Request::CreateQueue { name: queue(name), settings: std::sync::Arc::default() };
         self.queues(create).unwrap();
     }
 
@@ -213,35 +213,32 @@ impl World {
 
     pub fn send(&mut self, id: Option<GlobalId>, name: &str, body: &str) {
         let send =
-            manager::Request::Send { xid: id.map(local_branch), producer: None, messages: vec![message(name, body)] };
+            leader::Request::Send { xid: id.map(local_branch), producer: None, messages: vec![message(name, body)] };
         self.queues(send).unwrap();
     }
 
     /// The body of the next message, if there is one to be had now.
     pub fn receive(&mut self, id: Option<GlobalId>, name: &str) -> Option<String> {
-        let receive = manager::Request::Receive {
-            xid: id.map(local_branch),
-            queue: queue(name),
-            wait: std::time::Duration::ZERO,
-        };
+        let receive =
+            leader::Request::Receive { xid: id.map(local_branch), queue: queue(name), wait: std::time::Duration::ZERO };
         let request = self.ask(Request::Queue(receive));
         self.settle();
         self.now = Timestamp(self.now.0 + 1);
         self.step(Event::Tick);
         self.settle();
         match self.answer(request) {
-            Some(Ok(Answer::Queue(manager::Answer::Received(received)))) => {
+            Some(Ok(Answer::Queue(leader::Answer::Received(received)))) => {
                 Some(String::from_utf8(received.message.body.to_vec()).unwrap())
             }
-            Some(Ok(Answer::Queue(manager::Answer::NoMessage))) => None,
+            Some(Ok(Answer::Queue(leader::Answer::NoMessage))) => None,
             other => panic!("neither a message nor none: {other:?}"),
         }
     }
 
     /// Messages in the queue, locked ones included.
     pub fn count(&mut self, name: &str) -> u64 {
-        match self.queues(manager::Request::ShowQueue { name: queue(name) }) {
-            Ok(manager::Answer::Queue(view)) => view.messages,
+        match self.queues(leader::Request::ShowQueue { name: queue(name) }) {
+            Ok(leader::Answer::Queue(view)) => view.messages,
             other => panic!("no queue: {other:?}"),
         }
     }

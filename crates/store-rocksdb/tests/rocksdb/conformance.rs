@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use handfast_store::conformance::{self, Reopen};
-use handfast_store::{Family, Store, StoreError, Visit, WriteBatch};
+use handfast_store::{Family, ScanCallback, Store, StoreError, WriteBatch};
 use handfast_store_rocksdb::RocksStore;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -40,7 +40,7 @@ impl Store for OnDisk {
         self.store.get(family, key)
     }
 
-    fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut Visit<'_>) -> Result<(), StoreError> {
+    fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut ScanCallback<'_>) -> Result<(), StoreError> {
         self.store.scan(family, start, end, visit)
     }
 

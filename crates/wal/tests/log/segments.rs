@@ -58,7 +58,7 @@ fn a_forked_log_is_independent_and_behaves_identically() {
         log.sync().unwrap();
     };
     let (copy, before) = (disk.fork(), Model::of(&log));
-    let mut other = log.over(copy.clone()).unwrap();
+    let mut other = log.fork_onto(copy.clone()).unwrap();
     go_on(&mut other);
     assert_eq!(Model::of(&log), before);
     go_on(&mut log);

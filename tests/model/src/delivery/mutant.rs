@@ -8,7 +8,7 @@ use super::properties::{NO_LEAP, ONE_PLACE, ORDER, SAFE};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeliveryMutant {
     /// Against P32: a message may end at its source after it was cleared.
-    EndsWhatIsOnItsWay,
+    ExpiresInFlight,
     /// Against P33: a place has no leadership.
     NumbersWithoutLeadership,
     /// Against P34: messages leave before they are cleared.
@@ -36,7 +36,7 @@ pub enum DeliveryMutant {
 
 /// Mutants, each with a configuration that shows it and the property that it violates there.
 pub const HARMFUL: [(&[DeliveryMutant], DeliveryConfiguration, &str); 12] = [
-    (&[DeliveryMutant::EndsWhatIsOnItsWay], CRASHES, ONE_PLACE),
+    (&[DeliveryMutant::ExpiresInFlight], CRASHES, ONE_PLACE),
     (&[DeliveryMutant::NumbersWithoutLeadership], SOURCE_SET_BACK, SAFE),
     (&[DeliveryMutant::LeavesUncleared], CRASHES, ONE_PLACE),
     (&[DeliveryMutant::TakesBackUnanswered], CRASHES, ONE_PLACE),

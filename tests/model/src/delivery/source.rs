@@ -19,7 +19,7 @@ impl Delivery {
                 steps.push(Step::TakeBack);
             }
             let may_end = |waiting: &&Placed| {
-                waiting.place.sequence >= source.cleared || self.has_mutant(DeliveryMutant::EndsWhatIsOnItsWay)
+                waiting.place.sequence >= source.cleared || self.has_mutant(DeliveryMutant::ExpiresInFlight)
             };
             steps.extend(source.queue.iter().filter(may_end).map(|waiting| Step::Expire(waiting.message)));
         }

@@ -3,7 +3,7 @@
 
 use handfast_coordinator::Resource;
 use handfast_protocol::{GlobalId, Heuristic, QueueName};
-use handfast_queue::manager::NewMessage;
+use handfast_queue::leader::NewMessage;
 use handfast_state_machine::Request;
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! content under the last sequence number, which must be refused.
 
 use handfast_protocol::ProducerSequence;
-use handfast_queue::manager::{self, NewBody, NewMessage, RequestRefused};
+use handfast_queue::leader::{self, NewBody, NewMessage, RequestRefused};
 use handfast_queue::{Load, Refused};
 use handfast_state_machine::{Answer, Refusal, Request};
 
@@ -39,7 +39,7 @@ impl Importer {
 
     pub fn wake(&mut self) {
         let Some(sequence) = self.next else {
-            return self.ask(manager::Request::ShowProducer { producer: names::importer() });
+            return self.ask(leader::Request::ShowProducer { producer: names::importer() });
         };
         match self.messages.get(sequence as usize).cloned() {
             Some(message) => self.send(sequence, sequence + 1, message),
@@ -52,7 +52,7 @@ impl Importer {
 
     fn send(&mut self, sequence: u64, mark: u64, message: NewMessage) {
         let producer = Some(ProducerSequence { producer: names::importer(), epoch: 0, sequence, mark });
-        self.ask(manager::Request::Send { xid: None, producer, messages: vec![message] });
+        self.ask(leader::Request::Send { xid: None, producer, messages: vec![message] });
     }
 
     pub fn on_result(&mut self, heard: &RequestResult) {
@@ -68,21 +68,21 @@ impl Importer {
                 self.is_finished = true;
                 self.actions.push(ClientAction::Leave);
             }
-            (RequestResult::Answer(Ok(Answer::Queue(manager::Answer::Sent { .. }))), Some(sequence)) => {
+            (RequestResult::Answer(Ok(Answer::Queue(leader::Answer::Sent { .. }))), Some(sequence)) => {
                 self.goes_on(sequence + 1);
             }
-            (RequestResult::Answer(Ok(Answer::Queue(manager::Answer::Producer(place)))), None) => {
+            (RequestResult::Answer(Ok(Answer::Queue(leader::Answer::Producer(place)))), None) => {
                 self.goes_on(place.next)
             }
-            (RequestResult::Answer(Ok(Answer::Queue(manager::Answer::UnknownProducer))), None) => self.goes_on(0),
+            (RequestResult::Answer(Ok(Answer::Queue(leader::Answer::UnknownProducer))), None) => self.goes_on(0),
             (RequestResult::Answer(Err(Refusal::Queue(refused))), Some(sequence)) if refused.is_full() => {
                 let NewMessage { queue, properties, body, deliver: _ } = &self.messages[sequence as usize];
                 let NewBody::Inline(body) = body else { unreachable!("an importer stages no bodies") };
                 let load = Load::of(properties.size() + body.len() as u64);
-                self.ask(manager::Request::AskRoom { queue: queue.clone(), load, wait: CLIENT_WAIT });
+                self.ask(leader::Request::ReserveCapacity { queue: queue.clone(), load, wait: CLIENT_WAIT });
             }
             // There is room now.
-            (RequestResult::Answer(Ok(Answer::Queue(manager::Answer::Done))), Some(_)) => self.wake(),
+            (RequestResult::Answer(Ok(Answer::Queue(leader::Answer::Done))), Some(_)) => self.wake(),
             (RequestResult::Answer(Err(refusal)), _) if !may_pass(refusal) => panic!("P24: {refusal}"),
             (RequestResult::Answer(Err(_)) | RequestResult::Lost | RequestResult::Unreachable, _) => self.pause(),
             (RequestResult::Answer(Ok(answer)), next) => panic!("{answer:?} does not answer the importer at {next:?}"),
@@ -100,7 +100,7 @@ impl Importer {
         self.retries += 1;
     }
 
-    fn ask(&mut self, ask: manager::Request) {
+    fn ask(&mut self, ask: leader::Request) {
         self.actions.push(ClientAction::Ask { server: ServerId::Queues, ask: Request::Queue(ask) });
     }
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use handfast_access as access;
 use handfast_protocol::{ConnectionId, Properties, UserId, UserName};
-use handfast_queue::manager::{self, NewBody, NewMessage};
+use handfast_queue::leader::{self, NewBody, NewMessage};
 use handfast_state_machine::Request;
 
 use super::{TwoServers, Violation, queue};
@@ -18,14 +18,14 @@ impl TwoServers {
         let send = || {
             let (properties, body) = (Properties::default(), NewBody::Inline(Bytes::new()));
             let messages = vec![NewMessage { queue: payroll(), properties, body, deliver: None }];
-            Request::Queue(manager::Request::Send { xid: None, producer: None, messages })
+            Request::Queue(leader::Request::Send { xid: None, producer: None, messages })
         };
         let first = self.is_accepted(guest, send());
         // The same has to follow from the log.
         let kept = self.draw(4) as usize;
         self.plant.crash(self.now, 0, kept);
-        let peek = manager::Request::Peek { queue: payroll(), after: None, limit: 1, body_bytes: 1, held: false };
-        let purge = manager::Request::Purge { name: payroll(), to_dead_letter: false };
+        let peek = leader::Request::Peek { queue: payroll(), after: None, limit: 1, body_bytes: 1, held: false };
+        let purge = leader::Request::Purge { name: payroll(), to_dead_letter: false };
         let later = [send(), Request::Queue(peek), Request::Queue(purge)].map(|ask| self.is_accepted(guest, ask));
         if first && later == [true, false, false] {
             return Ok(());

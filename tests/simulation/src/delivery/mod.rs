@@ -14,8 +14,8 @@ use bytes::Bytes;
 use handfast_protocol::{Bqual, ConnectionId, Gtrid, Properties, QueueName, RemoteName, RequestId};
 use handfast_protocol::{Settings, SettingsInForce, Timestamp, Xid};
 use handfast_queue::Body;
-use handfast_queue::manager::{self, Incoming, IncomingBundle, IncomingMessage, NewBody, NewMessage, Taken};
-use handfast_state_machine::{Answer, Event, RemoteOrder, RemoteRequest, RemoteWord, Request};
+use handfast_queue::leader::{self, Incoming, IncomingBundle, IncomingMessage, NewBody, NewMessage, Taken};
+use handfast_state_machine::{Answer, Event, LinkAction, LinkEvent, RemoteRequest, Request};
 use uuid::Uuid;
 
 use crate::member::Member;
@@ -32,7 +32,7 @@ const ROUNDS: u64 = 4_000;
 struct Wire {
     is_open: bool,
     to_berlin: VecDeque<RemoteRequest>,
-    to_plant: VecDeque<RemoteWord>,
+    to_plant: VecDeque<LinkEvent>,
 }
 
 #[allow(missing_debug_implementations, reason = "a store has no useful debug form")]
@@ -109,13 +109,13 @@ impl TwoServers {
 
     fn create_queue(&mut self) {
         let settings = SettingsInForce::default().into();
-        self.berlin.queues(self.now, manager::Request::CreateQueue { name: queue("shipments"), settings });
+        self.berlin.queues(self.now, leader::Request::CreateQueue { name: queue("shipments"), settings });
     }
 
     /// Closes the queue to sends, opens it, or gives it room for few messages.
     fn set_queue(&mut self, name: &str, value: &str) {
         let changes = Settings::new().set(name, value).expect("it is a setting");
-        self.berlin.queues(self.now, manager::Request::SetQueue { name: queue("shipments"), changes });
+        self.berlin.queues(self.now, leader::Request::SetQueue { name: queue("shipments"), changes });
     }
 
     fn step(&mut self) {
@@ -134,7 +134,7 @@ impl TwoServers {
             }
             36 if self.purges > 0 => {
                 self.purges -= 1;
-                let purge = manager::Request::Purge { name: queue("shipments@berlin"), to_dead_letter: true };
+                let purge = leader::Request::Purge { name: queue("shipments@berlin"), to_dead_letter: true };
                 self.plant.queues(self.now, purge);
             }
             37 if self.set_backs > 0 => self.set_back(),
@@ -166,14 +166,14 @@ impl TwoServers {
         let messages: Vec<_> = (first..first + count).map(message).collect();
         let now = self.now;
         let request = if count == 1 {
-            self.plant.queues(now, manager::Request::Send { xid: None, producer: None, messages })
+            self.plant.queues(now, leader::Request::Send { xid: None, producer: None, messages })
         } else {
             let gtrid = Gtrid::new(first.to_be_bytes().to_vec()).expect("8 bytes");
             let xid = Xid { format_id: 9, gtrid, bqual: Bqual::new(vec![1]).expect("one byte") };
-            self.plant.queues(now, manager::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(60) });
-            self.plant.queues(now, manager::Request::Send { xid: Some(xid.clone()), producer: None, messages });
-            self.plant.queues(now, manager::Request::End { xid: xid.clone() });
-            self.plant.queues(now, manager::Request::Commit { xid, one_phase: true })
+            self.plant.queues(now, leader::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(60) });
+            self.plant.queues(now, leader::Request::Send { xid: Some(xid.clone()), producer: None, messages });
+            self.plant.queues(now, leader::Request::End { xid: xid.clone() });
+            self.plant.queues(now, leader::Request::Commit { xid, one_phase: true })
         };
         self.sent.push(Sent {
             first,
@@ -229,10 +229,10 @@ impl TwoServers {
         if let Some(wire) = self.wires.get_mut(&link) {
             wire.is_open = false;
         }
-        self.say(link, RemoteWord::Lost { problem: "lost".to_owned() });
+        self.say(link, LinkEvent::Lost { problem: "lost".to_owned() });
     }
 
-    fn say(&mut self, link: u64, word: RemoteWord) {
+    fn say(&mut self, link: u64, word: LinkEvent) {
         self.plant.step(self.now, Event::Remote { remote: berlin(), link, word });
     }
 
@@ -282,17 +282,17 @@ impl TwoServers {
         for (link, order) in std::mem::take(&mut self.plant.orders) {
             let wire = self.wires.entry(link).or_default();
             match order {
-                RemoteOrder::Connect { .. } => {
+                LinkAction::Connect { .. } => {
                     wire.is_open = true;
-                    wire.to_plant.push_back(RemoteWord::Met { manager: Uuid::from_u128(2) });
+                    wire.to_plant.push_back(LinkEvent::Met { manager: Uuid::from_u128(2) });
                 }
-                RemoteOrder::Attach { visitor, approach } => {
+                LinkAction::Attach { visitor, approach } => {
                     wire.to_berlin.push_back(RemoteRequest::Attach { visitor, approach });
                 }
-                RemoteOrder::Deliver(outbound) => {
+                LinkAction::Deliver(outbound) => {
                     wire.to_berlin.push_back(RemoteRequest::TakeIn(Box::new(incoming(*outbound))));
                 }
-                RemoteOrder::Leave => wire.is_open = false,
+                LinkAction::Leave => wire.is_open = false,
             }
         }
     }
@@ -301,14 +301,14 @@ impl TwoServers {
         for (request, answer) in std::mem::take(&mut self.berlin.answers) {
             let Some(wire) = self.open.remove(&request).and_then(|link| self.wires.get_mut(&link)) else { continue };
             wire.to_plant.push_back(match answer {
-                Ok(Answer::Attached(attached)) => RemoteWord::Attached(attached),
-                Ok(Answer::Queue(manager::Answer::Taken(taken))) => {
+                Ok(Answer::Attached(attached)) => LinkEvent::Attached(attached),
+                Ok(Answer::Queue(leader::Answer::Taken(taken))) => {
                     let Taken { arrived, waits } = *taken;
                     let (through, refused, gap) = (arrived.through, arrived.refused, arrived.gap);
-                    RemoteWord::Answered { through, refused, gap, waits }
+                    LinkEvent::Answered { through, refused, gap, waits }
                 }
                 Ok(other) => unreachable!("no remote asks for {other:?}"),
-                Err(refusal) => RemoteWord::Lost { problem: refusal.to_string() },
+                Err(refusal) => LinkEvent::Lost { problem: refusal.to_string() },
             });
         }
         for sent in &mut self.sent {

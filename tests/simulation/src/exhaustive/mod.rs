@@ -245,7 +245,7 @@ mod tests {
     use std::collections::BTreeMap;
     use std::hash::{DefaultHasher, Hash, Hasher};
 
-    use handfast_checker::history::{Event, EventKind, Fact, Terms};
+    use handfast_checker::history::{Event, EventKind, Expectations, Fact};
 
     use super::*;
     use crate::plan::{CommitMode, Keyword, Sizes};
@@ -280,7 +280,9 @@ mod tests {
         for event in &ran.history.events {
             match &event.what {
                 EventKind::Info(Fact::Crashed { .. }) => (event.at, &event.process).hash(&mut hasher),
-                EventKind::Info(Fact::Run(terms)) => Terms { plan: String::new(), ..terms.clone() }.hash(&mut hasher),
+                EventKind::Info(Fact::Run(expectations)) => {
+                    Expectations { plan: String::new(), ..expectations.clone() }.hash(&mut hasher)
+                }
                 _ => event.hash(&mut hasher),
             }
         }

@@ -1,6 +1,6 @@
 //! Buffer, batch and segment sizes of the simulated servers. The guarantees must hold for all of them.
 
-use handfast_queue::manager;
+use handfast_queue::leader;
 use handfast_state_machine::limits::ENTRIES_IN_FLIGHT_MAX;
 use handfast_wal::disk::SplitMix64;
 
@@ -51,7 +51,7 @@ const ALL: [Size; 10] = [
 
 impl Default for Sizes {
     fn default() -> Sizes {
-        let queues = manager::Sizes::default();
+        let queues = leader::Sizes::default();
         Sizes {
             flush_every: 4,
             segment: 4_096,

@@ -3,9 +3,9 @@
 
 use handfast_coordinator::{Ask, CallFailed, Identity, Told};
 use handfast_protocol::{CoordinatorId, GlobalId, Outcome, PrepareVote, Xid};
-use handfast_queue::manager::{self, RequestRefused};
+use handfast_queue::leader::{self, RequestRefused};
 use handfast_state_machine::participant::{NoVote, ended_before, prepare_refused};
-use handfast_state_machine::{Answer, Approach, Attached, Refusal, Request, Visit};
+use handfast_state_machine::{Answer, Approach, Attached, Attachment, Refusal, Request};
 
 use crate::limits::SCAN_PAGE;
 use crate::names;
@@ -30,10 +30,10 @@ pub enum Next {
 /// The first request for a question. `None` means that the question is not for queue managers.
 pub fn asked_of_queues(ask: &Ask) -> Option<Request> {
     let verb = match ask {
-        Ask::Prepare { xid } => manager::Request::Prepare { xid: xid.clone() },
-        Ask::Commit { xid } => manager::Request::Commit { xid: xid.clone(), one_phase: false },
-        Ask::Rollback { xid } => manager::Request::Rollback { xid: xid.clone(), blame: None },
-        Ask::Forget { xid } => manager::Request::Forget { xid: xid.clone() },
+        Ask::Prepare { xid } => leader::Request::Prepare { xid: xid.clone() },
+        Ask::Commit { xid } => leader::Request::Commit { xid: xid.clone(), one_phase: false },
+        Ask::Rollback { xid } => leader::Request::Rollback { xid: xid.clone(), blame: None },
+        Ask::Forget { xid } => leader::Request::Forget { xid: xid.clone() },
         Ask::Scan { coordinator } => return Some(recover(*coordinator, None)),
         Ask::Attach { identity, adopt } => {
             let approach = if *adopt { Approach::Adopt } else { Approach::Again };
@@ -62,11 +62,11 @@ pub fn next(ask: &Ask, progress: Progress, answer: Result<Answer, Refusal>) -> N
         (_, Err(Refusal::Queue(RequestRefused::Unknown))) => {
             Next::Told(Err(CallFailed::TimedOut { resource: names::queues() }))
         }
-        (Ask::Prepare { .. }, Ok(Answer::Queue(manager::Answer::Voted(vote)))) => Next::Told(Ok(Told::Voted(vote))),
+        (Ask::Prepare { .. }, Ok(Answer::Queue(leader::Answer::Voted(vote)))) => Next::Told(Ok(Told::Voted(vote))),
         (Ask::Prepare { xid }, Err(Refusal::Queue(refused))) => match prepare_refused(&refused) {
             NoVote::RolledBack => Next::Told(Ok(Told::Voted(PrepareVote::Rollback))),
             NoVote::RollBackFirst => {
-                let rollback = manager::Request::Rollback { xid: xid.clone(), blame: None };
+                let rollback = leader::Request::Rollback { xid: xid.clone(), blame: None };
                 Next::Request(Request::Participant(rollback), Progress::RollingBack)
             }
             NoVote::Unknown => Next::Told(Err(refused_by(&refused))),
@@ -109,7 +109,7 @@ fn scanned(coordinator: CoordinatorId, progress: Progress, page: Vec<Xid>) -> Ne
 fn let_in(identity: Identity, attached: Attached) -> Result<Told, CallFailed> {
     match attached {
         Attached::Recorded => Ok(Told::Attached { slots: None }),
-        Attached::Ahead(Visit { incarnation, epoch }) => {
+        Attached::Ahead(Attachment { incarnation, epoch }) => {
             Ok(Told::Ahead { found: Identity { incarnation, epoch, ..identity } })
         }
         Attached::Unknown => Ok(Told::UnknownCoordinator),

@@ -29,7 +29,7 @@ impl Engine {
 impl Clone for Engine {
     fn clone(&self) -> Engine {
         let (disk, store) = (self.disk.fork(), self.store.fork());
-        let log = self.log.over(disk.clone()).expect("the copy of a disk has the log's files");
+        let log = self.log.fork_onto(disk.clone()).expect("the copy of a disk has the log's files");
         Engine { node: self.node.clone().over(store.clone()), disk, store, log }
     }
 }

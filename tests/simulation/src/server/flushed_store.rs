@@ -4,7 +4,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use handfast_store::{Family, MemStore, Store, StoreError, Visit, WriteBatch};
+use handfast_store::{Family, MemStore, ScanCallback, Store, StoreError, WriteBatch};
 
 /// A clone shares the same store. A fork is a copy.
 #[derive(Debug, Clone, Default)]
@@ -44,7 +44,7 @@ impl Store for FlushedStore {
         self.lock().get(family, key)
     }
 
-    fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut Visit<'_>) -> Result<(), StoreError> {
+    fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut ScanCallback<'_>) -> Result<(), StoreError> {
         self.lock().scan(family, start, end, visit)
     }
 

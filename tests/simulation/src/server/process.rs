@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use handfast_protocol::{Caller, ConnectionId, Incarnation, RequestId, Timestamp, UserId, Xid};
-use handfast_queue::manager;
+use handfast_queue::leader;
 use handfast_state_machine::{Action, Answer, Clock, Entry, Event, Node, Refusal, Request};
 use handfast_store::Store;
 use handfast_wal::disk::{Cause, SimulatedDisk};
@@ -394,12 +394,12 @@ pub fn in_doubt(state: &handfast_state_machine::State) -> u64 {
 }
 
 fn node_sizes(sizes: Sizes) -> handfast_state_machine::Sizes {
-    let queues = manager::Sizes {
+    let queues = leader::Sizes {
         ready_keys_max: sizes.ready as usize,
         ready_bytes_max: sizes.ready_bytes as usize,
         delayed_keys_max: sizes.delayed as usize,
         work_bytes_max: sizes.work as usize,
-        ..manager::Sizes::default()
+        ..leader::Sizes::default()
     };
     handfast_state_machine::Sizes {
         queues,

@@ -3,7 +3,7 @@
 use handfast_checker::history::{DeadLetter, EventKind, Fact, Finding, Journaled, Known, Message, Op, Size};
 use handfast_coordinator::{self as coordinator, KnownOutcome};
 use handfast_protocol::{self as protocol, GlobalId, QueueName, QueuePart};
-use handfast_queue::manager;
+use handfast_queue::leader;
 use handfast_state_machine::{Answer, Request};
 
 use super::setup::queues;
@@ -46,9 +46,9 @@ impl World {
     /// only at the end.
     fn conclude_terms(&mut self) {
         let first = self.history.events.first_mut();
-        if let Some(EventKind::Info(Fact::Run(terms))) = first.map(|event| &mut event.what) {
-            terms.plan = self.plan.to_string();
-            terms.must_recover = self.must_recover;
+        if let Some(EventKind::Info(Fact::Run(expectations))) = first.map(|event| &mut event.what) {
+            expectations.plan = self.plan.to_string();
+            expectations.must_recover = self.must_recover;
         }
         self.probes[Probe::MustRecover] += u64::from(self.must_recover);
     }
@@ -99,9 +99,9 @@ impl World {
 
     /// The messages that can be received, the number of those that are held, and the number of all. `None`: there is no such queue.
     fn look(&mut self, name: QueueName) -> Option<(Vec<protocol::Message>, u64, u64)> {
-        let show = Request::Queue(manager::Request::ShowQueue { name: name.clone() });
+        let show = Request::Queue(leader::Request::ShowQueue { name: name.clone() });
         match self.audit_request(ServerId::Queues, show) {
-            Ok(Answer::Queue(manager::Answer::Queue(view))) => {
+            Ok(Answer::Queue(leader::Answer::Queue(view))) => {
                 Some((self.peek(name), view.locked + view.in_doubt, view.messages))
             }
             _ => None,
@@ -124,20 +124,20 @@ impl World {
         self.peeked(queue).into_iter().map(|received| self.whole(received)).collect()
     }
 
-    fn peeked(&mut self, queue: QueueName) -> Vec<manager::Received> {
-        let peek = manager::Request::Peek { queue, after: None, limit: ALL, body_bytes: BODY_BYTES, held: false };
+    fn peeked(&mut self, queue: QueueName) -> Vec<leader::Received> {
+        let peek = leader::Request::Peek { queue, after: None, limit: ALL, body_bytes: BODY_BYTES, held: false };
         match self.audit_request(ServerId::Queues, Request::Queue(peek)) {
-            Ok(Answer::Queue(manager::Answer::Peeked(messages))) => messages,
+            Ok(Answer::Queue(leader::Answer::Peeked(messages))) => messages,
             other => panic!("a queue of the scene can be peeked at: {other:?}"),
         }
     }
 
-    fn whole(&mut self, received: manager::Received) -> protocol::Message {
+    fn whole(&mut self, received: leader::Received) -> protocol::Message {
         let mut message = received.message;
         if let Some((body, _)) = received.apart {
-            let read = manager::Request::ReadBody { body, part: 0 };
+            let read = leader::Request::ReadBody { body, part: 0 };
             message.body = match self.audit_request(ServerId::Queues, Request::Queue(read)) {
-                Ok(Answer::Queue(manager::Answer::BodyPart(part))) => part,
+                Ok(Answer::Queue(leader::Answer::BodyPart(part))) => part,
                 other => panic!("the body of a message can be read: {other:?}"),
             };
         }

@@ -3,7 +3,7 @@
 
 use handfast_coordinator::{self as coordinator, Ask, CallFailed, KnownOutcome, Told};
 use handfast_protocol::{PrepareVote, RollbackReason, Xid};
-use handfast_queue::manager::RequestRefused;
+use handfast_queue::leader::RequestRefused;
 use handfast_state_machine::{Answer, Refusal};
 
 use super::World;

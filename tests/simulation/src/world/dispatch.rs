@@ -3,7 +3,7 @@
 use handfast_checker::history::{EventKind, Fact, Op};
 use handfast_coordinator::{self as coordinator, Ask, CallFailed, Resource, Told};
 use handfast_protocol::{ConnectionId, PrepareVote};
-use handfast_queue::manager::Space;
+use handfast_queue::leader::Space;
 use handfast_state_machine::{Answer, Event, Refusal, Request};
 
 use super::event::SimEvent;

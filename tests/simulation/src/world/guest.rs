@@ -6,7 +6,7 @@ use std::time::Duration;
 use handfast_access as access;
 use handfast_checker::history::Finding;
 use handfast_protocol::{ConnectionId, UserId, UserName};
-use handfast_queue::manager;
+use handfast_queue::leader;
 use handfast_state_machine::{Answer, Refusal, Request};
 
 use super::event::SimEvent;
@@ -79,6 +79,6 @@ fn invite() -> access::Request {
     access::Request::Add { name: name(), kind: access::Kind::User, groups: vec![administrators()], key: None }
 }
 
-fn receive() -> manager::Request {
-    manager::Request::Receive { xid: None, queue: names::orders(), wait: Duration::ZERO }
+fn receive() -> leader::Request {
+    leader::Request::Receive { xid: None, queue: names::orders(), wait: Duration::ZERO }
 }

@@ -3,7 +3,7 @@
 
 use handfast_coordinator::{self as coordinator, Report, Votes};
 use handfast_protocol::{ConnectionId, ResourceKind};
-use handfast_queue::manager;
+use handfast_queue::leader;
 use handfast_state_machine::Request;
 
 use super::{ClientId, World};
@@ -34,7 +34,7 @@ impl World {
         let Some(process) = self.server(ServerId::Queues).process.as_ref() else { return };
         let prepared: Vec<_> = process.node().state().queue.branches_after(None).cloned().collect();
         for xid in prepared {
-            self.impostor_sends(ServerId::Queues, Request::Queue(manager::Request::Rollback { xid, blame: None }));
+            self.impostor_sends(ServerId::Queues, Request::Queue(leader::Request::Rollback { xid, blame: None }));
         }
     }
 

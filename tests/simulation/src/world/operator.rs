@@ -2,7 +2,7 @@
 
 use handfast_checker::history::Fact;
 use handfast_protocol::{QueueName, Settings};
-use handfast_queue::manager;
+use handfast_queue::leader;
 use handfast_state_machine::Request;
 
 use super::World;
@@ -36,7 +36,7 @@ impl World {
         }
         self.note(|| "      an operator purges the orders".to_owned());
         self.probes[Probe::Purged] += 1;
-        self.operator_request(manager::Request::Purge { name: names::orders(), to_dead_letter: true });
+        self.operator_request(leader::Request::Purge { name: names::orders(), to_dead_letter: true });
     }
 
     /// Changes a random setting of a random queue (A18, Q1).
@@ -78,7 +78,7 @@ impl World {
         if moves && self.steps.is_multiple_of(MOVES_EVERY) && self.has(&names::shipments()) {
             self.note(|| "      an operator moves the shipments aside".to_owned());
             let (name, to) = (names::shipments(), names::parked());
-            self.operator_request(manager::Request::MoveQueue { name, to, count: None, since: None, before: None });
+            self.operator_request(leader::Request::MoveQueue { name, to, count: None, since: None, before: None });
         }
     }
 
@@ -86,7 +86,7 @@ impl World {
     pub(super) fn delete_dead_orders(&mut self) {
         if self.plan.scenario.dead_letters > 0 && self.has(&names::dead_orders()) {
             self.note(|| "      an operator deletes the queue of dead letters".to_owned());
-            self.operator_request(manager::Request::DeleteQueue {
+            self.operator_request(leader::Request::DeleteQueue {
                 name: names::dead_orders(),
                 discard: false,
                 journal: false,
@@ -126,10 +126,10 @@ impl World {
             self.record_fact(ServerId::Queues.name(), Fact::Limited { queue: queue.to_string() });
         }
         let changes = Settings::new().set(name, value).expect("it is a value of this setting");
-        self.operator_request(manager::Request::SetQueue { name: queue, changes });
+        self.operator_request(leader::Request::SetQueue { name: queue, changes });
     }
 
-    fn operator_request(&mut self, ask: manager::Request) {
+    fn operator_request(&mut self, ask: leader::Request) {
         let now = self.now;
         let process = self.server(ServerId::Queues).process.as_mut().expect("he asks who is up");
         let result = process.request(now, AUDITOR, Request::Queue(ask), Waiter::Operator);

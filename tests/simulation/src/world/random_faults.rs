@@ -5,7 +5,7 @@ use std::time::Duration;
 use handfast_checker::history::Fact;
 use handfast_coordinator::{self as coordinator, CallFailed, CallId};
 use handfast_protocol::Outcome;
-use handfast_queue::manager::Space;
+use handfast_queue::leader::Space;
 use handfast_state_machine::{Event, Request};
 
 use super::event::SimEvent;

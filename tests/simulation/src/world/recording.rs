@@ -3,7 +3,7 @@
 use handfast_checker::history::{Event, EventKind, Fact, Finding, Message, Op, State};
 use handfast_coordinator::{self as coordinator, KnownOutcome};
 use handfast_protocol::{RollbackReason, Xid};
-use handfast_queue::manager::{self, NewBody, NewMessage};
+use handfast_queue::leader::{self, NewBody, NewMessage};
 use handfast_state_machine::{Answer, Refusal, Request};
 
 use super::{ClientId, ClientSlot, World};
@@ -96,21 +96,21 @@ impl World {
                 Op::Commit { transaction: committed.to_string() }
             }
             // The message keeps its label, so it does not name this transaction.
-            Request::Queue(manager::Request::MoveReceived { way: manager::Way::To(queue), .. }) => {
+            Request::Queue(leader::Request::MoveReceived { way: leader::MoveTarget::To(queue), .. }) => {
                 let attempt = self.slots[id.0].client.open_attempt();
                 let moved = attempt.and_then(|attempt| Some((attempt.order.as_ref()?, attempt.received.as_ref()?)));
                 let (body, (_, _, label)) = moved.expect("only a received message is moved");
                 Op::Send { transaction, queue: queue.to_string(), message: message(body.as_bytes(), label) }
             }
-            Request::BeginReceive { queue, .. } | Request::Queue(manager::Request::Receive { queue, .. }) => {
+            Request::BeginReceive { queue, .. } | Request::Queue(leader::Request::Receive { queue, .. }) => {
                 Op::Receive { transaction, queue: queue.to_string(), message: None }
             }
-            Request::Queue(manager::Request::Send { producer: Some(at), .. })
+            Request::Queue(leader::Request::Send { producer: Some(at), .. })
                 if at.sequence < self.slots[id.0].imports_recorded =>
             {
                 return;
             }
-            Request::Queue(manager::Request::Send { messages, producer, .. }) => match messages.as_slice() {
+            Request::Queue(leader::Request::Send { messages, producer, .. }) => match messages.as_slice() {
                 [message] => {
                     self.slots[id.0].imports_recorded += u64::from(producer.is_some());
                     Op::Send { transaction, queue: message.queue.to_string(), message: sent(message) }
@@ -176,7 +176,7 @@ impl World {
             return self.record_importer_result(id, heard);
         }
         let Some(op) = self.slots[id.0].asked.clone() else { return };
-        if let RequestResult::Answer(Err(Refusal::Queue(manager::RequestRefused::NoSpace { .. }))) = heard {
+        if let RequestResult::Answer(Err(Refusal::Queue(leader::RequestRefused::NoSpace { .. }))) = heard {
             let sends =
                 matches!(op, Op::Send { .. }) || matches!(op, Op::Commit { .. }) && self.plan.scenario.combined > 0;
             assert!(sends, "P18: {op:?} needs no space");
@@ -200,10 +200,10 @@ impl World {
                 return self.has_message(id, Some(transaction), queue, received);
             }
             (Op::Receive { transaction, queue, .. }, RequestResult::Answer(Ok(answer))) => match answer {
-                Answer::Queue(manager::Answer::Received(received)) => {
+                Answer::Queue(leader::Answer::Received(received)) => {
                     return self.has_message(id, transaction, queue, received);
                 }
-                Answer::Queue(manager::Answer::BodyPart(body)) => {
+                Answer::Queue(leader::Answer::BodyPart(body)) => {
                     let label = self.slots[id.0].awaiting_body.take().expect("the message came before its body");
                     self.probes[Probe::BodiesRead] += 1;
                     EventKind::Ok(Op::Receive { transaction, queue, message: Some(message(body, &label)) })
@@ -219,7 +219,7 @@ impl World {
     }
 
     /// The client has received a message. If the body is stored apart, the receive ends only when the client has read the body.
-    fn has_message(&mut self, id: ClientId, transaction: Option<String>, queue: String, received: &manager::Received) {
+    fn has_message(&mut self, id: ClientId, transaction: Option<String>, queue: String, received: &leader::Received) {
         let label = &received.message.properties.label;
         if received.apart.is_some() {
             self.slots[id.0].awaiting_body = Some(label.clone());
@@ -238,18 +238,18 @@ impl World {
         let ClientSlot { imports_recorded: told, asked, .. } = &self.slots[id.0];
         let (told, open) = (*told, asked.clone());
         let next = match answer {
-            manager::Answer::Sent { .. } if open.is_none() => {
+            leader::Answer::Sent { .. } if open.is_none() => {
                 let what = "P24: another file under the same name passes for sent".to_owned();
                 return self.found(names::IMPORTER, Finding::Broken { what });
             }
-            manager::Answer::Sent { repeated, .. } => {
+            leader::Answer::Sent { repeated, .. } => {
                 self.probes[Probe::Repeated] += u64::from(*repeated);
                 told
             }
-            manager::Answer::Producer(place) => place.next,
-            manager::Answer::UnknownProducer => 0,
+            leader::Answer::Producer(place) => place.next,
+            leader::Answer::UnknownProducer => 0,
             // A full queue has room now.
-            manager::Answer::Done => return,
+            leader::Answer::Done => return,
             other => panic!("{other:?} answers no importer"),
         };
         let done = told - u64::from(open.is_some());

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_checker::history::{EventKind, Fact, Finding, History, Op, Terms};
+use handfast_checker::history::{EventKind, Expectations, Fact, Finding, History, Op};
 use handfast_coordinator::{self as coordinator, Identity, Resource};
 use handfast_protocol::{ConnectionId, Properties, QueueName, ResourceKind, ResourceName, Timestamp};
 use handfast_queue::SettingsInForce;
-use handfast_queue::manager::{self, NewBody, NewMessage};
+use handfast_queue::leader::{self, NewBody, NewMessage};
 use handfast_state_machine::{Answer, Approach, Refusal, Request};
 use handfast_wal::disk::SplitMix64;
 use uuid::Uuid;
@@ -82,7 +82,7 @@ impl World {
             nemesis: scenario.random_faults.as_ref().map(|random_faults| Nemesis::new(random_faults, scenario.orders)),
             operator: operator(&scenario),
         };
-        world.record_fact("run", Fact::Run(terms(plan)));
+        world.record_fact("run", Fact::Run(expectations(plan)));
         let ids: Vec<ServerId> = world.servers.keys().copied().collect();
         for id in ids {
             world.record(id.name(), EventKind::Invoke(Op::Start));
@@ -129,7 +129,7 @@ impl World {
             let has_dead_letter_queue = scenario.dead_letters > 0 && name == names::orders();
             settings.dead_letter = has_dead_letter_queue.then(|| names::dead_orders().to_string());
             settings.journal = (scenario.journal == 1 && name == names::orders()).then_some(JOURNAL);
-            let create = manager::Request::CreateQueue { name, settings: Arc::new(settings) };
+            let create = leader::Request::CreateQueue { name, settings: Arc::new(settings) };
             self.demand(ServerId::Queues, Request::Queue(create));
         }
         if scenario.settings > 0 {
@@ -158,7 +158,7 @@ impl World {
                 imported.push(new);
                 continue;
             }
-            let send = manager::Request::Send { xid: None, producer: None, messages: vec![new] };
+            let send = leader::Request::Send { xid: None, producer: None, messages: vec![new] };
             let answer = self.audit_request(ServerId::Queues, Request::Queue(send));
             for what in plain_send(names::orders().to_string(), message, &answer) {
                 self.record(DRIVER, what);
@@ -173,12 +173,12 @@ impl World {
     fn try_to_overtake(&mut self) {
         let mut settings = SettingsInForce::default();
         settings.quota_messages = Some(2);
-        let create = manager::Request::CreateQueue { name: names::narrow(), settings: Arc::new(settings) };
+        let create = leader::Request::CreateQueue { name: names::narrow(), settings: Arc::new(settings) };
         self.demand(ServerId::Queues, Request::Queue(create));
         let body = NewBody::Inline(Bytes::from_static(b"note"));
         let message = NewMessage { queue: names::narrow(), properties: Properties::default(), body, deliver: None };
         let taken = [1, 2, 1].map(|count| {
-            let ask = manager::Request::SendInLine { line: 1, messages: vec![message.clone(); count] };
+            let ask = leader::Request::SendPipelined { line: 1, messages: vec![message.clone(); count] };
             self.audit_request(ServerId::Queues, Request::Queue(ask)).is_ok()
         });
         if taken != [true, false, false] {
@@ -302,7 +302,7 @@ fn job(scenario: &Scenario, slot: usize) -> Job {
 }
 
 /// The promises that the checker may demand of the run.
-fn terms(plan: &Plan) -> Terms {
+fn expectations(plan: &Plan) -> Expectations {
     let Scenario { clients, onward, invoices, .. } = plan.scenario;
     let of = |names: &[QueueName]| names.iter().map(ToString::to_string).collect();
     let all = queues();
@@ -316,7 +316,7 @@ fn terms(plan: &Plan) -> Terms {
         (1, _) => of(&all[..1]),
         _ => Vec::new(),
     };
-    Terms {
+    Expectations {
         // Filled in at the end, because faults may still be added.
         plan: String::new(),
         ordered,
@@ -328,7 +328,7 @@ fn terms(plan: &Plan) -> Terms {
         healthy_within: Some(HEALTHY.as_micros() as u64),
         // Under the nemesis time may jump while a server starts.
         starts_within: plan.scenario.random_faults.is_none().then_some(STARTS.as_micros() as u64),
-        judges: REQUIRED.map(str::to_owned).to_vec(),
+        required: REQUIRED.map(str::to_owned).to_vec(),
         // Becomes true when a server ends with something to recover.
         must_recover: false,
     }

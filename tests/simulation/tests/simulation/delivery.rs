@@ -24,7 +24,7 @@ mod mutants {
     /// Each mutant, with the property that notices it.
     const EXPECTED: [(Mutant, &str); 9] = [
         (Mutant::GivesOutgoingToSender, "A50"),
-        (Mutant::EndsWhatIsOnItsWay, "A30"),
+        (Mutant::ExpiresInFlight, "A30"),
         (Mutant::NumbersWithoutLeadership, "A30"),
         (Mutant::LeavesUncleared, "A30"),
         (Mutant::ArrivesInTwo, "A30"),

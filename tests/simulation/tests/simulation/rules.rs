@@ -7,130 +7,169 @@ use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault.
 const RULES: [(&str, &str, &[&str]); 36] = [
-    ("P1", "a late message about an old transaction ends a new one", &["names-again"]),
+    ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
-        "leader 1 proposes a decision and does not learn its fate; leader 2 sweeps the transaction; the decision is proposed \
-         again: message consumed, row rolled back",
+        "one leader proposes a decision without learning the result, the next leader's sweep rolls the transaction \
+         back, and the decision is proposed again, so the message is consumed but its row is rolled back",
         &["applies-stale-epochs"],
     ),
-    ("P3", "a staging copy rolls back production's branches", &["adopts-unasked"]),
-    ("P3", "an old `committed` row decides a new transaction of the same number", &["names-again"]),
+    ("P3", "a staging copy rolls back the production server's branches", &["adopts-without-operator"]),
+    ("P3", "an old `committed` row decides a new transaction that has the same id", &["reuses-transaction-ids"]),
     (
         "P4",
-        "a clock is set back by an hour, and for that hour nothing expires, times out or is swept",
-        &["stands-still"],
+        "after the clock is set back by an hour, nothing expires, times out or is swept for that hour",
+        &["freezes-clock"],
     ),
     (
         "P6",
-        "a message is consumed, and its row was rolled back without a word",
+        "a message is consumed although its row was silently rolled back",
         &["takes-rollback-for-commit", "goes-on-after-error"],
     ),
-    ("P8", "a client stopped for an hour prepares long after the recovery scan, and its locks stay", &["sweeps-once"]),
-    ("P8", "so do those of a backend that runs PREPARE when its connection is gone", &["sweeps-once"]),
-    ("P10", "the shipment is visible before the order's row", &["shows-held-sends"]),
+    (
+        "P8",
+        "a client that was paused for an hour prepares long after the recovery scan, and its locks are never \
+         released",
+        &["sweeps-once"],
+    ),
+    (
+        "P8",
+        "a database backend finishes PREPARE after its connection has closed, and its locks are never released",
+        &["sweeps-once"],
+    ),
+    ("P10", "the shipment message is visible before the order's row", &["shows-held-sends"]),
     (
         "P11",
-        "the queue is told \"rolled back\" while the row is committed",
+        "the queue work is rolled back although the row is committed",
         &["presumes-delegated", "takes-silence-for-rollback"],
     ),
     (
         "P11",
-        "somebody else reports a commit: the message is consumed, and its row rolls back",
+        "another client reports a commit, so the message is consumed while its row rolls back",
         &["believes-anybody", "commits-for-anybody"],
     ),
     (
         "P12",
-        "a row is seen that a power cut then takes away",
+        "the coordinator acts on a row that is then lost in a power failure",
         &["trusts-visible-row", "takes-doubt-for-rollback", "takes-unreachable-for-rollback"],
     ),
     (
         "P13",
-        "one of them turns it off inside of COMMIT, the client is told committed, and the power fails",
+        "a deferred trigger turns the setting off during COMMIT, and a transaction that was reported as committed \
+         is lost in a power failure",
         &["decides-without-flush"],
     ),
     (
         "P48",
-        "a deadlock rolls everything back, the next statement commits by itself, and the marker row says \"committed\" over half \
-         of the work",
+        "a deadlock rolls back the transaction, the next statement autocommits, and the marker row reports half of \
+         the work as committed",
         &["trusts-any-transaction", "writes-outside"],
     ),
-    ("P49", "the power fails, the binary log lacks the transaction, and recovery rolls it back", &["marks-unflushed"]),
+    (
+        "P49",
+        "after a power failure the transaction is missing from the binary log and the database rolls it back, so \
+         both the message and its row are lost",
+        &["marks-unflushed"],
+    ),
     (
         "P100",
-        "it rolls back the queues' half of a marker transaction, and the row is written twice",
+        "an external transaction manager rolls back the queue work of a marker transaction, and the row is written \
+         twice",
         &["ends-for-anybody"],
     ),
     (
         "P17",
-        "expiry takes a message between PREPARE and the decision: dead letter and row both exist",
+        "a message expires between PREPARE and the decision, so both its dead letter and its row exist",
         &["expires-held"],
     ),
     (
         "P19",
-        "a transaction was answered, and the next one overtakes it: order is inverted, and nobody finds what he was told of",
-        &["tells-out-of-order", "answers-before-services"],
+        "a later transaction overtakes one that was already reported as committed, so messages are out of order and \
+         a client cannot find what it just committed",
+        &["notifies-out-of-order", "responds-before-services"],
     ),
-    ("P22", "PostgreSQL is down for five retries and a good order is dead", &["blames-for-outages"]),
-    ("P103", "one message that its consumer cannot handle stops the queue for ever", &["ignores-unknown-causes"]),
-    ("P24", "another input under the same name passes for sent", &["takes-any-stream"]),
+    ("P22", "PostgreSQL is down for five retries, and a valid order is dead-lettered", &["blames-for-outages"]),
+    ("P103", "one message that its consumer cannot handle blocks the queue forever", &["ignores-unknown-causes"]),
+    (
+        "P24",
+        "different input under the same producer name is mistaken for input that was already sent",
+        &["takes-any-stream"],
+    ),
     (
         "Q1",
-        "an operator lowers the quota between PREPARE and the decision, and phase two is refused: the row is there, and the \
-         shipment is not",
+        "an operator lowers the quota between PREPARE and the decision, phase two is refused, and the row exists \
+         without its shipment message",
         &["refuses-prepared-when-full"],
     ),
     (
         "Q5",
-        "message 5 is refused because the queue is full, a consumer takes a message away, and message 6 stands before 5",
+        "message 5 is refused because the queue is full, a consumer frees capacity, and message 6 is queued ahead \
+         of message 5",
         &["overtakes-refusal"],
     ),
-    ("Q9", "a move is killed half way and run again, and half of the orders come twice", &["moves-in-two"]),
-    (
-        "Q13",
-        "a cancel is prepared together with its row \"cancelled\", the message becomes due and is handed out, and then the cancel commits",
-        &["delivers-cancelled"],
-    ),
-    ("Q20", "the queue is full, and the client repeats its send", &["remembers-refusals"]),
+    ("Q9", "a move is killed halfway and run again, and half of the orders are duplicated", &["moves-in-two"]),
     (
         "Q10",
-        "somebody deletes the queue that takes the dead letters of the orders, and the next bad order is gone",
+        "an operator deletes the queue that collects dead letters from orders, and the next failing order is lost",
         &["drops-without-target"],
     ),
     (
+        "Q13",
+        "a cancellation is prepared together with its database row, the message becomes due and is received, and \
+         then the cancellation commits",
+        &["delivers-cancelled"],
+    ),
+    (
+        "Q20",
+        "a client retries a send that a full queue refused and is told that it was already sent, although no \
+         message exists",
+        &["remembers-refusals"],
+    ),
+    (
         "P32",
-        "its time runs out at the source while it lies in the far side's log, and it is both delivered and dead",
-        &["ends-what-is-on-its-way"],
+        "a message expires at the source while it is in the destination's log, and is both delivered and \
+         dead-lettered",
+        &["expires-in-flight"],
     ),
     (
         "P33",
-        "a machine that was set back to a snapshot gives the same numbers to other orders, and these are thrown away as old",
+        "a host restored from a snapshot assigns the same numbers to different orders, and the destination discards \
+         them as duplicates",
         &["numbers-without-leadership"],
     ),
     (
         "P34",
-        "a source is killed and does not know what had left, and a delivered message expires",
+        "a killed source does not know which messages it had sent, and a delivered message expires",
         &["leaves-uncleared"],
     ),
-    ("P35", "the far side is killed between the two, and the order is there twice", &["arrives-in-two"]),
+    ("P35", "the destination is killed between the two writes, and the order arrives twice", &["arrives-in-two"]),
     (
         "P36",
-        "a full queue refuses the first message for now, takes the second one, and throws the first away as old",
+        "a full queue temporarily refuses the first message, accepts the second, and then discards the first as a \
+         duplicate",
         &["takes-gaps", "takes-delivered-for-new"],
     ),
     (
         "P37",
-        "the queue was missing, the answer is lost, somebody creates the queue, the repetition is told \"reached\", and the source \
-         removes a message that nobody has",
+        "the refusal for a missing queue is lost, the queue is created, the retry is confirmed as a duplicate, and \
+         the source removes a message that was never delivered",
         &["forgets-refusals"],
     ),
-    ("P39", "the far queue has room for half of an order, and a reader works with that half", &["splits-bundles"]),
+    (
+        "P39",
+        "the destination queue has capacity for half of an order, and a consumer processes that half",
+        &["splits-bundles"],
+    ),
     (
         "S6",
-        "a session of yesterday goes on receiving for a user that has left",
-        &["judges-at-the-door", "forgets-a-right"],
+        "a session opened yesterday keeps receiving messages for a user who has been removed",
+        &["authorizes-only-at-connect", "skips-permission-check"],
     ),
-    ("S25", "whoever sends first reads and purges what all others send there", &["gives-outgoing-to-sender"]),
+    (
+        "S25",
+        "the first sender can read and purge everything that other users send to that queue",
+        &["gives-outgoing-to-sender"],
+    ),
 ];
 
 /// The text after each `*Else:*`, with its rule.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use handfast_checker::judge;
+use handfast_checker::check_history;
 use handfast_simulation::plan::Mutant;
 use handfast_simulation::probes::Probe;
 use handfast_simulation::swarm::{self, Swarm};
@@ -37,7 +37,7 @@ fn properties_are_not_idle() {
     let mut checked: BTreeMap<&str, u64> = BTreeMap::new();
     for seed in 0..500 {
         let ran = swarm::try_seed(seed, Mutant::None).unwrap_or_else(|failed| panic!("{failed}"));
-        for verdict in judge(&ran.history).verdicts {
+        for verdict in check_history(&ran.history).verdicts {
             *checked.entry(verdict.id).or_default() += verdict.checks;
         }
     }

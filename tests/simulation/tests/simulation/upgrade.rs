@@ -8,8 +8,8 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use handfast_checker::check_history;
 use handfast_checker::history::{EventKind, Finding, History};
-use handfast_checker::judge;
 use handfast_simulation::fixture::{ServerFixture, UpgradeFixture};
 use handfast_simulation::plan::{CommitMode, Keyword, Plan};
 use handfast_simulation::world::World;
@@ -130,7 +130,7 @@ fn upgrade_fixtures_are_read_unchanged() {
             history.push(0, "queues", EventKind::Audit(Finding::Upgraded { from, digest, written }));
         }
     }
-    let report = judge(&history);
+    let report = check_history(&history);
     let verdict = report.verdicts.iter().find(|verdict| verdict.id == "A19").unwrap();
     assert!(verdict.wrong.is_empty(), "{}", differing.join("\n"));
     assert_eq!(verdict.checks, history.events.len() as u64);

@@ -17,7 +17,7 @@ use handfast_queue::state::State;
 use handfast_queue::{
     Body, BodyId, Command, Done, MessageKey, OutgoingMessage, QueueId, Refused, StageId, StoredMessage, Work,
 };
-use handfast_store::{Family, MemStore, Overlay, Store, StoreError, Visit, Write, WriteBatch};
+use handfast_store::{Family, MemStore, Overlay, ScanCallback, Store, StoreError, Write, WriteBatch};
 
 use crate::state::world::{Entry, World, apart, dump, id, message, receives, sends, small, xid};
 
@@ -335,7 +335,7 @@ impl Store for Watched<'_> {
         self.store.get(family, key)
     }
 
-    fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut Visit<'_>) -> Result<(), StoreError> {
+    fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut ScanCallback<'_>) -> Result<(), StoreError> {
         self.scanned.borrow_mut().push((start.to_vec(), end.to_vec()));
         self.store.scan(family, start, end, visit)
     }

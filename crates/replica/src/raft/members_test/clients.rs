@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use handfast_coordinator::{self as coordinator, KnownOutcome};
 use handfast_protocol::{Caller, ConnectionId, GlobalId, Properties, QueueName, RequestId};
-use handfast_queue::manager::{self, NewBody, NewMessage, RequestRefused};
+use handfast_queue::leader::{self, NewBody, NewMessage, RequestRefused};
 use handfast_state_machine::{Answer, Event, Refusal, Request, local_branch};
 use handfast_wal::disk::SplitMix64;
 
@@ -156,16 +156,16 @@ fn unknown(step: &Step, checker: &mut Checker) {
 }
 
 fn request_of(step: &Step) -> Request {
-    let receive = |xid| manager::Request::Receive { xid, queue: queue(QUEUES[0]), wait: Duration::ZERO };
+    let receive = |xid| leader::Request::Receive { xid, queue: queue(QUEUES[0]), wait: Duration::ZERO };
     let send = |xid, name, body: &String| {
         let body = NewBody::Inline(Bytes::copy_from_slice(body.as_bytes()));
         let message = NewMessage { queue: queue(name), properties: Properties::default(), body, deliver: None };
-        manager::Request::Send { xid, producer: None, messages: vec![message] }
+        leader::Request::Send { xid, producer: None, messages: vec![message] }
     };
     match step {
         Step::Create(at) => {
             let settings = Arc::default();
-            Request::Queue(manager::Request::CreateQueue { name: queue(QUEUES[*at]), settings })
+            Request::Queue(leader::Request::CreateQueue { name: queue(QUEUES[*at]), settings })
         }
         Step::Send(body) => Request::Queue(send(None, QUEUES[0], body)),
         Step::Receive => Request::Queue(receive(None)),
@@ -181,7 +181,7 @@ fn request_of(step: &Step) -> Request {
 /// Reports the response to the checker, and returns the next step.
 fn after(step: Step, answer: Answer, checker: &mut Checker) -> Result<Option<Step>, Violation> {
     use coordinator::Answer::{Begun, Outcome};
-    use manager::Answer::{Done, NoMessage, Received, Sent};
+    use leader::Answer::{Done, NoMessage, Received, Sent};
     Ok(match (step, answer) {
         (Step::Create(_), Answer::Queue(Done)) => None,
         (Step::Send(body), Answer::Queue(Sent { .. })) => {
@@ -211,11 +211,11 @@ pub(super) fn left(leader: &Shell) -> Result<Vec<(&'static str, String)>, Violat
     for name in QUEUES.into_iter().chain([DEAD_LETTERS]) {
         let mut after = None;
         loop {
-            let peek = manager::Request::Peek { queue: queue(name), after, limit: PAGE, body_bytes: PAGE, held: false };
+            let peek = leader::Request::Peek { queue: queue(name), after, limit: PAGE, body_bytes: PAGE, held: false };
             let caller = Caller::administrator(RequestId(0), ConnectionId(0));
             leader.step(Event::Request { caller, ask: Request::Queue(peek) });
             let page = match leader.state().answers.pop() {
-                Some((_, Ok(Answer::Queue(manager::Answer::Peeked(page))))) => page,
+                Some((_, Ok(Answer::Queue(leader::Answer::Peeked(page))))) => page,
                 Some((_, Err(Refusal::Queue(RequestRefused::QueueNotFound { .. })))) => break,
                 other => return Err(Violation(format!("a look into {name} is answered {other:?}"))),
             };

@@ -3,38 +3,38 @@
 use std::time::Duration;
 
 use handfast_protocol::Xid;
-use handfast_queue::{Blame, manager};
+use handfast_queue::{Blame, leader};
 use handfast_state_machine::{Request, local_branch};
 use handfast_wire::{Malformed, v1};
 
 use super::PAGE_MAX;
 
-pub fn start(wire: v1::BranchStart) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::Start { xid: xid(wire.xid)?, timeout: Duration::from_millis(wire.timeout_ms) })
+pub fn start(wire: v1::BranchStart) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::Start { xid: xid(wire.xid)?, timeout: Duration::from_millis(wire.timeout_ms) })
 }
 
-pub fn end(wire: v1::BranchEnd) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::End { xid: xid(wire.xid)? })
+pub fn end(wire: v1::BranchEnd) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::End { xid: xid(wire.xid)? })
 }
 
-pub fn prepare(wire: v1::BranchPrepare) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::Prepare { xid: xid(wire.xid)? })
+pub fn prepare(wire: v1::BranchPrepare) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::Prepare { xid: xid(wire.xid)? })
 }
 
-pub fn commit(wire: v1::BranchCommit) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::Commit { xid: xid(wire.xid)?, one_phase: wire.one_phase })
+pub fn commit(wire: v1::BranchCommit) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::Commit { xid: xid(wire.xid)?, one_phase: wire.one_phase })
 }
 
-pub fn rollback(wire: v1::BranchRollback) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::Rollback { xid: xid(wire.xid)?, blame: wire.blame.and_then(blame) })
+pub fn rollback(wire: v1::BranchRollback) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::Rollback { xid: xid(wire.xid)?, blame: wire.blame.and_then(blame) })
 }
 
-pub fn forget(wire: v1::BranchForget) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::Forget { xid: xid(wire.xid)? })
+pub fn forget(wire: v1::BranchForget) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::Forget { xid: xid(wire.xid)? })
 }
 
-pub fn recover(wire: v1::BranchRecover) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::Recover {
+pub fn recover(wire: v1::BranchRecover) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::Recover {
         after: wire.after.map(Xid::try_from).transpose()?,
         limit: (wire.limit as usize).min(PAGE_MAX),
     })

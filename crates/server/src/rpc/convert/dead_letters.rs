@@ -2,25 +2,25 @@
 
 use handfast_protocol::{MessageId, QueueName};
 use handfast_queue::state::DeadLetterGroup;
-use handfast_queue::{GroupId, manager};
+use handfast_queue::{GroupId, leader};
 use handfast_wire::{Malformed, v1};
 
-pub fn show(wire: &v1::ShowDeadLetter) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::ShowDeadLetter { id: wire.id.parse()? })
+pub fn show(wire: &v1::ShowDeadLetter) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::ShowDeadLetter { id: wire.id.parse()? })
 }
 
-pub fn return_to_queue(wire: v1::ReturnDeadLetters) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::ReturnDeadLetters {
+pub fn return_to_queue(wire: v1::ReturnDeadLetters) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::ReturnDeadLetters {
         ids: wire.ids.iter().map(|id| id.parse::<MessageId>()).collect::<Result<_, _>>()?,
         to: wire.to.map(QueueName::new).transpose()?,
     })
 }
 
-pub fn end_group(wire: v1::EndDeadLetterGroup) -> Result<manager::Request, Malformed> {
+pub fn end_group(wire: v1::EndDeadLetterGroup) -> Result<leader::Request, Malformed> {
     let group = GroupId::of_text(&wire.group).ok_or(Malformed::Group(wire.group))?;
     Ok(match wire.discard {
-        true => manager::Request::DiscardGroup { group },
-        false => manager::Request::ReturnGroup { group, to: wire.to.map(QueueName::new).transpose()? },
+        true => leader::Request::DiscardGroup { group },
+        false => leader::Request::ReturnGroup { group, to: wire.to.map(QueueName::new).transpose()? },
     })
 }
 

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use handfast_protocol::{QueueName, Timestamp};
 use handfast_queue::SettingsInForce;
-use handfast_queue::manager::{self, QueueView};
+use handfast_queue::leader::{self, QueueView};
 use handfast_wire::{Malformed, v1};
 
-pub fn create(wire: v1::CreateQueue) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::CreateQueue { name: QueueName::new(wire.name)?, settings: Arc::new(settings(wire.settings)) })
+pub fn create(wire: v1::CreateQueue) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::CreateQueue { name: QueueName::new(wire.name)?, settings: Arc::new(settings(wire.settings)) })
 }
 
 fn settings(wire: Option<v1::QueueSettings>) -> SettingsInForce {
@@ -17,30 +17,30 @@ fn settings(wire: Option<v1::QueueSettings>) -> SettingsInForce {
     SettingsInForce::allowing(max_attempts, wire.max_abandoned.unwrap_or(default.max_abandoned))
 }
 
-pub fn set(wire: v1::SetQueue) -> Result<manager::Request, Malformed> {
+pub fn set(wire: v1::SetQueue) -> Result<leader::Request, Malformed> {
     let (name, changes) = (QueueName::new(wire.name)?, v1::Setting::read(&wire.settings)?);
     if !wire.create {
-        return Ok(manager::Request::SetQueue { name, changes });
+        return Ok(leader::Request::SetQueue { name, changes });
     }
     let default = SettingsInForce::default();
     let settings = Arc::new(default.changed(&changes.completed(&default))?);
-    Ok(manager::Request::CreateQueue { name, settings })
+    Ok(leader::Request::CreateQueue { name, settings })
 }
 
-pub fn delete(wire: v1::DeleteQueue) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::DeleteQueue { name: QueueName::new(wire.name)?, discard: wire.discard, journal: wire.journal })
+pub fn delete(wire: v1::DeleteQueue) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::DeleteQueue { name: QueueName::new(wire.name)?, discard: wire.discard, journal: wire.journal })
 }
 
-pub fn purge(wire: v1::PurgeQueue) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::Purge { name: QueueName::to_read(wire.name)?, to_dead_letter: wire.to_dead_letter })
+pub fn purge(wire: v1::PurgeQueue) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::Purge { name: QueueName::to_read(wire.name)?, to_dead_letter: wire.to_dead_letter })
 }
 
-pub fn show(wire: v1::ShowQueue) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::ShowQueue { name: QueueName::to_read(wire.name)? })
+pub fn show(wire: v1::ShowQueue) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::ShowQueue { name: QueueName::to_read(wire.name)? })
 }
 
-pub fn move_messages(wire: v1::MoveQueue) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::MoveQueue {
+pub fn move_messages(wire: v1::MoveQueue) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::MoveQueue {
         name: QueueName::to_read(wire.name)?,
         to: QueueName::new(wire.to)?,
         count: wire.count,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use handfast_protocol::limits::{CHUNK_BYTES_MAX, ERROR_TEXT_BYTES_MAX};
 use handfast_protocol::{MessageId, QueueName};
-use handfast_queue::manager::{self, Received, Way};
+use handfast_queue::leader::{self, MoveTarget, Received};
 use handfast_queue::{BodyId, MessageKey, QueueId};
 use handfast_state_machine::Request;
 use handfast_wire::{Malformed, v1};
@@ -18,7 +18,7 @@ pub fn receive(wire: v1::Receive) -> Result<Request, Malformed> {
     let v1::Receive { transaction: within, begin, queue, wait_ms } = wire;
     let wait = Duration::from_millis(wait_ms);
     Ok(match begin {
-        None => Request::Queue(manager::Request::Receive {
+        None => Request::Queue(leader::Request::Receive {
             xid: transaction(within)?,
             queue: QueueName::to_read(queue)?,
             wait,
@@ -32,14 +32,14 @@ pub fn receive(wire: v1::Receive) -> Result<Request, Malformed> {
     })
 }
 
-pub fn receive_at(wire: v1::ReceiveAt) -> Result<manager::Request, Malformed> {
+pub fn receive_at(wire: v1::ReceiveAt) -> Result<leader::Request, Malformed> {
     let MessageKey { band, sequence, .. } = message_key(wire.place.ok_or(Malformed::Missing("place"))?);
     let xid = required_transaction(wire.transaction)?;
-    Ok(manager::Request::ReceiveAt { xid, queue: QueueName::to_read(wire.queue)?, place: (band, sequence) })
+    Ok(leader::Request::ReceiveAt { xid, queue: QueueName::to_read(wire.queue)?, place: (band, sequence) })
 }
 
-pub fn peek(wire: v1::Peek) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::Peek {
+pub fn peek(wire: v1::Peek) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::Peek {
         queue: QueueName::to_read(wire.queue)?,
         after: wire.after.map(message_key),
         limit: (wire.limit as usize).min(PEEK_MAX),
@@ -48,9 +48,9 @@ pub fn peek(wire: v1::Peek) -> Result<manager::Request, Malformed> {
     })
 }
 
-pub fn peek_back(wire: v1::PeekBack) -> Result<manager::Request, Malformed> {
+pub fn peek_back(wire: v1::PeekBack) -> Result<leader::Request, Malformed> {
     let MessageKey { band, sequence, .. } = message_key(wire.before.ok_or(Malformed::Missing("before"))?);
-    Ok(manager::Request::PeekBack {
+    Ok(leader::Request::PeekBack {
         queue: QueueName::to_read(wire.queue)?,
         before: (band, sequence),
         limit: (wire.limit as usize).min(PEEK_MAX),
@@ -59,33 +59,30 @@ pub fn peek_back(wire: v1::PeekBack) -> Result<manager::Request, Malformed> {
     })
 }
 
-pub fn read_body(wire: v1::ReadBody) -> manager::Request {
-    manager::Request::ReadBody { body: BodyId(wire.body), part: wire.part }
+pub fn read_body(wire: v1::ReadBody) -> leader::Request {
+    leader::Request::ReadBody { body: BodyId(wire.body), part: wire.part }
 }
 
-pub fn open_exclusive(wire: v1::OpenExclusive) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::OpenExclusive {
-        queue: QueueName::new(wire.queue)?,
-        wait: Duration::from_millis(wire.wait_ms),
-    })
+pub fn open_exclusive(wire: v1::OpenExclusive) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::OpenExclusive { queue: QueueName::new(wire.queue)?, wait: Duration::from_millis(wire.wait_ms) })
 }
 
-pub fn close_exclusive(wire: v1::CloseExclusive) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::CloseExclusive { queue: QueueName::new(wire.queue)? })
+pub fn close_exclusive(wire: v1::CloseExclusive) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::CloseExclusive { queue: QueueName::new(wire.queue)? })
 }
 
-pub fn move_received(wire: v1::MoveMessage) -> Result<manager::Request, Malformed> {
+pub fn move_received(wire: v1::MoveMessage) -> Result<leader::Request, Malformed> {
     use v1::move_message::To;
     let xid = required_transaction(wire.transaction)?;
     let (id, from) = (wire.id.parse::<MessageId>()?, message_key(wire.key.ok_or(Malformed::Missing("key"))?));
     let way = match wire.to.ok_or(Malformed::Missing("to"))? {
-        To::Queue(queue) => Way::To(QueueName::new(queue)?),
+        To::Queue(queue) => MoveTarget::To(QueueName::new(queue)?),
         To::Rejected(mut error) => {
             error.truncate(error.floor_char_boundary(ERROR_TEXT_BYTES_MAX));
-            Way::Rejected(error)
+            MoveTarget::Rejected(error)
         }
     };
-    Ok(manager::Request::MoveReceived { xid, id, from, way })
+    Ok(leader::Request::MoveReceived { xid, id, from, way })
 }
 
 fn message_key(wire: v1::MessageKey) -> MessageKey {

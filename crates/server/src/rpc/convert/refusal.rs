@@ -1,7 +1,7 @@
 //! Encodes refusals. Each has a code for applications, and a message that names the object, the cause and the remedy.
 
 use handfast_queue as queue;
-use handfast_queue::manager;
+use handfast_queue::leader;
 use handfast_state_machine::Refusal;
 use handfast_wire::v1::refusal::Code;
 use handfast_wire::{Malformed, v1};
@@ -21,7 +21,7 @@ pub fn refusal(refusal: &Refusal) -> v1::Reply {
         Refusal::Unknown => Code::Unknown,
     };
     let expected = match refusal {
-        Refusal::Queue(manager::RequestRefused::Refused(queue::Refused::ProducerGap { expected, .. })) => *expected,
+        Refusal::Queue(leader::RequestRefused::Refused(queue::Refused::ProducerGap { expected, .. })) => *expected,
         _ => 0,
     };
     answer(code, refusal.to_string(), expected)
@@ -47,8 +47,8 @@ fn answer(code: Code, text: String, expected: u64) -> v1::Reply {
     v1::Reply { answer: Some(v1::reply::Answer::Refusal(refusal)) }
 }
 
-fn queue_refusal_code(refused: &manager::RequestRefused) -> Code {
-    use manager::RequestRefused;
+fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
+    use leader::RequestRefused;
     match refused {
         RequestRefused::QueueNotFound { .. } | RequestRefused::PartUnused { .. } => Code::QueueNotFound,
         RequestRefused::NoRemote { .. } => Code::QueueNotFound,
@@ -75,7 +75,7 @@ fn queue_refusal_code(refused: &manager::RequestRefused) -> Code {
         RequestRefused::BehindRefused | RequestRefused::BehindOthers { .. } => Code::AccessDenied,
         RequestRefused::DeadLetterQuota
         | RequestRefused::ThereAlready { .. }
-        | RequestRefused::NoQueueOfLetters { .. }
+        | RequestRefused::InvalidDeadLetterQueue { .. }
         | RequestRefused::HasJournal { .. }
         | RequestRefused::NoJournal { .. }
         | RequestRefused::InJournal { .. } => Code::Invalid,
@@ -87,7 +87,7 @@ fn queue_refusal_code(refused: &manager::RequestRefused) -> Code {
         RequestRefused::ClosedToReceives { .. } => Code::Closed,
         RequestRefused::NotReceived { .. }
         | RequestRefused::MovedAlready { .. }
-        | RequestRefused::DeadAlready { .. } => Code::Invalid,
+        | RequestRefused::AlreadyDeadLetter { .. } => Code::Invalid,
         RequestRefused::TooMuchActive { .. }
         | RequestRefused::TooMuchStaged { .. }
         | RequestRefused::TooManyWaiting { .. }

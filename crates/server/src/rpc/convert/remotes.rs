@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use handfast_coordinator::Identity;
 use handfast_protocol::{CoordinatorId, DeliveryPlace, Incarnation, MessageId, QueueName, RemoteName};
-use handfast_queue::manager::{Incoming, IncomingBundle, IncomingMessage, Taken};
+use handfast_queue::leader::{Incoming, IncomingBundle, IncomingMessage, Taken};
 use handfast_state_machine::{Approach, Attached, RemoteAnswer, RemoteRequest, RemoteView};
 use handfast_wire::v1::change_remote::Change;
 use handfast_wire::v1::reply::Answer as Wire;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use handfast_coordinator as coordinator;
 use handfast_protocol::{ResourceKind, ResourceName};
-use handfast_queue::manager;
+use handfast_queue::leader;
 use handfast_state_machine::{RemoteRequest, Request};
 use handfast_wire::v1::request::Ask;
 use handfast_wire::{Malformed, v1};
@@ -51,7 +51,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::SetQueue(wire) => Request::Queue(queues::set(wire)?),
         Ask::DeleteQueue(wire) => Request::Queue(queues::delete(wire)?),
         Ask::PurgeQueue(wire) => Request::Queue(queues::purge(wire)?),
-        Ask::ListQueues(_) => Request::Queue(manager::Request::ListQueues),
+        Ask::ListQueues(_) => Request::Queue(leader::Request::ListQueues),
         Ask::ShowQueue(wire) => Request::Queue(queues::show(wire)?),
         Ask::MoveQueue(wire) | Ask::MoveSpan(wire) => Request::Queue(queues::move_messages(wire)?),
 
@@ -72,7 +72,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
 
         Ask::ShowDeadLetter(wire) => Request::Queue(dead_letters::show(&wire)?),
         Ask::ReturnDeadLetters(wire) => Request::Queue(dead_letters::return_to_queue(wire)?),
-        Ask::ListDeadLetterGroups(_) => Request::Queue(manager::Request::ListGroups),
+        Ask::ListDeadLetterGroups(_) => Request::Queue(leader::Request::ListGroups),
         Ask::EndDeadLetterGroup(wire) => Request::Queue(dead_letters::end_group(wire)?),
 
         Ask::BranchStart(wire) => Request::Queue(branches::start(wire)?),

@@ -1,6 +1,6 @@
 //! Encodes the state machine's responses.
 
-use handfast_queue::manager;
+use handfast_queue::leader;
 use handfast_queue::state::ProducerPlace;
 use handfast_state_machine::Answer;
 use handfast_wire::v1;
@@ -32,8 +32,8 @@ pub fn reply(answer: Answer) -> v1::Reply {
     v1::Reply { answer: Some(answer) }
 }
 
-fn encode_queue_response(answer: manager::Answer) -> Wire {
-    use manager::Answer;
+fn encode_queue_response(answer: leader::Answer) -> Wire {
+    use leader::Answer;
     match answer {
         Answer::Done => Wire::Done(v1::Done::default()),
         Answer::Queues(queues) | Answer::Found { page: queues, .. } => {

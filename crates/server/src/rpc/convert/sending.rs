@@ -5,13 +5,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
 use handfast_protocol::{MessageId, MessageInvalid, ProducerName, ProducerSequence, Properties, QueueName, Timestamp};
-use handfast_queue::manager::{self, Deliver, NewBody, NewMessage};
+use handfast_queue::leader::{self, Deliver, NewBody, NewMessage};
 use handfast_queue::{BodyId, Load};
 use handfast_wire::{Malformed, v1};
 
 use super::branches::{required_transaction, transaction};
 
-pub fn send(wire: v1::Send) -> Result<manager::Request, Malformed> {
+pub fn send(wire: v1::Send) -> Result<leader::Request, Malformed> {
     let v1::Send { transaction: by, producer, messages, line, once } = wire;
     let messages = new_messages(messages)?;
     if !once.is_empty() {
@@ -19,33 +19,33 @@ pub fn send(wire: v1::Send) -> Result<manager::Request, Malformed> {
             return Err(Malformed::OnceInTransaction);
         }
         let id = ProducerName::new(once).map_err(|invalid| Malformed::Once(invalid.0))?;
-        return Ok(manager::Request::SendOnce { id, messages });
+        return Ok(leader::Request::SendOnce { id, messages });
     }
     if by.is_none() && producer.is_none() && line > 0 {
-        return Ok(manager::Request::SendInLine { line, messages });
+        return Ok(leader::Request::SendPipelined { line, messages });
     }
     let producer = producer.map(ProducerSequence::try_from).transpose()?;
-    Ok(manager::Request::Send { xid: transaction(by)?, producer, messages })
+    Ok(leader::Request::Send { xid: transaction(by)?, producer, messages })
 }
 
-pub fn stage_body(wire: v1::StageBody) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::StageBody { body: (wire.body != 0).then_some(BodyId(wire.body)), bytes: chunk(wire.bytes)? })
+pub fn stage_body(wire: v1::StageBody) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::StageBody { body: (wire.body != 0).then_some(BodyId(wire.body)), bytes: chunk(wire.bytes)? })
 }
 
-pub fn show_producer(wire: v1::ShowProducer) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::ShowProducer { producer: ProducerName::new(wire.producer)? })
+pub fn show_producer(wire: v1::ShowProducer) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::ShowProducer { producer: ProducerName::new(wire.producer)? })
 }
 
-pub fn reserve(wire: v1::AskRoom) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::AskRoom {
+pub fn reserve(wire: v1::AskRoom) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::ReserveCapacity {
         queue: QueueName::new(wire.queue)?,
         load: Load { messages: wire.messages, bytes: wire.bytes },
         wait: Duration::from_millis(wire.wait_ms),
     })
 }
 
-pub fn cancel(wire: v1::CancelMessage) -> Result<manager::Request, Malformed> {
-    Ok(manager::Request::Cancel {
+pub fn cancel(wire: v1::CancelMessage) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::Cancel {
         xid: required_transaction(wire.transaction)?,
         queue: QueueName::new(wire.queue)?,
         id: wire.id.parse::<MessageId>()?,

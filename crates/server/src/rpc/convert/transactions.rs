@@ -216,7 +216,7 @@ pub fn refusal_code(refused: &coordinator::RequestRefused) -> Code {
     match refused {
         RequestRefused::NotActive { .. } | RequestRefused::OtherSession { .. } => Code::TransactionNotActive,
         RequestRefused::RolledBack { .. } => Code::RolledBack,
-        RequestRefused::CommitUnderWay { .. } => Code::CommitUnderWay,
+        RequestRefused::CommitInProgress { .. } => Code::CommitUnderWay,
         RequestRefused::UnknownResource { .. } => Code::NotFound,
         RequestRefused::NotAttached { .. }
         | RequestRefused::Ahead { .. }
@@ -231,7 +231,7 @@ pub fn refusal_code(refused: &coordinator::RequestRefused) -> Code {
         RequestRefused::TooManyBranches { .. } | RequestRefused::TextTooLong { .. } => Code::TooLarge,
         RequestRefused::TooManyTransactions { .. } | RequestRefused::TooManyWaiting { .. } => Code::TooMuch,
         RequestRefused::DatabaseDisagrees { .. } => Code::DatabaseDisagrees,
-        RequestRefused::DatabaseSilent { .. } => Code::Resource,
+        RequestRefused::DatabaseUnavailable { .. } => Code::Resource,
         RequestRefused::Refused(refused) => command_refusal_code(refused),
         RequestRefused::Unknown => Code::Unknown,
     }

@@ -173,7 +173,7 @@ impl Worker {
 fn may_have_happened(refusal: &Refusal) -> bool {
     match refusal {
         Refusal::Coordinator(refused) => {
-            matches!(**refused, RequestRefused::Unknown | RequestRefused::CommitUnderWay { .. })
+            matches!(**refused, RequestRefused::Unknown | RequestRefused::CommitInProgress { .. })
         }
         _ => false,
     }

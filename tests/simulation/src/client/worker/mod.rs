@@ -7,7 +7,7 @@ mod step;
 mod working;
 
 use handfast_coordinator as coordinator;
-use handfast_queue::{Blame, manager};
+use handfast_queue::{Blame, leader};
 use handfast_state_machine::Request;
 
 use crate::client::{ClientAction, ClientOutcome, Job, RequestResult};
@@ -171,7 +171,7 @@ impl Worker {
     fn begin_anew(&mut self) {
         if self.job.reads_alone && !self.holds {
             self.step = Step::Opening;
-            let ask = manager::Request::OpenExclusive { queue: self.job.from.clone(), wait: CLIENT_WAIT };
+            let ask = leader::Request::OpenExclusive { queue: self.job.from.clone(), wait: CLIENT_WAIT };
             return self.ask_queues(ask);
         }
         let timeout = self.job.timeout;
@@ -231,17 +231,17 @@ impl Worker {
     fn look(&mut self) {
         self.step = Step::Looking;
         self.was_last = self.is_last;
-        self.ask_queues(manager::Request::ShowQueue { name: self.job.from.clone() });
+        self.ask_queues(leader::Request::ShowQueue { name: self.job.from.clone() });
     }
 
     fn roll_back_branch(&mut self) {
         let attempt = self.attempt.as_mut().expect("only an open transaction has a branch");
         attempt.has_branch = false;
         let (xid, blame) = (attempt.xid.clone(), attempt.blame.clone());
-        self.ask_queues(manager::Request::Rollback { xid, blame });
+        self.ask_queues(leader::Request::Rollback { xid, blame });
     }
 
-    fn ask_queues(&mut self, ask: manager::Request) {
+    fn ask_queues(&mut self, ask: leader::Request) {
         self.actions.push(ClientAction::Ask { server: ServerId::Queues, ask: Request::Queue(ask) });
     }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use handfast_coordinator as coordinator;
 use handfast_protocol::{Properties, ResourceKind};
-use handfast_queue::manager::{self, NewBody, NewMessage, RequestRefused, Way};
+use handfast_queue::leader::{self, MoveTarget, NewBody, NewMessage, RequestRefused};
 use handfast_state_machine::{Answer, Refusal, Request};
 
 use super::Worker;
@@ -26,7 +26,7 @@ impl Worker {
             RequestResult::Answer(Err(_)) | RequestResult::Lost | RequestResult::Unreachable => return self.refused(),
         };
         match (self.step, answer) {
-            (Step::Opening, Answer::Queue(manager::Answer::Done)) => {
+            (Step::Opening, Answer::Queue(leader::Answer::Done)) => {
                 self.holds = true;
                 self.actions.push(ClientAction::KeepAlive);
                 self.begin_anew();
@@ -44,9 +44,9 @@ impl Worker {
                 self.step = Step::StartingBranch;
                 let xid = enlisted.xid;
                 self.attempt.as_mut().expect("it has begun").xid = xid.clone();
-                self.ask_queues(manager::Request::Start { xid, timeout: self.job.timeout });
+                self.ask_queues(leader::Request::Start { xid, timeout: self.job.timeout });
             }
-            (Step::StartingBranch, Answer::Queue(manager::Answer::Done)) => {
+            (Step::StartingBranch, Answer::Queue(leader::Answer::Done)) => {
                 self.attempt.as_mut().expect("it has begun").has_branch = true;
                 self.receive();
             }
@@ -54,22 +54,22 @@ impl Worker {
                 self.attempt = Some(Attempt::new(id));
                 self.has_message(&received);
             }
-            (Step::BeginReceiving, Answer::Queue(manager::Answer::NoMessage)) => {
+            (Step::BeginReceiving, Answer::Queue(leader::Answer::NoMessage)) => {
                 self.retries = 0;
                 self.look();
             }
-            (Step::Receiving, Answer::Queue(manager::Answer::Received(received))) => self.has_message(&received),
-            (Step::ReadingBody, Answer::Queue(manager::Answer::BodyPart(body))) => self.received(&body),
-            (Step::Receiving, Answer::Queue(manager::Answer::NoMessage)) => self.found_nothing(),
+            (Step::Receiving, Answer::Queue(leader::Answer::Received(received))) => self.has_message(&received),
+            (Step::ReadingBody, Answer::Queue(leader::Answer::BodyPart(body))) => self.received(&body),
+            (Step::Receiving, Answer::Queue(leader::Answer::NoMessage)) => self.found_nothing(),
             (Step::EnlistingDatabase, Answer::Coordinator(coordinator::Answer::Enlisted(_))) => {
                 self.insert();
             }
-            (Step::Sending, Answer::Queue(manager::Answer::Sent { .. } | manager::Answer::Done)) => {
+            (Step::Sending, Answer::Queue(leader::Answer::Sent { .. } | leader::Answer::Done)) => {
                 self.attempt.as_mut().expect("it has begun").sent += 1;
                 self.send();
             }
-            (Step::EndingBranch, Answer::Queue(manager::Answer::Done)) => self.make_ready(),
-            (Step::Looking, Answer::Queue(manager::Answer::Queue(view))) => {
+            (Step::EndingBranch, Answer::Queue(leader::Answer::Done)) => self.make_ready(),
+            (Step::Looking, Answer::Queue(leader::Answer::Queue(view))) => {
                 if view.messages == 0 && self.was_last {
                     self.step = Step::Finished;
                     self.actions.push(ClientAction::Leave);
@@ -85,7 +85,7 @@ impl Worker {
     fn lost_exclusivity(&mut self) {
         if self.holds {
             self.holds = false;
-            let close = Request::Queue(manager::Request::CloseExclusive { queue: self.job.from.clone() });
+            let close = Request::Queue(leader::Request::CloseExclusive { queue: self.job.from.clone() });
             self.actions.push(ClientAction::Tell { server: ServerId::Queues, ask: close });
         }
     }
@@ -98,17 +98,17 @@ impl Worker {
     fn receive(&mut self) {
         self.step = Step::Receiving;
         let xid = Some(self.attempt().xid.clone());
-        self.ask_queues(manager::Request::Receive { xid, queue: self.job.from.clone(), wait: CLIENT_WAIT });
+        self.ask_queues(leader::Request::Receive { xid, queue: self.job.from.clone(), wait: CLIENT_WAIT });
     }
 
-    fn has_message(&mut self, received: &manager::Received) {
+    fn has_message(&mut self, received: &leader::Received) {
         let message = &received.message;
         self.attempt.as_mut().expect("it has begun").received =
             Some((message.id, received.key, message.properties.label.clone()));
         match received.apart {
             Some((body, _)) => {
                 self.step = Step::ReadingBody;
-                self.ask_queues(manager::Request::ReadBody { body, part: 0 });
+                self.ask_queues(leader::Request::ReadBody { body, part: 0 });
             }
             None => self.received(&received.message.body),
         }
@@ -162,11 +162,11 @@ impl Worker {
         self.step = Step::Sending;
         let Attempt { id, xid, sent, received, .. } = self.attempt();
         if let Some((id, from, _)) = received.clone().filter(|_| self.job.moves && *sent == 0 && id.sequence % 4 < 2) {
-            let (xid, way) = (xid.clone(), Way::To(self.job.to.clone()));
-            return self.ask_queues(manager::Request::MoveReceived { xid, id, from, way });
+            let (xid, way) = (xid.clone(), MoveTarget::To(self.job.to.clone()));
+            return self.ask_queues(leader::Request::MoveReceived { xid, id, from, way });
         }
         let (xid, messages) = (Some(xid.clone()), vec![next]);
-        self.ask_queues(manager::Request::Send { xid, producer: None, messages });
+        self.ask_queues(leader::Request::Send { xid, producer: None, messages });
     }
 
     /// The messages to send for the order: the shipment, and the invoice if the client sends one.
@@ -191,7 +191,7 @@ impl Worker {
         }
         self.step = Step::EndingBranch;
         let xid = self.attempt().xid.clone();
-        self.ask_queues(manager::Request::End { xid });
+        self.ask_queues(leader::Request::End { xid });
     }
 
     fn make_ready(&mut self) {

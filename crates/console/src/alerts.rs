@@ -1,0 +1,304 @@
+//! Derives the overview's alerts from the server's state. Alerts are ordered by urgency, and each one states the
+//! consequence of ignoring it.
+
+use std::time::Duration;
+
+use handfast_client::{DeadLetterGroup, GaugeView, RemoteQueueView, RemoteView, ResourceView, TransactionView};
+use handfast_protocol::{QueueName, Timestamp, show_byte_count};
+use handfast_queue::leader::limits::space_margin;
+
+use super::format::{approximate, counted, grouped, visible};
+
+/// An in-doubt transaction raises an alert after this time. Most resolve on their own sooner.
+const IN_DOUBT_FOR: Duration = Duration::from_secs(60);
+
+/// A dead letter raises an alert for one day.
+const DEAD_LETTERED_WITHIN: Duration = Duration::from_secs(24 * 3600);
+
+/// A queue without consumers raises an alert once its oldest message is this old.
+const UNREAD_FOR: Duration = Duration::from_secs(600);
+
+/// Messages held back by a pause or by a remote's backpressure raise an alert after this time.
+const HELD_FOR: Duration = Duration::from_secs(45);
+
+/// A certificate or key raises an alert this long before it expires. Certificates from the built-in CA are renewed
+/// earlier.
+const EXPIRES_WITHIN: Duration = Duration::from_secs(20 * 24 * 3600);
+
+/// Dead-letter groups that get an alert of their own.
+const GROUPS_LISTED: usize = 3;
+
+/// The part of the server's state that the user may see.
+#[derive(Debug, Default)]
+pub struct Observed {
+    pub now: Timestamp,
+    /// In-doubt transactions, including those that another coordinator decides.
+    pub in_doubt: Vec<TransactionView>,
+    pub resources: Vec<ResourceView>,
+    pub remotes: Vec<RemoteView>,
+    pub groups: Vec<DeadLetterGroup>,
+    /// Queues without consumers, each with its message count and the age of its oldest message.
+    pub unread: Vec<(QueueName, u64, Duration)>,
+    pub full: Vec<QueueName>,
+    pub gauges: Vec<GaugeView>,
+    pub certificate_expiry: Option<Timestamp>,
+    pub key_expiry: Option<Timestamp>,
+    /// What the user lacks permission to see. The page makes no claims about these.
+    pub hidden: Vec<&'static str>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Urgency {
+    /// Work is blocked, or soon will be.
+    Now,
+    Soon,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct Alert {
+    pub urgency: Urgency,
+    pub title: String,
+    /// The cause and its consequence.
+    pub text: String,
+    pub remedy: Remedy,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Remedy {
+    /// A link to a console page. `named` is the last part of the URL and must be percent-encoded.
+    Page {
+        to: &'static str,
+        named: String,
+        headline: &'static str,
+    },
+    Command(String),
+}
+
+impl Alert {
+    pub fn is_urgent(&self) -> bool {
+        self.urgency == Urgency::Now
+    }
+}
+
+fn page(to: &'static str, named: impl Into<String>, headline: &'static str) -> Remedy {
+    Remedy::Page { to, named: named.into(), headline }
+}
+
+pub fn alerts(seen: &Observed) -> Vec<Alert> {
+    let mut alerts: Vec<Alert> = in_doubt(seen).into_iter().collect();
+    alerts.extend(resources(seen));
+    alerts.extend(seen.remotes.iter().filter_map(remote));
+    alerts.extend(disk(&seen.gauges));
+    alerts.extend(seen.full.iter().map(|queue| Alert {
+        urgency: Urgency::Now,
+        title: format!("{queue} is full"),
+        text: "Sends are rejected until messages are received or the quota is raised.".to_owned(),
+        remedy: page("/queue?name=", queue.as_str(), "View queue"),
+    }));
+    alerts.extend(dead_letters(seen));
+    alerts.extend(seen.unread.iter().filter(|(_, _, age)| *age >= UNREAD_FOR).map(|(queue, messages, age)| Alert {
+        urgency: Urgency::Soon,
+        title: format!("{queue} has no consumers"),
+        text: format!("{} waiting, the oldest for {}.", counted(*messages, "message", "messages"), approximate(*age)),
+        remedy: page("/queue?name=", queue.as_str(), "View queue"),
+    }));
+    alerts.extend(expiries(seen));
+    alerts.sort_by_key(|alert| alert.urgency);
+    alerts
+}
+
+fn in_doubt(seen: &Observed) -> Option<Alert> {
+    let long: Vec<&TransactionView> =
+        seen.in_doubt.iter().filter(|found| found.age.is_some_and(|age| age >= IN_DOUBT_FOR)).collect();
+    let oldest = long.iter().filter_map(|found| found.age).max()?;
+    let title = match long.len() {
+        1 => format!("A transaction has been in doubt for {}", approximate(oldest)),
+        many => format!("{} transactions are in doubt, the oldest for {}", grouped(many as u64), approximate(oldest)),
+    };
+    let silent = long.iter().flat_map(|found| &found.branches).find(|branch| !branch.error.is_empty());
+    let reason = silent.map_or_else(String::new, |branch| format!("{} is not responding. ", branch.resource));
+    let text = format!("{reason}No data is lost, but the messages and rows of an in-doubt transaction stay locked.");
+    let remedy = match long.as_slice() {
+        [only] if only.foreign.is_none() => page("/transaction?id=", only.gtrid.as_str(), "Investigate"),
+        _ => page("/in-doubt", "", "Investigate"),
+    };
+    Some(Alert { urgency: Urgency::Now, title, text, remedy })
+}
+
+fn resources(seen: &Observed) -> impl Iterator<Item = Alert> {
+    seen.resources.iter().filter(|view| !view.is_attached || !view.problem.is_empty()).map(|view| {
+        let name = &view.resource.name;
+        let problem =
+            if view.problem.is_empty() { "It has not responded yet.".to_owned() } else { sentence(&view.problem) };
+        let remedy = Remedy::Command(format!("handfast resource test {name}"));
+        if view.is_attached {
+            return Alert { urgency: Urgency::Soon, title: format!("{name} has a problem"), text: problem, remedy };
+        }
+        let text = format!("{problem} Transactions cannot use it until it is available again.");
+        Alert { urgency: Urgency::Now, title: format!("{name} is unavailable"), text, remedy }
+    })
+}
+
+/// A remote that is stopped or unreachable, or for which messages are held back.
+fn remote(view: &RemoteView) -> Option<Alert> {
+    let (name, waiting) = (&view.name, view.waiting());
+    let backlog = match view.queues.iter().filter_map(|queue| queue.oldest).max() {
+        Some(age) => {
+            format!("Waiting here: {}, the oldest for {}.", counted(waiting, "message", "messages"), approximate(age))
+        }
+        None => "No messages are waiting for it.".to_owned(),
+    };
+    let is_held =
+        |queue: &&RemoteQueueView| !queue.reason.is_empty() && queue.oldest.is_some_and(|age| age >= HELD_FOR);
+    let (urgency, title, cause) = if view.state == "stopped" {
+        (Urgency::Now, format!("Delivery to {name} is stopped"), view.problem.clone())
+    } else if !view.problem.is_empty() {
+        let urgency = if waiting > 0 { Urgency::Now } else { Urgency::Soon };
+        (urgency, format!("The remote {name} is unreachable"), view.problem.clone())
+    } else {
+        let queue = view.queues.iter().find(is_held)?;
+        (
+            Urgency::Soon,
+            format!("Messages for {name} are held back"),
+            format!("{}@{name}: {}", queue.name, queue.reason),
+        )
+    };
+    let text = format!("{} {backlog}", sentence(&cause));
+    Some(Alert { urgency, title, text, remedy: Remedy::Command(format!("handfast remote show {name}")) })
+}
+
+fn disk(gauges: &[GaugeView]) -> Option<Alert> {
+    let value = |name: &str| gauges.iter().find(|gauge| gauge.name == name).map(|gauge| gauge.value);
+    let (free, reserve) = (value("disk_free_bytes")?, value("disk_reserve_bytes")?);
+    let refuses = |messages: &str, mark: u64| {
+        let needed = show_byte_count(mark.saturating_add(space_margin(reserve)));
+        format!("The server rejects {messages} until more than {needed} are free")
+    };
+    let (urgency, title, follows) = if value("disk_refuses_messages") == Some(1) {
+        (Urgency::Now, "The disk is full", refuses("new messages", reserve))
+    } else if value("disk_refuses_remote_messages") == Some(1) {
+        (Urgency::Soon, "The disk is nearly full", refuses("new messages for remotes", reserve.saturating_mul(2)))
+    } else if free <= reserve.saturating_mul(3) {
+        let follows = format!("Below {} the server rejects new messages", show_byte_count(reserve));
+        (Urgency::Soon, "The disk is nearly full", follows)
+    } else {
+        return None;
+    };
+    let text = format!("{} are free. {follows}; stored messages can still be received.", show_byte_count(free));
+    Some(Alert { urgency, title: title.to_owned(), text, remedy: Remedy::Command("handfast status".to_owned()) })
+}
+
+fn dead_letters(seen: &Observed) -> Vec<Alert> {
+    let mut recent: Vec<&DeadLetterGroup> =
+        seen.groups.iter().filter(|group| seen.now.since(group.last_at) < DEAD_LETTERED_WITHIN).collect();
+    recent.sort_by_key(|group| std::cmp::Reverse(group.messages));
+    let alert = |group: &&DeadLetterGroup| Alert {
+        urgency: Urgency::Soon,
+        title: format!(
+            "{} from {} {} dead-lettered",
+            counted(group.messages, "message", "messages"),
+            group.queue,
+            were(group.messages)
+        ),
+        text: format!(
+            "{} {} {} ago. You can return or discard {}.",
+            sentence(&group.error),
+            if group.messages == 1 { "That was" } else { "The most recent was" },
+            approximate(seen.now.since(group.last_at)),
+            if group.messages == 1 { "it" } else { "them" },
+        ),
+        remedy: page("/dead-letters/group?id=", group.group.as_str(), "View dead letters"),
+    };
+    let mut alerts: Vec<Alert> = recent.iter().take(GROUPS_LISTED).map(alert).collect();
+    let others = recent.iter().skip(GROUPS_LISTED);
+    let (causes, messages) = others.fold((0, 0), |(causes, messages), group| (causes + 1, messages + group.messages));
+    if causes > 0 {
+        alerts.push(Alert {
+            urgency: Urgency::Soon,
+            title: format!(
+                "{} with other causes {} dead-lettered",
+                counted(messages, "message", "messages"),
+                were(messages)
+            ),
+            text: format!(
+                "There {} {}.",
+                if causes == 1 { "is" } else { "are" },
+                counted(causes, "other cause", "other causes")
+            ),
+            remedy: page("/dead-letters", "", "View all causes"),
+        });
+    }
+    alerts
+}
+
+fn were(messages: u64) -> &'static str {
+    if messages == 1 { "was" } else { "were" }
+}
+
+fn expiries(seen: &Observed) -> impl Iterator<Item = Alert> {
+    let certificate =
+        ("The server's certificate", "Remote clients cannot connect once it has expired.", "handfast serve --help");
+    let key = ("A user's key", "Clients that use this key are rejected once it has expired.", "handfast user list");
+    let expiries = [(seen.certificate_expiry, certificate), (seen.key_expiry, key)];
+    let now = seen.now;
+    expiries.into_iter().filter_map(move |(expiries, (thing, follows, command))| {
+        let left = expiries?.since(now);
+        let title = match left {
+            Duration::ZERO => format!("{thing} has expired"),
+            left if left < EXPIRES_WITHIN => format!("{thing} expires in {}", approximate(left)),
+            _ => return None,
+        };
+        Some(Alert {
+            urgency: Urgency::Soon,
+            title,
+            text: follows.to_owned(),
+            remedy: Remedy::Command(command.to_owned()),
+        })
+    })
+}
+
+/// Formats an external error text as a sentence.
+pub fn sentence(error: &str) -> String {
+    let error = visible(error);
+    match error.trim_end().chars().last() {
+        None => "No error message.".to_owned(),
+        Some('.' | '!' | '?') => error,
+        Some(_) => format!("{error}."),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn gauge(name: &str, value: u64) -> GaugeView {
+        GaugeView { name: name.to_owned(), what: String::new(), value, limit: None }
+    }
+
+    #[test]
+    fn alerts_are_sorted_by_urgency_and_respect_their_thresholds() {
+        let (hour, now) = (Duration::from_secs(3600), Timestamp(1 << 40));
+        let queue = |name: &str| QueueName::new(name).unwrap();
+        let seen = Observed {
+            now,
+            unread: vec![(queue("old"), 7, hour), (queue("new"), 7, Duration::from_secs(5))],
+            full: vec![queue("orders")],
+            gauges: vec![gauge("disk_free_bytes", 2 << 30), gauge("disk_reserve_bytes", 1 << 30)],
+            certificate_expiry: Some(now.after(hour * 24 * 30)),
+            key_expiry: Some(now.after(hour * 49)),
+            ..Observed::default()
+        };
+        let titles: Vec<String> = alerts(&seen).into_iter().map(|alert| alert.title).collect();
+        let expected =
+            ["orders is full", "The disk is nearly full", "old has no consumers", "A user's key expires in 2 days"];
+        assert_eq!(titles, expected);
+        assert_eq!(alerts(&Observed { now, ..Observed::default() }), []);
+    }
+
+    #[test]
+    fn the_disk_is_full_for_as_long_as_sends_are_refused() {
+        let (free, reserve) = (gauge("disk_free_bytes", 350 << 20), gauge("disk_reserve_bytes", 256 << 20));
+        let alert = disk(&[free, reserve, gauge("disk_refuses_messages", 1)]).unwrap();
+        assert!(alert.is_urgent() && alert.text.contains("until more than 384"), "{alert:?}");
+    }
+}

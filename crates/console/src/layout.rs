@@ -1,0 +1,110 @@
+//! The layout shared by all pages: the navigation with its badges, the current user, and the result of the last form.
+
+use handfast_client::TransactionFilter;
+use handfast_protocol::QueueName;
+
+use super::Console;
+use super::error::PageError;
+use super::fields::Fields;
+use super::format::{counted, grouped};
+use super::user::{ConsoleUser, if_allowed};
+use handfast_server::Role;
+
+/// The active navigation item.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum At {
+    Overview,
+    Queues,
+    DeadLetters,
+    InDoubt,
+}
+
+/// The maximum number of in-doubt transactions counted for the badge, which then shows "99+".
+const COUNTED_MAX: u32 = 100;
+
+#[derive(Debug)]
+pub struct PageLink {
+    pub link: &'static str,
+    pub name: &'static str,
+    /// The badge text. Empty if there is nothing to report or the user lacks permission.
+    pub count: String,
+    pub is_here: bool,
+}
+
+#[derive(Debug)]
+pub struct Layout {
+    pub title: String,
+    pub pages: Vec<PageLink>,
+    pub server: String,
+    /// `None` if the server requires no login.
+    pub user: Option<String>,
+    /// The result of the form that led here.
+    pub notice: String,
+}
+
+impl Layout {
+    pub async fn new(
+        console: &Console,
+        user: &ConsoleUser,
+        fields: &Fields,
+        at: At,
+        title: impl Into<String>,
+    ) -> Result<Layout, PageError> {
+        let (client, resources) = (&user.client, &console.sessions.resources);
+        let has_queues = console.role == Role::QueueManager;
+        let dead_letters = match has_queues {
+            true => if_allowed(client.queue(QueueName::dead_letter().as_str()).await)?,
+            false => None,
+        };
+        let filter = TransactionFilter { in_doubt: true, after: None, limit: COUNTED_MAX };
+        let own = if_allowed(client.transactions(filter).await)?.map_or(0, |found| found.len());
+        let foreign = if_allowed(client.foreign_transactions(None, COUNTED_MAX).await)?.map_or(0, |found| found.len());
+        let dead_letters = dead_letters.map_or(0, |queue| queue.messages);
+        let dead_letters = if dead_letters > 0 { grouped(dead_letters) } else { String::new() };
+        let in_doubt = match own + foreign {
+            0 => String::new(),
+            many if many >= COUNTED_MAX as usize => format!("{}+", COUNTED_MAX - 1),
+            few => few.to_string(),
+        };
+        let page = |of: At, link, name, count| PageLink { link, name, count, is_here: of == at };
+        let mut pages = vec![page(At::Overview, "/", "Overview", String::new())];
+        if has_queues {
+            pages.push(page(At::Queues, "/queues", "Queues", String::new()));
+            pages.push(page(At::DeadLetters, "/dead-letters", "Dead letters", dead_letters));
+        }
+        pages.push(page(At::InDoubt, "/in-doubt", "In doubt", in_doubt));
+        let authenticator = &resources.stats.authenticator;
+        Ok(Layout {
+            title: title.into(),
+            pages,
+            server: resources.identity.address.to_string(),
+            user: authenticator.has_users().then(|| authenticator.name_of(user.user).to_string()),
+            notice: notice(fields),
+        })
+    }
+}
+
+/// Describes the result of a form. The URL carries only a keyword and numbers, so a crafted link cannot inject text.
+fn notice(fields: &Fields) -> String {
+    let number = fields.number("number");
+    let held = match fields.number("held") {
+        0 => String::new(),
+        held => format!(" {} skipped (locked by a transaction or just arrived).", grouped(held)),
+    };
+    match fields.text("done") {
+        "created" => "Queue created.".to_owned(),
+        "sent" => "Message sent.".to_owned(),
+        "copied" => "Copy sent. The original message is unchanged.".to_owned(),
+        "purged" => format!("{} deleted.", counted(number, "message", "messages")),
+        "returned" => format!("{} returned.{held}", counted(number, "dead letter", "dead letters")),
+        "dropped" => format!("{} discarded.{held}", counted(number, "dead letter", "dead letters")),
+        "ended" => "Transaction resolved.".to_owned(),
+        "untold" => {
+            "The transaction is decided. A database has not been notified yet; the server keeps retrying.".to_owned()
+        }
+        "forgotten" => "Heuristic outcome forgotten.".to_owned(),
+        "adopted" => "Database adopted. The server is querying it now.".to_owned(),
+        "silent" => "The database is still not responding. Start it or restore the connection first.".to_owned(),
+        _ => String::new(),
+    }
+}

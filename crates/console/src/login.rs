@@ -1,0 +1,79 @@
+//! Login and logout. A user exchanges a key, or a link from `handfast console`, for a session cookie that lasts twelve
+//! hours.
+
+use askama::Template;
+use axum::extract::{Extension, State};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Redirect, Response};
+
+use super::error::PageError;
+use super::fields::Fields;
+use super::{Console, page};
+use handfast_server::{ConnectionInfo, ListenerKind, Principal};
+
+#[derive(Debug, Template)]
+#[template(path = "login.html")]
+struct LoginPage {
+    /// The secret of a link; empty without one.
+    link: String,
+    has_users: bool,
+    problem: String,
+}
+
+pub async fn show(
+    State(console): State<Console>,
+    Extension(connection): Extension<ConnectionInfo>,
+    headers: HeaderMap,
+    fields: Fields,
+) -> Response {
+    let authenticator = &console.sessions.resources.stats.authenticator;
+    // A link may belong to a different user than the current session.
+    if fields.text("link").is_empty() && authenticator.authenticate_console(&connection, &headers).is_ok() {
+        return Redirect::to("/").into_response();
+    }
+    let has_users = authenticator.has_users();
+    page(&LoginPage { link: fields.text("link").to_owned(), has_users, problem: String::new() })
+}
+
+pub async fn log_in(
+    State(console): State<Console>,
+    Extension(connection): Extension<ConnectionInfo>,
+    headers: HeaderMap,
+    fields: Fields,
+) -> Result<Response, PageError> {
+    let authenticator = &console.sessions.resources.stats.authenticator;
+    let principal: Result<Principal, String> = match fields.text("link") {
+        "" => with_key(fields.text("key").trim())
+            .and_then(|shown| authenticator.admit(&connection, &shown).map_err(|refused| refused.to_string())),
+        link => authenticator.console_sessions.open_link(link).ok_or_else(|| {
+            "this link has already been used or is older than 10 minutes; create a new one with: handfast console"
+                .to_owned()
+        }),
+    };
+    let principal = match principal {
+        Ok(principal) => principal,
+        Err(problem) => {
+            let shown = page(&LoginPage { link: String::new(), has_users: authenticator.has_users(), problem });
+            return Ok((StatusCode::UNAUTHORIZED, shown).into_response());
+        }
+    };
+    // End any previous session, because the browser would keep sending its cookie first.
+    authenticator.console_sessions.sign_out(&headers);
+    let cookie = authenticator.console_sessions.sign_in(principal, connection.listener_kind == ListenerKind::Network);
+    let cookie = cookie.map_err(|error| PageError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+    Ok(([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response())
+}
+
+/// Builds request headers that present this key.
+fn with_key(key: &str) -> Result<HeaderMap, String> {
+    let value = HeaderValue::try_from(format!("Bearer {key}")).map_err(|_| "invalid key".to_owned())?;
+    Ok(HeaderMap::from_iter([(header::AUTHORIZATION, value)]))
+}
+
+pub async fn log_out(State(console): State<Console>, headers: HeaderMap) -> Response {
+    let mut response = Redirect::to("/sign-in").into_response();
+    for cookie in console.sessions.resources.stats.authenticator.console_sessions.sign_out(&headers) {
+        response.headers_mut().extend(HeaderValue::try_from(cookie).map(|cookie| (header::SET_COOKIE, cookie)));
+    }
+    response
+}

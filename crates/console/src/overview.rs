@@ -1,0 +1,159 @@
+//! The overview page: current alerts and server-wide charts.
+
+use askama::Template;
+use axum::extract::State;
+use axum::response::Response;
+use handfast_protocol::{QueueName, Timestamp};
+use handfast_queue::leader::{Answer as Queued, QueueSearch, QueueView, Request as AskQueues};
+use handfast_state_machine::{Answer, Request};
+
+use super::alerts::{Alert, Observed, Remedy, alerts};
+use super::chart::Chart;
+use super::error::PageError;
+use super::fields::Fields;
+use super::history::Past;
+use super::layout::{At, Layout};
+use super::limits::OLDEST_LOOKUPS_MAX;
+use super::user::{ConsoleUser, if_allowed};
+use super::{Console, in_doubt, page};
+use handfast_server::{Role, wall_clock};
+
+#[derive(Debug, Template)]
+#[template(path = "overview.html")]
+struct OverviewPage {
+    frame: Layout,
+    alerts: Vec<Alert>,
+    charts: Vec<Chart>,
+    shows_day: bool,
+    /// There is no queue yet.
+    is_new: bool,
+    /// A comma-separated list of what the user may not see; empty if nothing is hidden.
+    hidden: String,
+    /// Whether some transactions are in doubt, even if not for long enough to raise an alert.
+    has_doubt: bool,
+}
+
+pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    let queues = console.queues(&user).await?;
+    let gauges = if_allowed(user.client.status().await)?;
+    let past = if fields.text("past") == "day" { Past::Day } else { Past::Hour };
+    let charts = if gauges.is_some() { console.history.charts(None, past) } else { Vec::new() };
+    let is_new =
+        console.role == Role::QueueManager && queues.iter().all(|queue| queue.name == QueueName::dead_letter());
+    let seen = observe(&console, &user, queues, gauges).await?;
+    let frame = Layout::new(&console, &user, &fields, At::Overview, "Overview").await?;
+    let (hidden, has_doubt) = (seen.hidden.join(", "), !seen.in_doubt.is_empty());
+    Ok(page(&OverviewPage {
+        frame,
+        alerts: alerts(&seen),
+        charts,
+        shows_day: past == Past::Day,
+        is_new,
+        hidden,
+        has_doubt,
+    }))
+}
+
+/// A search result: the total number of queues, the number of matches, and one page of matches.
+#[derive(Debug, Default)]
+pub struct Found {
+    pub all: usize,
+    pub found: usize,
+    pub page: Vec<QueueView>,
+}
+
+impl Console {
+    /// Returns the queues that the user may inspect. A standalone coordinator has none.
+    pub async fn queues(&self, user: &ConsoleUser) -> Result<Vec<QueueView>, PageError> {
+        if self.role == Role::Coordinator {
+            return Ok(Vec::new());
+        }
+        // Query the core directly: its response includes the counters, and with very many queues it is twice as fast as
+        // the client.
+        match self.sessions.core.ask_for(user.user, Request::Queue(AskQueues::ListQueues), None).await {
+            Ok(Ok(Answer::Queue(Queued::Queues(queues)))) => Ok(queues),
+            _ => Err(PageError::stopping()),
+        }
+    }
+
+    /// Returns one page of the queues that the user may inspect. A standalone coordinator has none.
+    pub async fn find_queues(&self, user: &ConsoleUser, search: QueueSearch) -> Result<Found, PageError> {
+        if self.role == Role::Coordinator {
+            return Ok(Found::default());
+        }
+        match self.sessions.core.ask_for(user.user, Request::Queue(AskQueues::FindQueues(search)), None).await {
+            Ok(Ok(Answer::Queue(Queued::Found { all, found, page }))) => Ok(Found { all, found, page }),
+            _ => Err(PageError::stopping()),
+        }
+    }
+}
+
+async fn observe(
+    console: &Console,
+    user: &ConsoleUser,
+    mut queues: Vec<QueueView>,
+    gauges: Option<Vec<handfast_client::GaugeView>>,
+) -> Result<Observed, PageError> {
+    let (client, stats) = (&user.client, &console.sessions.resources.stats);
+    let (groups, remotes, sees_all_queues) = match console.role {
+        Role::QueueManager => (
+            if_allowed(client.dead_letter_groups().await)?.map(|found| found.groups),
+            if_allowed(client.remotes().await)?,
+            user.is_administrator(console),
+        ),
+        Role::Coordinator => (Some(Vec::new()), Some(Vec::new()), true),
+    };
+    let (in_doubt, resources) = (if_allowed(in_doubt::all(client).await)?, if_allowed(client.resources().await)?);
+    let parts = [
+        (in_doubt.is_some(), "transactions"),
+        (resources.is_some(), "databases"),
+        (remotes.is_some(), "remotes"),
+        (gauges.is_some(), "disk space"),
+        (groups.is_some(), "dead letters"),
+        (sees_all_queues, "queues that you have no permission for"),
+    ];
+    let remotes = remotes.unwrap_or_default();
+    let full = queues.iter().filter(|queue| queue.full).map(|queue| queue.name.clone()).collect();
+    // Outgoing queues have no consumers. The remote's alert explains why their messages wait.
+    queues.retain(|queue| {
+        queue.name.at_remote().is_none_or(|(_, name)| remotes.iter().all(|remote| remote.name != name.as_str()))
+    });
+    // Only users who may see the server's status learn when its certificate and keys expire.
+    let ends = |ends: Option<Timestamp>| ends.filter(|_| gauges.is_some());
+    let certificate = stats.certificates.as_ref().map(|shown| {
+        let since = shown.ends().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+        Timestamp::default().after(since)
+    });
+    Ok(Observed {
+        now: wall_clock(),
+        in_doubt: in_doubt.unwrap_or_default(),
+        resources: resources.unwrap_or_default(),
+        remotes,
+        hidden: parts.into_iter().filter(|(is_seen, _)| !is_seen).map(|(_, part)| part).collect(),
+        groups: groups.unwrap_or_default(),
+        full,
+        unread: unread(console, queues).await?,
+        certificate_expiry: ends(certificate),
+        key_expiry: ends(stats.authenticator.earliest_key_expiry()),
+        gauges: gauges.unwrap_or_default(),
+    })
+}
+
+/// Returns the fullest queues that have no consumers, with the age of their oldest messages.
+async fn unread(
+    console: &Console,
+    mut queues: Vec<QueueView>,
+) -> Result<Vec<(QueueName, u64, std::time::Duration)>, PageError> {
+    let dead = QueueName::dead_letter();
+    queues.retain(|queue| {
+        let is_read = queue.waiting_receives > 0 || queue.locked > 0 || queue.exclusive_reader;
+        queue.messages > 0 && !is_read && queue.name != dead && console.history.rates(&queue.name).received == 0.0
+    });
+    queues.sort_unstable_by_key(|queue| std::cmp::Reverse(queue.messages));
+    let mut unread = Vec::new();
+    for queue in queues.into_iter().take(OLDEST_LOOKUPS_MAX) {
+        let age = console.sessions.core.oldest(queue.name.clone()).await.map_err(|_| PageError::stopping())?;
+        unread.extend(age.map(|age| (queue.name, queue.messages, age)));
+    }
+    Ok(unread)
+}

@@ -1,0 +1,49 @@
+//! The authenticated user of a console request.
+
+use axum::extract::FromRequestParts;
+use axum::http::StatusCode;
+use axum::http::request::Parts;
+use handfast_client::{Handfast, RefusalCode, RequestError};
+use handfast_protocol::UserId;
+
+use super::Console;
+use super::error::PageError;
+use handfast_http::Caller;
+use handfast_server::Principal;
+
+/// A user, with a client that has the user's permissions. The client's session ends with the request.
+#[derive(Debug)]
+pub struct ConsoleUser {
+    pub user: UserId,
+    pub client: Handfast,
+}
+
+impl ConsoleUser {
+    pub fn is_administrator(&self, console: &Console) -> bool {
+        self.user == UserId::ADMINISTRATOR || console.sessions.core.users().borrow().is_administrator(self.user)
+    }
+}
+
+impl FromRequestParts<Console> for ConsoleUser {
+    type Rejection = PageError;
+
+    async fn from_request_parts(parts: &mut Parts, console: &Console) -> Result<ConsoleUser, PageError> {
+        // The authentication middleware inserts the principal.
+        let principal = parts.extensions.get::<Principal>().cloned();
+        let principal = principal.ok_or_else(|| PageError::new(StatusCode::UNAUTHORIZED, "login required"))?;
+        let user = principal.user;
+        let client = Caller::new(console.sessions.clone(), principal).client().await?;
+        Ok(ConsoleUser { user, client })
+    }
+}
+
+/// Returns `None` if the user lacks permission, or if this kind of server does not have the object.
+pub fn if_allowed<T>(answer: Result<T, RequestError>) -> Result<Option<T>, PageError> {
+    match answer {
+        Ok(found) => Ok(Some(found)),
+        Err(error) => match error.code() {
+            Some(RefusalCode::AccessDenied | RefusalCode::QueueNotFound | RefusalCode::NotHere) => Ok(None),
+            _ => Err(error.into()),
+        },
+    }
+}

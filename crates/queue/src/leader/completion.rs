@@ -1,0 +1,188 @@
+//! Completes branches: unlocks or requeues their messages, and counts failed attempts.
+
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::{ConnectionId, RequestId, RollbackReason, Xid};
+
+use super::branch::{BranchId, LiveBranch, Phase};
+use super::context::StepContext;
+use super::in_flight::Continuation;
+use super::limits::RETURN_BATCH;
+use super::locks::Owner;
+use super::timers::Timer;
+use super::{Answer, Manager, RequestRefused};
+use crate::{Blame, Command, MessageKey, QueueId};
+
+/// The caller that receives the response to a rollback, if any.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum RespondTo {
+    Caller(RequestId),
+    Nobody,
+}
+
+impl Manager {
+    /// No operation joins the branch any more: its waiting receives end, its timeout is over (D6).
+    pub(super) fn freeze(&mut self, cx: &mut StepContext<'_>, id: BranchId, phase: Phase) {
+        let branch = self.branches.get(id).expect("only a live branch is frozen");
+        self.timers.cancel(branch.deadline, Timer::Branch(id));
+        self.close(cx, id, phase);
+    }
+
+    /// No operation joins the branch any more: its waiting receives end.
+    pub(super) fn close(&mut self, cx: &mut StepContext<'_>, id: BranchId, phase: Phase) {
+        let branch = self.branches.get_mut(id).expect("only a live branch is closed");
+        branch.phase = phase;
+        let refused = RequestRefused::TransactionNotActive { xid: branch.xid.clone() };
+        for wait in branch.waits.clone() {
+            self.end_wait(cx, wait, Err(refused.clone()));
+        }
+    }
+
+    /// Removes the branch from all bookkeeping except its locks and staged data.
+    fn remove_branch(&mut self, id: BranchId) -> LiveBranch {
+        let branch = self.branches.remove(id);
+        assert!(branch.waits.is_empty(), "the waits of a branch end before it");
+        self.timers.cancel(branch.deadline, Timer::Branch(id));
+        if let Some(connection) = branch.connection {
+            self.connections.close(connection, |connection| {
+                connection.branches.remove(&id);
+            });
+        }
+        self.active.release(branch.charge);
+        self.release_capacity_of(&branch);
+        branch
+    }
+
+    /// The branch's commit or prepare was applied. The state holds its work now, and the locks of a prepared branch.
+    pub(super) fn branch_done(&mut self, id: BranchId) {
+        let branch = self.remove_branch(id);
+        self.staged.release(branch.staged_charge);
+        branch.locked().for_each(|key| self.unlock_removed(&key));
+        if branch.expires.is_some() {
+            self.expiry.mark_stale();
+        }
+    }
+
+    /// Rolls back a branch that no command in flight can still commit or prepare. Its received messages return to their
+    /// places. With `blame` they stay locked until the attempt is counted, in one record with its consequences (P22).
+    pub(super) fn roll_back(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        id: BranchId,
+        reason: RollbackReason,
+        blame: Option<Blame>,
+        to: RespondTo,
+    ) {
+        let branch = self.branches.get(id).expect("only a live branch is rolled back");
+        let refused = RequestRefused::RolledBack { xid: branch.xid.clone(), reason: reason.clone() };
+        for wait in branch.waits.clone() {
+            self.end_wait(cx, wait, Err(refused.clone()));
+        }
+        let branch = self.remove_branch(id);
+        if is(Mutant::LeaksMemoryBudget) {
+            assert!(self.active.charge(branch.charge), "so much was released just above");
+        }
+        self.unstage(cx, branch.stage(), &branch.bodies, branch.staged_charge);
+        let keys: Vec<MessageKey> = branch.locked().collect();
+        self.branches.remember(branch.xid, reason);
+        match blame {
+            Some(blame) if !keys.is_empty() => self.count_attempt(cx, &keys, &blame.shortened(), to),
+            Some(_) | None => {
+                keys.into_iter().for_each(|key| self.requeue(cx, key));
+                if let RespondTo::Caller(request) = to {
+                    cx.answer(request, Ok(Answer::Done));
+                }
+            }
+        }
+    }
+
+    pub(super) fn count_attempt(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        keys: &[MessageKey],
+        blame: &Blame,
+        to: RespondTo,
+    ) {
+        let batches = keys.chunks(RETURN_BATCH);
+        let last = batches.len().saturating_sub(1);
+        for (index, batch) in batches.enumerate() {
+            batch.iter().for_each(|key| self.locks.pass_on(key, Owner::Command));
+            let reply = match to {
+                RespondTo::Caller(request) if index == last => Some(request),
+                RespondTo::Caller(_) | RespondTo::Nobody => None,
+            };
+            let command = Command::Return { messages: batch.to_vec(), blame: blame.clone() };
+            let continuation = Continuation::Return { messages: batch.to_vec(), reply };
+            self.in_flight.propose(cx.out, command, continuation);
+        }
+    }
+
+    /// An undecided branch ran out of time. That counts against its messages, unless its consumer had finished and only the
+    /// coordinator was late (P103).
+    pub(super) fn time_out_branch(&mut self, cx: &mut StepContext<'_>, id: BranchId) {
+        let phase = self.branches.get(id).map(|branch| branch.phase);
+        assert!(phase.is_some_and(Phase::is_undecided), "the timer of a branch is cancelled when it ends");
+        let blame = (phase == Some(Phase::Active)).then(Blame::timed_out);
+        self.roll_back(cx, id, RollbackReason::TimedOut, blame, RespondTo::Nobody);
+    }
+
+    /// The consumer is gone, so the branch's messages count as abandoned (P22).
+    pub(super) fn abandon(&mut self, cx: &mut StepContext<'_>, id: BranchId) {
+        self.roll_back(cx, id, RollbackReason::Disconnected, Some(Blame::Vanished), RespondTo::Nobody);
+    }
+
+    /// Cleans up after a lost connection: its waits, unreferenced bodies, exclusive locks and the active branches that
+    /// it started. Ended branches belong only to their xid and survive.
+    pub(super) fn disconnected(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        id: ConnectionId,
+    ) -> Result<(), handfast_store::StoreError> {
+        let connection = self.connections.remove(id);
+        for wait in connection.waits {
+            // The other receives have a command in flight, which will consume their messages.
+            if self.waiting.get(wait).is_some() {
+                self.end_wait(cx, wait, Ok(Answer::NoMessage));
+            }
+        }
+        for (queue, wait) in connection.openers {
+            self.time_out_opener(cx, queue, wait);
+        }
+        for (queue, wait) in connection.senders {
+            self.end_sender(cx, queue, wait, Ok(Answer::Done));
+        }
+        self.capacity.reserved_by(id).into_iter().for_each(|queue| self.cancel_reservation(id, queue));
+        let bodies: Vec<_> = connection.bodies.into_iter().collect();
+        self.drop_bodies(cx, &bodies);
+        for branch in connection.branches {
+            if self.branches.get(branch).is_some_and(|branch| branch.phase == Phase::Active) {
+                self.abandon(cx, branch);
+            }
+        }
+        for queue in self.exclusive.queues_of(id) {
+            self.abandon_read(cx, queue, id);
+            self.release_exclusive(cx, queue);
+        }
+        self.exclusive.forget_lost(id, None);
+        Ok(())
+    }
+
+    /// The branches whose end is under way. No operation can join them any more.
+    pub fn closing(&self) -> impl Iterator<Item = &Xid> {
+        self.branches
+            .iter()
+            .map(|(_, branch)| branch)
+            .filter(|branch| !branch.phase.is_undecided())
+            .map(|branch| &branch.xid)
+    }
+
+    /// The undecided branches that hold messages of a queue.
+    pub(super) fn undecided_on(&self, queue: QueueId) -> std::collections::BTreeSet<BranchId> {
+        let (from, through) = super::purge::full_range(queue);
+        let owners = self.locks.range(from, through).filter_map(|(_, lock)| match lock.owner {
+            Owner::Branch(id) => Some(id),
+            Owner::Command => None,
+        });
+        let undecided = |id: &BranchId| self.branches.get(*id).is_some_and(|branch| branch.phase.is_undecided());
+        owners.filter(undecided).collect()
+    }
+}

@@ -1,0 +1,163 @@
+//! The volatile half of the queue manager, which runs only on the leader: active branches, locks, ready windows and
+//! waiting receives.
+//!
+//! The leader validates requests against the durable state and proposes commands. It responds to a durable change only
+//! after the command was applied (D3). Each leadership starts with empty memory, which rolls back all active branches;
+//! prepared branches survive in the state. The caller supplies the time, the network and the coordinator.
+//!
+//! ```text
+//! Event -> step -> request: queues, sends, staging, receives, readers, xa, purge, moves, dead_letters
+//!               -> applied: results of proposed commands
+//!               -> tick: timeouts, leases, expiry
+//!          then -> dispatch: serve the waiting receives of every queue that changed
+//! ```
+
+#![allow(
+    clippy::result_large_err,
+    reason = "a refusal is made once and moved into its answer; a box would only add a step"
+)]
+
+mod applied;
+mod bodies;
+mod branch;
+mod branches;
+mod budget;
+mod capacity;
+mod completion;
+mod connections;
+mod context;
+mod coordination;
+mod dead_letters;
+mod dispatch;
+mod event;
+mod exclusive;
+mod expire;
+mod expiry;
+mod gauges;
+mod in_flight;
+mod invariants;
+mod journals;
+pub mod limits;
+mod locks;
+mod moves;
+mod ordinals;
+mod permissions;
+mod purge;
+mod queues;
+mod quotas;
+mod readers;
+mod ready;
+mod receive_at;
+mod receives;
+mod remotes;
+mod removals;
+pub mod request;
+mod scheduled;
+mod search;
+mod sends;
+mod sizes;
+mod staging;
+mod step;
+mod timers;
+mod waiting;
+mod window;
+mod xa;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use handfast_protocol::QueueName;
+use uuid::Uuid;
+
+pub use event::{Action, Event, Proposal, Resolved, Space};
+pub use invariants::Leak;
+pub use moves::MoveTarget;
+pub use remotes::{Incoming, IncomingBundle, IncomingMessage, Taken};
+pub use request::{Answer, Deliver, NewBody, NewMessage, QueueLimit, QueueView, Received, Request, RequestRefused};
+pub use search::{QueueOrder, QueueSearch};
+pub use sizes::Sizes;
+
+use crate::QueueId;
+use bodies::StagedBodies;
+use branches::LiveBranches;
+use budget::Budget;
+use capacity::Capacity;
+use connections::Connections;
+use exclusive::ExclusiveReaders;
+use expiry::Expiry;
+use in_flight::InFlight;
+use journals::JournalChecks;
+use locks::Locks;
+use ordinals::Ordinals;
+use ready::Ready;
+use removals::Removals;
+use timers::Timers;
+use waiting::Waiting;
+
+/// The queue manager's memory during one leadership.
+#[derive(Debug, Clone)]
+pub struct Manager {
+    ordinals: Ordinals,
+    branches: LiveBranches,
+    connections: Connections,
+    locks: Locks,
+    ready: Ready,
+    waiting: Waiting,
+    exclusive: ExclusiveReaders,
+    removals: Removals,
+    expiry: Expiry,
+    journal_checks: JournalChecks,
+    bodies: StagedBodies,
+    capacity: Capacity,
+    in_flight: InFlight,
+    timers: Timers,
+    /// The memory of all active branches together (P26).
+    active: Budget,
+    /// The data staged by all active branches and unreferenced bodies (P26).
+    staged: Budget,
+    space: Space,
+    sizes: Sizes,
+    /// Queues that changed in this step. Their waiting receives and senders are served when the step ends.
+    dirty_queues: BTreeSet<QueueId>,
+    /// Outgoing queues where something changed.
+    departures: BTreeSet<QueueId>,
+    /// Outgoing queues that are being made, and the number of the last one.
+    opening: BTreeMap<QueueName, QueueId>,
+    last_opened: u32,
+    /// Set while the state contains changes whose results the leader has not processed yet.
+    is_behind: bool,
+    /// This manager has resumed the deletes that an earlier leader began.
+    resumed: bool,
+}
+
+impl Manager {
+    /// `epoch` is the number of the leadership (P2): ids drawn in one epoch are never drawn in another.
+    pub fn new(manager_id: Uuid, epoch: u64, sizes: Sizes) -> Manager {
+        let sizes = sizes.within_limits();
+        Manager {
+            ordinals: Ordinals::new(manager_id, epoch),
+            branches: LiveBranches::default(),
+            connections: Connections::default(),
+            locks: Locks::default(),
+            ready: Ready::new(sizes),
+            waiting: Waiting::default(),
+            exclusive: ExclusiveReaders::default(),
+            removals: Removals::default(),
+            expiry: Expiry::default(),
+            journal_checks: JournalChecks::default(),
+            bodies: StagedBodies::default(),
+            capacity: Capacity::default(),
+            in_flight: InFlight::default(),
+            timers: Timers::default(),
+            active: Budget::new(limits::ACTIVE_BYTES_MAX),
+            staged: Budget::new(limits::STAGED_BYTES_MAX),
+            space: Space::default(),
+            sizes,
+            dirty_queues: BTreeSet::new(),
+            departures: BTreeSet::new(),
+            opening: BTreeMap::new(),
+            last_opened: 0,
+            is_behind: false,
+            resumed: false,
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! Moves messages between queues: a single message that a transaction received, or the contents of a whole queue.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use handfast_protocol::{Caller, MessageId, Properties, QueueName, QueuePart, Timestamp, Xid};
+use handfast_store::StoreError;
+
+use super::branch::{send_bytes, staged_bytes};
+use super::context::{Reply, StepContext};
+use super::limits::TRANSACTION_BYTES_MAX;
+use super::purge::occupied_ranges;
+use super::queues::named;
+use super::removals::{Kind, Removal};
+use super::{Manager, RequestRefused, Space};
+use crate::command::RemovalFate;
+use crate::{Body, Load, Loads, MessageKey, Moved, OutgoingMessage, QueueId, QueueRecord, Refused};
+
+/// Where a received message goes when its transaction commits, instead of being consumed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum MoveTarget {
+    To(QueueName),
+    /// It becomes a dead letter with this error.
+    Rejected(String),
+}
+
+impl Manager {
+    /// Moves a message that the branch received. Like a send, the move is validated now and takes effect on commit. A
+    /// rejection is never refused for lack of capacity (Q3).
+    pub(super) fn move_received(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        caller: &Caller,
+        xid: &Xid,
+        (id, from): (MessageId, MessageKey),
+        way: MoveTarget,
+    ) -> Reply {
+        let (branch_id, branch) = self.branches.active(xid)?;
+        if !branch.receives.get(&from.queue).is_some_and(|held| held.contains(&from)) {
+            return Err(RequestRefused::NotReceived { id }.into());
+        }
+        if branch.moved.contains(&from) {
+            return Err(RequestRefused::MovedAlready { id }.into());
+        }
+        let message = cx.state.message(cx.store, &from)?.filter(|message| message.id == id);
+        let message = message.ok_or(RequestRefused::NotReceived { id })?;
+        let (mut capacity, size) = (Loads::default(), message.size());
+        let (queue, rejected) = match way {
+            MoveTarget::Rejected(_) if from.queue == QueueId::DEAD_LETTER => {
+                return Err(RequestRefused::AlreadyDeadLetter { id }.into());
+            }
+            MoveTarget::Rejected(_) if from.queue.part() == Some(QueuePart::Journal) => {
+                return Err(RequestRefused::InJournal { id }.into());
+            }
+            MoveTarget::Rejected(error) => (QueueId::DEAD_LETTER, Some(error)),
+            MoveTarget::To(name) if self.opening.contains_key(&name) || self.open_outgoing(cx, caller.user, &name) => {
+                (self.opening[&name], None)
+            }
+            MoveTarget::To(name) => {
+                let record = named(cx, &name)?;
+                if record.id == QueueId::DEAD_LETTER {
+                    return Err(Refused::DeadLetterQueue.into());
+                }
+                if record.id == from.queue {
+                    return Err(RequestRefused::ThereAlready { name }.into());
+                }
+                if self.space == Space::Low {
+                    return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }.into());
+                }
+                if self.has_limits(record) {
+                    self.validate_size(record, message.body.len(), size, &mut capacity)?;
+                    self.validate_capacity(cx, Some(caller.connection), Some(branch_id), &capacity)?;
+                }
+                (record.id, None)
+            }
+        };
+        let moved = Some(Box::new(Moved { from, size, rejected }));
+        let (properties, body, sent_at) = (Properties::default(), Body::Inline(Bytes::new()), message.sent_at);
+        let message = OutgoingMessage { queue, id, properties, body, sent_at, moved, more: None };
+        let bytes = send_bytes(&message);
+        let is_journaled = cx.state.queue(from.queue).is_some_and(QueueRecord::has_journal);
+        let (_, branch) = self.branches.active(xid)?;
+        if branch.size_with(bytes) > TRANSACTION_BYTES_MAX {
+            return Err(RequestRefused::TransactionTooLarge { xid: xid.clone(), limit: TRANSACTION_BYTES_MAX }.into());
+        }
+        let outgoing_load = queue
+            .is_outgoing()
+            .then(|| Manager::add_outgoing_load(&branch.outgoing_load, &[(queue, bytes)]))
+            .transpose()?;
+        self.charge(bytes, staged_bytes(bytes))?;
+        self.take_capacity_in(caller.connection, branch_id, &capacity);
+        let (_, branch) = self.branches.active(xid)?;
+        branch.charge += bytes;
+        branch.staged_charge += staged_bytes(bytes);
+        branch.moved.insert(from);
+        branch.will_not_journal(if is_journaled { size } else { 0 });
+        branch.outgoing_load = outgoing_load.unwrap_or_else(|| std::mem::take(&mut branch.outgoing_load));
+        branch.add_send(message);
+        self.stage_excess_work(cx, branch_id);
+        Ok(Some(super::Answer::Done))
+    }
+
+    /// Moves the queue's current messages, or the first `count`, in bounded steps. Each step is one record, so a
+    /// message is always in exactly one of the two queues (Q9). Locked messages are not moved.
+    pub(super) fn move_queue(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        caller: &Caller,
+        (name, to): (&QueueName, &QueueName),
+        count: Option<u64>,
+        (since, before): (Option<Timestamp>, Option<Timestamp>),
+    ) -> Reply {
+        let (record, target) = (named(cx, name)?, named(cx, to)?);
+        if target.id == record.id {
+            return Err(RequestRefused::ThereAlready { name: to.clone() }.into());
+        }
+        if target.id == QueueId::DEAD_LETTER {
+            return Err(Refused::DeadLetterQueue.into());
+        }
+        if self.space == Space::Low {
+            return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }.into());
+        }
+        let ranges = arrived_between(cx, record, since, before)?;
+        let places: u64 = ranges.iter().map(|(from, through)| through.sequence - from.sequence + 1).sum();
+        let messages = count.unwrap_or(u64::MAX).min(record.messages).min(places);
+        if self.has_limits(target) && messages > 0 {
+            // The messages that are not read yet count with their average size.
+            let share = u128::from(record.bytes) * u128::from(messages) / u128::from(record.messages);
+            let load = Load { messages, bytes: u64::try_from(share).unwrap_or(u64::MAX) };
+            self.find_capacity(cx, target.id, load)?;
+        }
+        let (queue, fate) = (record.id, RemovalFate::MoveTo(target.id));
+        let moves =
+            Removal { left: count.unwrap_or(u64::MAX), ..Removal::new(Kind::Move, caller.request, fate, ranges) };
+        self.enqueue_removal(cx, name, queue, moves)
+    }
+}
+
+/// The key ranges, one per priority level, of the messages that arrived at or after `since` and before `before`.
+fn arrived_between(
+    cx: &StepContext<'_>,
+    record: &QueueRecord,
+    since: Option<Timestamp>,
+    before: Option<Timestamp>,
+) -> Result<VecDeque<(MessageKey, MessageKey)>, StoreError> {
+    let mut ranges = VecDeque::new();
+    for (mut from, mut through) in occupied_ranges(record) {
+        if let Some(since) = since {
+            from = cx.state.first_since(cx.store, from, since)?;
+        }
+        if let Some(before) = before {
+            let end = cx.state.first_since(cx.store, from, before)?;
+            let Some(last) = end.sequence.checked_sub(1) else { continue };
+            through.sequence = through.sequence.min(last);
+        }
+        if from <= through {
+            ranges.push_back((from, through));
+        }
+    }
+    Ok(ranges)
+}

@@ -1,0 +1,340 @@
+//! Requests that create, configure, list and peek at queues.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use handfast_protocol::settings::SettingRow;
+use handfast_protocol::{Caller, Message, ProducerName, QueueName, QueuePart, Settings, Timestamp, UserId};
+use handfast_store::StoreError;
+
+use super::branch::envelope_bytes;
+use super::context::{Reply, StepContext};
+use super::in_flight::Continuation;
+use super::limits::{BACK_BATCH, OTHERS_MAX, PEEK_BYTES_MAX, PEEK_MESSAGES_MAX, REFILL_BYTES_MAX};
+use super::window::Reading;
+use super::{Answer, Manager, QueueView, Received, RequestRefused};
+use crate::state::expiry_of;
+use crate::{Body, BodyId, Command, MessageKey, QueueId, QueueRecord, SettingsInForce, StoredMessage, Tally};
+
+/// The limits of one peek.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct PageSize {
+    pub limit: usize,
+    /// Bodies are cut to this.
+    pub body_bytes: usize,
+    /// Messages that transactions hold are shown, too.
+    pub held: bool,
+}
+
+impl Manager {
+    pub(super) fn create_queue(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        caller: &Caller,
+        name: QueueName,
+        settings: Arc<SettingsInForce>,
+    ) -> Reply {
+        if let Some((queue, name)) = name.at_remote()
+            && let Some(remote) = cx.state.remote(&name)
+        {
+            return Err(RequestRefused::CreatedThere { queue, remote: name, address: remote.address.clone() }.into());
+        }
+        validate_dead_letter_queue(cx, &name, settings.dead_letter_queue())?;
+        let principal = if caller.user == UserId::ADMINISTRATOR { String::new() } else { caller.user.0.to_string() };
+        let command = Command::CreateQueue { name, settings, principal };
+        self.in_flight.propose(cx.out, command, Continuation::Create { request: caller.request });
+        Ok(None)
+    }
+
+    pub(super) fn set_queue(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        caller: &Caller,
+        name: &QueueName,
+        changes: Settings,
+    ) -> Reply {
+        let queue = match named(cx, name) {
+            Ok(record) => record.id,
+            Err(refused) => {
+                self.open_outgoing(cx, caller.user, name);
+                *self.opening.get(name).ok_or(refused)?
+            }
+        };
+        let is_quota = |row: &SettingRow| matches!(row.name, "quota" | "quota-messages");
+        if queue == QueueId::DEAD_LETTER && changes.changes().any(|(row, _)| is_quota(row)) {
+            return Err(RequestRefused::DeadLetterQuota.into());
+        }
+        if queue.is_outgoing() && changes.changes().any(|(row, _)| row.name == "journal") {
+            return Err(RequestRefused::NoJournal { name: name.clone() }.into());
+        }
+        validate_dead_letter_queue(cx, name, changes.dead_letter_queue())?;
+        let changes = match cx.state.queue(queue) {
+            Some(record) => changes.completed(&record.settings),
+            None => changes.completed(&SettingsInForce::default()),
+        };
+        let continuation = Continuation::SetQueue { request: caller.request, queue };
+        self.in_flight.propose(cx.out, Command::SetQueue { queue, changes }, continuation);
+        Ok(None)
+    }
+
+    pub(super) fn list_queues(&self, cx: &StepContext<'_>) -> Answer {
+        // An outgoing queue stays as long as its remote, and is shown while it has messages.
+        let is_shown = |record: &&QueueRecord| !record.id.is_outgoing() || record.messages > 0;
+        Answer::Queues(cx.state.queues().filter(is_shown).map(|record| self.view(cx, record)).collect())
+    }
+
+    pub(super) fn show_queue(&self, cx: &StepContext<'_>, name: &QueueName) -> Reply {
+        let record = match named(cx, name) {
+            Ok(record) => record,
+            // Nothing was ever in it.
+            Err(RequestRefused::PartUnused { .. }) => return Ok(Some(unused(cx, name))),
+            Err(_) if is_of_remote(cx, name) => return Ok(Some(unused(cx, name))),
+            Err(refused) => return Err(refused.into()),
+        };
+        let oldest = cx.state.oldest(cx.store, name)?;
+        Ok(Some(Answer::Queue(Box::new(QueueView { oldest, ..self.view(cx, record) }))))
+    }
+
+    pub(super) fn view(&self, cx: &StepContext<'_>, record: &QueueRecord) -> QueueView {
+        let count = |part| match record.id.part() {
+            None => cx.state.queue(record.id.with(part)).map_or(0, |part| part.messages),
+            Some(_) => 0,
+        };
+        QueueView {
+            name: record.name.clone(),
+            settings: Arc::clone(&record.settings),
+            created_at: record.created_at,
+            modified_at: record.modified_at,
+            messages: record.messages,
+            bytes: record.bytes,
+            scheduled: count(QueuePart::Later),
+            journaled: count(QueuePart::Journal),
+            arrived: record.next_sequence.iter().map(|next| next - record.id.first_sequence()).sum(),
+            oldest: None,
+            full: self.has_limits(record) && self.is_full(cx, record.id),
+            locked: self.locks.count(record.id) as u64,
+            in_doubt: cx.state.in_doubt_on(record.id),
+            waiting_receives: self.waiting.count(record.id) as u64,
+            exclusive_reader: self.exclusive.reader(record.id).is_some(),
+            tally: cx.state.tally_of(record.id),
+        }
+    }
+
+    pub(super) fn show_producer(cx: &StepContext<'_>, caller: &Caller, producer: ProducerName) -> Answer {
+        match cx.state.producer(&producer.of(caller.user)) {
+            Some(place) => Answer::Producer(place),
+            None => Answer::UnknownProducer,
+        }
+    }
+
+    /// Returns the page that starts after the key `after`. An empty page marks the end. With `origins`, returns only
+    /// dead letters from those queues, skipping a bounded number of others.
+    pub(super) fn peek(
+        &self,
+        cx: &StepContext<'_>,
+        name: &QueueName,
+        origins: Option<&BTreeMap<QueueName, Timestamp>>,
+        after: Option<MessageKey>,
+        size: PageSize,
+    ) -> Reply {
+        let queue = match named(cx, name) {
+            Err(RequestRefused::PartUnused { .. }) => return Ok(Some(Answer::Peeked(Vec::new()))),
+            found => found?.id,
+        };
+        let size = PageSize { limit: size.limit.min(PEEK_MESSAGES_MAX), ..size };
+        let mut page: Vec<Received> = Vec::new();
+        let (mut bytes, mut from, mut others) = (0, after, 0);
+        while page.len() < size.limit && bytes < PEEK_BYTES_MAX && others < OTHERS_MAX {
+            let found = scan(cx, queue, from, size.limit)?;
+            let Some((last, _)) = found.last() else { break };
+            from = Some(*last);
+            let looked_at = found.len();
+            let is_shown = |(_, message): &(MessageKey, StoredMessage)| {
+                origins.is_none_or(|origins| message.dead_lettered_from_any(origins))
+            };
+            let found: Vec<_> = found.into_iter().filter(is_shown).collect();
+            others += looked_at - found.len();
+            self.show(cx, name, found, size, &mut page, &mut bytes)?;
+        }
+        // An empty page would mean that there are no more.
+        if page.is_empty() && others >= OTHERS_MAX {
+            return Err(RequestRefused::BehindOthers { others }.into());
+        }
+        Ok(Some(Answer::Peeked(page)))
+    }
+
+    /// The page that ends right before `before`.
+    pub(super) fn peek_back(
+        &self,
+        cx: &StepContext<'_>,
+        name: &QueueName,
+        (band, sequence): (u8, u64),
+        size: PageSize,
+    ) -> Reply {
+        let mut before = MessageKey { queue: named(cx, name)?.id, band, sequence };
+        let size = PageSize { limit: size.limit.min(PEEK_MESSAGES_MAX), ..size };
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        while page.len() < size.limit && bytes < PEEK_BYTES_MAX {
+            let found = cx.state.scan_back(cx.store, before, size.limit.min(BACK_BATCH))?;
+            let Some((last, _)) = found.last() else { break };
+            before = *last;
+            self.show(cx, name, found, size, &mut page, &mut bytes)?;
+        }
+        page.reverse();
+        Ok(Some(Answer::Peeked(page)))
+    }
+
+    /// Adds those of the messages to the page that can be received now, and perhaps those that transactions hold.
+    fn show(
+        &self,
+        cx: &StepContext<'_>,
+        name: &QueueName,
+        found: Vec<(MessageKey, StoredMessage)>,
+        PageSize { limit, body_bytes, held }: PageSize,
+        page: &mut Vec<Received>,
+        bytes: &mut usize,
+    ) -> Result<(), StoreError> {
+        for (key, message) in found {
+            if page.len() == limit || *bytes >= PEEK_BYTES_MAX {
+                break;
+            }
+            let holder = if held { self.holder(cx, &key).cloned() } else { None };
+            if holder.is_none() && (has_expired(cx, &key, &message) || !self.is_free(cx, &key)) {
+                continue;
+            }
+            let status = cx.state.status(cx.store, &key)?;
+            let mut shown = Received { held_by: holder, ..received(name, key, Reading { message, status }) };
+            if shown.message.body.len() > body_bytes {
+                // A copy, so that a short look does not keep a long body alive.
+                shown.message.body = Bytes::copy_from_slice(&shown.message.body[..body_bytes]);
+            }
+            *bytes += envelope_bytes(&shown.message.properties) + shown.message.body.len();
+            page.push(shown);
+        }
+        Ok(())
+    }
+
+    pub(super) fn read_body(cx: &StepContext<'_>, body: BodyId, part: u32) -> Reply {
+        let bytes = cx.state.body_part(cx.store, body, part)?;
+        let bytes = bytes.ok_or(RequestRefused::BodyNotStaged { body })?;
+        Ok(Some(Answer::BodyPart(bytes)))
+    }
+
+    /// Whether the message is unlocked and no sweep is about to remove it.
+    pub(super) fn is_free(&self, cx: &StepContext<'_>, key: &MessageKey) -> bool {
+        !self.locks.contains(key) && cx.state.holder(key).is_none() && !self.removals.sweeps_over(key)
+    }
+}
+
+/// Whether the message's time-to-be-received ran out.
+pub(super) fn has_expired(cx: &StepContext<'_>, key: &MessageKey, message: &StoredMessage) -> bool {
+    expiry_of(key, message).is_some_and(|at| at <= cx.now)
+}
+
+/// Checks that a queue can take the dead letters of `name`.
+fn validate_dead_letter_queue(
+    cx: &StepContext<'_>,
+    name: &QueueName,
+    dead_letter_queue: Option<QueueName>,
+) -> Result<(), RequestRefused> {
+    let Some(to) = dead_letter_queue else { return Ok(()) };
+    if to == *name || *name == QueueName::dead_letter() {
+        return Err(RequestRefused::InvalidDeadLetterQueue { name: name.clone(), to });
+    }
+    named(cx, &to).map(|_| ())
+}
+
+/// The view of a queue that will be created by its first message.
+fn unused(cx: &StepContext<'_>, name: &QueueName) -> Answer {
+    Answer::Queue(Box::new(QueueView {
+        name: name.clone(),
+        settings: Arc::default(),
+        created_at: cx.now,
+        modified_at: cx.now,
+        messages: 0,
+        bytes: 0,
+        scheduled: 0,
+        journaled: 0,
+        arrived: 0,
+        oldest: None,
+        full: false,
+        locked: 0,
+        in_doubt: 0,
+        waiting_receives: 0,
+        exclusive_reader: false,
+        tally: Tally::default(),
+    }))
+}
+
+/// Whether messages under this name are for a remote that is known.
+pub(super) fn is_of_remote(cx: &StepContext<'_>, name: &QueueName) -> bool {
+    name.at_remote().is_some_and(|(_, remote)| cx.state.remote(&remote).is_some())
+}
+
+/// The queue of that name, unless it is being deleted.
+pub(super) fn named<'a>(cx: &StepContext<'a>, name: &QueueName) -> Result<&'a QueueRecord, RequestRefused> {
+    cx.state.queue_named(name).ok_or_else(|| not_found(cx, name))
+}
+
+fn not_found(cx: &StepContext<'_>, name: &QueueName) -> RequestRefused {
+    match name.at_remote() {
+        _ if cx.state.queue_named(&name.whole()).is_some() => RequestRefused::PartUnused { name: name.clone() },
+        Some((_, remote)) if cx.state.remote(&remote).is_none() => RequestRefused::NoRemote { remote },
+        _ => RequestRefused::QueueNotFound { name: name.whole().into_owned() },
+    }
+}
+
+/// Looks up the queue for a receive. Outgoing queues cannot be received from.
+pub(super) fn receivable(cx: &StepContext<'_>, name: &QueueName) -> Result<QueueId, RequestRefused> {
+    let sent_on = |queue, remote| {
+        let address = cx.state.remote(&remote).map(|remote| remote.address.clone())?;
+        Some(RequestRefused::SentOn { name: name.clone(), queue, remote, address })
+    };
+    match cx.state.queue_named(name) {
+        Some(record) if !record.id.is_outgoing() => Ok(record.id),
+        _ => {
+            let refused = name.at_remote().and_then(|(queue, remote)| sent_on(queue, remote));
+            Err(refused.unwrap_or_else(|| not_found(cx, name)))
+        }
+    }
+}
+
+/// The next messages of a queue in order. The list is empty only at the queue's end.
+pub(super) fn scan(
+    cx: &StepContext<'_>,
+    queue: QueueId,
+    after: Option<MessageKey>,
+    limit: usize,
+) -> Result<Vec<(MessageKey, StoredMessage)>, StoreError> {
+    let mut found = Vec::new();
+    cx.state.scan(cx.store, queue, after, limit, REFILL_BYTES_MAX, &mut |key, message| {
+        found.push((key, message));
+        ControlFlow::Continue(())
+    })?;
+    Ok(found)
+}
+
+/// A message as its reader sees it.
+pub(super) fn received(queue: &QueueName, key: MessageKey, reading: Reading) -> Received {
+    let Reading { message, status } = reading;
+    let deliver_at = message.due_at();
+    let journaled = message.more.as_ref().and_then(|more| Some((more.received_at?, more.transaction.clone()?)));
+    let (body, apart) = match message.body {
+        Body::Inline(bytes) => (bytes, None),
+        Body::Apart { body, length } => (Bytes::new(), Some((body, length))),
+    };
+    let message = Message {
+        id: message.id,
+        lookup_id: key.sequence,
+        properties: message.properties,
+        body,
+        attempts: message.dead_attempts.saturating_add(status.attempts),
+        abandoned: message.dead_abandoned.saturating_add(status.abandoned),
+        sent_at: message.sent_at,
+        arrived_at: message.arrived_at,
+        dead_letter: message.dead_letter,
+    };
+    Received { key, queue: queue.clone(), message, apart, held_by: None, deliver_at, journaled }
+}

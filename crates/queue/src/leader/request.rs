@@ -1,0 +1,563 @@
+//! The queue manager's requests, responses and refusals.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use handfast_protocol::limits::DELAY_MAX;
+use handfast_protocol::{
+    DeadLetterReason, Message, MessageId, PrepareVote, Priority, ProducerName, ProducerSequence, Properties, QueueName,
+    RemoteName, RollbackReason, Settings, Timestamp, Xid, exact_byte_count,
+};
+
+use super::branch::envelope_bytes;
+use super::limits::STAGED_RECORD_BYTES;
+use super::moves::MoveTarget;
+use super::remotes::{Incoming, Taken};
+use super::search::QueueSearch;
+use crate::remote::Refusal;
+use crate::state::{DeadLetterGroup, ProducerPlace};
+use crate::{Blame, BodyId, GroupId, Load, MessageKey, Refused, SettingsInForce, Tally};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Request {
+    CreateQueue {
+        name: QueueName,
+        settings: Arc<SettingsInForce>,
+    },
+    /// Changes the settings that `changes` names.
+    SetQueue {
+        name: QueueName,
+        changes: Settings,
+    },
+    /// Deletes the queue. Its messages are discarded with `discard`, and otherwise go to the dead-letter queue (P27).
+    DeleteQueue {
+        name: QueueName,
+        discard: bool,
+        /// Its journal may have messages, which are discarded.
+        journal: bool,
+    },
+    /// Purges the messages that are in the queue now. The answer comes when every step is done (P27).
+    Purge {
+        name: QueueName,
+        to_dead_letter: bool,
+    },
+    ListQueues,
+    /// One page of that list.
+    FindQueues(QueueSearch),
+    ShowQueue {
+        name: QueueName,
+    },
+    /// Moves the queue's current messages, or the first `count`, to `to`. Locked messages are not moved.
+    MoveQueue {
+        name: QueueName,
+        to: QueueName,
+        count: Option<u64>,
+        /// Moves only messages that arrived at or after `since` and before `before`.
+        since: Option<Timestamp>,
+        before: Option<Timestamp>,
+    },
+
+    /// Sends all of `messages` or none. Without `xid` the send is a transaction of its own.
+    Send {
+        xid: Option<Xid>,
+        producer: Option<ProducerSequence>,
+        messages: Vec<NewMessage>,
+    },
+    /// A pipelined send outside a transaction: the client does not wait for each response. After refusing one send of a
+    /// pipeline, the server refuses all later ones (Q5).
+    SendPipelined {
+        line: u64,
+        messages: Vec<NewMessage>,
+    },
+    /// An idempotent send outside a transaction. Repeating the same send with the same `id` returns the original
+    /// message ids (Q20).
+    SendOnce {
+        id: ProducerName,
+        messages: Vec<NewMessage>,
+    },
+    /// Waits until the queue has capacity for `load`, and reserves it briefly for a send on the same connection.
+    /// Refused as full if `wait` elapses first.
+    ReserveCapacity {
+        queue: QueueName,
+        load: Load,
+        wait: Duration,
+    },
+    /// A part of a body that is too large for one message frame. A later send of the same connection names the body
+    /// (P26). `body: None` begins a body, and the answer has its id.
+    StageBody {
+        body: Option<BodyId>,
+        bytes: Bytes,
+    },
+    /// The next sequence that is expected of a producer, with its epoch (P24); `None` when it is not known.
+    ShowProducer {
+        producer: ProducerName,
+    },
+
+    /// Receives one message. With `xid`, the message is locked for the branch; without, it is consumed immediately.
+    Receive {
+        xid: Option<Xid>,
+        queue: QueueName,
+        wait: Duration,
+    },
+    /// Receives the message at this position (priority level and sequence).
+    ReceiveAt {
+        xid: Xid,
+        queue: QueueName,
+        place: (u8, u64),
+    },
+    /// Cancels a scheduled message in the queue's `+later` part. The message is removed when the branch commits.
+    Cancel {
+        xid: Xid,
+        queue: QueueName,
+        id: MessageId,
+    },
+    /// A message that the branch has received moves to another queue with the branch's commit, or becomes a dead letter.
+    MoveReceived {
+        xid: Xid,
+        id: MessageId,
+        from: MessageKey,
+        way: MoveTarget,
+    },
+    /// Up to `limit` messages after `after`, bodies cut to `body_bytes`. Messages that transactions hold are left out, unless
+    /// `held` asks for them.
+    Peek {
+        queue: QueueName,
+        after: Option<MessageKey>,
+        limit: usize,
+        body_bytes: usize,
+        held: bool,
+    },
+    /// Like `Peek`, for the messages just before a position, in queue order.
+    PeekBack {
+        queue: QueueName,
+        /// Priority level and sequence.
+        before: (u8, u64),
+        limit: usize,
+        body_bytes: usize,
+        held: bool,
+    },
+    /// Like `Peek`, for the dead letters that came from these queues (S12). -> [`Answer::Peeked`]
+    PeekDeadLettersOf {
+        /// Each with the time at which it was created.
+        origins: BTreeMap<QueueName, Timestamp>,
+        after: Option<MessageKey>,
+        limit: usize,
+        body_bytes: usize,
+    },
+    /// Reads one part of an out-of-line body of a received or peeked message.
+    ReadBody {
+        body: BodyId,
+        part: u32,
+    },
+    /// Makes the connection the queue's exclusive reader (P23). If there is one already, the request waits so long for
+    /// its end, and is then refused with SharingViolation.
+    OpenExclusive {
+        queue: QueueName,
+        wait: Duration,
+    },
+    CloseExclusive {
+        queue: QueueName,
+    },
+
+    // XA verbs (XA+ 2.3), for branches of other coordinators.
+    Start {
+        xid: Xid,
+        timeout: Duration,
+    },
+    /// The branch's work is done (TMSUCCESS). No operation can join it any more, and it belongs to its xid, no longer to
+    /// the connection that started it. Its timeout goes on until it is prepared.
+    End {
+        xid: Xid,
+    },
+    Prepare {
+        xid: Xid,
+    },
+    /// With `one_phase` it commits an ended branch, otherwise a prepared one.
+    Commit {
+        xid: Xid,
+        one_phase: bool,
+    },
+    /// `blame`: the cause of the failure, if it counts against the received messages (P22).
+    Rollback {
+        xid: Xid,
+        blame: Option<Blame>,
+    },
+    /// The prepared branches, after `after`, at most `limit`.
+    Recover {
+        after: Option<Xid>,
+        limit: usize,
+    },
+    Forget {
+        xid: Xid,
+    },
+
+    /// A dead letter by its message id -> [`Answer::Peeked`] with that one.
+    ShowDeadLetter {
+        id: MessageId,
+    },
+    ReturnDeadLetters {
+        ids: Vec<MessageId>,
+        to: Option<QueueName>,
+    },
+    ListGroups,
+    /// Returns all dead letters of the group to their source queues, or to `to`.
+    ReturnGroup {
+        group: GroupId,
+        to: Option<QueueName>,
+    },
+    DiscardGroup {
+        group: GroupId,
+    },
+
+    /// Messages from another queue manager. `denied`: it may not send to this queue. -> [`Answer::Taken`]
+    TakeIn {
+        incoming: Box<Incoming>,
+        denied: Option<Refusal>,
+    },
+}
+
+/// A message as its sender gives it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NewMessage {
+    pub queue: QueueName,
+    pub properties: Properties,
+    pub body: NewBody,
+    /// Not receivable before. `None`: at once.
+    pub deliver: Option<Deliver>,
+}
+
+/// The time from which on a message can be received.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Deliver {
+    /// After the send, by the server's clock.
+    After(Duration),
+    At(Timestamp),
+}
+
+impl Deliver {
+    /// The delivery time, or `None` if it is not in the future.
+    pub(super) fn future_time(self, now: Timestamp) -> Option<Timestamp> {
+        let at = match self {
+            Deliver::After(duration) => now.after(duration),
+            Deliver::At(at) => at,
+        };
+        (at > now).then_some(at)
+    }
+}
+
+impl NewMessage {
+    /// Roughly the memory that the message takes until it is written.
+    pub fn bytes(&self) -> usize {
+        let inline = match &self.body {
+            NewBody::Inline(bytes) => bytes.len(),
+            NewBody::Staged(_) => 0,
+        };
+        envelope_bytes(&self.properties) + inline
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NewBody {
+    Inline(Bytes),
+    /// Staged before on the same connection; its length is known to the manager.
+    Staged(BodyId),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Answer {
+    Done,
+    Queues(Vec<QueueView>),
+    /// `all`: the queues that the user may look at. `found`: those that fit the search.
+    Found {
+        all: usize,
+        found: usize,
+        page: Vec<QueueView>,
+    },
+    Queue(Box<QueueView>),
+    /// `on_their_way` counts messages that were in flight to a remote and may still arrive.
+    Purged {
+        removed: u64,
+        on_their_way: u64,
+    },
+    /// `held` counts messages that were not moved, usually because they are locked.
+    Moved {
+        moved: u64,
+        held: u64,
+    },
+    Sent {
+        ids: Vec<MessageId>,
+        repeated: bool,
+    },
+    Staged {
+        body: BodyId,
+    },
+    Producer(ProducerPlace),
+    UnknownProducer,
+    Received(Box<Received>),
+    /// The wait ended without a message.
+    NoMessage,
+    Peeked(Vec<Received>),
+    /// `older` counts dead letters that predate grouping and belong to no group.
+    Groups {
+        /// Each group with the queue that stores its dead letters.
+        groups: Vec<(GroupId, DeadLetterGroup, QueueName)>,
+        older: u64,
+    },
+    BodyPart(Bytes),
+    Voted(PrepareVote),
+    Branches(Vec<Xid>),
+    Taken(Box<Taken>),
+}
+
+/// A message handed to a reader.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Received {
+    pub key: MessageKey,
+    pub queue: QueueName,
+    /// The body is empty if it is stored out of line. Read it with [`Request::ReadBody`].
+    pub message: Message,
+    pub apart: Option<(BodyId, u64)>,
+    /// In a look at a queue: the transaction that holds the message.
+    pub held_by: Option<Xid>,
+    /// The time at which it can be received, or could first be.
+    pub deliver_at: Option<Timestamp>,
+    /// In a journal: the time at which the message was received, and the transaction that received it.
+    pub journaled: Option<(Timestamp, String)>,
+}
+
+/// A queue as `queue show` prints it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct QueueView {
+    pub name: QueueName,
+    pub settings: Arc<SettingsInForce>,
+    pub created_at: Timestamp,
+    pub modified_at: Timestamp,
+    /// All of them, locked and held ones included.
+    pub messages: u64,
+    pub bytes: u64,
+    /// The messages in its parts `+later` and `+journal`.
+    pub scheduled: u64,
+    pub journaled: u64,
+    /// The number of all messages that ever came.
+    pub arrived: u64,
+    /// The arrival of the oldest message; not in the list of all queues.
+    pub oldest: Option<Timestamp>,
+    /// The queue has no capacity for another message.
+    pub full: bool,
+    /// Locked by active branches.
+    pub locked: u64,
+    /// Locked by prepared branches, or held behind a branch that has not yet acknowledged (P10).
+    pub in_doubt: u64,
+    pub waiting_receives: u64,
+    pub exclusive_reader: bool,
+    /// Since the epoch began.
+    pub tally: Tally,
+}
+
+/// A quota that a queue has reached.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum QueueLimit {
+    Bytes(u64),
+    Messages(u64),
+}
+
+impl QueueLimit {
+    /// The flag that sets twice as much, or what `load` needs.
+    fn raised(self, load: Load) -> String {
+        match self {
+            QueueLimit::Bytes(limit) => {
+                let enough = limit.saturating_mul(2).max(load.bytes);
+                format!("--quota {}", exact_byte_count(enough).replace(' ', "").replace("bytes", ""))
+            }
+            QueueLimit::Messages(limit) => {
+                format!("--quota-messages {}", limit.saturating_mul(2).max(load.messages))
+            }
+        }
+    }
+}
+
+impl fmt::Display for QueueLimit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            QueueLimit::Bytes(limit) => f.write_str(&exact_byte_count(*limit)),
+            QueueLimit::Messages(1) => f.write_str("1 message"),
+            QueueLimit::Messages(limit) => write!(f, "{limit} messages"),
+        }
+    }
+}
+
+impl RequestRefused {
+    /// Whether the same send may succeed once capacity is freed.
+    pub fn is_full(&self) -> bool {
+        matches!(self, RequestRefused::QueueFull { .. } | RequestRefused::ServerFull { .. })
+    }
+}
+
+/// Formats a position for users, as priority and sequence.
+fn place(key: &MessageKey) -> String {
+    format!("{}.{}", Priority::HIGHEST.get().saturating_sub(key.band), key.sequence)
+}
+
+/// A request that had no effect, and why. Each variant is final for this request.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RequestRefused {
+    #[error("queue {name} does not exist; create it with: handfast queue create {name}")]
+    QueueNotFound { name: QueueName },
+    #[error("{name} has never contained a message")]
+    PartUnused { name: QueueName },
+    #[error("there is no remote {remote}; add it with: handfast remote add {remote} URL")]
+    NoRemote { remote: RemoteName },
+    #[error("{name} is forwarded to {remote}; receive it there: handfast --server {address} receive {queue}")]
+    SentOn { name: QueueName, queue: QueueName, remote: RemoteName, address: String },
+    #[error("outgoing queue {name} cannot have a journal; enable the journal on the destination queue instead")]
+    NoJournal { name: QueueName },
+    #[error("a queue of remote {remote} must be created there: handfast --server {address} queue create {queue}")]
+    CreatedThere { queue: QueueName, remote: RemoteName, address: String },
+    #[error("{name} belongs to remote {remote} and is deleted with it: handfast remote remove {remote}")]
+    GoesWithRemote { name: QueueName, remote: RemoteName },
+    #[error(
+        "a transaction can send at most {messages} messages or {} to one remote queue; use several \
+         transactions", exact_byte_count(*bytes)
+    )]
+    BundleTooLarge { messages: u64, bytes: u64 },
+    #[error("queue {name} is locked by an exclusive reader")]
+    SharingViolation { name: QueueName },
+    #[error("transaction {xid} is not active here; it has ended, timed out or was never started")]
+    TransactionNotActive { xid: Xid },
+    #[error("transaction {xid} was rolled back: {reason}")]
+    RolledBack { xid: Xid, reason: RollbackReason },
+    #[error("transaction {xid} already exists")]
+    DuplicateXid { xid: Xid },
+    #[error("the transaction contains an invalid message: {0}")]
+    Message(#[from] handfast_protocol::MessageInvalid),
+    #[error("transaction {xid} is not prepared; prepare it first, or commit it in one phase")]
+    NotPrepared { xid: Xid },
+    /// XAER_PROTO: its client may still be at work.
+    #[error("transaction {xid} has not been ended here; end the branch before committing it")]
+    NotEnded { xid: Xid },
+    #[error("transaction {xid} is already prepared and cannot be committed in one phase")]
+    PreparedAlready { xid: Xid },
+    #[error(
+        "a producer sequence cannot be used inside transaction {xid}; a transaction already commits at most \
+         once"
+    )]
+    ProducerInTransaction { xid: Xid },
+    #[error(
+        "the server has reached its memory limit for open transactions ({limit} bytes); commit some and try \
+         again"
+    )]
+    TooMuchActive { limit: usize },
+    #[error("open transactions and body uploads have reached the server's staging limit ({} records); commit some \
+         and try again", limit / STAGED_RECORD_BYTES)]
+    TooMuchStaged { limit: usize },
+    #[error("transaction {xid} exceeds the size limit of {limit} bytes; split it into smaller transactions")]
+    TransactionTooLarge { xid: Xid, limit: usize },
+    #[error(
+        "the request contains {count} messages, but the limit is {limit}; use a transaction or several \
+         requests"
+    )]
+    TooManyMessages { count: usize, limit: usize },
+    #[error("the messages in the request take {bytes} bytes excluding their bodies, but the limit is {limit}")]
+    SendTooLarge { bytes: usize, limit: usize },
+    #[error("the server has used all message ids of the current epoch; restart it to begin a new epoch")]
+    OrdinalsUsedUp,
+    #[error(
+        "the body has at least {bytes} bytes, but this server accepts at most {limit}; raise the limit with: \
+         handfast serve --max-body SIZE"
+    )]
+    BodyTooLarge { bytes: usize, limit: usize },
+    #[error(
+        "the server has no disk space left for new messages; receives and commits still work. It reserves {} \
+         MiB: free some disk space, or restart it with a smaller reserve: handfast serve --reserve SIZE. \
+         Sends resume with more than {} MiB free",
+        reserve >> 20, reserve.saturating_add(super::limits::space_margin(*reserve)).div_ceil(1 << 20)
+    )]
+    NoSpace { reserve: u64 },
+    #[error(
+        "the server is low on disk space and reserves the rest for local queues; sends to remotes resume with \
+         more than {} MiB free", reserve.saturating_mul(2).saturating_add(super::limits::space_margin(*reserve)).div_ceil(1 << 20)
+    )]
+    NoSpaceForRemotes { reserve: u64 },
+    #[error("queue {name} is full ({limit}); wait with --wait 30s, or: handfast queue set {name} {}", limit.raised(Load::default()))]
+    QueueFull { name: QueueName, limit: QueueLimit },
+    #[error("the server is full ({}); wait with --wait 30s, or restart it with a higher limit: handfast serve \
+         --max-stored SIZE", exact_byte_count(*limit))]
+    ServerFull { limit: u64 },
+    #[error("this send can never fit into queue {name}, whose quota is {limit}; send less at a time, or: handfast \
+         queue set {name} {}", limit.raised(*load))]
+    NeverFits { name: QueueName, limit: QueueLimit, load: Load },
+    #[error("the body has {bytes} bytes, but queue {name} accepts at most {}; raise the limit with: handfast \
+         queue set {name} --max-body SIZE", exact_byte_count(*limit))]
+    AboveMaxBody { name: QueueName, bytes: u64, limit: u64 },
+    #[error("queue {name} is closed to sends; open it with: handfast queue set {name} --closed none")]
+    QueueClosed { name: QueueName },
+    #[error("message {} of queue {name} is held by transaction {xid}", place(key))]
+    HeldBy { name: QueueName, key: MessageKey, xid: Xid },
+    #[error("{id} is not scheduled in {name}: it has already been delivered, or was never scheduled there")]
+    NotWaiting { name: QueueName, id: MessageId },
+    #[error(
+        "a scheduled message for a remote is forwarded immediately and waits at {remote}; once it has \
+         arrived, cancel it there: handfast --server {address} cancel {queue} {id}"
+    )]
+    CancelAtRemote { queue: QueueName, remote: RemoteName, address: String, id: MessageId },
+    #[error("a message can be scheduled at most {} days ahead", DELAY_MAX.as_secs() / 86_400)]
+    TooLate,
+    #[error("queue {name} has no message at {}; see: handfast peek {name} --places", place(key))]
+    NotAt { name: QueueName, key: MessageKey },
+    #[error("queue {name} is closed to receives; open it with: handfast queue set {name} --closed none")]
+    ClosedToReceives { name: QueueName },
+    #[error("message {id} was not received in this transaction")]
+    NotReceived { id: MessageId },
+    #[error("message {id} was already moved or rejected in this transaction")]
+    MovedAlready { id: MessageId },
+    #[error("message {id} is already a dead letter and cannot be rejected; move it or consume it")]
+    AlreadyDeadLetter { id: MessageId },
+    #[error("the source and the destination are both {name}")]
+    ThereAlready { name: QueueName },
+    #[error("the dead-letter queue accepts every dead letter and cannot have a quota")]
+    DeadLetterQuota,
+    #[error("{name} has {messages} messages; delete them too with --journal")]
+    HasJournal { name: QueueName, messages: u64 },
+    #[error("message {id} is in a journal and cannot be dead-lettered; move it or consume it")]
+    InJournal { id: MessageId },
+    #[error("dead letters of queue {name} cannot go to {to}")]
+    InvalidDeadLetterQueue { name: QueueName, to: QueueName },
+    #[error("too many requests are waiting on queue {name} (limit {limit})")]
+    TooManyWaiting { name: QueueName, limit: usize },
+    #[error(
+        "you already have {limit} waiting receives; the other half of the server's limit is reserved for \
+         other users"
+    )]
+    TooManyWaits { limit: usize },
+    #[error(
+        "the next {others} dead letters belong to queues that you have no permission to view; an \
+         administrator can grant it: handfast user grant NAME PeekDeadLetter"
+    )]
+    BehindOthers { others: usize },
+    #[error("an earlier message from the same client was refused, so this one is refused to preserve the order")]
+    BehindRefused,
+    #[error("too many purges or deletes of queue {name} are in progress (limit {limit}); wait for some to finish")]
+    TooManyRemovals { name: QueueName, limit: usize },
+    #[error("body {body:?} is not staged on this connection")]
+    BodyNotStaged { body: BodyId },
+    #[error("the body of message {id} has {bytes} bytes and must be read in parts; receive it in a transaction")]
+    BodyApart { id: MessageId, bytes: u64 },
+    #[error("no dead letter {id} exists")]
+    DeadLetterNotFound { id: MessageId },
+    #[error("dead letter {id} is locked by a transaction; try again after that transaction has ended")]
+    DeadLetterLocked { id: MessageId },
+    #[error("source queue {name} of dead letter {id} no longer exists; specify another queue with --to")]
+    OriginGone { id: MessageId, name: QueueName },
+    #[error("there is no group {group} of dead letters; see: handfast dead-letter groups")]
+    GroupNotFound { group: GroupId },
+    #[error("reason {reason} cannot be used here")]
+    Reason { reason: DeadLetterReason },
+    #[error(transparent)]
+    Refused(#[from] Refused),
+    /// The leadership ended before the result was known: it may or may not have happened.
+    #[error("the server restarted before it could say whether this was done")]
+    Unknown,
+}

@@ -1,0 +1,498 @@
+//! Handles sends. A send within a branch is buffered in the branch's memory. A send outside a branch becomes its own
+//! command.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::limits::DELAY_MAX;
+use handfast_protocol::{
+    Caller, ConnectionId, ProducerName, ProducerSequence, Properties, QueueName, Timestamp, UserId, Xid,
+};
+use handfast_store::StoreError;
+
+use super::branch::{BranchId, envelope_bytes, send_bytes};
+use super::context::{Reply, StepContext, Stop};
+use super::event::earlier;
+use super::in_flight::{Continuation, SendName};
+use super::limits::{
+    REQUEST_ENVELOPES_BYTES_MAX, REQUEST_INLINE_BYTES_MAX, REQUEST_MESSAGES_MAX, TRANSACTION_BYTES_MAX,
+};
+use super::queues::named;
+use super::{Answer, Deliver, Manager, NewBody, NewMessage, RequestRefused, Space, bodies};
+use crate::digest::Digest;
+use crate::limits::INLINE_BODY_BYTES_MAX;
+use crate::{Body, BodyId, Command, Load, Loads, More, Once, OutgoingMessage, QueueId, QueueRecord, Refused};
+
+/// The user, connection and branch that a send comes from.
+#[derive(Clone, Copy)]
+struct Origin {
+    connection: ConnectionId,
+    user: UserId,
+    branch: Option<BranchId>,
+    /// The send is a retry of one that was already accepted, so no limit applies.
+    is_repeated: bool,
+}
+
+/// The queue of a message, and the time to be received that the message gets there if it has none of its own (Q6).
+struct Target {
+    queue: QueueId,
+    time_to_be_received: Option<Duration>,
+}
+
+/// No queue ever has this id.
+const NO_QUEUE: QueueId = QueueId(QueueId::PARTS.0 - 1);
+
+/// The messages of one request, ready to be proposed, with their staged bodies.
+struct Outgoing {
+    messages: Vec<OutgoingMessage>,
+    bodies: Vec<BodyId>,
+    staged_charge: usize,
+    expires: Option<Timestamp>,
+}
+
+impl Manager {
+    pub(super) fn send(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        caller: &Caller,
+        xid: Option<Xid>,
+        producer: Option<ProducerSequence>,
+        messages: Vec<NewMessage>,
+    ) -> Reply {
+        match (xid, producer) {
+            (Some(xid), Some(_)) => Err(RequestRefused::ProducerInTransaction { xid }.into()),
+            (Some(xid), None) => Ok(Some(self.send_in_branch(cx, caller.connection, &xid, messages)?)),
+            (None, producer) => {
+                let own = |at: ProducerSequence| ProducerSequence { producer: at.producer.of(caller.user), ..at };
+                self.send_outside(cx, caller, producer.map(|at| SendName::Producer(own(at))), messages)
+            }
+        }
+    }
+
+    pub(super) fn send_idempotent(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        caller: &Caller,
+        id: ProducerName,
+        messages: Vec<NewMessage>,
+    ) -> Reply {
+        let id = id.of(caller.user);
+        let sent = self.send_outside(cx, caller, Some(SendName::Idempotent(id.clone())), messages);
+        if is(Mutant::RemembersRefusals) && matches!(&sent, Err(Stop::Refused(refused)) if refused.is_full()) {
+            let command = Command::SendOnce { once: Once { id, digest: 0 }, sends: Vec::new() };
+            self.in_flight.propose(cx.out, command, Continuation::Unstage { staged_charge: 0 });
+        }
+        sent
+    }
+
+    /// A send outside a transaction. One that is refused leaves no body behind.
+    fn send_outside(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        caller: &Caller,
+        name: Option<SendName>,
+        messages: Vec<NewMessage>,
+    ) -> Reply {
+        let bodies = staged_bodies(&messages);
+        let sent = self.send_autocommit(cx, caller, name, messages);
+        if let Err(stop) = &sent {
+            self.forget_bodies(cx, caller.connection, &bodies);
+            self.capacity.refused += u64::from(matches!(stop, Stop::Refused(refused) if refused.is_full()));
+        }
+        sent
+    }
+
+    /// Handles a pipelined send. To preserve order, once a send is refused, all later sends of the same pipeline are
+    /// refused too (Q5).
+    pub(super) fn send_pipelined(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        caller: &Caller,
+        pipeline: u64,
+        messages: Vec<NewMessage>,
+    ) -> Reply {
+        let refused = self.connections.get(caller.connection).and_then(|connection| connection.refused_in(pipeline));
+        if let Some(refused) = refused.cloned().filter(|_| !is(Mutant::OvertakesRefusal)) {
+            self.forget_bodies(cx, caller.connection, &staged_bodies(&messages));
+            return Err(refused.into());
+        }
+        let sent = self.send(cx, caller, None, None, messages);
+        if let Err(Stop::Refused(refused)) = &sent {
+            self.connections.entry(caller.connection).refuse_pipeline(pipeline, refused.clone());
+        }
+        sent
+    }
+
+    pub(super) fn send_in_branch(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        connection: ConnectionId,
+        xid: &Xid,
+        messages: Vec<NewMessage>,
+    ) -> Result<Answer, RequestRefused> {
+        let bodies = staged_bodies(&messages);
+        let sent = self.add_to_branch(cx, connection, xid, messages);
+        if let Err(refused) = &sent {
+            self.forget_bodies(cx, connection, &bodies);
+            self.capacity.refused += u64::from(refused.is_full());
+        }
+        sent
+    }
+
+    /// Keeps the messages in the branch. Nothing is durable before its commit, so the answer can leave at once.
+    fn add_to_branch(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        connection: ConnectionId,
+        xid: &Xid,
+        messages: Vec<NewMessage>,
+    ) -> Result<Answer, RequestRefused> {
+        let (id, branch) = self.branches.active(xid)?;
+        let sizes: Vec<usize> = messages.iter().map(entry_bytes).collect();
+        let bytes = sizes.iter().sum();
+        if branch.size_with(bytes) > TRANSACTION_BYTES_MAX {
+            return Err(RequestRefused::TransactionTooLarge { xid: xid.clone(), limit: TRANSACTION_BYTES_MAX });
+        }
+        let origin = Origin { connection, user: branch.user, branch: Some(id), is_repeated: false };
+        let (targets, capacity) = self.validate_opening_outgoing(cx, origin, &messages)?;
+        let outgoing_load = self.validate_outgoing_load(id, &targets, &sizes)?;
+        let staged = sizes.iter().map(|bytes| super::branch::staged_bytes(*bytes)).sum();
+        self.charge(bytes, staged)?;
+        let outgoing = self.outgoing(cx, messages, targets, usize::MAX);
+        let mut outgoing = outgoing.inspect_err(|_| self.discharge(bytes, staged))?;
+        self.take_capacity_in(connection, id, &capacity);
+        let ids = outgoing.messages.iter().map(|message| message.id).collect();
+        let branch = self.branches.get_mut(id).expect("it was found active above");
+        branch.charge += bytes;
+        branch.staged_charge += staged + outgoing.staged_charge;
+        branch.outgoing_load = outgoing_load.unwrap_or_default();
+        branch.expires = earlier(branch.expires, outgoing.expires);
+        branch.bodies.append(&mut outgoing.bodies);
+        assert_eq!(bytes, outgoing.messages.iter().map(send_bytes).sum::<usize>(), "what is kept is what was charged");
+        outgoing.messages.into_iter().for_each(|message| branch.add_send(message));
+        self.stage_excess_work(cx, id);
+        Ok(Answer::Sent { ids, repeated: false })
+    }
+
+    fn send_autocommit(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        caller: &Caller,
+        name: Option<SendName>,
+        messages: Vec<NewMessage>,
+    ) -> Reply {
+        if messages.len() > REQUEST_MESSAGES_MAX {
+            return Err(RequestRefused::TooManyMessages { count: messages.len(), limit: REQUEST_MESSAGES_MAX }.into());
+        }
+        let bytes = messages.iter().map(|message| envelope_bytes(&message.properties)).sum();
+        if bytes > REQUEST_ENVELOPES_BYTES_MAX {
+            return Err(RequestRefused::SendTooLarge { bytes, limit: REQUEST_ENVELOPES_BYTES_MAX }.into());
+        }
+        let is_repeated = match &name {
+            None => false,
+            Some(name) => is_known(cx, name)?,
+        };
+        let origin = Origin { connection: caller.connection, user: caller.user, branch: None, is_repeated };
+        // The original send may still be in flight and may have taken the last capacity.
+        let is_in_flight = name.as_ref().is_some_and(|name| self.in_flight.has_send(name));
+        let (targets, capacity) = match self.validate_opening_outgoing(cx, origin, &messages) {
+            Err(_) if is_in_flight => self.validate(cx, Origin { is_repeated: true, ..origin }, &messages)?,
+            validated => validated?,
+        };
+        if messages.is_empty() {
+            return Ok(Some(Answer::Sent { ids: Vec::new(), repeated: false }));
+        }
+        let digests =
+            if matches!(name, Some(SendName::Idempotent(_))) { digests(&messages) } else { Digests::default() };
+        let outgoing = self.outgoing(cx, messages, targets, REQUEST_INLINE_BYTES_MAX)?;
+        self.take_capacity(caller.connection, &capacity);
+        let Outgoing { messages: sends, bodies, staged_charge, expires } = outgoing;
+        let ids = sends.iter().map(|message| message.id).collect();
+        let continuation = Continuation::Send {
+            request: caller.request,
+            ids,
+            bodies,
+            staged_charge,
+            expires,
+            capacity,
+            name: name.clone().map(Box::new),
+        };
+        let command = match name {
+            None => Command::Send { producer: None, sends },
+            Some(SendName::Producer(at)) => Command::Send { producer: Some(at), sends },
+            Some(SendName::Idempotent(id)) => {
+                // Up to feature level 7 no digest had a time.
+                let untimed = Once { id, digest: digests.untimed };
+                let digest = match digests.timed {
+                    Some(_) if is_repeated && cx.state.repeats_with_time(cx.store, &untimed, &sends)? => untimed.digest,
+                    timed => timed.unwrap_or(untimed.digest),
+                };
+                Command::SendOnce { once: Once { digest, ..untimed }, sends }
+            }
+        };
+        self.in_flight.propose(cx.out, command, continuation);
+        Ok(None)
+    }
+
+    /// Like [`Manager::validate`], but creates the outgoing queue for the first message to a remote queue.
+    fn validate_opening_outgoing(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        origin: Origin,
+        messages: &[NewMessage],
+    ) -> Result<(Vec<Target>, Loads), RequestRefused> {
+        loop {
+            match self.validate(cx, origin, messages) {
+                Err(RequestRefused::QueueNotFound { name }) if self.open_outgoing(cx, origin.user, &name) => {}
+                validated => return validated,
+            }
+        }
+    }
+
+    /// The load that the branch sends to remotes, with these messages; `None` if that is nothing.
+    fn validate_outgoing_load(
+        &self,
+        id: BranchId,
+        targets: &[Target],
+        sizes: &[usize],
+    ) -> Result<Option<Loads>, RequestRefused> {
+        let before = &self.branches.get(id).expect("it was found active above").outgoing_load;
+        if before.is_empty() && !targets.iter().any(|target| target.queue.is_outgoing()) {
+            return Ok(None);
+        }
+        let queues: Vec<_> = targets.iter().map(|target| target.queue).zip(sizes.iter().copied()).collect();
+        Manager::add_outgoing_load(before, &queues).map(Some)
+    }
+
+    /// Runs every check that can refuse the messages, before anything changes. Returns their queues and the capacity
+    /// that they need.
+    fn validate(
+        &self,
+        cx: &StepContext<'_>,
+        origin: Origin,
+        messages: &[NewMessage],
+    ) -> Result<(Vec<Target>, Loads), RequestRefused> {
+        let Origin { connection, user: _, branch, is_repeated } = origin;
+        if self.space == Space::Low {
+            return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes });
+        }
+        let (mut named_bodies, mut capacity) = (BTreeSet::new(), Loads::default());
+        let validate = |message: &NewMessage| {
+            message.properties.check()?;
+            let deliver_at = message.deliver.and_then(|deliver| deliver.future_time(cx.now));
+            if deliver_at.is_some_and(|at| at > cx.now.after(DELAY_MAX)) {
+                return Err(RequestRefused::TooLate);
+            }
+            match &message.body {
+                NewBody::Inline(bytes) if bytes.len() > self.sizes.body_bytes_max => {
+                    return Err(RequestRefused::BodyTooLarge { bytes: bytes.len(), limit: self.sizes.body_bytes_max });
+                }
+                NewBody::Inline(_) => {}
+                NewBody::Staged(body) => {
+                    let known = self.bodies.get(*body, connection).is_some();
+                    if !known || !named_bodies.insert(*body) {
+                        return Err(RequestRefused::BodyNotStaged { body: *body });
+                    }
+                }
+            }
+            let found = named(cx, &message.queue);
+            let opening = if found.is_err() { self.opening.get(&message.queue) } else { None };
+            let is_leaving = opening.is_some() || found.as_ref().is_ok_and(|record| record.id.is_outgoing());
+            if is_leaving && self.space == Space::Scarce {
+                return Err(RequestRefused::NoSpaceForRemotes { reserve: self.sizes.reserve_bytes });
+            }
+            if let Some(queue) = opening {
+                return Ok(Target { queue: *queue, time_to_be_received: None });
+            }
+            let record = match found {
+                Ok(record) => record,
+                // Its queue may be gone since the first send. Apply finds the id before it looks for a queue (Q20).
+                Err(_) if is_repeated => return Ok(Target { queue: NO_QUEUE, time_to_be_received: None }),
+                Err(refused) => return Err(refused),
+            };
+            if record.id == QueueId::DEAD_LETTER {
+                return Err(Refused::DeadLetterQueue.into());
+            }
+            if self.has_limits(record) && !is_repeated {
+                self.validate_against_settings(record, connection, message, &mut capacity)?;
+            }
+            Ok(Target { queue: record.id, time_to_be_received: record.settings.ttbr })
+        };
+        let targets = messages.iter().map(validate).collect::<Result<_, _>>()?;
+        if !capacity.is_empty() {
+            self.validate_capacity(cx, Some(connection), branch, &capacity)?;
+        }
+        Ok((targets, capacity))
+    }
+
+    /// Validates a message against its queue's settings, except the quota, which is checked for the whole request.
+    fn validate_against_settings(
+        &self,
+        record: &QueueRecord,
+        connection: ConnectionId,
+        message: &NewMessage,
+        capacity: &mut Loads,
+    ) -> Result<(), RequestRefused> {
+        let bytes = match &message.body {
+            NewBody::Inline(bytes) => bytes.len() as u64,
+            NewBody::Staged(body) => self.bodies.get(*body, connection).map_or(0, |staged| staged.length as u64),
+        };
+        self.validate_size(record, bytes, message.properties.size() + bytes, capacity)
+    }
+
+    /// Like [`Manager::validate_against_settings`], for a message with a body of `bytes` and a total of `size`.
+    pub(super) fn validate_size(
+        &self,
+        record: &QueueRecord,
+        bytes: u64,
+        size: u64,
+        capacity: &mut Loads,
+    ) -> Result<(), RequestRefused> {
+        let (name, settings) = (&record.name, &record.settings);
+        if settings.closed.to_sends() {
+            return Err(RequestRefused::QueueClosed { name: name.clone() });
+        }
+        if let Some(limit) = settings.max_body.filter(|limit| bytes > *limit) {
+            return Err(RequestRefused::AboveMaxBody { name: name.clone(), bytes, limit });
+        }
+        self.count_in(record, Load::of(size), capacity);
+        Ok(())
+    }
+
+    /// Assigns message ids and decides where each body is stored. The messages are already validated, so this fails
+    /// only if the staging budget or the ids are exhausted.
+    fn outgoing(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        messages: Vec<NewMessage>,
+        targets: Vec<Target>,
+        inline_max: usize,
+    ) -> Result<Outgoing, RequestRefused> {
+        let (mut inline, mut charge) = (0, 0);
+        // The id of a message, and whether its body must be stored out of line.
+        let place = |message: &NewMessage| {
+            let id = self.ordinals.allocate_message_id()?;
+            let NewBody::Inline(bytes) = &message.body else { return Ok((id, false)) };
+            let fits = is_stored_inline(bytes.len()) && inline + bytes.len() <= inline_max;
+            inline += if fits { bytes.len() } else { 0 };
+            charge += if fits { 0 } else { bodies::staged_charge(bytes.len()) };
+            Ok((id, !fits))
+        };
+        let places = messages.iter().map(place).collect::<Result<Vec<_>, RequestRefused>>()?;
+        self.charge(0, charge)?;
+
+        let sends = Vec::with_capacity(messages.len());
+        let mut outgoing = Outgoing { messages: sends, bodies: Vec::new(), staged_charge: charge, expires: None };
+        // A message is large, so it is not copied into pairs with the rest.
+        let mut rest = targets.into_iter().zip(places);
+        for NewMessage { queue: _, mut properties, body, deliver } in messages {
+            let (target, (id, is_out_of_line)) = rest.next().expect("both lists have an entry for each message");
+            let Target { queue, time_to_be_received } = target;
+            properties.time_to_be_received = properties.time_to_be_received.or(time_to_be_received);
+            let body = match body {
+                NewBody::Inline(bytes) if is_out_of_line => self.store_out_of_line(cx, BodyId(id.ordinal), &bytes),
+                NewBody::Inline(bytes) => Body::Inline(bytes),
+                NewBody::Staged(body) => {
+                    let (body, charge) = self.claim_body(cx, body);
+                    outgoing.staged_charge += charge;
+                    body
+                }
+            };
+            if let Body::Apart { body, .. } = &body {
+                outgoing.bodies.push(*body);
+            }
+            let deliver_at = deliver.and_then(|deliver| deliver.future_time(cx.now));
+            let expires = properties.time_to_be_received.map(|duration| cx.now.after(duration));
+            outgoing.expires = earlier(outgoing.expires, deliver_at.or(expires));
+            let more = deliver_at.map(|_| Box::new(More { deliver_at, ..More::default() }));
+            outgoing.messages.push(OutgoingMessage { queue, id, properties, body, sent_at: cx.now, moved: None, more });
+        }
+        Ok(outgoing)
+    }
+
+    /// Takes from both budgets, or from none.
+    pub(super) fn charge(&mut self, active: usize, staged: usize) -> Result<(), RequestRefused> {
+        if !self.active.charge(active) {
+            return Err(RequestRefused::TooMuchActive { limit: self.active.limit() });
+        }
+        if !self.staged.charge(staged) {
+            self.active.release(active);
+            return Err(RequestRefused::TooMuchStaged { limit: self.staged.limit() });
+        }
+        Ok(())
+    }
+
+    pub(super) fn discharge(&mut self, active: usize, staged: usize) {
+        self.active.release(active);
+        self.staged.release(staged);
+    }
+}
+
+/// Whether the send was already accepted. If so, it gets its first result regardless of the queue's current state (P24,
+/// Q20).
+fn is_known(cx: &StepContext<'_>, name: &SendName) -> Result<bool, StoreError> {
+    match name {
+        SendName::Producer(at) => {
+            let known = cx.state.producer(&at.producer);
+            Ok(known.is_some_and(|known| known.epoch == at.epoch && at.sequence < known.next))
+        }
+        SendName::Idempotent(id) => cx.state.was_sent(cx.store, id, cx.now),
+    }
+}
+
+/// The digests of messages without their bodies, which apply adds. Stores have them, so they never change.
+#[derive(Default)]
+struct Digests {
+    untimed: u64,
+    /// With the points in time of their delivery, if they name any.
+    timed: Option<u64>,
+}
+
+fn digests(messages: &[NewMessage]) -> Digests {
+    let mut digest = Digest::default();
+    for NewMessage { queue, properties, .. } in messages {
+        let Properties { label, correlation_id, response_queue, priority, .. } = properties;
+        let reply_to = response_queue.as_ref().map_or("", QueueName::folded);
+        for part in [queue.folded().as_bytes(), label.as_bytes(), correlation_id, reply_to.as_bytes()] {
+            digest.add_part(part);
+        }
+        let lives = properties.time_to_be_received.map_or(u64::MAX, |duration| Timestamp(0).after(duration).0);
+        digest.add(&[priority.get(), u8::from(properties.drop_expired)]);
+        digest.add(&lives.to_be_bytes());
+        for (name, value) in &properties.extension {
+            digest.add_part(name.as_bytes());
+            digest.add_part(value);
+        }
+    }
+    let untimed = digest.0;
+    // Relative delays are not hashed: a retry with the same delay is the same request, although it is due later.
+    let time = |message: &NewMessage| if let Some(Deliver::At(at)) = message.deliver { Some(at.0) } else { None };
+    let timed = messages.iter().any(|message| time(message).is_some()).then(|| {
+        messages.iter().for_each(|message| digest.add(&time(message).unwrap_or(u64::MAX).to_be_bytes()));
+        digest.0
+    });
+    Digests { untimed, timed }
+}
+
+/// The staged bodies that the messages name.
+pub(super) fn staged_bodies(messages: &[NewMessage]) -> Vec<BodyId> {
+    let staged = messages.iter().filter_map(|message| match message.body {
+        NewBody::Staged(body) => Some(body),
+        NewBody::Inline(_) => None,
+    });
+    staged.collect()
+}
+
+fn is_stored_inline(length: usize) -> bool {
+    length <= INLINE_BODY_BYTES_MAX
+}
+
+/// The size of a branch's message in a log entry: its envelope, plus its body if that is stored inline.
+fn entry_bytes(message: &NewMessage) -> usize {
+    let inline = match &message.body {
+        NewBody::Inline(bytes) if is_stored_inline(bytes.len()) => bytes.len(),
+        NewBody::Inline(_) | NewBody::Staged(_) => 0,
+    };
+    envelope_bytes(&message.properties) + inline
+}

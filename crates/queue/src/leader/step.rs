@@ -1,0 +1,187 @@
+//! The leader's entry points. Each step takes one event and produces actions.
+
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::{Caller, QueueName, QueuePart, Timestamp};
+use handfast_store::{Store, StoreError};
+
+use super::context::{StepContext, Stop};
+use super::event::earlier;
+use super::limits::TIMERS_PER_TICK;
+use super::queues::PageSize;
+use super::timers::Timer;
+use super::{Action, Event, Manager, Request, Space};
+use crate::state::State;
+
+impl Manager {
+    /// Handles one event. `state` and `store` have everything that was applied so far. An error is fatal (D12).
+    pub fn step(
+        &mut self,
+        state: &State,
+        store: &dyn Store,
+        now: Timestamp,
+        event: Event,
+        out: &mut Vec<Action>,
+    ) -> Result<(), StoreError> {
+        let mut cx = StepContext { state, store, now, out };
+        self.resume_deletes(&mut cx);
+        match event {
+            Event::Request { caller, ask } => self.request(&mut cx, &caller, ask)?,
+            Event::Applied { proposal, result } => self.applied(&mut cx, proposal, result)?,
+            Event::Disconnected { connection } => self.disconnected(&mut cx, connection)?,
+            Event::KeepAlive { connection } => self.keep_alive(now, connection),
+            Event::Tick => self.tick(&mut cx)?,
+        }
+        self.finish_step(&mut cx)
+    }
+
+    /// The time at which the manager needs an [`Event::Tick`]. A new manager needs one at once: there may be deletes to
+    /// resume and expired messages.
+    pub fn next_tick(&self) -> Option<Timestamp> {
+        if !self.resumed {
+            return Some(Timestamp::default());
+        }
+        earlier(earlier(self.timers.next(), self.expiry.next()), self.journal_checks.next())
+    }
+
+    /// Tells the leader whether there is disk space for sends and prepares (P18).
+    pub fn set_space(&mut self, space: Space) {
+        self.space = space;
+    }
+
+    /// The manager's last call, when leadership is lost or the process stops. It answers all open requests with
+    /// "unknown", because nobody will learn their results.
+    pub fn settle(&mut self, out: &mut Vec<Action>) {
+        let in_flight: Vec<_> = self.in_flight.drain().filter_map(|continuation| continuation.request()).collect();
+        let removals = self.removals.drain().filter_map(|removal| removal.request);
+        let waiting = self.waiting.drain().map(|waiter| waiter.request);
+        let openers = self.exclusive.drain_openers().map(|opener| opener.request);
+        let senders = self.capacity.drain().map(|sender| sender.request);
+        let open = in_flight.into_iter().chain(removals).chain(waiting).chain(openers).chain(senders);
+        let unknown = |request| Action::Answer { request, answer: Err(super::RequestRefused::Unknown) };
+        out.extend(open.map(unknown));
+    }
+
+    fn request(&mut self, cx: &mut StepContext<'_>, caller: &Caller, ask: Request) -> Result<(), StoreError> {
+        let reply = match ask {
+            Request::CreateQueue { name, settings } => self.create_queue(cx, caller, name, settings),
+            Request::SetQueue { name, changes } => self.set_queue(cx, caller, &name, changes),
+            Request::DeleteQueue { name, discard, journal } => self.delete_queue(cx, caller, &name, discard, journal),
+            Request::Purge { name, to_dead_letter } => self.purge(cx, caller, &name, to_dead_letter),
+            Request::ListQueues => Ok(Some(self.list_queues(cx))),
+            Request::FindQueues(search) => self.find_queues(cx, &search),
+            Request::ShowQueue { name } => self.show_queue(cx, &name),
+            Request::MoveQueue { name, to, count, since, before } => {
+                self.move_queue(cx, caller, (&name, &to), count, (since, before))
+            }
+
+            Request::Send { xid, producer, messages } => self.send(cx, caller, xid, producer, messages),
+            Request::SendPipelined { line, messages } => self.send_pipelined(cx, caller, line, messages),
+            Request::SendOnce { id, messages } => self.send_idempotent(cx, caller, id, messages),
+            Request::ReserveCapacity { queue, load, wait } => self.wait_for_capacity(cx, caller, &queue, load, wait),
+            Request::StageBody { body, bytes } => self.stage_body(cx, caller, body, bytes),
+            Request::ShowProducer { producer } => Ok(Some(Manager::show_producer(cx, caller, producer))),
+
+            Request::Receive { xid, queue, wait } => self.receive(cx, caller, xid.as_ref(), &queue, wait),
+            Request::ReceiveAt { xid, queue, place } => self.receive_at(cx, caller, &xid, &queue, place),
+            Request::Cancel { xid, queue, id } => self.cancel(cx, caller, &xid, &queue, id),
+            Request::MoveReceived { xid, id, from, way } => self.move_received(cx, caller, &xid, (id, from), way),
+            Request::PeekBack { queue, before, limit, body_bytes, held } => {
+                self.peek_back(cx, &queue, before, PageSize { limit, body_bytes, held })
+            }
+            Request::Peek { queue, after, limit, body_bytes, held } => {
+                self.peek(cx, &queue, None, after, PageSize { limit, body_bytes, held })
+            }
+            Request::PeekDeadLettersOf { origins, after, limit, body_bytes } => {
+                let size = PageSize { limit, body_bytes, held: false };
+                self.peek(cx, &QueueName::dead_letter(), Some(&origins), after, size)
+            }
+            Request::ReadBody { body, part } => Manager::read_body(cx, body, part),
+            Request::OpenExclusive { queue, wait } => self.open_exclusive(cx, caller, &queue, wait),
+            Request::CloseExclusive { queue } => self.close_exclusive(cx, caller, &queue),
+
+            Request::Start { xid, timeout } => self.start_branch(cx, caller, xid, timeout),
+            Request::End { xid } => self.end_branch(cx, &xid),
+            Request::Prepare { xid } => self.prepare(cx, caller, &xid),
+            Request::Commit { xid, one_phase } => self.commit(cx, caller, &xid, one_phase),
+            Request::Rollback { xid, blame } => self.rollback_requested(cx, caller, &xid, blame),
+            Request::Recover { after, limit } => Ok(Some(Manager::recover(cx, after.as_ref(), limit))),
+            Request::Forget { xid: _ } => Ok(Some(super::Answer::Done)),
+
+            Request::ShowDeadLetter { id } => Manager::show_dead_letter(cx, id),
+            Request::ReturnDeadLetters { ids, to } => self.return_dead_letters(cx, caller, &ids, to),
+            Request::ListGroups => Ok(Some(Manager::list_groups(cx))),
+            Request::ReturnGroup { group, to } => self.return_group(cx, caller, group, to.as_ref()),
+            Request::TakeIn { incoming, denied } => self.accept_delivery(cx, caller, *incoming, denied.as_ref()),
+            Request::DiscardGroup { group } => {
+                self.end_group(cx, caller, group, crate::command::RemovalFate::DiscardGroup(group))
+            }
+        };
+        match reply {
+            Ok(Some(answer)) => cx.answer(caller.request, Ok(answer)),
+            Ok(None) => {}
+            Err(Stop::Refused(refused)) => cx.answer(caller.request, Err(refused)),
+            Err(Stop::Store(error)) => return Err(error),
+        }
+        Ok(())
+    }
+
+    fn tick(&mut self, cx: &mut StepContext<'_>) -> Result<(), StoreError> {
+        for _ in 0..TIMERS_PER_TICK {
+            let Some(timer) = self.timers.pop_due(cx.now) else { break };
+            match timer {
+                Timer::Branch(branch) => self.time_out_branch(cx, branch),
+                Timer::Receive(wait) => self.time_out_receive(cx, wait),
+                Timer::Opener(queue, wait) => self.time_out_opener(cx, queue, wait),
+                Timer::Lease(connection) => self.lose_lease(cx, connection),
+                Timer::Body(body) => self.forget_body(cx, body),
+                Timer::Sender(queue, wait) => self.time_out_sender(cx, queue, wait),
+                Timer::Reservation(connection, queue) => self.cancel_reservation(connection, queue),
+                Timer::Queue(queue) => {
+                    self.ready.touch(queue, |window| window.wake = None);
+                    self.dirty_queues.insert(queue);
+                }
+            }
+        }
+        self.check_due_journals(cx.now);
+        self.process_due(cx)
+    }
+
+    /// Suspends dispatch until [`Manager::caught_up`], while the leader processes the results of commands that are
+    /// already applied. Otherwise it could dispatch a message before learning that an earlier one is available (G4).
+    pub fn falls_behind(&mut self) {
+        self.is_behind = !is(Mutant::ServesBehind);
+    }
+
+    /// Resumes dispatch after the leader has processed the results of all applied commands.
+    pub fn caught_up(
+        &mut self,
+        state: &State,
+        store: &dyn Store,
+        now: Timestamp,
+        out: &mut Vec<Action>,
+    ) -> Result<(), StoreError> {
+        self.is_behind = false;
+        self.finish_step(&mut StepContext { state, store, now, out })
+    }
+
+    /// Ends every step by serving the waiting receives and senders of the queues that changed.
+    pub(super) fn finish_step(&mut self, cx: &mut StepContext<'_>) -> Result<(), StoreError> {
+        if self.is_behind {
+            return Ok(());
+        }
+        while let Some(queue) = self.dirty_queues.pop_first() {
+            if queue.is_outgoing() {
+                self.departures.insert(queue);
+            }
+            self.serve(cx, queue)?;
+            self.serve_senders(cx, queue);
+            if queue.part() == Some(QueuePart::Journal) {
+                self.trim_journal(cx, queue)?;
+            }
+        }
+        if self.expiry.take_stale() {
+            self.expiry.note(cx.state.next_expiry(cx.store)?);
+        }
+        Ok(())
+    }
+}

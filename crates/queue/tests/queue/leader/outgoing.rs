@@ -1,0 +1,106 @@
+//! Queues whose messages leave for a remote.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use handfast_protocol::{Caller, ConnectionId, MessageId, Properties, QueueName, RemoteName, RequestId};
+use handfast_queue::leader::{
+    Action, Event, Incoming, IncomingBundle, IncomingMessage, NewBody, Request, RequestRefused,
+};
+use handfast_queue::remote::{Clear, RemoteCommand};
+use handfast_queue::{Body, Command, OutgoingMessage, QueueId, Work};
+use uuid::Uuid;
+
+use crate::leader::script::xid;
+use crate::leader::world::World;
+
+const QUEUE: QueueId = QueueId::outgoing(1);
+
+fn commit(world: &mut World, ordinal: u64, hold: bool) {
+    let send = OutgoingMessage {
+        queue: QUEUE,
+        id: MessageId { manager: Uuid::from_u128(7), ordinal },
+        properties: Properties::default(),
+        body: Body::Inline(Bytes::from_static(b"ship it")),
+        sent_at: world.now,
+        moved: None,
+        more: None,
+    };
+    let work = Work { sends: vec![send], receives: Vec::new(), stage: None };
+    world.apply_command(Command::Commit { xid: xid(&ordinal.to_string()), work, hold }).unwrap();
+}
+
+/// Ordinals of the messages that can leave now.
+fn leaving(world: &World) -> Vec<u64> {
+    let band = 4;
+    let departing = world.state.departing(&world.store, QUEUE, band, 0, (10, 1 << 20)).unwrap();
+    departing.messages.iter().map(|(_, message)| message.id.ordinal).collect()
+}
+
+#[test]
+fn p43_a_held_send_keeps_those_behind_it() {
+    let mut world = World::new();
+    let berlin = RemoteName::new("berlin").unwrap();
+    let name = QueueName::new("shipments@berlin").unwrap();
+    for command in [
+        RemoteCommand::Add { name: berlin, address: "http://127.0.0.1:1811".to_owned() },
+        RemoteCommand::Open { queue: QUEUE, name, principal: String::new() },
+    ] {
+        world.apply_command(Command::Remote(command)).unwrap();
+    }
+    commit(&mut world, 1, false);
+    commit(&mut world, 2, true);
+    commit(&mut world, 3, false);
+    let clear = Clear::Open([u64::MAX; 8]);
+    world.apply_command(Command::Remote(RemoteCommand::Clear { queue: QUEUE, clear })).unwrap();
+    assert_eq!(leaving(&world), [1]);
+    world.apply_command(Command::Release { xid: xid("2") }).unwrap();
+    assert_eq!(leaving(&world), [1, 2, 3]);
+}
+
+/// An outgoing queue was refused, and later ones have higher numbers.
+#[test]
+fn outgoing_queue_numbers_may_have_gaps() {
+    let mut world = World::new();
+    let mut open = |number, name: &str| {
+        let (queue, name) = (QueueId::outgoing(number), QueueName::new(name).unwrap());
+        world.apply_command(Command::Remote(RemoteCommand::Open { queue, name, principal: String::new() }))
+    };
+    assert!(open(1, "a@berlin").is_err());
+    let add = RemoteCommand::Add { name: RemoteName::new("berlin").unwrap(), address: String::new() };
+    world.apply_command(Command::Remote(add)).unwrap();
+    let mut open = |number, name: &str| {
+        let (queue, name) = (QueueId::outgoing(number), QueueName::new(name).unwrap());
+        world.apply_command(Command::Remote(RemoteCommand::Open { queue, name, principal: String::new() }))
+    };
+    assert!(open(2, "b@berlin").is_ok() && open(2, "c@berlin").is_err() && open(1, "c@berlin").is_err());
+    assert!(open(4, "c@berlin").is_ok());
+}
+
+/// The log would refuse such an entry.
+#[test]
+fn a_delivery_is_bounded() {
+    let mut world = World::new();
+    let message = |_| IncomingMessage {
+        id: MessageId { manager: Uuid::from_u128(9), ordinal: 1 },
+        properties: Properties::default(),
+        body: NewBody::Inline(Bytes::from(vec![0; 65_536])),
+        age: Duration::ZERO,
+        deliver_in: None,
+        too_large: 0,
+    };
+    let incoming = Incoming {
+        source: Uuid::from_u128(9),
+        queue: QueueName::new("none").unwrap(),
+        band: 4,
+        leadership: Uuid::from_u128(8),
+        follows: None,
+        written: None,
+        bundles: vec![IncomingBundle { first: 0, last: 139, messages: (0..140).map(message).collect() }],
+    };
+    let ask = Request::TakeIn { incoming: Box::new(incoming), denied: None };
+    let caller = Caller::administrator(RequestId(1), ConnectionId(1));
+    let actions = world.step(Event::Request { caller, ask });
+    let refused = |answer: &Result<_, RequestRefused>| matches!(answer, Err(RequestRefused::SendTooLarge { .. }));
+    assert!(matches!(&actions[..], [Action::Answer { answer, .. }] if refused(answer)), "{actions:?}");
+}
