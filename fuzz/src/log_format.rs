@@ -1,5 +1,5 @@
-//! The form of a log's segment, written a second time from its description (`crates/wal/src/frame.rs`, `segment.rs`),
-//! so that it can check the log's own code.
+//! An independent implementation of the log's segment format, written from its description in `crates/wal/src/frame.rs`
+//! and `segment.rs`. The fuzzer checks the real log against it.
 //!
 //! ```text
 //! segment 0 magic   8 crc32c of bytes 12..64   12 version   16 sequence   24 salt   32 previous   40 its end

@@ -1,4 +1,4 @@
-//! A connection to the server that an address names. A password goes to the address that it was given for, and to no other (S13).
+//! Connects to the server in an address. A password is sent only to the address that it was configured for (S13).
 
 use std::error::Error as _;
 use std::io;

@@ -1,4 +1,5 @@
-//! The option files of MariaDB's and MySQL's own programs: `/etc/my.cnf`, `~/.my.cnf` and the files that they include.
+//! Reads the option files of the standard MariaDB and MySQL clients: `/etc/my.cnf`, `~/.my.cnf` and the files that they
+//! include.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The statements with which clients begin and end their work at MariaDB and MySQL, from `recipe.toml`.
+//! The SQL that begins and ends a branch in MariaDB and MySQL, loaded from `recipe.toml`.
 
 use std::sync::LazyLock;
 use std::time::Duration;

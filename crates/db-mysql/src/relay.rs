@@ -1,6 +1,7 @@
-//! TLS for a driver that cannot be given a verifier. mysql_async refuses most certificates that `mysql` accepts, and knows neither
-//! revocation lists nor the machine's authorities. So Handfast makes the TLS session itself, and a task copies between that and the
-//! driver, which connects to a port on loopback that is open for this one connection.
+//! A local TLS proxy for mysql_async, which does not accept a custom certificate verifier. That driver rejects most
+//! certificates that `mysql` accepts, and supports neither revocation lists nor the system's CA certificates. Handfast
+//! therefore opens the TLS session itself, and a task copies data between the session and the driver. The driver
+//! connects to a loopback port that is open for this connection only.
 //!
 //! ```text
 //! driver            relay             server

@@ -1,4 +1,4 @@
-//! Several statements in one message. The server stops at the first that fails.
+//! Sends several statements in one batch. The server stops at the first statement that fails.
 
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Row};

@@ -1,4 +1,4 @@
-//! The tables that Handfast keeps in a MariaDB or MySQL database, and every statement over them.
+//! The Handfast tables in a MariaDB or MySQL database, and all SQL that uses them.
 //!
 //! ```text
 //! handfast_outcome      (gtrid, outcome, asked, decided_at)   one row decides one transaction (P11)

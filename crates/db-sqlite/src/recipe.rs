@@ -1,4 +1,4 @@
-//! The statements that clients send to SQLite to begin and end their work, from `recipe.toml`.
+//! The SQL that begins and ends a branch in SQLite, loaded from `recipe.toml`.
 
 use std::sync::LazyLock;
 

@@ -1,8 +1,9 @@
-//! The values of a message in a trigger's statement, as SQLite takes them.
+//! Binds message values to the parameters of a trigger's statement in SQLite.
 //!
-//! An integer of up to 64 bits stays an integer. Any other number is sent as text if a column converts it: a TEXT column keeps
-//! `12.50`, and a NUMERIC one has the number. In an expression it is a REAL, as the literal would be, unless it is compared with a
-//! TEXT column. A boolean is 0 or 1, and a list or an object is its JSON text.
+//! An integer of up to 64 bits is bound as an integer. Any other number is bound as text if a column converts it, so a
+//! TEXT column keeps `12.50` and a NUMERIC column stores the number. In an expression such a number is a REAL, like the
+//! equivalent literal, unless it is compared with a TEXT column. Booleans become 0 or 1, and arrays and objects become
+//! JSON text.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

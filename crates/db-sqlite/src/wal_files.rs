@@ -1,5 +1,6 @@
-//! The group of the `-wal` and `-shm` files. SQLite gives them the mode of the database, but the owner and group of the process that
-//! makes them. Other users of the database, even its owner, are then locked out for as long as that process keeps the files.
+//! Sets the group of the `-wal` and `-shm` files. SQLite gives them the database's mode, but the owner and group of the
+//! process that creates them. That would lock out the database's other users, even its owner, for as long as the
+//! process keeps the files open.
 
 use std::fs::{self, Metadata};
 use std::os::unix::fs::{MetadataExt, lchown};

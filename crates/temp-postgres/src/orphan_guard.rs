@@ -1,7 +1,8 @@
 //! Cleans up after a test that was killed.
 //!
-//! A small shell waits on a pipe from this process. The pipe closes when the process ends, for whatever reason. The shell then
-//! kills the server (if one is named) and removes the directory. If the guard is dropped, the shell ends and does neither.
+//! A shell process waits on a pipe from this process, which closes when this process exits for any reason. The shell
+//! then kills the server, if there is one, and removes the directory. Dropping the guard ends the shell without any
+//! cleanup.
 
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};

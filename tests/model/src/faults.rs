@@ -1,5 +1,5 @@
-//! Crashes, restarts, and changes of the leader. A crash loses the volatile state, and any part of the writes that were not
-//! synced. The configuration limits the number of faults.
+//! Crashes, restarts and leader changes. A crash loses the volatile state and any part of the unsynced writes. The
+//! configuration limits the number of faults.
 
 use crate::action::{Action, Party};
 use crate::branch::crashed;

@@ -1,6 +1,5 @@
-//! The state of all parties. These parts are durable and survive a crash: the log's record and epoch, the branches (except for
-//! writes that are not synced), and the marker row once it is flushed. The state is small, because the checker looks at millions
-//! of them.
+//! The state of all parties. The log's record and epoch, the branches' synced writes and a flushed marker row are
+//! durable and survive a crash. The state is kept small, because the model checker explores millions of states.
 
 mod log;
 mod message;

@@ -1,13 +1,14 @@
-//! Runs plans by hand.
+//! A command-line tool that runs simulation plans.
 //!
-//! - `handfast-simulation PLAN` runs one plan, such as `local orders=2 17:server:kill:arrive:at-once`, and shows it step by step.
+//! - `handfast-simulation PLAN` runs a plan, such as `local orders=2 17:server:kill:arrive:at-once`, and prints each
+//!   step.
 //! - `handfast-simulation history PLAN` runs a plan and prints its history as JSON lines.
-//! - `handfast-simulation reduce PLAN` makes a plan that fails as small as it can.
-//! - `handfast-simulation soak FIRST COUNT` runs COUNT seeds from FIRST on, and reports its progress and the crash-recoveries a
-//!   second.
-//! - `handfast-simulation storm FIRST COUNT` does the same with storms.
+//! - `handfast-simulation reduce PLAN` shrinks a failing plan.
+//! - `handfast-simulation soak FIRST COUNT` runs COUNT seeds starting at FIRST, and reports progress and crash
+//!   recoveries per second.
+//! - `handfast-simulation storm FIRST COUNT` does the same with crash storms.
 //!
-//! The exit code is 1 if a run fails, and 2 if the arguments cannot be understood.
+//! The exit code is 1 if a run fails, and 2 if the arguments are invalid.
 
 use std::ops::Range;
 use std::process::ExitCode;

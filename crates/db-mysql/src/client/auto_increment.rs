@@ -1,4 +1,4 @@
-//! Recognizes an exhausted AUTO_INCREMENT column at MySQL. It hands out its last number again, and reports a duplicate key.
+//! Detects an exhausted AUTO_INCREMENT column in MySQL, which reuses the last value and reports a duplicate key.
 
 use handfast_db::Bound;
 use mysql_async::prelude::Queryable;

@@ -1,4 +1,5 @@
-//! `resource add` for a MariaDB or MySQL database: the tables, the resource's id, the coordinator's row.
+//! Sets up a MariaDB or MySQL database for `resource add`: creates the tables, the resource id and the coordinator's
+//! row.
 
 use handfast_db::limits::{CALL_TIMEOUT, LOCK_TIMEOUT};
 use handfast_db::{AttachVerdict, InstallError, Installed, Registration, Secrets, adopt_note, tables_note};

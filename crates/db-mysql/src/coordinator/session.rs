@@ -1,4 +1,4 @@
-//! One connection of the coordinator: its waits are bounded, and it reads what is committed.
+//! A coordinator connection, configured with timeouts and to read committed data.
 
 use async_trait::async_trait;
 use handfast_db::Secrets;

@@ -1,7 +1,7 @@
-//! Converts a value for the column that it is stored in or compared with.
+//! Converts a value to the type of the column that it is stored in or compared with.
 //!
-//! Left alone, the server compares a text column with a number as numbers, reads `'7x'` as 7, takes `TRUE` for the first member of an
-//! ENUM, and refuses a time with `Z`.
+//! Without this conversion the server would compare a text column and a number numerically, read `'7x'` as 7, treat
+//! `TRUE` as the first member of an ENUM, and reject a time that ends in `Z`.
 
 use handfast_db::sql::ColumnUse;
 use handfast_db::{Value, ValueKind};

@@ -1,4 +1,5 @@
-//! Dates and times in messages. MariaDB reads neither `Z` nor an offset, and MySQL only some offsets.
+//! Converts dates and times in messages. MariaDB accepts neither `Z` nor a UTC offset, and MySQL accepts only some
+//! offsets.
 
 use super::{Written, text};
 

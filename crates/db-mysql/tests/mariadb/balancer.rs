@@ -1,4 +1,4 @@
-//! Two servers behind one address.
+//! Tests with two database servers behind one address, as with a load balancer.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A client's side, at a real MariaDB.
+//! Tests the client side against a real MariaDB server.
 
 use std::any::Any;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The coordinator's side, at a real MariaDB.
+//! Tests the coordinator's driver against a real MariaDB server.
 
 use handfast_db::conformance::{self, Client};
 use handfast_db::{Database, Target};

@@ -1,4 +1,4 @@
-//! Both sides of a transaction at a real MariaDB.
+//! Integration tests of the client and the coordinator's driver against a real MariaDB server.
 
 #![allow(clippy::unwrap_used, reason = "in a test")]
 

@@ -1,4 +1,4 @@
-//! The values of a message in the columns of a real MariaDB.
+//! Tests how message values are stored in the columns of a real MariaDB server.
 
 use handfast_db::{DatabaseBranch, Decision, Fault, Stopped};
 

@@ -1,4 +1,4 @@
-//! The coordinator, the resource and an application of the tests.
+//! Shared fixtures: a coordinator, a resource and an application.
 
 use std::time::Duration;
 

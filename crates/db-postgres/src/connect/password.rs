@@ -1,5 +1,6 @@
-//! The password for a PostgreSQL server: `HANDFAST_PASSWORD_<NAME>`, else `PGPASSWORD`, else the first line that fits in the password
-//! file (`PGPASSFILE`, or `.pgpass` in the home directory; `postgresql\pgpass.conf` in that of a Windows user's programs).
+//! Looks up the password for a PostgreSQL server: `HANDFAST_PASSWORD_<NAME>`, then `PGPASSWORD`, then the first
+//! matching line of the password file. That file is `PGPASSFILE` or `~/.pgpass`; on Windows the default is
+//! `postgresql\pgpass.conf` in the user's application data directory.
 
 use handfast_db::{Password, PasswordElsewhere, PasswordFileIgnored, Secrets, read_password_file};
 use handfast_protocol::{ResourceName, pgpass};

@@ -1,4 +1,4 @@
-//! The servers that an address names, and their names in a password file.
+//! The servers in an address, and the names under which a password file lists them.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -1,4 +1,5 @@
-//! `resource add` for a PostgreSQL database: the tables, the resource's id, the coordinator's row. One transaction.
+//! Sets up a PostgreSQL database for `resource add`: creates the tables, the resource id and the coordinator's row in
+//! one transaction.
 
 use handfast_db::limits::CALL_TIMEOUT;
 use handfast_db::{AttachVerdict, InstallError, Installed, Registration, Secrets, adopt_note, tables_note};

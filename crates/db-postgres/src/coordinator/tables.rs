@@ -1,9 +1,9 @@
-//! The tables that Handfast keeps in a PostgreSQL database, and every statement over them.
+//! The Handfast tables in a PostgreSQL database, and all SQL that uses them.
 //!
 //! ```text
-//! handfast_outcome      (gtrid, outcome, asked, decided_at)   one row decides or witnesses one transaction (P7, P11)
-//! handfast_resource     (one_row, resource_id)                one row: which database this is (P3)
-//! handfast_coordinator  (coordinator, incarnation, epoch)     who attached last (P3)
+//! handfast_outcome      (gtrid, outcome, asked, decided_at)   one row decides or records one outcome (P7, P11)
+//! handfast_resource     (one_row, resource_id)                one row: the identity of this database (P3)
+//! handfast_coordinator  (coordinator, incarnation, epoch)     the last coordinator that attached (P3)
 //! ```
 
 use handfast_protocol::Resource;

@@ -1,9 +1,10 @@
-//! Searches for types with which PostgreSQL can prepare a statement, when it refuses those of a message's values: a number is compared
-//! with a text column, or two nulls are multiplied.
+//! Searches for parameter types with which PostgreSQL can prepare a statement after it has rejected the types of a
+//! message's values. That happens, for example, when a number is compared with a text column or two nulls are
+//! multiplied.
 //!
-//! Only the parameters that cause the error get other types, so the rest of the statement keeps its meaning. The types are those that
-//! another message's values could have. So if the search succeeds, the statement is right, and a value that does not fit is the
-//! message's fault.
+//! Only the parameters that cause the error get new types, so the rest of the statement keeps its meaning. The
+//! candidates are the types that another message's values could have. A successful search therefore shows that the
+//! statement is valid, and a value that does not fit counts against the message.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

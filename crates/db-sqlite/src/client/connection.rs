@@ -1,4 +1,4 @@
-//! A connection to SQLite, by way of the thread that owns it ([`super::thread`]).
+//! A handle to a SQLite connection, which a dedicated thread owns ([`super::thread`]).
 
 use std::sync::Arc;
 

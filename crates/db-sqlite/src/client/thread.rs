@@ -1,5 +1,6 @@
-//! The thread that owns a connection to SQLite, whose calls block. It takes one command after the other. When the channel of
-//! commands is closed, it rolls back an open transaction. Then it closes the connection, or gives it back to the application.
+//! The thread that owns a SQLite connection and runs its blocking calls, one command at a time. When the command
+//! channel closes, the thread rolls back any open transaction, and then closes the connection or returns it to the
+//! application.
 
 use std::path::Path;
 use std::sync::Arc;

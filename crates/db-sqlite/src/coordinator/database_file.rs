@@ -1,4 +1,5 @@
-//! An open SQLite file: never created here, durable at every commit, and still the file that its path names.
+//! The coordinator's connection to an existing SQLite file. It makes every commit durable, and checks that the path
+//! still refers to the open file.
 
 use std::fs::Metadata;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,5 @@
-//! `resource add` for a SQLite file: makes the file if its directory exists, the tables, the resource's id and the coordinator's
-//! row.
+//! Sets up a SQLite database for `resource add`: creates the file (if its directory exists), the tables, the resource
+//! id and the coordinator's row.
 
 use std::fs::OpenOptions;
 use std::io;

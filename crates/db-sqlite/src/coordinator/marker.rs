@@ -1,4 +1,4 @@
-//! The driver of a SQLite file: one connection, used by one call at a time, on a thread that may block.
+//! The driver for a SQLite file. Calls share one connection and run one at a time on a blocking thread.
 
 use std::sync::Arc;
 

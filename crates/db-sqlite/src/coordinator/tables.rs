@@ -1,5 +1,5 @@
-//! The tables that Handfast keeps in a SQLite database, and every statement over them. They are the same as in PostgreSQL, except
-//! for the types.
+//! The Handfast tables in a SQLite database, and all SQL that uses them. The tables differ from those in PostgreSQL
+//! only in their column types.
 
 /// An existing table of the same name stays as it is. [`PROBES`] then tells whether it is one of ours.
 pub const CREATE: &str = "\

@@ -1,4 +1,4 @@
-//! `resource add` and `resource test` for a service.
+//! Examines a gRPC service for `resource add` and `resource test`.
 
 use handfast_db::limits::CALL_TIMEOUT;
 use handfast_db::{Finding, InstallError, Installed, Registration, Secrets, Target, adopt_note};

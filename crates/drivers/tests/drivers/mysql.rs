@@ -1,4 +1,4 @@
-//! Connections to MariaDB and MySQL: TLS, authentication plugins, and settings of the server.
+//! Tests connections to MariaDB and MySQL: TLS, authentication plugins and server settings.
 
 use std::time::Duration;
 

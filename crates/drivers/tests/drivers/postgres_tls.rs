@@ -1,4 +1,4 @@
-//! TLS to a real PostgreSQL: libpq's settings, and the certificates that `psql` accepts or refuses.
+//! Tests TLS against a real PostgreSQL server: libpq's settings, and the certificates that `psql` accepts or rejects.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

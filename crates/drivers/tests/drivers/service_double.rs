@@ -1,4 +1,5 @@
-//! A resource manager that keeps its branches in memory. They survive a restart of its server, as if they were on disk.
+//! A fake resource manager that keeps its branches in memory. They survive a restart of its gRPC server, as if they
+//! were on disk.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;

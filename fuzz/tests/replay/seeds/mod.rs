@@ -1,4 +1,4 @@
-//! The first inputs for fuzzing, made with the product's own code.
+//! Generates the seed corpus with Handfast's own encoders.
 
 mod entries;
 mod logs;

@@ -1,4 +1,4 @@
-//! Numbers of branches, and sets of them.
+//! Branch indexes, and sets of them.
 
 /// The largest number of branches at two-phase resources in a configuration. The last resource does not count.
 pub const SLOTS_MAX: u8 = 3;

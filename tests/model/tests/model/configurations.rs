@@ -1,5 +1,5 @@
-//! Explores every configuration completely. Every property must hold in every state, and every rare state must be reached. The
-//! largest configurations are explored only with `HANDFAST_NIGHTLY`.
+//! Explores each commit configuration exhaustively. Every property must hold in every state, and every rare state must
+//! be reached. The largest configurations run only with `HANDFAST_NIGHTLY`.
 
 use std::time::Instant;
 

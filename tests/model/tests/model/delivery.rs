@@ -1,5 +1,5 @@
-//! Explores each configuration of a delivery completely. Every property must hold in every state, every rare state must
-//! be reached, and from every state there must be a way on. The largest configuration is explored only with
+//! Explores each delivery configuration exhaustively. Every property must hold in every state, every rare state must be
+//! reached, and progress must be possible from every state. The largest configuration runs only with
 //! `HANDFAST_NIGHTLY`.
 
 use std::collections::{BTreeSet, HashMap};

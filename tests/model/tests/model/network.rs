@@ -1,5 +1,5 @@
-//! The model's network forgets no message, which keeps the number of states small. This test compares it with a network that can
-//! also lose messages. There the parties must reach the same states, and every property must hold as well.
+//! The model's network never drops a message from its set, which keeps the state space small. This test compares it
+//! with a network that does: the parties must reach the same states, and every property must still hold.
 
 use std::collections::HashSet;
 

@@ -1,4 +1,4 @@
-//! The same plan always gives the same run, with the same trace to the last byte.
+//! Checks that the same plan always produces a byte-identical trace.
 
 use std::process::Command;
 

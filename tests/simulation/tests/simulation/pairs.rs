@@ -1,22 +1,21 @@
-//! Tries two crashes in one run, the second soon after the first, so that recovery is hit by a fault while it runs
-//! (crash points 35, 39 and 51).
+//! Injects two crashes in quick succession, so that the second interrupts recovery (crash points 35, 39 and 51).
 //!
-//! Each commit mode has these scenarios: one transaction, two clients that want the same order, an order that becomes a
-//! dead letter, a checkpoint after every entry, and orders that fill the log's segments. The tests try:
+//! Each commit mode has five scenarios: one transaction, two clients competing for an order, a dead-lettered order, a
+//! checkpoint after every entry, and log segment rollover. There are three groups of tests:
 //!
-//! - in each scene, every crash at each step and each change of a disk, followed by every crash soon after it;
-//! - with one transaction, only plain crashes, but with more steps between them. So power is lost after a killed server has read
-//!   back entries that only its page cache had, and has acted on them (crash point 51). A standalone coordinator takes three
-//!   times as long as all other ways together, so this part runs there only if `HANDFAST_PAIRS_WITHIN` is set;
-//! - in each scene, a part of the pairs of all strikes, including pauses, late returns and failing disks.
+//! - In each scenario, every crash at each step and disk operation, followed by every crash soon after it.
+//! - With one transaction, plain crashes only, but further apart. This covers a power loss after a killed server has
+//!   read back entries that were only in the page cache, and has acted on them (crash point 51). A standalone
+//!   coordinator takes three times as long as all other commit modes together, so it is included only if
+//!   `HANDFAST_PAIRS_WITHIN` is set.
+//! - In each scenario, a sample of the pairs of all faults, including pauses, delayed restarts and disk failures.
 //!
-//! `.ci/run` tries only the first item, with one transaction. `HANDFAST_NIGHTLY` tries everything.
+//! `.ci/run` runs only the first group, with one transaction. `HANDFAST_NIGHTLY` enables everything. Tests start in
+//! name order, so the slowest ones, with a standalone coordinator, start first.
 //!
-//! Tests begin in the order of their names. So those with a standalone coordinator, which take longest, begin first.
-//!
-//! `HANDFAST_PAIRS_WITHIN` sets the largest number of steps between the two crashes. With `all` there is no limit.
-//! `HANDFAST_PAIRS_ONE_IN` sets the part of the third item: one in so many first strikes, and one in so many second ones. `1`
-//! stands for all of them. The nightly tier runs more of both.
+//! `HANDFAST_PAIRS_WITHIN` sets the maximum number of steps between the two crashes; `all` removes the limit.
+//! `HANDFAST_PAIRS_ONE_IN=N` makes the third group sample one in N first faults and one in N second faults; `1` selects
+//! all. The nightly tier widens both settings.
 
 use std::time::Instant;
 

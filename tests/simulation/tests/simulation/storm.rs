@@ -1,6 +1,6 @@
-//! Measures how fast crash-recoveries are simulated. This speed limits how many of them the tests can afford.
+//! Measures the simulator's crash recoveries per second, which limit how many recoveries the tests can cover.
 //!
-//! `cargo run --profile ci -p handfast-simulation -- storm 0 5000` measures it on a quiet machine.
+//! To measure by hand, run `cargo run --profile ci -p handfast-simulation -- storm 0 5000` on an idle host.
 
 use std::time::{Duration, Instant};
 
