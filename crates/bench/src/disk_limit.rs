@@ -36,7 +36,7 @@ pub async fn measure_disk(limit: DiskLimit) -> Result<Figures, DiskLimitError> {
     let stopping = Stopping(Arc::new(AtomicBool::new(false)));
     let stop = Arc::clone(&stopping.0);
     let measure = move || {
-        // This fails only if the benchmark was interrupted, so that nobody waits for the figures.
+        // Sending fails only if the benchmark was interrupted and no longer needs the results.
         ended.send(limit.measure(&stop)).ok();
     };
     let thread = std::thread::Builder::new().name("disk limit".to_owned()).spawn(measure);

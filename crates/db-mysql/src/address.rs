@@ -13,7 +13,8 @@ pub const SCHEMES: [&str; 2] = ["mysql://", "mariadb://"];
 /// The port of a server that names none.
 const PORT: u16 = 3306;
 
-/// The program `mysql` reaches `localhost` by the server's socket. Distributions and the makers put it in these places.
+/// The `mysql` client connects to `localhost` through a Unix socket. These are the upstream and distribution default
+/// paths.
 const SOCKETS: [&str; 4] =
     ["/run/mysqld/mysqld.sock", "/var/run/mysqld/mysqld.sock", "/var/lib/mysql/mysql.sock", "/tmp/mysql.sock"];
 

@@ -77,7 +77,7 @@ async fn open(
     let timed_out = |_| ConnectError::TimedOut { server: server.clone(), within };
     let failed =
         |cause, is_local, ignored| ConnectError::Mysql { cause, is_local, resource: resource.clone(), ignored };
-    // Looked up once: the password goes to the addresses that were judged.
+    // Resolve the name only once, so that the password is sent to the addresses that were checked.
     let addresses: Vec<SocketAddr> = match socket {
         Some(_) => Vec::new(),
         None => match timeout_at(end, lookup_host(&server)).await.map_err(timed_out)? {
@@ -156,7 +156,7 @@ fn host_and_port((host, port): (&str, u16)) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// The server's host, if it is another machine.
+/// Returns the server's host name if the host is remote.
 pub async fn is_elsewhere(address: &MysqlAddress) -> Option<String> {
     if address.socket().is_some() {
         return None;

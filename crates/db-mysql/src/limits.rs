@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// The database ends a session that is silent for the time of its transaction and this much longer. That frees the locks of a
-/// client whose machine is gone.
+/// The database closes a session that is idle for the transaction's timeout plus this margin. That releases the locks
+/// of a client whose host has failed.
 pub const WAIT_LONGER: Duration = Duration::from_secs(30);
 
 /// A client closes an idle connection before the server does.
@@ -15,7 +15,8 @@ pub const IDLE_AGE_MAX: Duration = Duration::from_secs(25);
 pub const LOCK_HEARTBEAT: Duration = Duration::from_secs(2);
 pub const LOCK_SESSION_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Between two looks at the server's lists. It renews that of the transactions only if nobody has read it for 100 ms.
+/// The interval between polls of the server's status tables. The server refreshes its transaction list only if the list
+/// has not been read for 100 ms.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(150);
 
 /// Between two looks whether a statement waits for a lock. A time limit of a few tenths of a second still gets several.

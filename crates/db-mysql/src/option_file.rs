@@ -23,8 +23,8 @@ pub struct Entry {
     pub value: Option<String>,
 }
 
-/// The entries of all option files, in the order of the programs: a later one overrides an earlier one. Like the programs, this skips
-/// a file that cannot be read.
+/// Returns the entries of all option files in the order that the standard clients read them; later entries override
+/// earlier ones. Like those clients, it skips unreadable files.
 pub fn read_all(secrets: &Secrets) -> Vec<(PathBuf, Entry)> {
     let of_server = secrets.path_in("MYSQL_HOME").map(|home| home.join("my.cnf"));
     let own = secrets.home().map(|home| home.join(OWN_FILE));
@@ -85,7 +85,7 @@ pub fn value_of<'a>(entries: impl IntoIterator<Item = &'a Entry>, section: &str,
     named.filter_map(|entry| entry.value.as_deref()).last()
 }
 
-/// As the programs of the databases read it: in quotes or not, with `\s` for a blank. A comment may follow.
+/// Parses a value as the standard clients do: quotes are optional, `\s` is a space, and a comment may follow.
 fn unquoted(value: &str) -> String {
     let quote = value.chars().next().filter(|first| matches!(first, '"' | '\''));
     let mut text = String::new();

@@ -137,7 +137,8 @@ impl TlsOptions {
         if mode == Mode::Disabled {
             return Ok(Protection { mode, tls: DatabaseTls::default() });
         }
-        // Anybody gets a certificate from one of the machine's authorities, so without the name they prove nothing.
+        // Anyone can obtain a certificate from a CA that the system trusts, so such a certificate proves nothing
+        // without a host name check.
         let checks_name = verifies_name
             || self.ssl_mode() == Some("VERIFY_IDENTITY")
             || self.ssl_mode() == Some("VERIFY_CA") && roots.is_empty();
@@ -154,7 +155,7 @@ impl TlsOptions {
         Ok(Protection { mode, tls: DatabaseTls { verification, identity, only_version: self.only_version()? } })
     }
 
-    /// As in the programs, an option that names a file asks for TLS unless the mode says otherwise.
+    /// As in the standard clients, an option that names a file implies TLS unless the mode says otherwise.
     fn mode(&self, verifies_name: bool) -> Mode {
         let is_in_address = |name: &str| self.0.get(name).is_some_and(|given| given.file.is_none());
         let address_asks =

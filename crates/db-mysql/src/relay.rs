@@ -89,7 +89,7 @@ impl Greeted {
     pub async fn log_in(self, opts: &Opts, tls: Option<(&Connector, &str)>) -> Result<Conn, RelayError> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let local = listener.local_addr()?;
-        // Every process of this machine can connect to the port. Only the driver knows this prefix of the user's name.
+        // Any local process can connect to the port, but only the driver knows this random prefix of the user name.
         let mut random = [0; 16];
         provider()
             .secure_random

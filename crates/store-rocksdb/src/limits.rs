@@ -69,7 +69,7 @@ pub const DELETIONS_AGE: Duration = Duration::from_secs(600);
 
 const _: () = assert!(DELETIONS_SHARE > 0.5);
 
-/// One thread flushes, one compacts: on a machine of two cores neither may starve the owner of the store.
+/// One thread for flushes and one for compactions. More could starve the thread that owns the store on a two-core host.
 pub const BACKGROUND_JOBS: i32 = 2;
 
 /// 8 GiB of files stay open; beyond that the least used are closed. The store takes at most a quarter of the process's limit

@@ -3,8 +3,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
-/// The time from launch to "ready to accept connections", crash recovery included. It takes a second on an idle machine, and more
-/// on a loaded one.
+/// The maximum time from launch until the server accepts connections, including crash recovery. That takes about a
+/// second on an idle host, and longer under load.
 pub const READY_WITHIN: Duration = Duration::from_secs(60);
 
 /// These ports are below the kernel's range for outgoing connections (32768 and up). Inside that range, a client that retries

@@ -53,8 +53,8 @@ impl Postmaster {
     /// Sends SIGKILL to the server and all its children. None of them writes another byte.
     pub fn kill(&mut self) {
         let server = Pid::from_child(&self.child);
-        // Stop the server first, so that it neither forks nor reacts while its children die. If a signal fails, the process has
-        // ended.
+        // Suspend the postmaster first, so that it neither forks nor reacts while its children are killed. A signal
+        // fails only if the process has already exited.
         let _gone = kill_process(server, Signal::STOP).is_err();
         // Wait until it has stopped: a fork that is under way ends first. A new child that is not killed might wait for a dead
         // child's lock, and hold the shared memory for ever.
@@ -82,7 +82,7 @@ impl Postmaster {
     }
 }
 
-/// Passes on every line of the log, even if nobody listens any more: the pipe must be read to its end.
+/// Forwards each log line. It continues after the receiver is gone, because the pipe must be drained.
 fn forward(stderr: ChildStderr, lines: &Sender<String>) {
     for line in BufReader::new(stderr).split(b'\n').map_while(Result::ok) {
         let _nobody_listens = lines.send(String::from_utf8_lossy(&line).into_owned()).is_err();

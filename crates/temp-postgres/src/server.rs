@@ -156,8 +156,8 @@ impl PostgresServer {
             ("logging_collector", "off".to_owned()),
             ("log_destination", "stderr".to_owned()),
             ("lc_messages", "C".to_owned()),
-            // The shared memory is then a file in the server's directory and is removed with it. Otherwise a killed server leaves
-            // a MiB of the machine's memory behind.
+            // Shared memory is then a file in the server's directory and is removed with it. Otherwise a killed server
+            // would leak 1 MiB of the host's memory.
             ("dynamic_shared_memory_type", "mmap".to_owned()),
         ];
         let extra = self.options.extra.iter().map(|(name, value)| (name.as_str(), value.clone()));
@@ -174,8 +174,8 @@ impl Drop for PostgresServer {
     }
 }
 
-/// A port of [`PORTS`] that nobody listens on now. Each process starts its search at a different port, so that two rarely choose
-/// the same one.
+/// Returns a currently unused port from [`PORTS`]. Each process starts its search at a different port, so collisions
+/// are rare.
 pub fn free_port() -> Result<u16, PostgresError> {
     static ATTEMPTS: AtomicU32 = AtomicU32::new(0);
     const STRIDE: u32 = 97;

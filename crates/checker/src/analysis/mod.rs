@@ -61,7 +61,7 @@ impl<'h> Analysis<'h> {
         self.transactions.get(transaction).is_some_and(TransactionRecord::is_committed)
     }
 
-    /// The rows at a database, without those of transactions that somebody ended there by hand.
+    /// Returns the rows written to a database, excluding transactions that were manually resolved there.
     pub fn rows_of(&self, resource: &str) -> impl Iterator<Item = &'h Row> {
         let rows = self.rows.get(resource).copied().unwrap_or_default();
         let is_forced =

@@ -41,7 +41,7 @@ impl<'h> Analysis<'h> {
             EventKind::Info(fact) => return self.seen(Seen { moment, process, what: fact }),
             EventKind::Audit(finding) => return self.found(Seen { moment, process, what: finding }),
         };
-        // A receive may begin its transaction. The history then reports the begin while the receive is still open.
+        // A receive may start its transaction. The history then records the start while the receive is still pending.
         let is_receiving = invoked.get(process).is_some_and(|(_, open)| matches!(open, Op::Receive { .. }));
         let completed = if matches!(op, Op::Begin { .. }) && is_receiving { None } else { invoked.remove(process) };
         let since = completed.map_or(moment, |(since, _)| since);

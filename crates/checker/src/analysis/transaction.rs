@@ -108,8 +108,8 @@ impl TransactionRecord<'_> {
         }
     }
 
-    /// Whether a process says that its branch has committed, and nobody has ended it there by hand. A message that was only moved
-    /// does not name the transaction that moved it.
+    /// Whether a process reports that its branch committed without manual resolution. This evidence is needed because a
+    /// moved message does not name the transaction that moved it.
     fn has_ended_committed(&self) -> bool {
         self.steps.iter().any(|step| matches!(step.state, State::Committed) && !self.is_forced_at(step.process))
     }
@@ -123,7 +123,7 @@ impl TransactionRecord<'_> {
         self.reported_heuristic || self.known == Some(&Known::Heuristic)
     }
 
-    /// Whether somebody ended its branch at this process by hand.
+    /// Whether the transaction's branch at this process was resolved manually.
     pub fn is_forced_at(&self, process: &str) -> bool {
         self.forced.iter().any(|(at, _)| *at == process)
     }

@@ -35,7 +35,7 @@ pub enum Fact {
     ExpectedDeadLetter { message: String, reason: String, may: bool },
     /// The queue's quota was set or changed.
     Limited { queue: String },
-    /// Somebody ended a branch of the transaction at this process by hand.
+    /// A branch of the transaction was resolved manually at this process.
     Forced { transaction: String, outcome: Outcome },
     /// The client received a heuristic outcome.
     #[serde(rename = "told_heuristic")]

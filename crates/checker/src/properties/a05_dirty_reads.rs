@@ -38,7 +38,7 @@ pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
     }
 }
 
-/// The databases at which the transaction prepared rows, without those at which somebody ended it by hand.
+/// Returns the databases at which the transaction prepared rows, excluding those at which it was resolved manually.
 fn prepared_databases<'h>(record: &TransactionRecord<'h>) -> BTreeSet<&'h str> {
     let databases = record.writes.iter().map(|write| write.resource);
     databases

@@ -8,7 +8,7 @@ use crate::analysis::{Analysis, TransactionRecord};
 use crate::history::{Outcome, State};
 
 pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
-    // If the history has no steps at all, nobody watched them.
+    // A history without any steps comes from a run that did not record them.
     if analysis.transactions.values().all(|record| record.steps.is_empty()) {
         return;
     }
@@ -29,7 +29,7 @@ pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
     }
 }
 
-/// Whether this step commits a prepared branch, and nobody did it by hand.
+/// Whether this step commits a prepared branch without manual resolution.
 fn is_second_phase(record: &TransactionRecord<'_>, step: &crate::analysis::Step<'_>) -> bool {
     let was_prepared = record.first(|other| other.process == step.process && *other.state == State::Prepared).is_some();
     *step.state == State::Committed && was_prepared && !record.is_forced_at(step.process)

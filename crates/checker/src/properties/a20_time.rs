@@ -19,7 +19,7 @@ pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
     }
     for (id, record) in analysis.transactions.iter().filter(|(_, record)| record.timed_out) {
         let reported = record.reported.iter().any(|(_, outcome)| *outcome == Outcome::Committed);
-        // Work that somebody committed by hand is visible too. A12 checks that it is reported.
+        // Manually committed work is visible too. A12 checks that it is reported.
         let is_seen = record.is_visible && record.forced.is_empty();
         let is_committed = reported || is_seen || record.decided().is_some();
         verdict.check(!is_committed, || format!("transaction {id} timed out, but committed"));

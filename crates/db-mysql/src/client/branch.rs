@@ -74,7 +74,7 @@ pub struct MysqlBranch {
     failure: Option<BranchFailure>,
     /// When the database last answered.
     last_response: Instant,
-    /// A statement has begun and not ended; if nobody waits for it, it was cancelled.
+    /// A statement has started and not finished. If its future was dropped, the statement was cancelled.
     is_running: bool,
     /// Of the careful statements.
     waits: LockWaits,

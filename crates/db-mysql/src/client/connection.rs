@@ -115,7 +115,7 @@ impl MysqlConnection {
             Err(Error::Server(db_error)) if db_error.code == NO_TABLE => {
                 return Err(JoinError::Wrong { expected: self.resource.id, found: None });
             }
-            // Somebody has to give a right on Handfast's tables.
+            // The database user needs privileges on the Handfast tables.
             Err(Error::Server(db_error)) if RECIPE.blame.statement.contains(&db_error.code) => {
                 return Err(JoinError::Withheld { reason: db_error.to_string() });
             }
@@ -130,7 +130,7 @@ impl MysqlConnection {
             return Err(JoinError::ReadOnly);
         }
         if !is_flushed {
-            // Somebody may set them back at any time.
+            // An administrator may restore these settings at any time.
             return Err(JoinError::Database(Box::new(NotFlushed { flush, sync_binlog })));
         }
         (self.packet_max, self.node) = (packet_max, node);
@@ -215,7 +215,7 @@ impl MysqlConnection {
         None
     }
 
-    /// Ends the statement that nobody waits for any more, and with it the transaction.
+    /// Kills a statement whose caller has stopped waiting, which also ends the transaction.
     pub async fn kill(self) {
         let (id, resource, age) = (self.conn.id(), Arc::clone(&self.resource), self.opened.elapsed());
         let node = self.node.clone();

@@ -108,7 +108,8 @@ impl DoneBranch {
     }
 }
 
-/// Its transaction ended before, and nobody knows what of it stays. To do the same again may double that.
+/// The failure for a transaction that ended prematurely. Part of its work may have committed, so a retry could
+/// duplicate that work.
 fn of_ended(resource: &Arc<Resource>, error: &Error) -> BranchFailure {
     let text = format!(
         "a statement has ended the transaction, and the work done before it may have been committed: {}",

@@ -21,7 +21,7 @@ pub async fn attach(
     update_attachment(session, &Tables::of(resource), identity, |found| AttachVerdict::of(found, identity, adopt)).await
 }
 
-/// Reads the row, and writes it if the judgement says so.
+/// Reads the attachment record, and updates it if the verdict of `decide` requires that.
 pub async fn update_attachment(
     session: &mut Session,
     tables: &Tables,

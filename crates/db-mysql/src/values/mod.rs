@@ -119,7 +119,8 @@ pub fn size(sql: &str, given: &[MysqlValue]) -> usize {
     HEADER + values.max(sql.len() + given.len())
 }
 
-/// Leaves the conversion to the server: as text if the value goes straight into a column, else as somebody would type it.
+/// Leaves the conversion to the server. The value is sent as text if it is stored directly in a column, and otherwise
+/// as the equivalent literal.
 fn unconverted(
     value: &Value<'_>,
     place: &StatementParameter,

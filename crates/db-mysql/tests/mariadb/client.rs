@@ -96,7 +96,7 @@ async fn p48_a_transaction_that_is_not_the_one_that_was_begun_does_not_commit() 
     let world = World::new(&[]).await;
     let procedures = [
         "CREATE PROCEDURE commits() BEGIN INSERT INTO booking VALUES (1, 1, 'stays'); COMMIT; END",
-        // As a deadlock does whose error somebody handles.
+        // This has the same effect as a deadlock whose error a procedure handles.
         "CREATE PROCEDURE begins_anew() BEGIN ROLLBACK; START TRANSACTION READ WRITE; END",
         "CREATE PROCEDURE refuses_late() BEGIN COMMIT; SIGNAL SQLSTATE '45000'; END",
     ];

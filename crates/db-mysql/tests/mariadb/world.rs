@@ -114,7 +114,7 @@ impl Client for MysqlClient {
     async fn awaited(&self) {
         let waiting = "SELECT count(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'";
         while self.look.lock().await.query_first::<u64, _>(waiting).await.unwrap() == Some(0) {
-            // The server renews this list only if nobody has read it for 100 ms.
+            // The server refreshes this list only if it has not been read for 100 ms.
             tokio::time::sleep(Duration::from_millis(150)).await;
         }
     }

@@ -252,8 +252,8 @@ impl PostgresBranch {
         self.failure.clone().or_else(|| self.is_running.then(cancelled))
     }
 
-    /// Cancels the statement that nobody waits for any more, and with it the transaction. Else its locks would outlive the
-    /// connection.
+    /// Cancels a statement whose caller has stopped waiting, and the transaction with it. Otherwise its locks would
+    /// outlive the connection.
     async fn cancel(self) {
         if !matches!(timeout(DATABASE_CONNECT_WITHIN, self.connection().cancel()).await, Ok(Ok(()))) {
             tracing::debug!(resource = %self.name(), "a statement could not be cancelled");

@@ -169,8 +169,8 @@ impl PostgresConnection {
         self.client.batch_execute(&RECIPE.transaction.begin).await
     }
 
-    /// Does `work`. If `is_due`, it first sends the begin and does not wait for the answer. If the begin fails, `work` could
-    /// change no table, because the session is read-only, and its result is ignored.
+    /// Runs `work`. If `is_due`, BEGIN is pipelined ahead of it. If BEGIN fails, the result of `work` is ignored;
+    /// `work` cannot have changed a table, because the session is read-only.
     pub async fn do_within<T>(&self, is_due: bool, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         if !is_due {
             return work.await;
@@ -191,8 +191,9 @@ impl PostgresConnection {
         }
     }
 
-    /// Two statements that come before any of ours at the end of a transaction: a role that a statement has taken on may have no
-    /// right to the marker table, and the coordinator cannot commit a branch that another role has prepared.
+    /// Returns the two statements that restore the connection's own user before Handfast ends a transaction. A role
+    /// that a user statement has assumed may lack privileges on the marker table, and the coordinator cannot commit a
+    /// branch that another role has prepared.
     pub fn own_user(&self) -> &str {
         &self.own_user
     }

@@ -175,7 +175,7 @@ impl LastResource for DoneBranch {
 enum EndFailure {
     /// A statement before the end failed. PostgreSQL skipped the end, so the outcome is not in doubt.
     LeftOff { error: Error, fault: Fault },
-    /// The end itself failed, or nobody knows which statement did.
+    /// The final statement failed, or it is unknown which statement failed.
     Failed(Error),
     /// The answers do not fit the statements.
     Odd,

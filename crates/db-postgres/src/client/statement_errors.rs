@@ -70,7 +70,7 @@ fn is_wrong_block(block: &Statement, db_error: &DbError, context: &str) -> bool 
 
 async fn leaves_column_out(resource: &Arc<Resource>, statement: &Statement, db_error: &DbError) -> Option<bool> {
     let (schema, table, column) = (db_error.schema()?, db_error.table()?, db_error.column()?);
-    // Most statements name the column, and then nobody has to be asked.
+    // Most statements name the column, which makes the catalog query unnecessary.
     if statement.words.inserts_without(column, usize::MAX).is_empty() {
         return Some(false);
     }

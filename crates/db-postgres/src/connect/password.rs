@@ -42,7 +42,8 @@ pub struct Login<'a> {
     pub port: u16,
     pub database: &'a str,
     pub user: &'a str,
-    /// The server is on this machine, or the resource was registered before S13.
+    /// Whether the password may come from environment variables: the server is local, or the resource was registered
+    /// before S13.
     pub may_use_variables: bool,
 }
 

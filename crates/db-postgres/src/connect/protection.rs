@@ -9,7 +9,7 @@ use tokio_postgres::config::ChannelBinding;
 
 use super::settings::{Setting, Settings};
 
-/// A connection that would not be as protected as somebody asked for.
+/// The connection would be less secure than its settings require.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{setting} {reason}")]
 pub struct Unprotected {
@@ -128,7 +128,8 @@ fn verification(settings: &Settings, mode: Mode) -> Result<Option<Verification>,
     // A mode that would go on without TLS rather encrypts without the missing file, as libpq does.
     let roots = roots.filter(|file| mode == Mode::Require || file.exists());
     if roots.is_none() && !checks_name {
-        // Anybody gets a certificate from one of the machine's authorities, so without the name they prove nothing.
+        // Anyone can obtain a certificate from a CA that the system trusts, so such a certificate proves nothing
+        // without a host name check.
         let needs_roots = settings.get("sslmode").filter(|mode| mode.value == "verify-ca").or(lists.first().copied());
         return match needs_roots {
             Some(setting) => Err(setting

@@ -8,10 +8,10 @@ use tokio::net::lookup_host;
 use tokio_postgres::Config;
 use tokio_postgres::config::{Host, SslMode};
 
-/// The port that PostgreSQL's own programs take when none is given.
+/// PostgreSQL's default port.
 const PORT: u16 = 5432;
 
-/// The directories of servers' sockets unless somebody sets another: as PostgreSQL is shipped, and as Linux distributions build it.
+/// The default socket directories of upstream PostgreSQL and of the Linux distributions' builds.
 const DEFAULT_SOCKET_DIRECTORIES: [&str; 3] = ["/tmp", "/var/run/postgresql", "/run/postgresql"];
 
 #[derive(Debug, Clone)]
@@ -122,7 +122,7 @@ impl Server {
     }
 }
 
-/// The first server of `config` that is on another machine, by its name.
+/// Returns the name of the first remote server in `config`.
 pub async fn is_elsewhere(config: &Config) -> Option<String> {
     for server in Server::all_of(config) {
         let addresses = server.addresses().await.unwrap_or_default();

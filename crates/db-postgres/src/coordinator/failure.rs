@@ -28,7 +28,7 @@ pub enum Failure {
     )]
     Authentication {
         user: String,
-        /// The variable that may hold the password; none does for a database on another machine (S13).
+        /// The environment variable that may hold the password, or `None` for a remote database (S13).
         variable: Option<String>,
         ignored: Option<PasswordFileIgnored>,
         cause: tokio_postgres::Error,

@@ -172,7 +172,8 @@ async fn keep(mut lock: Lock, secrets: Secrets) {
     }
 }
 
-/// PostgreSQL notices within half a minute that this machine has lost its power. By default it takes two hours.
+/// TCP keepalive settings with which PostgreSQL detects within 30 seconds that this host has lost power. The default is
+/// two hours.
 const KEEPALIVES: &str = "SET tcp_keepalives_idle = 10; SET tcp_keepalives_interval = 5; SET tcp_keepalives_count = 3";
 
 /// Takes the lock. A session may take it several times, and it is free when the session ends. `$1`: the key.

@@ -90,8 +90,8 @@ async fn slots(session: &Session) -> Result<u32, Failure> {
     }
 }
 
-/// The branches in this database that bear the coordinator's identity, oldest first (D9). If a name is not ours in every part,
-/// the branch belongs to somebody else. It is not reported, and so never touched.
+/// Lists the prepared branches in this database that have the coordinator's id, oldest first (D9). A branch whose name
+/// does not match in every part belongs to another application. It is not reported, and therefore never touched.
 async fn scan(session: &Session, resource: &Resource, coordinator: CoordinatorId) -> Result<Vec<Xid>, Failure> {
     const NAMES: &str = "SELECT gid FROM pg_catalog.pg_prepared_xacts \
          WHERE database = current_database() AND left(gid, length($1)) = $1 ORDER BY prepared, gid LIMIT $2";
@@ -181,13 +181,13 @@ fn verdict(wanted: Outcome, marker_outcome: Option<Outcome>) -> Told {
     match (wanted, marker_outcome) {
         // It was committed earlier, and the answer was lost.
         (Outcome::Committed, Some(Outcome::Committed)) => Told::Done,
-        // Somebody rolled it back, because only a rollback removes both the branch and its row.
+        // The branch was rolled back externally, because only a rollback removes both the branch and its marker row.
         (Outcome::Committed, None) => Told::Heuristic(Heuristic::Hazard),
         // The row that the branch would have made was taken: it cannot have committed.
         (Outcome::Committed, Some(Outcome::RolledBack)) => Told::Heuristic(Heuristic::Rollback),
         // Never prepared, or rolled back already, by us or by hand.
         (Outcome::RolledBack, None | Some(Outcome::RolledBack)) => Told::Done,
-        // Somebody committed by hand a branch that was to roll back.
+        // A branch that should have rolled back was committed manually.
         (Outcome::RolledBack, Some(Outcome::Committed)) => Told::Heuristic(Heuristic::Commit),
     }
 }

@@ -22,10 +22,11 @@ struct Cache {
 }
 
 impl Queries {
-    /// Chooses types with which PostgreSQL can prepare the statement. A statement may need a table that an earlier statement makes. Then
-    /// PostgreSQL infers the types when the statement runs.
+    /// Chooses parameter types with which PostgreSQL can prepare the statement. If the statement needs a table that an
+    /// earlier statement creates, PostgreSQL infers the types at execution instead.
     ///
-    /// The flag tells whether the query was known from an earlier message. Somebody may have changed the tables since.
+    /// The returned flag is true if the query was cached for an earlier message, in which case the tables may have
+    /// changed since.
     pub async fn find(&self, branch: &mut PostgresBranch, bound: &Bound<'_>) -> (Arc<Query>, bool) {
         let literals: Vec<Literal> = bound.values.iter().map(Literal::of).collect();
         if let Some(known) = self.known(&bound.statement.sql, &literals) {

@@ -84,7 +84,7 @@ impl SqliteRow {
 #[derive(Debug)]
 pub struct SqliteBranch {
     connection: SqliteConnection,
-    /// The answer to the begin, until somebody has waited for it.
+    /// The pending result of BEGIN, until it has been awaited.
     begun: Option<oneshot::Receiver<rusqlite::Result<()>>>,
     /// One writer at a time: this process's transactions queue up here and not in SQLite's sleeping retries.
     permit: OwnedSemaphorePermit,
@@ -241,7 +241,7 @@ impl DatabaseBranch for SqliteBranch {
             }
             let (sql, given) = values::query(bound, &texts);
             let given: Vec<&(dyn ToSql + Sync)> = given.iter().map(|value| value as _).collect();
-            // A statement may return rows, which `execute` takes for a mistake.
+            // A statement may return rows, which `execute` treats as an error.
             if let Err(error) = self.query(&sql, &given).await {
                 let error = error.words();
                 let fault = match self.fault().unwrap_or(Fault::World) {

@@ -91,7 +91,7 @@ pub async fn start(resource: &Arc<Resource>, source: Source) -> Result<(mpsc::Se
         };
         match connection.and_then(|connection| ready(connection, &owned)) {
             Ok((connection, synchronous)) => {
-                // If nobody waits any more, the channel of commands is closed as well, and the worker ends at once.
+                // If the caller has gone, the command channel is closed too, and the worker exits immediately.
                 drop(opened.send(Ok(Interrupt(connection.get_interrupt_handle()))));
                 Worker { resource: owned, connection, synchronous, lent, is_certain: true }.run(taken);
             }
@@ -117,7 +117,7 @@ fn open_file(resource: &Resource) -> Result<Connection, JoinError> {
         // The mode may not change, because the file is busy or cannot have WAL. Then EXTRA makes commits durable.
         drop(connection.query_row(&RECIPE.session.journal, [], |_| Ok(())));
         crate::wal_files::share_with_group(&connection);
-        // The library is compiled to enforce foreign keys, and nobody can change that inside of a transaction.
+        // The library enforces foreign keys by default, and the setting cannot be changed inside a transaction.
         connection.pragma_update(None, "foreign_keys", resource.foreign_keys)?;
         Ok(connection)
     };

@@ -121,8 +121,8 @@ pub fn write_attachment(connection: &Connection, identity: Identity) -> Result<(
     Ok(())
 }
 
-/// Asks how a transaction ended, and ends it if it is open (P12). BUSY at the begin or at the commit is no outcome (P15): the
-/// call fails, and the core asks again.
+/// Returns the outcome of a transaction, and ends the transaction if it is undecided (P12). BUSY at BEGIN or COMMIT is
+/// not an outcome (P15): the call fails, and the coordinator retries.
 fn fence(file: &mut DatabaseFile, id: GlobalId) -> Result<Told, Failure> {
     let transaction = file.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     let outcome: String = transaction.query_row(FENCE, [id.to_bytes().as_slice()], |row| row.get(0))?;

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use handfast_db::Finding;
 
-/// `None` if only this machine has the file, as far as can be told.
+/// Returns `None` if the file appears to be on a local file system.
 pub fn network_finding(path: &Path) -> Option<Finding> {
     let name = file_system(path).and_then(network_name)?;
     Some(Finding::noted(

@@ -1,7 +1,7 @@
 //! The Handfast tables in a SQLite database, and all SQL that uses them. The tables differ from those in PostgreSQL
 //! only in their column types.
 
-/// An existing table of the same name stays as it is. [`PROBES`] then tells whether it is one of ours.
+/// An existing table with the same name is left unchanged. [`PROBES`] then checks whether it is a Handfast table.
 pub const CREATE: &str = "\
     CREATE TABLE IF NOT EXISTS handfast_outcome (
         gtrid blob NOT NULL PRIMARY KEY CHECK (typeof(gtrid) = 'blob'),

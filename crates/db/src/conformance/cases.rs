@@ -333,7 +333,7 @@ impl World<'_> {
         ]
     }
 
-    /// A scan reports our branches of every incarnation and epoch, and nobody else's (D9).
+    /// A scan reports this coordinator's branches from every incarnation and epoch, and no other branches (D9).
     fn scan(&self) -> Case {
         let older = GlobalId { epoch: 0, incarnation: Incarnation(!self.ours.incarnation.0), ..self.id(6) };
         let older = older.branch(self.resource.bqual());

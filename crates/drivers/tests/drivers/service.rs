@@ -156,7 +156,7 @@ async fn findings_describe_a_running_and_a_stopped_service() {
     assert_eq!(words(drivers().test(target).await), sound);
     assert_eq!(double.memory().attaches, 0, "a look changes nothing");
     running.stop().await;
-    // The port is bound and nobody listens, so no other test gets it from the system.
+    // The port is bound but not listening, so the system cannot assign it to another test.
     let port = TcpSocket::new_v4().unwrap();
     port.set_reuseaddr(true).unwrap();
     port.bind(address.trim_start_matches("http://").parse().unwrap()).unwrap();

@@ -70,7 +70,8 @@ impl From<PositionRecord> for FlushMark {
     }
 }
 
-/// Appends the stored form of `entry` to `out`: the one copy of the payload on its way to the log.
+/// Appends the stored form of `entry` to `out`. This is the only copy of the payload that is made before it reaches the
+/// log.
 pub(crate) fn encode_entry(out: &mut BytesMut, entry: &Entry) {
     let log_id = LogIdRecord::from(&entry.log_id);
     let (kind, payload): (_, &[u8]) = match &entry.payload {

@@ -10,7 +10,7 @@ use handfast_wal::{Log, LogError, LogOptions, LogWriter};
 /// Small segments, so that a few hundred entries change them often.
 const SEGMENT_BYTES: u64 = 16 << 10;
 
-/// The most proposals that are on their way at once.
+/// The maximum number of proposals in flight.
 const PIPELINED_MAX: usize = 20;
 
 fn open_log(disk: &SimulatedDisk) -> Option<LogWriter> {

@@ -252,7 +252,7 @@ async fn a_state_machine_error_stops_the_replica_with_its_cause() {
     replica.shutdown().await.unwrap();
 }
 
-/// The replica stops although no further entry is on its way, at which openraft would notice the panic (D12).
+/// The replica must stop even without a later entry that would make openraft notice the panic (D12).
 #[tokio::test]
 async fn a_panic_of_the_state_machine_stops_the_replica_at_once() {
     let directory = tempfile::tempdir().unwrap();

@@ -50,7 +50,7 @@ pub(super) struct Process {
     pub number: u64,
     /// The tick at which the disk is free for the next round.
     pub next_commit_at: u64,
-    /// A store image on its way to the disk. It becomes durable when every member has the log up to it.
+    /// A store image that is being flushed. It becomes durable once every member has the log up to its position.
     flushing: Option<Image>,
 }
 
@@ -89,7 +89,7 @@ impl Member {
         Ok(())
     }
 
-    /// Plans a fault of its disk. A crash cancels the fault if it has not struck yet.
+    /// Schedules a disk fault. A crash cancels the fault if it has not occurred yet.
     pub fn inject_fault(&mut self, fault: Fault) {
         self.has_planned_fault = true;
         self.disk.plan(fault);

@@ -24,8 +24,8 @@ pub(super) enum Reply {
     Vote(VoteResponse<TypeConfig>),
 }
 
-/// A call on its way out. Dropping `reply_to` ends the call. If a message is lost, `reply_to` is kept, because the caller cannot
-/// know of the loss.
+/// An outgoing RPC. Dropping `reply_to` ends the call, so it is kept when a message is lost: the caller must not learn
+/// of the loss.
 #[derive(Debug)]
 pub(super) struct Outgoing {
     pub to: u64,
@@ -119,7 +119,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     }
 }
 
-/// The receiving side. `None`: the member has stopped, and nobody answers.
+/// Handles an incoming RPC. Returns `None` if the member has stopped.
 pub(super) async fn serve(raft: &Raft, call: Call) -> Option<Reply> {
     match call {
         Call::Append(rpc) => raft.append_entries(rpc).await.ok().map(Reply::Append),

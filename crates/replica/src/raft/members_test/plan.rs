@@ -19,7 +19,7 @@ pub(super) struct Plan {
     pub asymmetric_partitions: Option<u64>,
     pub lost: Option<u64>,
     pub doubled: Option<u64>,
-    /// The longest time of a message on its way. Messages can overtake each other.
+    /// The maximum network delay of a message. Delays can reorder messages.
     pub delays: Option<u64>,
     /// The longest time of a sync.
     pub slow_disks: Option<u64>,

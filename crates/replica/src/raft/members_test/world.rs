@@ -28,7 +28,7 @@ const RECOVERY: u64 = 6_000;
 
 const CLIENTS: u64 = 4;
 
-/// A member that has died is away for at most this many ticks.
+/// The maximum downtime of a crashed member, in ticks.
 const DOWNTIME_MAX: u64 = 600;
 
 /// A cut of the network lasts at most this many ticks.

@@ -4,7 +4,7 @@ use super::super::network::{Call, Outgoing, Reply};
 use super::{Scheduled, World};
 
 impl World {
-    /// Sends the member's messages on their way. Some are lost, some are doubled.
+    /// Moves the member's outgoing messages into the network, losing some and duplicating others.
     pub(super) fn carry(&mut self, from: usize) {
         let Some(process) = &self.members[from].process else { return };
         let (calls, number) = (process.outbox.take(), process.number);
