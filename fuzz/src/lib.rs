@@ -17,7 +17,7 @@ pub mod schedule;
 pub mod trigger;
 pub mod wire;
 
-/// A target by the name of its program and of its folder in `corpus/`.
+/// A fuzz target. Its name is also the name of its binary and of its directory in `corpus/`.
 #[derive(Debug, Clone, Copy)]
 pub struct Target {
     pub name: &'static str,

@@ -105,7 +105,7 @@ fn recover(disk: &SimulatedDisk, files: &BTreeMap<usize, Segment>, options: LogO
     }
 }
 
-/// A second start must be refused too, and the segments must be unchanged: somebody may still want to read them.
+/// A second start must be refused too, and the segments must be unchanged, so that an operator can still inspect them.
 fn check_refused(disk: &SimulatedDisk, files: &BTreeMap<usize, Segment>, options: LogOptions, refused: &OpenError) {
     assert!(!matches!(refused, OpenError::Disk(_)), "the disk is well: {refused}");
     let again = Log::open(disk.clone(), options).err();

@@ -95,7 +95,7 @@ fn schedules_are_what_they_say() {
     }
 }
 
-/// Each target has a test here and a program.
+/// Each target must have both a test here and a fuzzer binary.
 #[test]
 fn every_target_is_run() {
     let here = include_str!("main.rs");

@@ -51,7 +51,7 @@ pub enum Failing {
 
 impl FaultEnv {
     pub fn new(unsynced: Unsynced) -> FaultEnv {
-        // SAFETY: the function takes no pointer, and gives one that nobody else has.
+        // SAFETY: the function takes no pointer, and returns one that the caller owns exclusively.
         let faults = unsafe { c::handfast_fault_env_new(unsynced == Unsynced::Volatile) };
         let faults = NonNull::new(faults).expect("C++ throws rather than to give a null pointer");
         // SAFETY: `faults` is alive; the environment is made for this call alone, as `from_raw` asks.
@@ -139,7 +139,8 @@ impl FaultEnv {
 
 impl Drop for FaultEnv {
     fn drop(&mut self) {
-        // SAFETY: nobody else has the pointer, and what it points to shares what the environment needs.
+        // SAFETY: the pointer is owned exclusively, and the environment shares ownership of the parts that it still
+        // needs.
         unsafe { c::handfast_fault_env_destroy(self.faults.as_ptr()) }
     }
 }

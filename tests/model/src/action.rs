@@ -24,8 +24,8 @@ pub enum DeposedStep {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     Deliver(Message),
-    /// `Prepare` arrives and the work cannot be prepared, because of a constraint, a failed block (P6) or missing room. Or `Go`
-    /// arrives and the work has failed meanwhile.
+    /// `Prepare` arrives and the work cannot be prepared, because of a constraint, a failed block (P6) or lack of
+    /// capacity. Or `Go` arrives after the work has failed.
     DeliverToRefusal(Message),
     ClientStarts,
     /// The client gives up waiting for an answer.
@@ -49,7 +49,7 @@ pub enum Action {
     /// The client's connection to the last resource is lost.
     AbandonRow,
     DeleteQueue,
-    /// Somebody who knows the transaction's name pretends to be its client, over another session (P11).
+    /// An impostor who knows the transaction id sends a client request over another session (P11).
     ImpostorSends(TransactionMessage),
     /// `kept`: the number of writes that were not synced and are there afterwards.
     Crash(Party, u8),

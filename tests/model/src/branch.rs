@@ -69,7 +69,7 @@ impl Protocol {
                 }
             }
             (Branch::Committed, _) => state.network.send_branch(BranchMessage::DoneCommit, slot),
-            // There is no marker row, so somebody else has rolled the branch back (P7).
+            // There is no marker row, so the branch was rolled back externally (P7).
             (Branch::Working | Branch::RolledBack | Branch::ReadOnly, Kind::Database) => {
                 state.history.hazard = true;
                 state.network.send_branch(BranchMessage::DoneCommit, slot);

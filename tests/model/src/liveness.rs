@@ -22,7 +22,7 @@ impl Protocol {
         actions.into_iter().filter(|action| !action.is_fault()).all(|action| self.next_state(&silent, action).is_none())
     }
 
-    /// Whether nobody is in doubt, nobody waits, and nothing is left to do.
+    /// Whether no party is in doubt or waiting, and no work remains.
     pub(crate) fn has_ended(&self, state: &State) -> bool {
         let branch = |branch: Branch| matches!(branch, Branch::Committed | Branch::RolledBack | Branch::ReadOnly);
         let record = matches!(state.log.record, Record::None | Record::Ended(_) | Record::Forgotten);

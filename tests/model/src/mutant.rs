@@ -56,7 +56,7 @@ pub enum Mutant {
     TakesNotKnownForCommitted,
     /// Against `one-log 6`: a branch is told the outcome only once.
     NeverTellsAgain,
-    /// Against P8: nobody looks for branches that were prepared late.
+    /// Violates P8: the coordinator never scans for branches that were prepared late.
     NeverSweeps,
 }
 

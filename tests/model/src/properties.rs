@@ -152,7 +152,7 @@ fn in_doubt_alone(protocol: &Protocol, state: &State) -> bool {
     state.coordinator.mode == Mode::Down && prepared(protocol, state)
 }
 
-/// The next step can presume a rollback, and nobody has done so before.
+/// The next step can presume a rollback for the first time.
 fn presumed(protocol: &Protocol, state: &State) -> bool {
     let asks = |slot| state.branch(slot) == Branch::Prepared && state.network.has(BranchMessage::InDoubt, slot);
     state.coordinator.mode == Mode::Leading
@@ -172,7 +172,7 @@ fn stale(_: &Protocol, state: &State) -> bool {
     next.is_some_and(|entry| entry.command != Command::BeginEpoch && entry.epoch < state.log.epoch)
 }
 
-/// The next step can make a deposed leader say `Go`, and nobody has said it before.
+/// The next step can make a deposed leader send the first `Go`.
 fn late_go(_: &Protocol, state: &State) -> bool {
     let delegates = |deposed: Deposed| deposed.coordinator.phase == Phase::Delegating;
     state.log.epoch.0 > 1

@@ -11,7 +11,7 @@ pub use message::{BranchMessage, Message, TransactionMessage};
 pub use network::Network;
 pub use slot::{SLOTS_MAX, Slot, Slots};
 
-/// The program that leads the transaction.
+/// The application that drives the transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Client {
     Working,
@@ -39,7 +39,7 @@ pub enum Report {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Mode {
     Down,
-    /// Its `BeginEpoch` is not applied yet, so it serves nobody (P2).
+    /// The leader's `BeginEpoch` is not applied yet, so it serves no requests (P2).
     Electing,
     Leading,
 }
@@ -154,7 +154,7 @@ pub struct History {
     pub told_rolled_back: bool,
     /// A commit was decided and applied.
     pub decided_committed: bool,
-    /// A rollback was decided, or presumed by somebody.
+    /// A rollback was decided or presumed.
     pub decided_rolled_back: bool,
     /// Branches that prepared durably, or voted read-only.
     pub voted: Slots,

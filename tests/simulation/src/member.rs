@@ -87,7 +87,7 @@ impl Member {
         self.lead(now);
     }
 
-    /// The machine is set back to an earlier state of its disk. Its next leadership is a new one all the same.
+    /// Restores the host to an earlier state of its disk. Its next leadership is still a new one.
     pub fn set_back(&mut self, now: Timestamp, earlier: &Member) {
         let leaderships = self.leaderships;
         *self = Member { leaderships, next_request: self.next_request, ..earlier.clone() };

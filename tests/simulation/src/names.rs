@@ -23,12 +23,12 @@ pub fn parked() -> QueueName {
     QueueName::new("siding").expect("it is a queue's name")
 }
 
-/// The queue that takes the dead letters of the orders, until somebody deletes it.
+/// The dead-letter queue for orders, until an operator deletes it.
 pub fn dead_orders() -> QueueName {
     QueueName::new("spoiled").expect("it is a queue's name")
 }
 
-/// A queue with room for two messages.
+/// A queue with a quota of two messages.
 pub fn narrow() -> QueueName {
     QueueName::new("narrow").expect("it is a queue's name")
 }

@@ -14,7 +14,7 @@ use crate::probes::{Probe, Probes};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Throughput {
     pub recoveries: u64,
-    /// The processor time of all threads together. Other programs on the machine do not add to it.
+    /// The total CPU time of all threads. Other processes on the host do not affect it.
     pub busy: Duration,
 }
 

@@ -99,8 +99,9 @@ impl Protocol {
         state.network.send_global(TransactionMessage::OutcomeRolledBack);
     }
 
-    /// The only branch has decided. If its resource does not know the branch, it may have committed or lost it. There is no
-    /// record here and no tombstone there (P1), so nobody can tell, and the client is told that.
+    /// Handles the result of a one-phase commit. If the resource does not know the branch, it may have either committed
+    /// or lost it. The coordinator has no record and the resource no tombstone (P1), so the client is told that the
+    /// outcome is unknown.
     pub(super) fn one_phase_ended(&self, state: &mut State, outcome: Option<Outcome>) {
         if state.coordinator.phase != Phase::OnePhase {
             return;

@@ -8,7 +8,7 @@ pub struct DeliveryConfiguration {
     pub messages: u8,
     /// Whether messages may end at their source (P32).
     pub expiry: bool,
-    /// Whether the destination queue exists from the beginning. Otherwise somebody creates it at any time.
+    /// Whether the destination queue exists initially. Otherwise it may be created at any time.
     pub has_queue: bool,
     pub faults: Faults,
 }
@@ -19,7 +19,7 @@ pub struct Faults {
     pub connection_lost: u8,
     pub source_crashes: u8,
     pub destination_crashes: u8,
-    /// The destination takes a message later, because it has no room (P38).
+    /// How often the destination may defer a message because it is full (P38).
     pub destination_full: u8,
     /// The source's host is set back to a snapshot, with its disks (P33).
     pub source_set_back: u8,

@@ -4,7 +4,7 @@ use super::links::{Request, Response};
 use super::world::{Destination, Place, Placed, World};
 use super::{Delivery, DeliveryMutant, Step};
 
-/// The destination's judgement of a message.
+/// The destination's verdict on a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Verdict {
     /// It came over an older connection (P40).

@@ -35,7 +35,7 @@ fn in_one_place(_: &Delivery, world: &World) -> bool {
     world.messages().all(|message| world.ends(message) <= 1)
 }
 
-/// A machine that was set back does not know the messages behind its copy.
+/// No message is lost, except those that a restored host forgot because they are newer than its copy.
 fn safe(_: &Delivery, world: &World) -> bool {
     let is_excused = |message| world.undone.contains(&message) || world.lost.contains(&message);
     world.messages().all(|message| world.is_somewhere(message) || is_excused(message))
@@ -92,7 +92,7 @@ impl World {
         (0..self.sent).map(Shipment)
     }
 
-    /// The number of times that the message has arrived or died.
+    /// How many times the message has arrived or been dead-lettered.
     fn ends(&self, message: Shipment) -> usize {
         let arrived = self.destination.queue.iter().filter(|found| **found == message).count();
         arrived + usize::from(self.source.dead.contains(&message))

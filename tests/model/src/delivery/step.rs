@@ -10,7 +10,7 @@ pub enum Step {
     Clear,
     /// Messages that have never left may not leave any more (P34).
     TakeBack,
-    /// The message ends at its source: its time is up, or somebody purges it.
+    /// The message expires or is purged at its source.
     Expire(Shipment),
     Connect,
     Send,
@@ -19,7 +19,7 @@ pub enum Step {
     CreateQueue,
     /// The destination reads the next request on this connection.
     Read(u8),
-    /// The destination has no room, and takes the next message on this connection later (P38).
+    /// The destination is full, and defers the next message on this connection (P38).
     ReadWhileFull(u8),
     /// The destination crashes between two entries that should be one. This is a mutant (P35).
     CrashBetweenEntries(u8),
@@ -27,10 +27,10 @@ pub enum Step {
     LoseConnection,
     SourceCrashes,
     DestinationCrashes,
-    /// Somebody makes a snapshot of the source's host.
+    /// An operator takes a snapshot of the source's host.
     CopySource,
     SetSourceBack,
-    /// Somebody makes a backup of the destination.
+    /// An operator takes a backup of the destination.
     CopyDestination,
     RestoreDestination,
 }

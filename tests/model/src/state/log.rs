@@ -130,7 +130,7 @@ impl Log {
         self.proposals = 0;
     }
 
-    /// Moves a proposal to the end of the appended entries, if there is room.
+    /// Moves a proposal to the end of the appended entries, if there is capacity.
     pub fn append(&mut self, entry: Entry) {
         if let Some(free) = self.tail.iter_mut().find(|place| **place == EMPTY) {
             *free = entry.bit();

@@ -6,7 +6,7 @@ use std::time::Instant;
 use handfast_model::{Configuration, Protocol, configurations};
 use stateright::{Checker, Expectation, Model};
 
-/// The number of threads of the smallest machine that runs this test.
+/// The number of hardware threads on the smallest host that runs this test.
 const THREADS: usize = 2;
 
 const STATES_MIN: usize = 4_000_000;

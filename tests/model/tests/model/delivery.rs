@@ -56,7 +56,7 @@ struct Walk {
     stuck: usize,
 }
 
-/// Visits every state, and then goes back from the ends.
+/// Explores every state, and then searches backwards from the final states.
 fn walk(delivery: &Delivery) -> Walk {
     let mut pending: Vec<(usize, World)> = delivery.init_states().into_iter().enumerate().collect();
     let mut numbers: HashMap<u64, usize> = pending.iter().map(|(number, world)| (digest(world), *number)).collect();

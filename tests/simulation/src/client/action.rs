@@ -90,7 +90,7 @@ pub enum ClientOutcome {
     /// The last resource has committed; the queues follow.
     Decided,
     RolledBack,
-    /// Nobody could say.
+    /// The outcome could not be determined.
     Unknown,
     Heuristic(Heuristic),
 }

@@ -81,7 +81,7 @@ impl Importer {
                 let load = Load::of(properties.size() + body.len() as u64);
                 self.ask(leader::Request::ReserveCapacity { queue: queue.clone(), load, wait: CLIENT_WAIT });
             }
-            // There is room now.
+            // The queue has capacity again.
             (RequestResult::Answer(Ok(Answer::Queue(leader::Answer::Done))), Some(_)) => self.wake(),
             (RequestResult::Answer(Err(refusal)), _) if !may_pass(refusal) => panic!("P24: {refusal}"),
             (RequestResult::Answer(Err(_)) | RequestResult::Lost | RequestResult::Unreachable, _) => self.pause(),

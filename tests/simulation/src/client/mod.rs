@@ -61,8 +61,8 @@ impl Client {
         }
     }
 
-    /// Takes the answer to the client's request, or the failure that came in its place. `is_last` means that nobody sends to its
-    /// queue any more.
+    /// Handles the response to the client's request, or the request's failure. `is_last` means that no more messages
+    /// will be sent to the client's queue.
     pub fn on_result(&mut self, heard: RequestResult, is_last: bool) {
         match self {
             Client::Worker(worker) => {

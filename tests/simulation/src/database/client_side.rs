@@ -19,8 +19,9 @@ pub enum Statement {
     Prepare {
         xid: Xid,
     },
-    /// The marker row, then COMMIT, in one message. This commit is the decision. At MariaDB the message first releases the
-    /// savepoint of the begin (P48), and the marker row's statement looks whether commits are flushed (P49).
+    /// The marker row and COMMIT in one batch. This commit is the decision. In MariaDB the batch first releases the
+    /// savepoint set at the start of the transaction (P48), and the marker statement checks that commits are flushed
+    /// (P49).
     Decide {
         id: GlobalId,
     },

@@ -91,8 +91,8 @@ impl Database {
         self.respond(caller, Ok(Told::Scanned(xids)));
     }
 
-    /// Ends a prepared branch. If the branch is gone, its marker row tells whether it was committed before. Without a row
-    /// somebody has rolled it back (P7).
+    /// Completes a prepared branch. If the branch is gone, a marker row shows that it already committed; without a row
+    /// it was rolled back (P7).
     fn finish(&mut self, caller: Caller, ask: &Ask, xid: &Xid, outcome: Outcome) {
         let id = GlobalId::try_from(xid).expect("only branches of our own are asked about");
         if self.is_held(id) {

@@ -16,10 +16,10 @@ pub struct OrderRow {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Image {
-    /// The last visit of each coordinator (P3).
+    /// The latest attachment of each coordinator (P3).
     pub attachments: BTreeMap<CoordinatorId, Identity>,
     pub markers: BTreeMap<GlobalId, Outcome>,
-    /// Transactions whose marker row was cleared. A question that comes later inserts the opposite row, which nobody reads (P14).
+    /// Transactions whose marker row was cleared. A later fence inserts the opposite row, which is never read (P14).
     cleared: BTreeSet<GlobalId>,
     pub orders: Vec<OrderRow>,
     /// The oldest first.
@@ -115,7 +115,7 @@ impl Image {
 }
 
 impl Change {
-    /// The transaction whose marker row or branch nobody else may touch until this change is flushed.
+    /// The transaction whose marker row or branch stays locked until this change is flushed.
     pub fn key(&self) -> Option<GlobalId> {
         match self {
             Change::Decide { id, .. } | Change::CommitPrepared { id, .. } | Change::Fence { id } => Some(*id),

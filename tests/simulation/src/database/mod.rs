@@ -63,7 +63,8 @@ struct Block {
     marker: Option<GlobalId>,
     /// In PostgreSQL a statement of the block has failed. Its work is gone, and it accepts no statement but its end (P6).
     has_failed: bool,
-    /// In MariaDB a procedure has begun it, in place of the client's transaction. So it lacks the savepoint of the begin (P48).
+    /// In MariaDB, a procedure started this transaction in place of the client's, so it lacks the client's initial
+    /// savepoint (P48).
     is_another: bool,
 }
 
@@ -189,7 +190,7 @@ impl Database {
         })
     }
 
-    /// Whether there are visible rows that nobody is about to make durable, because their writer is gone (P12).
+    /// Whether some rows are visible but not being made durable, because their writer is gone (P12).
     pub fn has_undurable_rows(&self) -> bool {
         self.written.iter().any(|written| written.is_visible)
     }

@@ -8,7 +8,7 @@ pub struct DatabaseProfile {
     pub is_embedded: bool,
     /// A statement breaks a rule of its table.
     pub refused: Undone,
-    /// A statement is stopped while it runs: somebody cancels it, or it is the victim of a deadlock.
+    /// The effect of interrupting a running statement, by cancellation or as a deadlock victim.
     pub stopped: Undone,
     /// An administrator can turn off the flush of commits while the database runs (P49).
     pub may_not_flush: bool,

@@ -49,7 +49,7 @@ impl TwoServers {
         self.berlin.messages("shipments").iter().map(number).collect()
     }
 
-    /// A32: a reader sees all messages of a transaction or none. Nobody takes any in these runs.
+    /// A32: a reader sees all messages of a transaction or none. These runs consume no messages.
     pub(super) fn check_in_flight(&self) -> Result<(), Violation> {
         let there = self.numbers();
         self.sent.iter().filter(|sent| sent.count > 1).try_for_each(|sent| {

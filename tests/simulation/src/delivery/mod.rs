@@ -112,7 +112,7 @@ impl TwoServers {
         self.berlin.queues(self.now, leader::Request::CreateQueue { name: queue("shipments"), settings });
     }
 
-    /// Closes the queue to sends, opens it, or gives it room for few messages.
+    /// Disables or enables sends to the queue, or gives it a small quota.
     fn set_queue(&mut self, name: &str, value: &str) {
         let changes = Settings::new().set(name, value).expect("it is a setting");
         self.berlin.queues(self.now, leader::Request::SetQueue { name: queue("shipments"), changes });
@@ -209,7 +209,7 @@ impl TwoServers {
         }
     }
 
-    /// Nobody will learn what became of the sends that were not answered.
+    /// Forgets the unanswered sends, whose results will never be known.
     fn forget_requests(&mut self) {
         self.sent.iter_mut().for_each(|sent| sent.request = None);
     }

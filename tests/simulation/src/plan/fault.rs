@@ -15,10 +15,10 @@ pub enum Victim {
     Client,
     /// The client that imports, if there is one.
     Importer,
-    /// The machine with the SQLite file, its clients and the server. All of them lose power together (P15).
+    /// The host of the SQLite file, its clients and the server, which all lose power together (P15).
     Host,
-    /// The first client's streams to its servers break, and nobody crashes. The client notices at once. The server
-    /// notices at the time that `Recovery` states.
+    /// The first client's streams to its servers break without any crash. The client notices immediately, and the
+    /// server at the time that `Recovery` specifies.
     Session,
     /// An impostor uses another session to request the commit of the first client's transaction and to report that the
     /// database has committed (P11).
@@ -55,8 +55,8 @@ pub enum FailureMode {
     ShortWrite,
     /// The next write of the victim's log fails without any effect. The server then ends by itself (D12).
     WriteError,
-    /// The victim's disk is full. The server ends by itself when its log needs more space, and comes back after somebody has made
-    /// room.
+    /// The target's disk is full. The server exits when its log needs more space, and restarts after space has been
+    /// freed.
     DiskFull,
     /// The victim is killed, and a read fails during its next start. It is then started once more, because a failed read does not
     /// mean a damaged log (P28).
@@ -104,7 +104,7 @@ pub struct InjectedFault {
 }
 
 impl FailureMode {
-    /// Whether the machine loses power, and with it the unsynced writes in its page cache.
+    /// Whether the host loses power, and with it the unsynced writes in its page cache.
     pub fn takes_power(self) -> bool {
         matches!(
             self,

@@ -16,8 +16,8 @@ pub struct Scenario {
     pub poisons: u32,
     /// A message may fail this many times before it becomes a dead letter. 0 stands for a queue's default.
     pub attempts: u32,
-    /// The number of orders that expire if nobody receives them within [`crate::limits::LIFETIME`]. Half of them are the first
-    /// ones that can be processed, the others are the last ones.
+    /// The number of orders that expire unless they are received within [`crate::limits::LIFETIME`]. Half are the first
+    /// processable orders, and the rest are the last ones.
     pub expiring: u32,
     /// The number of orders that a producer sends during the run, each once (P24). They are the last ones. All others are in the
     /// queue at the beginning.
@@ -40,8 +40,8 @@ pub struct Scenario {
     pub invoices: u32,
     /// With 1, operators change settings of queues at any step. Queues then fill up.
     pub settings: u32,
-    /// With 1, every other transaction moves the message that it has received, in place of sending a shipment (Q9). If nobody reads
-    /// the shipments, operators move all of them aside now and then.
+    /// If 1, every second transaction moves the received message instead of sending a shipment (Q9). If the shipments
+    /// have no consumer, operators periodically move them all to another queue.
     pub moves: u32,
     /// With 1, the orders have a queue of their own for dead letters, and an operator deletes it (Q10).
     pub dead_letters: u32,

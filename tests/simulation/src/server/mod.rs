@@ -67,7 +67,7 @@ pub enum Waiter {
         ask: Ask,
         progress: Progress,
     },
-    /// Somebody who ignores the answer: an operator or an impostor.
+    /// A requester that ignores the response: an operator or an impostor.
     Operator,
     /// The user whose rights are taken away.
     Guest(GuestStep),
@@ -95,7 +95,7 @@ pub enum Effect {
 /// Why a process ended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
-    /// The disk is paused because the plan struck it.
+    /// The disk was halted by a fault in the plan.
     #[error("the disk stands still")]
     Halted,
     /// A write or a sync failed, or the disk is full. The log accepts nothing more, and the process ends (D12).
@@ -154,7 +154,7 @@ impl Server {
         Server { disk, store, generation: 1 << 32, ..Server::new(id, Mutant::None, sizes) }
     }
 
-    /// A copy of the server as a power loss would leave it, on another machine and with a new incarnation (P3).
+    /// Returns a copy of the server as a power loss would leave it, on another host and with a new incarnation (P3).
     pub fn copied(&self) -> Server {
         let (mut disk, store) = (self.disk.fork(), self.store.crashed(0));
         disk.crash(Crash::PowerLoss(Survival::Nothing));
@@ -183,7 +183,7 @@ impl Server {
         self.process.iter_mut().for_each(|process| process.wall_error = wall_error);
     }
 
-    /// Ends the process, or the machine with it. Returns the process for a last look.
+    /// Crashes the process or its whole host. Returns the process for a final inspection.
     pub fn crash(&mut self, crash: Crash, store_kept: usize) -> Option<Process> {
         let process = self.process.take();
         self.store = self.store.crashed(store_kept);
@@ -247,7 +247,7 @@ impl Server {
         self.disk.plan(fault);
     }
 
-    /// Fills the disk. It has room again after the server has ended.
+    /// Fills the disk. The space is freed after the server has exited.
     pub fn is_full(&self) {
         self.disk.set_capacity(Some(0));
     }

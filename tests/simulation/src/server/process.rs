@@ -183,8 +183,8 @@ impl Process {
         Ok(())
     }
 
-    /// The server's leadership ends, and it asks to lead again. Its unwritten proposals enter the log before the new epoch. If
-    /// `late`, they enter it long after, as if somebody had proposed them again (P2).
+    /// Ends the server's leadership and requests a new one. Unwritten proposals enter the log before the new epoch or,
+    /// if `late`, long after it, as if they had been proposed again (P2).
     pub fn lead_again(&mut self, now: Timestamp, late: bool) -> Result<(), Failure> {
         if late {
             self.stale.append(&mut self.proposed);

@@ -32,7 +32,7 @@ impl World {
         }
     }
 
-    /// The staging machine is switched off.
+    /// Shuts down the staging host.
     pub(super) fn drop_copy(&mut self) {
         if self.servers.remove(&ServerId::Copy).is_some() {
             self.pending.retain(|event| !event.is_inside(ServerId::Copy));

@@ -154,8 +154,8 @@ impl World {
         }
     }
 
-    /// Faults a machine whose process has ended. It can still lose power. The server starts again, if no start is
-    /// planned yet.
+    /// Injects a fault into a host whose server process has already exited; the host can still lose power. Schedules a
+    /// restart unless one is pending.
     fn fail_stopped_server(&mut self, id: ServerId, fault: InjectedFault) {
         let server = self.server(id);
         let crash = crash_of(fault.mode, server.pending_changes(), id as u64);
@@ -223,8 +223,8 @@ impl World {
         self.fail_server(id, InjectedFault { moment, victim, mode, messages, back });
     }
 
-    /// Cuts the calls of a server that has ended. Its own questions may still reach a resource, but nobody hears the answers.
-    /// Questions to it fail.
+    /// Interrupts the calls of a server that has exited. Its outgoing requests may still reach a resource, but the
+    /// responses are dropped. Requests to the server fail.
     fn cut_calls(&mut self, id: ServerId, messages: Messages, waiting: Vec<Waiter>) {
         if messages == Messages::Lost {
             let is_of = |event: &SimEvent| matches!(event, SimEvent::Call { caller, .. } if caller.server == id);

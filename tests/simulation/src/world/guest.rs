@@ -19,7 +19,7 @@ use crate::server::{ServerId, Waiter};
 /// The guest's connection, which never closes.
 const GUEST: ConnectionId = ConnectionId(u64::MAX - 2);
 
-/// The guest's visit. Each step follows the answer to the one before.
+/// The steps of the guest's scenario. Each follows the response to the previous one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GuestStep {
     /// An administrator adds the guest as another administrator.
@@ -50,7 +50,7 @@ impl World {
                 (UserId::ADMINISTRATOR, Request::Access(leave))
             }
             (GuestStep::Receives, Some(guest)) => (guest, Request::Queue(receive())),
-            // Nobody was told that the guest is there.
+            // No response has confirmed that the guest exists.
             (GuestStep::Receives, None) => return Ok(()),
         };
         let connection = if user == UserId::ADMINISTRATOR { AUDITOR } else { GUEST };
@@ -61,7 +61,7 @@ impl World {
     pub(super) fn guest_is_answered(&mut self, guest_step: GuestStep, answer: &Result<Answer, Refusal>) {
         let is_known = matches!(answer, Ok(_) | Err(Refusal::Access(access::Refused::NameTaken { .. })));
         match guest_step {
-            // An earlier visit may have added the guest.
+            // An earlier round may already have added the guest.
             GuestStep::Invited if is_known => self.push(SimEvent::Guest(GuestStep::Dismissed)),
             GuestStep::Dismissed if answer.is_ok() => self.push(SimEvent::Guest(GuestStep::Receives)),
             // The server was not ready, or cannot say what it did.

@@ -118,7 +118,7 @@ pub struct World {
     servers: BTreeMap<ServerId, Server>,
     database: Option<Database>,
     watchers: BTreeMap<ServerId, Watcher>,
-    /// Servers that were started and have not served since, whatever struck them.
+    /// Servers that were started and have not served a request since, regardless of later faults.
     starting: BTreeSet<ServerId>,
     /// An operator has purged the orders, so any of them may be a dead letter.
     is_purged: bool,

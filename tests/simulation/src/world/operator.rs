@@ -58,8 +58,8 @@ impl World {
         self.set_queue(queue, name, &value);
     }
 
-    /// The nemesis is over, and nobody may wait for room for ever. An operator looks now and then, because a server
-    /// that is about to end may not hear him.
+    /// Removes the quotas after the nemesis has stopped, so that no sender waits for capacity forever. This repeats
+    /// periodically, because a server that is about to exit may miss the request.
     pub(super) fn lift_quotas(&mut self) {
         if self.operator.is_none() || !self.steps.is_multiple_of(LOOKS_EVERY) {
             return;
@@ -72,7 +72,7 @@ impl World {
         limited.into_iter().for_each(|queue| self.set_queue(queue, "quota-messages", "none"));
     }
 
-    /// Moves all shipments that nobody holds to another queue (Q9), unless somebody reads them.
+    /// Moves all unlocked shipments to another queue (Q9), unless the shipments have a consumer.
     pub(super) fn park_shipments(&mut self) {
         let moves = self.plan.scenario.moves > 0 && self.plan.scenario.onward == 0;
         if moves && self.steps.is_multiple_of(MOVES_EVERY) && self.has(&names::shipments()) {
@@ -82,7 +82,8 @@ impl World {
         }
     }
 
-    /// Deletes the queue of the orders' dead letters as soon as it has one. That one dies again, and later ones find no queue (Q10).
+    /// Deletes the orders' dead-letter queue as soon as it holds a message. That message is dead-lettered again, and
+    /// later dead letters find no such queue (Q10).
     pub(super) fn delete_dead_orders(&mut self) {
         if self.plan.scenario.dead_letters > 0 && self.has(&names::dead_orders()) {
             self.note(|| "      an operator deletes the queue of dead letters".to_owned());

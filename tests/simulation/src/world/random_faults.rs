@@ -245,7 +245,7 @@ impl World {
         }
     }
 
-    /// Without the flush nobody can commit, so the database counts as away.
+    /// No transaction can commit while flushing is disabled, so the database counts as unavailable.
     fn set_flush(&mut self, flushes: bool) {
         let Some(database) = self.database.as_mut().filter(|database| database.flushes != flushes) else { return };
         database.set_flush(flushes);

@@ -248,7 +248,7 @@ impl World {
             }
             leader::Answer::Producer(place) => place.next,
             leader::Answer::UnknownProducer => 0,
-            // A full queue has room now.
+            // A full queue has capacity again.
             leader::Answer::Done => return,
             other => panic!("{other:?} answers no importer"),
         };

@@ -168,8 +168,8 @@ impl World {
         imported
     }
 
-    /// A queue has room for two messages. It refuses the second send of a line, which has two of them. The third send would fit,
-    /// but must not overtake the second one (Q5).
+    /// Pipelines three sends to a queue with a quota of two messages. The second send has two messages and is refused.
+    /// The third would fit, but must not overtake the second (Q5).
     fn try_to_overtake(&mut self) {
         let mut settings = SettingsInForce::default();
         settings.quota_messages = Some(2);

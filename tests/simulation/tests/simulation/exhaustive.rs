@@ -65,7 +65,7 @@ fn together_marker_postgres() {
     all(CommitMode::MarkerPostgres, &[InDoubtRecovered, FencedCommitted, FencedRolledBack, LateDecisions]);
 }
 
-/// The same steps, with the file, its client and the server on one machine (P15).
+/// The same steps, with the file, its client and the server on one host (P15).
 #[test]
 fn together_marker_sqlite() {
     all(CommitMode::MarkerSqlite, &[InDoubtRecovered, FencedCommitted, FencedRolledBack, VisibleEarly]);

@@ -13,7 +13,7 @@ const STORMS: u64 = 100;
 /// The crash-recoveries a second that one processor must reach in the best set (docs/testing.md).
 const EACH_SECOND: f64 = 5_000.0;
 
-/// The test tries more sets for this long. Other work on the machine sometimes takes a third of a processor for a minute.
+/// How long the test keeps repeating the measurement. Other load on the host can take a third of a CPU for a minute.
 const PATIENCE: Duration = Duration::from_secs(180);
 
 #[test]

@@ -8,8 +8,8 @@ const NONE: &str = "unknown: no git checkout";
 
 static COMMIT: LazyLock<String> = LazyLock::new(find);
 
-/// The commit of the checkout that this runs in, with `-dirty` when it was changed since. It is looked up once. A run of hours
-/// asks at its start, before somebody commits.
+/// Returns the checkout's commit, with the suffix `-dirty` if there are uncommitted changes. The result is cached, so a
+/// long run should call this at its start, before the checkout can change.
 pub fn commit() -> &'static str {
     &COMMIT
 }

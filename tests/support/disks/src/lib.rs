@@ -22,7 +22,7 @@ use tempfile::TempDir;
 
 /// Prints a test's figures on standard error, past the capture of the test's output, so that every run shows them.
 pub fn say(line: &str) {
-    // If standard error is closed, nobody is left to hear of it.
+    // If standard error is closed, there is nowhere to report the failure.
     drop(writeln!(std::io::stderr(), "{line}"));
 }
 
@@ -32,7 +32,8 @@ const MEMORY: &str = "/dev/shm";
 /// Three times what the largest tests take of it at once.
 const MEMORY_FREE_MIN: u64 = 2 << 30;
 
-/// A directory in memory, if there is room for one. It is for tests that need no real disk and would only wait for it.
+/// Returns a directory on a memory file system, if that has enough free space. It speeds up tests that do not need a
+/// real disk.
 pub fn memory_directory() -> TempDir {
     let has_space =
         rustix::fs::statvfs(MEMORY).is_ok_and(|fs| fs.f_bavail.saturating_mul(fs.f_frsize) >= MEMORY_FREE_MIN);

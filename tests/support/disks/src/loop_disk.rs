@@ -60,12 +60,12 @@ impl FileSystem {
 }
 
 impl LoopDisk {
-    /// A fresh file system, as small as can be. It takes root, a loop device and the file system's own programs.
+    /// Creates a file system of the minimum size. Requires root, a loop device and the file system's tools.
     pub fn new(kind: FileSystem) -> Result<LoopDisk, Unavailable> {
         LoopDisk::with_bytes(kind, kind.bytes_min())
     }
 
-    /// A file system of this size. Blocks that are never written take no room.
+    /// Creates a file system of the given size. Blocks that are never written use no space.
     pub fn with_bytes(kind: FileSystem, bytes: u64) -> Result<LoopDisk, Unavailable> {
         if !rustix::process::geteuid().is_root() {
             return Err(Unavailable("mounting takes root".to_owned()));
@@ -89,8 +89,8 @@ impl LoopDisk {
         Ok(disk)
     }
 
-    /// The same file system on a disk of its own, as a snapshot of a virtual machine has it. Nobody may write meanwhile. btrfs cannot be
-    /// mounted twice.
+    /// Copies the file system to a new disk, like a VM snapshot. There must be no concurrent writes. A btrfs copy
+    /// cannot be mounted alongside its original.
     pub fn duplicate(&self) -> Result<LoopDisk, Unavailable> {
         output(Command::new("sync").arg("--file-system").arg(self.mount_point()))?;
         let scratch = memory_directory();
@@ -119,15 +119,15 @@ impl LoopDisk {
             .expect("a file system that is mounted can be shut down");
     }
 
-    /// The power is back. Nobody may have a file open.
+    /// Restores power. No file may be open.
     pub fn restart(&mut self) {
         self.unmount().expect("nobody uses the file system any more");
         self.mounted = false;
         self.mount().expect("a file system mounts after a power cut");
     }
 
-    /// Tries again while the file system is busy. A process that another test starts at this moment inherits the files that are
-    /// open here, until it runs its own program.
+    /// Retries while the file system is busy. A process that another test is spawning inherits this process's open
+    /// files until it calls exec.
     fn unmount(&self) -> Result<(), Unavailable> {
         let since = Instant::now();
         loop {

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::process::Command;
 
-/// The thing that this machine lacks, for a test to name.
+/// Describes what this host lacks, for the test to report.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unavailable(pub(crate) String);
 

@@ -3,12 +3,12 @@
 
 use std::process::{Command, Output};
 
-/// Runs the program with these arguments. Returns its instructions and its standard error, which includes valgrind's own output.
-/// Prints a note and returns `None` if valgrind is not installed.
+/// Runs the binary with the given arguments. Returns its instruction count and its standard error, which includes
+/// valgrind's output. Prints a note and returns `None` if valgrind is not installed.
 ///
 /// # Panics
 ///
-/// If the program fails.
+/// Panics if the binary fails.
 pub fn instructions(binary: &str, arguments: &[&str]) -> Option<(u64, String)> {
     let valgrind = Command::new("valgrind")
         .args(["--tool=callgrind", "--callgrind-out-file=/dev/null", binary])

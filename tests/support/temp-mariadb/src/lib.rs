@@ -118,7 +118,7 @@ impl MariadbServer {
         self.launch()
     }
 
-    /// Runs statements through the program `mariadb`. Gives the rows, with tabs between their fields.
+    /// Runs statements with the `mariadb` client. Returns the rows as tab-separated fields.
     pub fn sql(&self, sql: &str) -> Result<String, MariadbError> {
         let mut command = Command::new(&BINARIES.client);
         command.args(["--no-defaults", "--host=127.0.0.1", "--user=app", "--skip-column-names", "--batch"]);
@@ -145,7 +145,7 @@ impl MariadbServer {
         let (log_sender, lines) = channel();
         std::thread::spawn(move || {
             for line in BufReader::new(stderr).lines().map_while(Result::ok) {
-                // After the start nobody listens.
+                // The receiver is dropped once the server has started.
                 log_sender.send(line).ok();
             }
         });

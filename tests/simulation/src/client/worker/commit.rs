@@ -45,7 +45,7 @@ impl Worker {
                 let ask = Request::Rollback { id: self.attempt().id, blame: None };
                 self.actions.push(ClientAction::Ask { server: self.coordinator(), ask });
             }
-            // Even if the request was lost, the transaction cannot commit any more, because nobody will ask for that.
+            // Even if the request was lost, the transaction can no longer commit, because no commit will be requested.
             Step::RollingBack | Step::ClearingUp => self.told(ClientOutcome::RolledBack),
             step => unreachable!("{step:?} is not the end of a transaction"),
         }

@@ -22,7 +22,8 @@ use step::Step;
 pub struct Worker {
     job: Job,
     mutant: Mutant,
-    /// Nobody sends to its queue any more. `was_last` is the same fact at the time of its last question for the queue's length.
+    /// No more messages will be sent to the worker's queue. `was_last` holds the value from when the worker last
+    /// requested the queue's length.
     pub is_last: bool,
     was_last: bool,
     /// It is the queue's exclusive reader, over its present session.
