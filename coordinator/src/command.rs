@@ -18,7 +18,8 @@ pub enum Command {
     /// Records the decision to commit. `branches` lists the prepared branches to notify; with none, the transaction is
     /// complete. -> [`Done::Decided`], or [`Refused`] and the transaction is rolled back
     Decide { id: GlobalId, branches: Vec<Branch> },
-    /// The outcome that the last resource decided (P12), or an operator without it (`forced`, P16). -> [`Done::Decided`]
+    /// Records the outcome that the last resource decided (P12). With `forced`, an operator decided without the
+    /// resource (P16). -> [`Done::Decided`]
     Conclude { id: GlobalId, outcome: Outcome, forced: bool },
     /// A branch has done as decided, or ended on its own. The last one -> [`Done::Ended`]; before and after that
     /// -> [`Done::Recorded`]. A heuristic outcome keeps the transaction until [`Command::Forget`]. If the transaction has no

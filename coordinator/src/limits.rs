@@ -57,11 +57,11 @@ pub const BACKOFF: [Duration; 6] = [
 /// The interval at which a persistent error is logged again.
 pub const NOTE_REPEAT_INTERVAL: Duration = Duration::from_secs(600);
 
-/// The interval at which each resource is scanned for branches that nobody ends (P8).
+/// The interval at which each resource is scanned for orphaned branches (P8).
 pub const SCAN_PERIOD: Duration = Duration::from_secs(2);
 
-/// A branch must be seen for this long before the sweep acts on it (P8): a client's PREPARE and its commit request may be on
-/// their way, or a backend may still run what its lost client asked for.
+/// How long a branch must be visible before the sweep acts on it (P8). A client's PREPARE and commit request may still
+/// be in flight, or a backend may still be running a statement of a disconnected client.
 pub const SWEEP_AGE: Duration = Duration::from_secs(5);
 
 /// Branches that one scan looks at; the rest is seen when these are gone.

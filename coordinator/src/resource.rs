@@ -19,7 +19,7 @@ pub(crate) fn in_place_of(resource: Resource, registered: &Resource) -> Resource
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remembered {
     pub resource: Resource,
-    /// False for older clients: nobody told them the settings, so these are not compared.
+    /// False for older clients, which never received the settings. The settings are then not compared.
     pub knows_settings: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Round trips, fixtures of every stored form, and arbitrary bytes.
+//! Tests of the codec: round trips, fixtures of every stored format, and decoding of arbitrary bytes.
 
 use proptest::prelude::*;
 

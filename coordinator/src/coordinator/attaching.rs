@@ -11,7 +11,8 @@ use super::{Context, Coordinator};
 use crate::{Answer, CallFailed, RequestRefused, Resource, Told};
 
 impl Coordinator {
-    /// The operator says that nobody else uses this database, whatever its row says (P3).
+    /// Handles an operator's assertion that no other coordinator uses this database, regardless of its coordinator row
+    /// (P3).
     pub(super) fn adopt(&mut self, cx: &mut Context<'_>, request: RequestId, name: &ResourceName) {
         match self.may_adopt(name) {
             Ok(()) => self.call(cx.out, name, ResourceCall::Attach { adopt: Some(request) }),
@@ -19,9 +20,9 @@ impl Coordinator {
         }
     }
 
-    /// Checks whether the operator may adopt the resource now. Its row must be known before it is overwritten. If the row has a
-    /// later epoch of this very incarnation, nobody can adopt it: this directory is then an earlier state of itself, and would
-    /// give its ids a second time (P1).
+    /// Checks whether the operator may adopt the resource now. The coordinator row must have been read before it is
+    /// overwritten. Adoption is impossible if the row has a later epoch of the same incarnation: this data directory is
+    /// then out of date, and would reissue transaction ids (P1).
     fn may_adopt(&self, name: &ResourceName) -> Result<(), RequestRefused> {
         let Some(attachment) = self.attachments.get(name) else {
             return Err(RequestRefused::UnknownResource { name: name.clone() });

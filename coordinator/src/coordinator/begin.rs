@@ -107,7 +107,7 @@ impl Coordinator {
         }
         if attachment.resource.kind.is_last_resource() {
             return match &transaction.last {
-                // Both would decide, and nobody could make the second one follow the first (P11).
+                // Two last resources would decide independently, and could disagree (P11).
                 Some(other) => Err(RequestRefused::SecondLastResource { name: name.clone(), other: other.clone() }),
                 None => Ok(Joining::Now),
             };

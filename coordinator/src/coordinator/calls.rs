@@ -33,7 +33,7 @@ pub(super) enum ResourceCall {
     Undo {
         id: GlobalId,
     },
-    /// Ends a branch that nobody else ends (P8).
+    /// Commits or rolls back an orphaned branch (P8).
     Sweep {
         xid: Xid,
         outcome: Outcome,
@@ -111,7 +111,7 @@ impl Coordinator {
         self.calls.insert(call, (name.clone(), purpose));
     }
 
-    /// The call to make for a queued one, now that there is room for it. `None` if nobody wants it any more.
+    /// Builds the request for a queued call that is about to start. Returns `None` if the call is no longer needed.
     fn still_due(&mut self, name: &ResourceName, purpose: ResourceCall) -> Option<ResourceCall> {
         let found = |id: &GlobalId| self.transactions.get(id);
         let phase = |id: &GlobalId| Some(found(id)?.branches.get(name)?.phase);

@@ -16,8 +16,8 @@ use super::{Context, Coordinator};
 use crate::{Answer, Branch, CallFailed, Command, Done, KnownOutcome, Refused, RequestRefused, Told, Votes};
 
 impl Coordinator {
-    /// A request to commit never begins a transaction (P5). Only the session that leads the transaction can ask (P11): nobody
-    /// else knows whether the work is done, and at which databases.
+    /// Handles a commit request, which never starts a transaction (P5). Only the session that started the transaction
+    /// may commit it (P11), because only that session knows whether the work is complete and which databases it used.
     pub(super) fn commit(
         &mut self,
         cx: &mut Context<'_>,
@@ -143,7 +143,7 @@ impl Coordinator {
             }
             Err(_) if is(Mutant::TakesSilenceForVote) => branch.phase = BranchPhase::Prepared,
             Err(failure) => {
-                // Nobody knows whether it is prepared, so it is undone as if it were.
+                // The branch may be prepared, so it is rolled back as a prepared branch.
                 branch.phase = BranchPhase::Prepared;
                 let reason = failure.to_string();
                 self.rollback(cx, id, RollbackReason::Refused { participant, reason });

@@ -22,7 +22,7 @@ impl Coordinator {
         transaction.phase = Phase::Delegated;
         transaction.reached.delegated = Some(cx.now);
         if transaction.connection.is_none() {
-            // The client is gone, so nobody can be told `go`. The requests to commit are answered with the outcome.
+            // The client has disconnected and cannot receive `go`. Pending commit requests get the outcome instead.
             return self.doubt(cx, id);
         }
         let committers = std::mem::take(&mut transaction.committers);
@@ -214,8 +214,8 @@ impl Coordinator {
         }
     }
 
-    /// The row and the report contradict each other. The fence excludes that (P12), so somebody changed the row, or a client
-    /// lied. The log records it as a hazard at the last resource (G6).
+    /// Handles a client report that contradicts the marker row. Fencing rules this out (P12), so either the row was
+    /// modified or the report is false. The contradiction is logged as a heuristic hazard at the last resource (G6).
     fn contradict(&mut self, cx: &mut Context<'_>, id: GlobalId, last: ResourceName, request: Option<RequestId>) {
         self.note_damage(cx, id, None, &last, Heuristic::Hazard);
         let command = Command::Acknowledge { id, resource: last, heuristic: Some(Heuristic::Hazard) };

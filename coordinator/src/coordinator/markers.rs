@@ -51,8 +51,8 @@ impl Coordinator {
         cleared.map_or(self.lowest(), following)
     }
 
-    /// The highest id up to which nobody needs a row any more: below every transaction that is not known to have ended there,
-    /// that may still join, or whose row is being asked for.
+    /// Returns the highest id up to which marker rows can be deleted. It is below every transaction that may be
+    /// unfinished at the resource, that may still enlist it, or whose row is being queried.
     fn unneeded(&self, cx: &Context<'_>, name: &ResourceName) -> Option<GlobalId> {
         let attachment = self.attachments.get(name)?;
         let needed = [&self.unrecorded, &attachment.markers.unended, &attachment.fencing];

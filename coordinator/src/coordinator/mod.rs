@@ -188,7 +188,7 @@ impl Coordinator {
         self.transactions.get(&id).is_some_and(|transaction| transaction.has_vanished)
     }
 
-    /// Rolls back a transaction that nobody was told of, unless it has ended by itself.
+    /// Rolls back a transaction whose id no client received, unless it has already ended.
     pub fn abandon(&mut self, state: &State, store: &dyn Store, now: Timestamp, id: GlobalId, out: &mut Vec<Action>) {
         if self.is_active(id) {
             self.rollback(&mut Context { state, store, now, out }, id, RollbackReason::Requested);
@@ -201,7 +201,7 @@ impl Coordinator {
         self.is_active(id) && self.may_commit(id, connection, votes).is_ok()
     }
 
-    /// Answers every open request when the leadership has ended or the process stops. Nobody here knows any more how they end.
+    /// Responds to all pending requests when the leadership ends or the process stops. Their outcomes are unknown.
     pub fn settle(&mut self, out: &mut Vec<Action>) {
         for request in std::mem::take(&mut self.open) {
             out.push(Action::Answer { request, answer: Err(RequestRefused::Unknown) });

@@ -19,7 +19,7 @@ pub enum Note {
     Waiting { resource: ResourceName, count: u64, failure: CallFailed },
     /// Requires action: the transaction's outcome at the resource differs from the decision.
     Damage { id: GlobalId, outcome: Option<Outcome>, resource: ResourceName, heuristic: Heuristic },
-    /// An operator has decided without the resource (P16): nobody knows how the transaction ended there.
+    /// An operator decided without the resource (P16), so the outcome at that resource is unknown.
     Forced { id: GlobalId, outcome: Outcome, resource: ResourceName },
     /// The resource came back after all, and its branch was ended as decided.
     EndedLate { id: GlobalId, outcome: Outcome, resource: ResourceName },

@@ -83,8 +83,8 @@ impl Coordinator {
             return self.answer(cx, resolver.request, Err(RequestRefused::CommitInProgress { id }));
         }
         transaction.resolvers.push(resolver);
-        // A client that is committing is not cut short: its report, its loss or its silence comes first (P11). If the outcome is
-        // on its way into the log, the operator is answered with it.
+        // A committing client is not interrupted: wait until it reports, disconnects or times out (P11). If the outcome
+        // is already being logged, the operator gets that outcome.
         if transaction.phase == Phase::InDoubt {
             self.doubt(cx, id);
         }
@@ -141,7 +141,7 @@ impl Coordinator {
         }
     }
 
-    /// Gives up the branches whose resource is gone. Nobody knows how they ended.
+    /// Gives up on the branches whose resource is permanently lost. Their outcomes are unknown.
     fn give_up(&mut self, cx: &mut Context<'_>, request: RequestId, id: GlobalId) {
         let transaction = &self.transactions[&id];
         let Phase::Ending { outcome } = transaction.phase else {

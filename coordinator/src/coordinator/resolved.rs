@@ -47,7 +47,7 @@ impl Coordinator {
         let record = cx.state.transaction(id);
         let branches = record.into_iter().flat_map(|record| &record.branches);
         let untold = branches.filter(|branch| match branch.heuristic {
-            // Given up: nobody has told it.
+            // The operator gave up on this branch, so it was never notified.
             Some(heuristic) => heuristic == Heuristic::Hazard,
             None => !branch.acknowledged && !has_acknowledged(&branch.resource),
         });

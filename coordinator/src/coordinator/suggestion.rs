@@ -19,7 +19,8 @@ pub(super) enum Waits<'a> {
     ForNothing,
 }
 
-/// Names the resource, says why the transaction waits for it, and what to do. Empty while the transaction waits for nobody.
+/// Returns advice that names the resource, explains why the transaction is waiting, and says what to do. The advice is
+/// empty if the transaction is not waiting.
 pub(super) fn suggestion(view: &TransactionView, waits: Waits<'_>) -> String {
     let id = view.id;
     let silent = view.branches.iter().find(|branch| branch.error.is_some());

@@ -20,9 +20,9 @@ use crate::{CallFailed, Told};
 /// The owner of a prepared branch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Owner {
-    /// Somebody ends it: a live transaction, or an operator.
+    /// A live transaction or an operator will complete the branch.
     Attended,
-    /// Nobody: ours, of an ended transaction.
+    /// An orphan: the branch belongs to a transaction of this coordinator that has ended.
     Nobody,
     /// Another incarnation of this coordinator, which may be alive (P3).
     OtherIncarnation,

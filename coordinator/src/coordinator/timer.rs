@@ -7,7 +7,7 @@ use handfast_protocol::{GlobalId, RequestId, ResourceName, Timestamp};
 
 use crate::limits::BACKOFF;
 
-/// A timer that is not needed any more does nothing, so nobody has to cancel it.
+/// A timer that is no longer needed has no effect when it fires, so cancelling it is optional.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Timer {
     /// An active transaction has had its time (D6).

@@ -180,9 +180,9 @@ impl LiveTransaction {
         self.branches.values().all(|branch| matches!(branch.phase, BranchPhase::Prepared | BranchPhase::ReadOnly))
     }
 
-    /// Whether nobody may be told yet that the transaction has committed. Either a service, such as another queue manager, has
-    /// not done as decided, and reads there would not see the transaction (P19). Or a branch has ended otherwise, and that is not
-    /// recorded yet.
+    /// Whether the commit must not be reported yet. Either a service, such as another queue manager, has not applied
+    /// the decision, so reads there would miss the transaction (P19), or a branch has heuristic damage that is not
+    /// logged yet.
     pub fn waits_for_services(&self) -> bool {
         let unacknowledged = |branch: &LiveBranch| {
             let is_open = branch.kind == ResourceKind::Service && branch.phase.is_open();

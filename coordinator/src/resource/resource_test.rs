@@ -1,4 +1,4 @@
-//! The settings of a resource stay with its address, and older clients need not know them.
+//! Tests that a resource keeps its settings while its address is unchanged, and that older clients need not know them.
 
 use handfast_protocol::{ResourceKind, ResourceName};
 use uuid::Uuid;

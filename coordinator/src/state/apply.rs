@@ -131,7 +131,7 @@ impl State {
         };
         transaction.outcome = Some(outcome);
         transaction.decision = self.next_decision();
-        // An operator decided without the database: nobody knows what it did or will do (P16).
+        // An operator decided without the database, so the outcome there is unknown (P16).
         if let Some(resource) = transaction.delegated_to.clone().filter(|_| forced) {
             let heuristic = Some(Heuristic::Hazard);
             transaction.branches.push(RecordedBranch { resource, acknowledged: true, heuristic });

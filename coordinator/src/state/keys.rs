@@ -3,12 +3,12 @@
 //!
 //! | byte | rest of the key       | value               | lifetime                                               |
 //! |------|-----------------------|---------------------|--------------------------------------------------------|
-//! | C0   |                       | identity            | for ever; rewritten by each leadership (P2)            |
+//! | C0   |                       | identity            | permanent; rewritten by each leadership (P2)           |
 //! | C1   | resource name         | resource            | from AddResource to RemoveResource                     |
 //! | C2   | gtrid, 40 bytes       | transaction         | from Delegate or Decide to its end, or to Forget       |
 //! | C3   | gtrid, 40 bytes       | outcome             | from the end on, as long as outcomes are kept (P20)    |
 //! | C4   | ordinal, big-endian   | time, gtrid         | as long as its outcome; ordinals have no gaps          |
-//! | C5   |                       | horizon             | for ever; rewritten when outcomes are forgotten (P20)  |
+//! | C5   |                       | horizon             | permanent; rewritten when outcomes expire (P20)        |
 
 use bytes::Bytes;
 use handfast_protocol::{GlobalId, ResourceName};

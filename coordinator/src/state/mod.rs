@@ -173,7 +173,7 @@ impl State {
         }
         let ours = self.identity.is_some_and(|identity| identity.made(id));
         let below = self.outcomes.horizon.highest.is_some_and(|highest| id <= highest && same_maker(id, highest));
-        // Another incarnation shared our past up to some point. Nobody here knows what it did since (P3).
+        // Another incarnation shares this one's history up to some point, but its later decisions are unknown (P3).
         Ok(if ours && !below { Recorded::Unknown } else { Recorded::Forgotten })
     }
 

@@ -70,8 +70,8 @@ impl Outcomes {
         self.marks.mark(end.id);
     }
 
-    /// Finds out which transactions of the epoch may have an outcome already. Some have one if they ended before a restart, or if
-    /// a database told of one that nobody here began.
+    /// Determines which transactions of the epoch may already have an outcome: those that ended before a restart, and
+    /// those that a database reported although this coordinator did not start them.
     pub fn enter_epoch(&mut self, overlay: &Overlay<'_>, epoch: Identity) -> Result<(), StoreError> {
         let Identity { coordinator, incarnation, epoch: number } = epoch;
         let key = |sequence| keys::outcome(GlobalId { coordinator, incarnation, epoch: number, sequence });
@@ -146,7 +146,7 @@ fn first_without(from: u64, has: impl Fn(u64) -> Result<bool, StoreError>) -> Re
     while has(from + step - 1)? {
         step *= 2;
     }
-    // It lies in `low..=high`.
+    // The result is in `low..=high`.
     let (mut low, mut high) = (from + step / 2, from + step - 1);
     while low < high {
         let middle = low + (high - low) / 2;

@@ -1,4 +1,4 @@
-//! The rules that the state keeps; in the folder: refusals, the forgetting of outcomes, random commands.
+//! Tests of the durable state's rules. The submodules cover refusals, outcome expiry and random commands.
 
 mod forgetting;
 mod properties;

@@ -2,7 +2,7 @@
 
 use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
 
-/// The record of one transaction between its delegation or decision and its end.
+/// The durable record of a transaction that is delegated or decided, but not yet finished.
 ///
 /// ```text
 /// (no record) --Delegate--> delegated --Conclude--> decided --Acknowledge, each branch--> ended (an outcome is remembered)

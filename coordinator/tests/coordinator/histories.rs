@@ -1,10 +1,11 @@
-//! Random histories: clients that vanish, databases that come and go, calls that are lost, late or made twice, crashes with any
-//! part of the log kept. After each step and at the end a model of the databases tells whether every transaction did the same
-//! everywhere.
+//! Runs random histories with client disconnects, database outages, lost, late or duplicated calls, and crashes that
+//! keep any prefix of the pending log. After each step and at the end, a model of the databases checks that every
+//! transaction has the same outcome everywhere.
 //!
-//! The histories check A1 (never both outcomes), A3 and A4 (what a client was told stays), A12 (no heuristic that nobody caused),
-//! A13 (everything in doubt is resolved once all is well), P14 (no row is cleared that is needed), and that every request is
-//! answered once. They do not check time limits, the order of phase two, and operators.
+//! The histories check A1 (never both outcomes), A3 and A4 (an outcome reported to a client is final), A12 (no
+//! heuristic outcome without a cause), A13 (all in-doubt transactions are resolved once the faults stop), P14 (no
+//! marker row is deleted while needed), and that every request gets exactly one response. They do not cover timeouts,
+//! the order of phase two, or operator actions.
 
 use crate::world::World;
 use proptest::prelude::*;

@@ -24,8 +24,8 @@ pub enum Command {
     /// [`Done::Set`]
     SetQueue { queue: QueueId, changes: Settings },
     /// Marks the queue as being deleted. [`Command::Sweep`] then removes its messages, and the last sweep removes the
-    /// queue. Refused while a prepared branch or a held send is on it (P17). `fate` is kept with the queue, so that a
-    /// new leader can finish the delete. -> [`Done::Deleting`]
+    /// queue. Refused while a prepared branch or a held send uses the queue (P17). `fate` is stored with the queue, so
+    /// that a new leader can finish the delete. -> [`Done::Deleting`]
     DeleteQueue { queue: QueueId, fate: RemovalFate },
     /// One bounded step of a purge, a delete or a move: removes at most `limit` messages in `from..=through`. Locked
     /// messages are marked instead, and removed once they are unlocked (P17). The leader lists the locks of active

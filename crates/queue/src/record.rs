@@ -29,7 +29,8 @@ pub struct QueueRecord {
     pub messages: u64,
     /// Bodies and properties of all its messages.
     pub bytes: u64,
-    /// Set while a delete is under way, with the fate of the messages. Senders and receivers do not see the queue then.
+    /// Set while the queue is being deleted, with what happens to its messages. Senders and receivers no longer see the
+    /// queue.
     pub deleting: Option<RemovalFate>,
 }
 
@@ -68,7 +69,8 @@ pub struct More {
     /// In a journal: the time at which it was received, and the transaction that received it.
     pub received_at: Option<Timestamp>,
     pub transaction: Option<String>,
-    /// Of a dead letter. It is fixed when the message is dead-lettered, so an upgrade moves no letter to another group.
+    /// The grouping rules of a dead letter. They are fixed when the message is dead-lettered, so an upgrade never moves
+    /// it to another group.
     pub grouping: Grouping,
 }
 

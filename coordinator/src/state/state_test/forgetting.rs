@@ -1,4 +1,4 @@
-//! Outcomes are kept for a time, then forgotten, and the horizon says so (P20).
+//! Tests that outcomes expire after their retention period, and that the horizon records their expiry (P20).
 
 use super::*;
 use crate::limits::OUTCOMES_FORGOTTEN_AT_ONCE_MAX;
@@ -34,7 +34,7 @@ fn p20_outcomes_are_forgotten_by_age_in_bounded_steps() {
     fixture.check();
 }
 
-/// Nobody here knows what another incarnation or coordinator did (P20, P3).
+/// The outcomes of another incarnation or coordinator are unknown (P20, P3).
 #[test]
 fn p20_ids_of_others_are_forgotten_not_rolled_back() {
     let fixture = Fixture::new();

@@ -1,4 +1,4 @@
-//! Random commands: the store holds the whole state, and the same commands make the same bytes.
+//! Property tests with random commands: the store holds the whole state, and the same commands produce the same bytes.
 
 use proptest::prelude::*;
 

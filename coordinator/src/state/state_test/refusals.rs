@@ -1,4 +1,4 @@
-//! Each refusal, with the state unchanged after it.
+//! Tests each refusal, and checks that a refused command leaves the state unchanged.
 
 use super::*;
 

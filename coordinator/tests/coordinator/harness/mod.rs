@@ -205,12 +205,12 @@ impl Harness {
         self.now = end;
     }
 
-    /// The leader is lost with its memory; of the commands in flight, the first `kept` are in the log. Calls under way stay:
-    /// their answers reach nobody. The ids of the next epoch begin after `before_first`.
+    /// Crashes the leader. The first `kept` in-flight commands survive in the log. In-flight calls remain, but their
+    /// responses are dropped. The ids of the next epoch start after `before_first`.
     fn crash(&mut self, kept: usize, before_first: u64) {
         for _ in 0..kept {
             let (_, command) = self.proposals.pop_front().expect("so many commands are proposed");
-            // Nobody is there to hear whether it was refused.
+            // The leader has crashed, so a refusal is ignored.
             self.apply(command).ok();
         }
         self.proposals.clear();

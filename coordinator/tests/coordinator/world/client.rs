@@ -1,4 +1,5 @@
-//! A client: begins, lets resources join, prepares, commits, goes, reports; and may stop anywhere.
+//! A simulated client. It starts a transaction, enlists resources, prepares, requests the commit, commits at the last
+//! resource and reports the result. It may stop at any step.
 
 use handfast_protocol::{ConnectionId, GlobalId, RequestId, ResourceName};
 

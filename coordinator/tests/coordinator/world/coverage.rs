@@ -15,7 +15,7 @@ pub struct Coverage {
     pub host_refusals: u64,
     pub reports_after_a_crash: u64,
     pub waited_for_a_slot: u64,
-    /// Strangers' reports on transactions whose client was told `go` and had not reported.
+    /// Reports from other sessions on transactions whose client received `go` and had not reported yet.
     pub other_session_reports: u64,
 }
 

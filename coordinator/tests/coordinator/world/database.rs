@@ -1,4 +1,4 @@
-//! A database or a service as the rules know it: marker rows, prepared branches, and what became of each transaction's data.
+//! A model of a database or service: its marker rows, its prepared branches and the outcome of each transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,8 +67,8 @@ impl Database {
             }
             Ask::Fence { id } => {
                 let outcome = *self.rows.entry(*id).or_insert(Outcome::RolledBack);
-                // A question that was given up long ago may come after the row was cleared: what it writes then decides
-                // nothing, and its answer reaches nobody.
+                // An abandoned marker query may run after the row was deleted. The row that it writes then decides
+                // nothing, and its response is dropped.
                 if outcome == Outcome::RolledBack && !self.committed.contains(id) {
                     self.rolled_back.insert(*id);
                 }
@@ -105,7 +105,7 @@ impl Database {
         Told::Voted(self.next_vote)
     }
 
-    /// An unknown branch was committed earlier if its row says so, else somebody rolled it back (P7).
+    /// An unknown branch was committed earlier if its marker row says so. Otherwise it was rolled back (P7).
     fn commit_prepared(&mut self, xid: &Xid) -> Told {
         let id = id_of(xid);
         if self.prepared.remove(xid) {

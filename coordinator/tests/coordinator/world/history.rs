@@ -1,5 +1,5 @@
-//! The steps of a history, each chosen by a number. At the end everything works again, and all transactions must be resolved by
-//! themselves.
+//! The steps of a random history, each selected by a number. At the end all faults are removed, and every transaction
+//! must be resolved without an operator.
 
 use super::*;
 use handfast_coordinator::{Answer, KnownOutcome, Report, RequestRefused, Votes};
@@ -235,8 +235,8 @@ impl World {
         self.event(Event::Disconnected { connection: gone.connection });
     }
 
-    /// A stranger asks to commit a client's transaction, or reports on it, over a session that has not begun it. That has no
-    /// effect (P11).
+    /// Sends a commit request or a report from a session that did not start the transaction. This must have no effect
+    /// (P11).
     fn interfere(&mut self, which: usize) {
         let index = which % self.clients.len();
         let Some(id) = self.clients[index].step.id() else { return };
@@ -314,7 +314,8 @@ impl World {
         Step::Begin
     }
 
-    /// Everything comes back and nobody begins anything new. All transactions in doubt must be resolved by themselves (A13).
+    /// Removes all faults and starts no new transactions. Every in-doubt transaction must then be resolved without an
+    /// operator (A13).
     pub fn heal(&mut self) {
         self.databases
             .values_mut()

@@ -1,4 +1,5 @@
-//! The coordinator's host: it applies commands, and its own branch of every transaction follows them in the same entry (D8).
+//! The coordinator's simulated host. It applies each command, and updates the transaction's local branch in the same
+//! log entry (D8).
 
 use super::*;
 use handfast_coordinator::{Done, Refused};

@@ -1,4 +1,4 @@
-//! A small world around one coordinator: its host with local branches, databases, clients, and whatever can go wrong.
+//! A simulated environment for one coordinator: its host with local branches, databases, clients and injected faults.
 
 mod client;
 mod coverage;

@@ -1,4 +1,4 @@
-//! Tests of the stored forms: they stay the same byte for byte, and no bytes make the reader panic.
+//! Tests that the stored formats never change, and that decoding arbitrary bytes never panics.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -38,7 +38,7 @@ pub const WORK_BYTES_MAX: usize = 1 << 20;
 /// A received key in a log entry, with its tags.
 pub const RECEIVE_ENCODED_BYTES: usize = 16;
 
-/// The most work of one branch. Two of its parts stay in reserve, so that its commit always has room.
+/// The maximum size of one branch's work. Two parts are reserved, so that the commit always fits.
 pub const TRANSACTION_BYTES_MAX: usize = (STAGE_PARTS_MAX as usize - 2) * (WORK_BYTES_MAX - PART_SLACK_BYTES);
 
 /// A part is closed before the message that would overfill it, so up to this much of it may stay empty.

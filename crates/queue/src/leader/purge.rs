@@ -298,7 +298,7 @@ impl Removal {
         Removal::new(Kind::Delete, request, fate, VecDeque::from([full_range(queue)]))
     }
 
-    /// An earlier leader began it, and nobody waits for its end.
+    /// Resumes a delete that an earlier leader started. No client is waiting for the result.
     fn resumed_delete(queue: QueueId, fate: RemovalFate) -> Removal {
         Removal { request: None, running: true, ..Removal::delete(queue, RequestId(0), fate) }
     }

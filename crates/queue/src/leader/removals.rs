@@ -83,7 +83,7 @@ impl Removals {
         self.wait_lists.contains_key(&queue)
     }
 
-    /// Whether a running sweep is about to take this message. Then nobody else may.
+    /// Whether a running sweep is about to remove this message, which makes it unavailable to other operations.
     pub fn sweeps_over(&self, key: &MessageKey) -> bool {
         // The purge of a queue sweeps over its part `+later` too.
         let first = |queue| self.wait_lists.get(&queue).and_then(VecDeque::front);

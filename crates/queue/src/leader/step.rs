@@ -48,8 +48,8 @@ impl Manager {
         self.space = space;
     }
 
-    /// The manager's last call, when leadership is lost or the process stops. It answers all open requests with
-    /// "unknown", because nobody will learn their results.
+    /// The final call, when leadership is lost or the process stops. Responds to all pending requests with "unknown",
+    /// because this leader will not learn their results.
     pub fn settle(&mut self, out: &mut Vec<Action>) {
         let in_flight: Vec<_> = self.in_flight.drain().filter_map(|continuation| continuation.request()).collect();
         let removals = self.removals.drain().filter_map(|removal| removal.request);

@@ -112,7 +112,7 @@ impl Window {
         self.complete = false;
     }
 
-    /// Sets a message aside until its time. `false`: too many are set aside already, and nothing was done.
+    /// Delays a message until `until`. Returns `false` and changes nothing if too many messages are already delayed.
     #[must_use]
     pub fn delay(&mut self, key: MessageKey, until: Timestamp) -> bool {
         if self.delayed.len() >= self.delayed_keys_max && !self.delayed.contains_key(&key) {

@@ -226,7 +226,8 @@ impl PreparedBranches {
     }
 }
 
-/// Sequences of one transaction are consecutive in each queue and band, so a few runs describe all of its sorted keys.
+/// Compresses a transaction's sorted keys into runs. Its sequences are consecutive within each queue and priority
+/// level, so a few runs suffice.
 fn runs_of(keys: &[MessageKey]) -> Vec<Run> {
     let mut runs: Vec<Run> = Vec::new();
     for key in keys {

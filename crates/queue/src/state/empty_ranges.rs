@@ -51,7 +51,7 @@ impl EmptyRanges {
         self.gone.clear();
     }
 
-    /// Moves the head of `band` to `first`. No message is left below it.
+    /// Moves the head of priority level `band` to `first`. No message may remain below `first`.
     pub(super) fn raise(&mut self, heads: &mut [u64; 8], band: u8, first: u64) {
         self.gone.retain(|(of, from), _| *of != band || *from > first);
         heads[usize::from(band)] = first;

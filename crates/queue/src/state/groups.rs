@@ -29,7 +29,7 @@ pub struct DeadLetterGroup {
     pub last_at: Timestamp,
     /// The queue that stores the group's dead letters.
     pub rests_in: QueueId,
-    /// The sequence of the first letter that is counted here.
+    /// The sequence of the first dead letter that this group counts.
     pub(crate) since: u64,
 }
 
@@ -167,7 +167,8 @@ impl State {
         self.groups.0.get(&id)
     }
 
-    /// Whether the letter belongs to the group. Older letters of the same kind do, although the group does not count them.
+    /// Whether the dead letter belongs to the group. Matching dead letters that predate the group belong to it,
+    /// although the group does not count them.
     pub(super) fn is_of_group(&self, key: &MessageKey, message: &StoredMessage, group: GroupId) -> bool {
         let own = message.group_in(key.queue);
         match group {
@@ -176,7 +177,7 @@ impl State {
         }
     }
 
-    /// The number of letters that each group should count, found from the letters themselves.
+    /// Computes the expected count of each group from the dead letters themselves.
     pub(super) fn recount<'a>(
         &self,
         messages: impl Iterator<Item = (&'a MessageKey, &'a StoredMessage)>,

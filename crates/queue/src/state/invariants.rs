@@ -35,7 +35,7 @@ pub enum Invariant {
     Places,
     /// I7: the messages that a prepared branch received are there; the queues that it sends to are open.
     Prepared,
-    /// I8: held messages are there, and nobody else holds them.
+    /// I8: every held message exists and has exactly one holder.
     Held,
     /// I9: the parts of a stage are numbered from zero; a stage has at most one branch.
     Stages,
@@ -44,7 +44,7 @@ pub enum Invariant {
     /// I11: every queue has its own id and its own name; a message's queue is there; nothing is in doubt on a queue that
     /// is being deleted. The queue of a part is there, unless the part is being deleted.
     Queues,
-    /// I14: each group of dead letters counts its letters.
+    /// I14: the count of each group matches its dead letters.
     Groups,
     /// I15: each idempotency key has exactly one entry in the time index, and the count matches.
     Idempotency,

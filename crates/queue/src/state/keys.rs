@@ -1,11 +1,11 @@
 //! The storage keys of all queue manager records.
 //!
-//! | family | prefix | key | value | lives |
+//! | family | prefix | key | value | lifetime |
 //! |---|---|---|---|---|
-//! | Messages | - | queue u32, band u8, sequence u64 | `StoredMessage` | until received, expired, purged, dead-lettered |
+//! | Messages | - | queue u32, priority u8, sequence u64 | `StoredMessage` | until received, expired, purged, dead-lettered |
 //! | Bodies | - | body u64, part u32 | at most `BODY_PART_BYTES` bytes | as long as its one owner |
-//! | State | 20 Meta | - | next queue id | for ever |
-//! | State | 21 Queue | queue u32 | name, settings, owner, fate if being deleted | until the last sweep of its delete |
+//! | State | 20 Meta | - | next queue id | permanent |
+//! | State | 21 Queue | queue u32 | name, settings, owner, `RemovalFate` of a delete | until the last sweep of its delete |
 //! | State | 22 Counters | queue u32 | next sequences, heads, counts | with its queue |
 //! | State | 23 Status | message key | `Status` | from the first failed receive until the message leaves |
 //! | State | 24 Time | time u64, message key | - | with a message that expires, or that is due in `+later` |
@@ -15,13 +15,13 @@
 //! | State | 28 Stage | stage u64, part u32 | work | until its transaction commits, or the epoch ends (P26) |
 //! | State | 29 StagedBody | body u64 | length | until something owns the body, or the epoch ends (P26) |
 //! | State | 2a Producer | name | epoch, next and oldest sequence, last use, mark | until evicted (P24) |
-//! | State | 2c Leadership | - | id of the leadership, number of the last outgoing queue | for ever |
+//! | State | 2c Leadership | - | id of the leadership, number of the last outgoing queue | permanent |
 //! | State | 2c Remote | name | address, id, pause | until it is removed |
-//! | State | 2d Outgoing | queue u32 | remote, name there, marks of each band (P34) | with its remote |
-//! | State | 2e Stream | source 16 bytes, band u8, queue | last sequences (P35) | for ever |
-//! | State | 2f Refusal | source 16 bytes, band u8, queue with length bytes, number u64 | reason, text | see P37 |
-//! | State | 39 Group | group u64 | a group of dead letters | while it has letters |
-//! | State | 3c Once | name | the first send under an id of its sender | 24 hours, or until there are too many (Q20) |
+//! | State | 2d Outgoing | queue u32 | remote, destination queue, watermarks per priority level (P34) | with its remote |
+//! | State | 2e Stream | source 16 bytes, priority u8, queue | last sequences (P35) | permanent |
+//! | State | 2f Refusal | source 16 bytes, priority u8, queue with length bytes, number u64 | reason, text | see P37 |
+//! | State | 39 Group | group u64 | a group of dead letters | while it has dead letters |
+//! | State | 3c Once | name | the first send with an idempotency key | 24 hours, or until there are too many (Q20) |
 //! | State | 3d OnceTime | time u64, name | - | as Once |
 //! | State | 2b ProducerResult | name with length byte, first sequence u64 | count, result | the window of its producer (P24) |
 //!

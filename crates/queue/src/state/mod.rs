@@ -78,7 +78,7 @@ pub struct State {
     recent: Recent,
     /// Queues that took dead letters of others since the start, beside the dead-letter queue.
     dead_letter_queues: Aside<BTreeSet<QueueId>>,
-    /// The index of times has no entry before this one, so that no scan goes through removed ones. `None`: nobody has looked yet.
+    /// A lower bound for the time index, so that scans skip deleted entries. `None` before the first scan.
     first_time: Aside<Cell<Option<(Timestamp, MessageKey)>>>,
 }
 
@@ -266,7 +266,7 @@ impl State {
         }
     }
 
-    /// If a delete of the queue is under way, its fate for the messages stays in force.
+    /// Starts deleting a queue. If a delete is already running, its `RemovalFate` stays in effect.
     fn apply_delete_queue(
         &mut self,
         overlay: &mut Overlay<'_>,

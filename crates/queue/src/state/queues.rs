@@ -94,7 +94,7 @@ impl Queues {
         settings
     }
 
-    /// The bytes of all messages that nobody has received yet.
+    /// The total size of the messages that have not been received yet.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -265,7 +265,7 @@ impl Queues {
         self.by_id.get_mut(&id).expect("a judged command names a queue that exists")
     }
 
-    /// Gives a new message the next place in its queue and `band`, and counts it.
+    /// Assigns a new message the next position in its queue and priority level, and updates the counters.
     pub(super) fn arrive(&mut self, id: QueueId, band: u8, size: u64) -> MessageKey {
         self.bytes += if is_counted(id) { size } else { 0 };
         self.change(id).arrive(band, size)

@@ -38,7 +38,8 @@ impl State {
         self.queues.names()
     }
 
-    /// The queues whose delete is under way, with the fate of their messages. A new leader finishes these deletes.
+    /// Returns the queues that are being deleted, each with what happens to its messages. A new leader finishes these
+    /// deletes.
     pub fn deleting(&self) -> impl Iterator<Item = (QueueId, RemovalFate)> {
         self.queues.all().filter_map(|entry| Some((entry.record.id, entry.record.deleting?)))
     }

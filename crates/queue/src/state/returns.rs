@@ -11,9 +11,8 @@ use super::State;
 use crate::{Blame, Done, MessageKey, QueueId, Refused, SettingsInForce, Status, StoredMessage};
 
 impl State {
-    /// Counts the failed receives of a branch that was active until now. Messages that reached their limit go to the
-    /// dead-letter queue, all in one record. Messages that are gone, or that somebody else holds by now, are passed
-    /// over.
+    /// Counts the failed receives of a branch that was active until now. Messages that reach their limit are
+    /// dead-lettered in the same record. Messages that are gone or have another holder by now are skipped.
     pub(super) fn apply_return(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -46,7 +45,7 @@ impl State {
         blame: &Blame,
     ) -> Result<bool, StoreError> {
         if key.queue.part() == Some(QueuePart::Later) {
-            // A cancel that failed. Nobody has worked on the message (Q13).
+            // This is a failed cancellation. The message was never processed, so no attempt is counted (Q13).
             return Ok(false);
         }
         let mut status = self.read_status(overlay, key)?;

@@ -50,7 +50,7 @@ impl State {
             RemovalFate::ReturnGroup { to: Some(to), .. } if self.queues.open_for_use(to).is_none() => {
                 Err(Refused::QueueGone { queue: to })
             }
-            // The messages have the fate of the delete from now on.
+            // Once the queue is being deleted, the delete determines what happens to its messages.
             RemovalFate::MoveTo(_) if self.queues.get(queue).is_some_and(|entry| entry.record.deleting.is_some()) => {
                 Err(Refused::QueueGone { queue })
             }
@@ -113,8 +113,8 @@ impl State {
         }
     }
 
-    /// Returns whether the message left. A locked one leaves when its holder lets it go (P17), with the fate of the
-    /// first purge that found it.
+    /// Returns whether the message was removed. A locked message is removed when its holder releases it (P17), as
+    /// specified by the first purge that found it.
     fn sweep_message(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -143,8 +143,8 @@ impl State {
         Ok(false)
     }
 
-    /// The fate of one message in a sweep. `None`: it stays, because it belongs to another group of dead letters, or because the
-    /// queue that it came from is gone.
+    /// Returns what a sweep does with one message. `None` means that the message stays, because it belongs to another
+    /// dead-letter group or its source queue no longer exists.
     fn fate_of(&self, key: &MessageKey, message: &StoredMessage, fate: RemovalFate) -> Option<RemovalFate> {
         let dead_letter = message.dead_letter.as_ref();
         match fate {

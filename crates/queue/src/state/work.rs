@@ -76,8 +76,8 @@ impl State {
         Ok(())
     }
 
-    /// Checks that every message is there, is named once, and is held by nobody else, and that its queue is not being
-    /// deleted (P17). Returns those that do not move.
+    /// Checks that every received message exists, is listed once, has no other holder, and is in a queue that is not
+    /// being deleted (P17). Returns the messages that are not being moved.
     fn validate_receives(
         &self,
         overlay: &Overlay<'_>,
@@ -118,7 +118,8 @@ impl State {
         }
         let stage = work.stage;
         let mut places = self.place_all(overlay, now, validated.staged, work)?;
-        // They are held with the sends, so that nobody reads of a receive before its row is there (Q14).
+        // Journal entries are held with the sends, so that a receive is not visible before the transaction's database
+        // row (Q14).
         places.extend(journaled);
         self.settle_commit(overlay, xid, stage, &places, hold);
         Ok(Ok(Done::Committed(places)))

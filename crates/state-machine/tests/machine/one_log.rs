@@ -91,7 +91,7 @@ fn stored_names(world: &World) -> usize {
     Overlay::new(world.node.store()).scan(Family::State, &[0xF3], &[0xF4], 10).unwrap().len()
 }
 
-/// The shipment is there, but nobody can receive it before the order's row is visible (P10).
+/// The shipment is stored, but cannot be received until the order's row is visible (P10).
 #[test]
 fn p10_sends_beside_a_two_phase_branch_wait_for_its_acknowledgment() {
     let mut world = World::new();

@@ -309,8 +309,7 @@ impl Oracle {
         }
     }
 
-    /// Checks that an exclusive reader is the only one to receive, and that nobody else holds a message of the queue
-    /// (P23).
+    /// Checks that only the exclusive reader receives from the queue or holds any of its messages (P23).
     fn alone(&self, pending: &PendingReceive, branch: &Xid) {
         let Some((reader, since)) = self.readers.get(&pending.queue) else { return };
         if self.world.now >= since.after(LEASE) {

@@ -1,4 +1,4 @@
-//! Queues whose messages leave for a remote.
+//! Tests of outgoing queues, whose messages are forwarded to a remote.
 
 use std::time::Duration;
 

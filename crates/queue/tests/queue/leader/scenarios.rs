@@ -1,4 +1,5 @@
-//! Runs `tests/scenarios/*.txt`: commands, `----`, their results, a blank line. `UPDATE=1` writes the current results.
+//! Runs the scenario files in `tests/scenarios/`. Each block has commands, `----`, the expected results and a blank
+//! line. `UPDATE=1` rewrites the expected results.
 
 use std::path::Path;
 

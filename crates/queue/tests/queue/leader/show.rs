@@ -1,4 +1,4 @@
-//! Commands, results and answers in one line each.
+//! Formats commands, results and responses as single lines for the scenario files.
 
 use handfast_protocol::{MessageId, QueueName, Xid};
 use handfast_queue::command::RemovalFate;

@@ -1,4 +1,4 @@
-//! The durable state against a naive model, its refusals, and the rules that bind it.
+//! Tests of the durable state: comparison with a naive model, refusals, and the numbered protocol rules.
 
 mod model;
 mod model_work;

@@ -308,7 +308,8 @@ impl Model {
         let mut stored = self.remove(key);
         let queue = self.queues[&key.queue].name.whole().into_owned();
         let status = std::mem::take(&mut stored.status);
-        // The second death ends in the dead-letter queue, and so does one whose named queue is gone.
+        // The default dead-letter queue takes a message that is dead-lettered a second time, or whose configured
+        // dead-letter queue no longer exists.
         let of_whole = self.queues.get(&key.queue.whole()).unwrap_or_else(|| &self.queues[&key.queue]);
         let named = of_whole.settings.dead_letter_queue().filter(|_| stored.dead.is_none());
         let to = named.and_then(|name| self.named(&name)).filter(|to| *to != key.queue.whole());
@@ -340,7 +341,7 @@ impl Model {
         Done::Removed(removed)
     }
 
-    /// Ends a pending purge. Returns whether the letter left.
+    /// Completes a pending purge. Returns whether the message was removed.
     pub fn finish_pending_purges(&mut self, key: &MessageKey) -> bool {
         match self.stored(key).and_then(|stored| stored.status.purge) {
             Some(true) => self.remove_swept(key, RemovalFate::DeadLetter(DeadLetterReason::Purged)),
@@ -429,7 +430,7 @@ impl Model {
                 };
                 assert_eq!(&found, stored);
                 let by_id = world.state.dead_letter_key(&world.store, stored.id).unwrap();
-                // A letter that waits for its next attempt is found again when it is back.
+                // A dead letter that awaits a retry can be found by id again once it is back in its queue.
                 let rests = stored.key.queue.part().is_none();
                 assert_eq!(by_id, stored.dead.as_ref().filter(|_| rests).map(|_| stored.key));
             }

@@ -203,7 +203,7 @@ impl Drawer {
                     2 => Settings::new().retry("5ms,1s".parse().unwrap()),
                     3 => Settings::new().dead_letter("shipments"),
                     4 => Settings::new().dead_letter("ledger"),
-                    // Nothing is judged by it here (Q1).
+                    // The state does not enforce the quota; only the leader does (Q1).
                     _ => Settings::new().quota(1).max_attempts(5),
                 };
                 Command::SetQueue { queue: pick_queue(model, queue), changes }
@@ -213,7 +213,7 @@ impl Drawer {
                 let whole = pick_queue(model, queue);
                 let later = whole.with(QueuePart::Later);
                 let queue = if from == 2 && model.queues.contains_key(&later) { later } else { whole };
-                // Nobody asks for a move from a queue to itself.
+                // A move from a queue to itself is never requested.
                 let fate = if fate == RemovalFate::MoveTo(queue) { RemovalFate::Discard } else { fate };
                 let low = MessageKey { queue, band: band.unwrap_or(0), sequence: u64::from(from) };
                 let high = MessageKey { queue, band: band.unwrap_or(7), sequence: u64::MAX };
@@ -326,7 +326,7 @@ impl Drawer {
     }
 }
 
-/// A received message on its way to another queue, or rejected if it is no dead letter yet.
+/// Builds the move of a received message to another queue, or its rejection if it is not a dead letter yet.
 fn moved(model: &Model, from: &MessageKey, queue: QueueId, rejected: bool) -> OutgoingMessage {
     let rejected = (rejected && from.queue != QueueId::DEAD_LETTER).then(|| "rejected".to_owned());
     let queue = if rejected.is_some() { QueueId::DEAD_LETTER } else { queue };

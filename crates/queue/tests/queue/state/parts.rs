@@ -1,4 +1,4 @@
-//! The parts of queues: second queues whose ids and names follow from the queue's.
+//! Tests of queue parts, such as `+later`: auxiliary queues whose ids and names are derived from the main queue's.
 
 use handfast_protocol::{QueueName, QueuePart, Timestamp};
 use handfast_queue::command::RemovalFate;

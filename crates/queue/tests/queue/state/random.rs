@@ -1,4 +1,5 @@
-//! Random histories: the real state against the model, crashes at every write, and equal bytes for equal commands.
+//! Runs random histories that compare the real state with the model, crash at every write, and check that the same
+//! commands produce the same bytes.
 
 use std::collections::BTreeMap;
 

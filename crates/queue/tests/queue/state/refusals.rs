@@ -1,4 +1,4 @@
-//! Every refusal, as a table: the command, and why it is refused. A refused command changes nothing.
+//! A table of commands and the refusal that each must get. A refused command must change nothing.
 
 use bytes::Bytes;
 use handfast_protocol::{DeadLetterReason, ProducerName, ProducerSequence, QueueName};

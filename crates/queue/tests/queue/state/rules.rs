@@ -1,4 +1,4 @@
-//! The numbered rules that bind the queues: one test or more for each, named after it.
+//! Tests of the numbered protocol rules for queues. Each rule has at least one test, named after the rule.
 
 use std::time::Duration;
 
@@ -272,13 +272,13 @@ fn q10_a_dead_letter_always_has_a_queue() {
     let letters = world.keys(bad);
     assert_eq!(world.apply(Command::Expire { messages: letters.clone() }), Ok(Done::Removed(vec![])), "it died before");
 
-    // It dies again, and keeps its first death.
+    // The message is dead-lettered again, and keeps its original reason.
     reject(&mut world, letters[0]);
     let stored = dead_letter(&world);
     let first = stored.dead_letter.unwrap();
     assert_eq!((first.queue.as_str(), first.error, stored.dead_attempts), ("orders", format!("{:?}", keys[0]), 2));
 
-    // The named queue is gone. Its letters die again, too.
+    // The configured dead-letter queue is deleted, so its messages are dead-lettered again too.
     let fate = RemovalFate::DeadLetter(DeadLetterReason::QueueDeleted);
     world.apply(Command::DeleteQueue { queue: bad, fate }).unwrap();
     world.apply(sweep(bad, vec![], fate)).unwrap();
@@ -298,7 +298,7 @@ fn p25_higher_priorities_come_first_and_keep_their_own_order() {
     let keys = world.send(vec![with(1, 3), with(2, 7), with(3, 0), with(4, 3), with(5, 7)]);
     assert_eq!(world.ordinals(orders), [2, 5, 1, 4, 3]);
 
-    // Dead letters lie in the order of their death, whatever their priority.
+    // Dead letters are stored in the order in which they were dead-lettered, regardless of priority.
     let blame = Blame::Reject { error: String::new() };
     for key in [keys[2], keys[1], keys[0]] {
         world.apply(Command::Return { messages: vec![key], blame: blame.clone() }).unwrap();

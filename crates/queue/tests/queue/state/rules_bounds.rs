@@ -1,4 +1,4 @@
-//! The numbered rules about producers, staged work, purge and delete, and about limits.
+//! Tests of the numbered protocol rules for producers, staged work, purges, deletes and limits.
 
 use std::cell::RefCell;
 use std::ops::ControlFlow;
@@ -298,7 +298,7 @@ fn p27_a_purge_is_bounded_steps_and_a_delete_ends_with_the_queue() {
     assert_eq!(removed, u64::from(SWEEP_MESSAGES_MAX));
     assert_eq!(next, MessageKey { queue: orders, band: 4, sequence: u64::from(SWEEP_MESSAGES_MAX) });
 
-    // The delete has a fate of its own, and it outlives the leader that began it.
+    // The delete has its own `RemovalFate`, which survives the leader that started it.
     let fate = RemovalFate::DeadLetter(DeadLetterReason::QueueDeleted);
     world.apply(Command::DeleteQueue { queue: orders, fate }).unwrap();
     assert_eq!(world.state.queues().map(|record| record.name.as_str()).collect::<Vec<_>>(), ["dead-letter"]);
