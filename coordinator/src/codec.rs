@@ -24,10 +24,10 @@ pub(crate) use record::{
     encode_resource, encode_transaction,
 };
 
-/// The version of the stored forms. A form that has a second one says so itself.
+/// The version byte of the stored formats. A type with a second format encodes that itself.
 const VERSION: u8 = 1;
 
-/// A command of the log that this version cannot read.
+/// A log command that this version cannot decode.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CommandUnreadable {
@@ -37,7 +37,7 @@ pub enum CommandUnreadable {
     Malformed { cause: String },
 }
 
-/// A stored record that this version cannot read; the caller knows its key.
+/// A stored record that this version cannot decode. The caller adds the key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RecordUnreadable {
     #[error("it is empty")]
@@ -88,7 +88,7 @@ fn decode_version<T: DeserializeOwned>(known: u8, bytes: &[u8]) -> Result<T, Rec
     }
 }
 
-/// A gtrid, by its parts.
+/// The components of a gtrid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct IdForm {
     coordinator: u128,
@@ -123,7 +123,7 @@ fn name(text: String) -> Result<ResourceName, RecordUnreadable> {
     ResourceName::new(text).map_err(|cause| RecordUnreadable::Malformed(cause.to_string()))
 }
 
-/// One number for each value of a small closed set; a number that means nothing is malformed.
+/// Maps each value of a small enum to a stored number. An unknown number is malformed.
 macro_rules! numbered {
     ($to:ident, $from:ident, $type:ty { $($value:path = $number:literal),+ $(,)? }) => {
         fn $to(value: $type) -> u8 {

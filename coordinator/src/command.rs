@@ -4,13 +4,14 @@ use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
 
 use crate::Resource;
 
-/// A durable change of the coordinator. Presumed abort: nothing is written for a transaction that rolls back before it was
-/// delegated or decided (D4).
+/// A durable change to the coordinator's state. Under presumed abort, nothing is logged for a transaction that rolls
+/// back before it is delegated or decided (D4).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
-    /// Replaces an older registration of the name only while nothing of it is in doubt (P3). -> [`Done::Recorded`]
+    /// Registers a resource. An existing registration is replaced only if it has no in-doubt transactions (P3). ->
+    /// [`Done::Recorded`]
     AddResource { resource: Resource },
-    /// Refused while anything of it is in doubt. -> [`Done::Recorded`]
+    /// Refused while the resource has in-doubt transactions. -> [`Done::Recorded`]
     RemoveResource { name: ResourceName },
     /// Delegates the decision to the last resource's marker row (P11). `branches` lists the prepared branches, which
     /// are notified later. -> [`Done::Recorded`], or [`Refused`] and the transaction is rolled back
@@ -21,20 +22,20 @@ pub enum Command {
     /// Records the outcome that the last resource decided (P12). With `forced`, an operator decided without the
     /// resource (P16). -> [`Done::Decided`]
     Conclude { id: GlobalId, outcome: Outcome, forced: bool },
-    /// A branch has done as decided, or ended on its own. The last one -> [`Done::Ended`]; before and after that
-    /// -> [`Done::Recorded`]. A heuristic outcome keeps the transaction until [`Command::Forget`]. If the transaction has no
-    /// record, or none any more, it gets one.
+    /// Records that a branch applied the decision or completed heuristically. A heuristic outcome retains the
+    /// transaction until [`Command::Forget`]. A transaction that has no record gets a new one. -> [`Done::Ended`] for
+    /// the last open branch, otherwise [`Done::Recorded`]
     Acknowledge { id: GlobalId, resource: ResourceName, heuristic: Option<Heuristic> },
-    /// The operator has seen the heuristic outcome; it may be forgotten. -> [`Done::Recorded`]
+    /// Discards a heuristic outcome that the operator has acknowledged. -> [`Done::Recorded`]
     Forget { id: GlobalId },
-    /// Drops remembered outcomes that are older than `before` or beyond the kept number, at most a bounded number of them,
-    /// and raises the forgotten-horizon (P20). -> [`Done::Recorded`]
+    /// Expires a bounded number of outcomes that are older than `before` or exceed the retention limit, and raises the
+    /// horizon (P20). -> [`Done::Recorded`]
     ForgetOutcomes { before: Timestamp },
-    /// The marker rows of this resource up to `through` are cleared (P14). -> [`Done::Recorded`]
+    /// Records that the resource's marker rows up to `through` were deleted (P14). -> [`Done::Recorded`]
     MarkersCleared { resource: ResourceName, through: GlobalId },
 }
 
-/// A branch at a resource, by the resource's name: its xid follows from the transaction's id.
+/// A branch, identified by the name of its resource. Its xid is derived from the transaction id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Branch {
     pub resource: ResourceName,
@@ -47,7 +48,7 @@ pub enum Done {
     Ended(Outcome),
 }
 
-/// A command that changed nothing, and why.
+/// The reason why a command was refused. A refused command changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     #[error("resource {name} is not registered")]
@@ -61,14 +62,14 @@ pub enum Refused {
     TooManyResources { count: usize },
     #[error("transaction {id} is not known")]
     UnknownTransaction { id: GlobalId },
-    /// Already decided otherwise: the first decision stands (A3).
+    /// The transaction already has the opposite outcome. The first decision is final (A3).
     #[error("transaction {id} is already {outcome}")]
     OtherwiseDecided { id: GlobalId, outcome: Outcome },
     #[error("transaction {id} was started in epoch {}, but the current epoch is {epoch}", id.epoch)]
     EpochEnded { id: GlobalId, epoch: u64 },
     #[error("transaction {id} has no heuristic outcome to forget")]
     NothingToForget { id: GlobalId },
-    /// Delegated: only its last resource can decide it now (P11).
+    /// The transaction is delegated, so only its last resource can decide it (P11).
     #[error("transaction {id} is delegated and undecided")]
     Undecided { id: GlobalId },
     #[error("transaction {id} has no branch at resource {resource}")]
@@ -79,7 +80,7 @@ pub enum Refused {
     /// this reason.
     #[error("there is not enough disk space to record transaction {id}")]
     NoSpace { id: GlobalId },
-    /// The host's own branch of the transaction could not do its part (P17).
+    /// The host refused the work of the transaction's local branch (P17).
     #[error("a queue or message used by transaction {id} no longer exists")]
     LocalBranch { id: GlobalId },
 }

@@ -2,49 +2,50 @@
 
 use std::time::Duration;
 
-/// Transactions that have not ended, active and in doubt together: about 100 MB of memory at the worst.
+/// The maximum number of unfinished transactions, active or in doubt. They use at most about 100 MB of memory.
 pub const OPEN_TRANSACTIONS_MAX: usize = 100_000;
 
-/// The most resources in one transaction. Each resource adds a call to the commit's critical path.
+/// The maximum number of resources in one transaction. Each resource adds a call to the commit's critical path.
 pub const BRANCHES_MAX: usize = 16;
 
-/// Registered resources: each is scanned for as long as it is registered.
+/// The maximum number of registered resources. Each is scanned periodically.
 pub const RESOURCES_MAX: usize = 1_000;
 
-/// Branches in flight at a resource that names no bound of its own. A resource that falls silent can pin down so many.
+/// The maximum number of in-flight branches at a resource that reports no limit of its own. An unresponsive resource
+/// can block this many.
 pub const IN_FLIGHT_MAX: u32 = 10_000;
 
-/// Slots that are left to others (P9): branches of a former leadership that still wait for the sweep, and people who prepare by
-/// hand. A resource with few slots keeps half of them.
+/// Prepared-transaction slots that the coordinator leaves free (P9), for branches of an earlier leadership that await
+/// the sweep and for manually prepared transactions. A resource with few slots reserves half of them.
 pub const SLOTS_RESERVED: u32 = 4;
 
-/// Requests that wait for a slot of one resource (P9).
+/// The maximum number of enlist requests that wait for a slot at one resource (P9).
 pub const WAITING_ENLISTS_MAX: usize = 10_000;
 
-/// Requests that wait for the outcome of one transaction: its client, tools, an operator.
+/// The maximum number of requests that wait for one transaction's outcome, from its client, tools and operators.
 pub const WAITING_FOR_ONE_MAX: usize = 64;
 
-/// Calls to one resource at a time. Each may hold a connection to a database.
+/// The maximum number of concurrent calls to one resource. Each may hold a database connection.
 pub const CALLS_MAX: usize = 32;
 
-/// The timeout of an active transaction that asks for none (D6).
+/// The default timeout of an active transaction (D6).
 pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
-/// The longest timeout of an active transaction (D6): its locks are held for so long.
+/// The maximum timeout of an active transaction (D6), which bounds how long it holds its locks.
 pub const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The time that a client has between `go` and its report. After that the database is asked (P12). To ask too early costs a
-/// client its transaction. To ask late costs only the wait.
+/// How long a client has between `go` and its report, before the coordinator queries the database (P12). Querying too
+/// early aborts the client's transaction, while querying late only delays the outcome.
 pub const SILENCE_MAX: Duration = Duration::from_secs(30);
 
-/// The longest time that the answer to a commit waits for services to acknowledge phase two (P19).
+/// How long the response to a commit waits at most for services to acknowledge phase two (P19).
 pub const PHASE_TWO_ANSWER_MAX: Duration = Duration::from_secs(10);
 
-/// The longest time that a question for an outcome may wait.
+/// The maximum time that an outcome query may wait.
 pub const OUTCOME_WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// The wait before a failed call is made again, by the number of failures; the last value holds from then on. It is short enough
-/// that a person can wait until a restarted database is noticed.
+/// The delay before a failed call is retried, by number of failures. The last value repeats, and is short enough for an
+/// operator to wait until a restarted database is detected.
 pub const BACKOFF: [Duration; 6] = [
     Duration::from_millis(100),
     Duration::from_millis(200),
@@ -64,40 +65,43 @@ pub const SCAN_PERIOD: Duration = Duration::from_secs(2);
 /// be in flight, or a backend may still be running a statement of a disconnected client.
 pub const SWEEP_AGE: Duration = Duration::from_secs(5);
 
-/// Branches that one scan looks at; the rest is seen when these are gone.
+/// The maximum number of branches that one scan examines. Later scans find the rest once these are resolved.
 pub const SCANNED_BRANCHES_MAX: usize = 10_000;
 
-/// The interval at which marker rows of ended transactions are cleared (P14). A row stays at least for this long. That is longer
-/// than a question for it can run in a database after it was given up.
+/// The interval at which the marker rows of finished transactions are deleted (P14), and the minimum lifetime of a row.
+/// It is longer than an abandoned marker query can keep running in a database.
 pub const MARKERS_PERIOD: Duration = Duration::from_secs(30);
 
-/// Outcomes are remembered for this long, but at most [`OUTCOMES_KEPT_MAX`] of them (P20).
+/// The retention period of outcomes. At most [`OUTCOMES_KEPT_MAX`] are retained (P20).
 pub const OUTCOMES_KEPT_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// See [`OUTCOMES_KEPT_FOR`]. About 150 bytes each in the store, none in memory.
+/// The maximum number of retained outcomes; see [`OUTCOMES_KEPT_FOR`]. Each takes about 150 bytes in the store, and no
+/// memory.
 pub const OUTCOMES_KEPT_MAX: u64 = 1_000_000;
 
-/// Transactions of the present epoch for which memory knows whether they have an outcome, with one bit each. They are far more
-/// than are open at a time.
+/// The size of the in-memory bitmap that records which recent transactions of this epoch have an outcome. It far
+/// exceeds the number of transactions that are typically open at once.
 pub const OUTCOMES_MARKED: u64 = 1 << 17;
 
-/// Outcomes that one command forgets: a log entry that is applied within a few milliseconds.
+/// The maximum number of outcomes that one command expires, so that it is applied within a few milliseconds.
 pub const OUTCOMES_FORGOTTEN_AT_ONCE_MAX: usize = 1_000;
 
-/// The interval at which the coordinator looks for outcomes to forget. While more are due, one command follows another.
+/// The interval at which the coordinator checks for expired outcomes. While more are due, commands follow without a
+/// pause.
 pub const FORGETTING_PERIOD: Duration = Duration::from_secs(1);
 
-/// Reasons of rollbacks that left no record, kept in memory for clients that ask late. A rollback that the application asked for
-/// needs none.
+/// The maximum number of cached reasons for unlogged rollbacks, for clients that ask later. A rollback that the
+/// application requested needs no entry.
 pub const REASONS_KEPT_MAX: usize = 10_000;
 
-/// Transactions in one answer.
+/// The maximum number of transactions in one response.
 pub const LISTED_MAX: usize = 1_000;
 
-/// The text of an address or a schema in a stored record.
+/// The maximum length of an address or a schema name in a stored record.
 pub const TEXT_BYTES_MAX: usize = 4 << 10;
 
-/// The largest record or command that is decoded: [`BRANCHES_MAX`] branches with names of 48 bytes, or a resource's texts.
+/// The maximum size of a decoded record or command. It fits [`BRANCHES_MAX`] branches with 48-byte names, or a
+/// resource's address and schema.
 pub const RECORD_BYTES_MAX: usize = 16 << 10;
 
 const _: () = assert!(BRANCHES_MAX * 64 < RECORD_BYTES_MAX);

@@ -12,38 +12,38 @@ pub enum Request {
     Begin {
         timeout: Duration,
     },
-    /// Joins a resource to the transaction; waits while the resource has no slot free (P9). A second last resource is
-    /// refused (P11). -> [`Answer::Enlisted`]
+    /// Enlists a resource in the transaction, waiting while the resource has no free slot (P9). A second last resource
+    /// is refused (P11). -> [`Answer::Enlisted`]
     Enlist {
         id: GlobalId,
         resource: ResourceName,
     },
-    /// The client's databases are ready to commit. Only the session that began the transaction may ask (P11). Services are
-    /// prepared by the coordinator. With a last resource -> [`Answer::Go`] once the delegation is durable; else ->
-    /// [`Answer::Outcome`].
+    /// Requests the commit once the client's databases are ready. Only the session that started the transaction may
+    /// send this (P11). The coordinator prepares the services. -> with a last resource, [`Answer::Go`] once the
+    /// delegation is durable; otherwise [`Answer::Outcome`]
     Commit {
         id: GlobalId,
         votes: Votes,
     },
-    /// The client reports the result of its commit at the last resource. -> [`Answer::Outcome`] once the log has it. If the
-    /// report is uncertain, the coordinator asks the database itself (P12). A report over another session than the one that began
-    /// the transaction only waits for the outcome (P11).
+    /// Reports the result of the client's commit at the last resource. If the result is uncertain, the coordinator
+    /// queries the database (P12). A report from a session that did not start the transaction only waits for the
+    /// outcome (P11). -> [`Answer::Outcome`] once the outcome is logged
     Report {
         id: GlobalId,
         report: Report,
     },
-    /// -> [`Answer::Outcome`]. Refused once the commit is under way.
+    /// Refused once the commit has started. -> [`Answer::Outcome`]
     Rollback {
         id: GlobalId,
     },
-    /// Asks how the transaction ended, as far as it is known (P20). Waits up to `wait` until it has ended, also at the services
-    /// (P19).
+    /// Queries the transaction's outcome (P20). Waits up to `wait` for the transaction to finish, including phase two
+    /// at services (P19).
     Outcome {
         id: GlobalId,
         wait: Duration,
     },
 
-    /// The shell first has the driver install the tables.
+    /// Registers a resource. The caller must first have the driver install Handfast's tables.
     AddResource {
         resource: Resource,
     },
@@ -55,7 +55,8 @@ pub enum Request {
     Adopt {
         name: ResourceName,
     },
-    /// `in_doubt`: only those that wait for a resource or an operator. In order of age, after `after`, at most `limit`.
+    /// Lists at most `limit` transactions that follow `after`, oldest first. With `in_doubt`, lists only those that
+    /// wait for a resource or an operator.
     ListTransactions {
         in_doubt: bool,
         after: Option<GlobalId>,
@@ -64,8 +65,9 @@ pub enum Request {
     ShowTransaction {
         id: GlobalId,
     },
-    /// An operator's decision (P16). The database is asked first, and its answer stands. `force`: if the database is gone, the
-    /// operator's decision counts without it. -> [`Answer::Done`], or [`Answer::Untold`]
+    /// Resolves a transaction manually (P16). The database is queried first, and its outcome takes precedence. With
+    /// `force`, the operator's decision applies if the database is unreachable. -> [`Answer::Done`], or
+    /// [`Answer::Untold`]
     Resolve {
         id: GlobalId,
         outcome: Outcome,
@@ -76,13 +78,14 @@ pub enum Request {
     },
 }
 
-/// The client's databases, as it lists them when it asks for the commit.
+/// The databases that the client lists in its commit request.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Votes {
     /// The two-phase databases, which the client has prepared.
     pub prepared: Vec<ResourceName>,
-    /// A last resource that the client knew from before, and that joins only now, without a [`Request::Enlist`]. The commit is
-    /// refused if another resource is registered under its name now, because the work was done elsewhere (P3).
+    /// A last resource whose registration the client cached, and that joins with the commit instead of a
+    /// [`Request::Enlist`]. The commit is refused if the name now refers to another resource, because the work was done
+    /// in a different database (P3).
     pub joining: Option<Remembered>,
 }
 
@@ -90,7 +93,7 @@ pub struct Votes {
 pub enum Report {
     /// The database answered COMMIT with COMMIT.
     Committed,
-    /// The client does not know, or saw a failure: only a durable row tells (P11).
+    /// The commit failed or its result is unknown. Only the marker row can determine the outcome (P11).
     Uncertain,
 }
 
@@ -126,26 +129,26 @@ pub struct Enlisted {
 pub enum KnownOutcome {
     Committed,
     RolledBack(RollbackReason),
-    /// Some branch ended otherwise than decided (G6).
+    /// A branch's outcome differs from the decision (G6).
     Heuristic(Heuristic),
     /// Still active, being prepared, or in doubt.
     Undecided(TransactionState),
-    /// Below the horizon of what is remembered (P20).
+    /// The transaction is older than the horizon of retained outcomes (P20).
     Forgotten,
 }
 
-/// States as MSDTC shows them.
+/// The state of a transaction, in MSDTC's terms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TransactionState {
     Active,
     Preparing,
-    /// Delegated to a last resource that has not told its outcome.
+    /// Delegated to a last resource whose outcome is not known yet.
     InDoubt,
     Committing,
     Aborting,
     /// Decided, but a branch cannot be reached.
     CannotNotify,
-    /// Ended by an operator or by a branch on its own; kept until forgotten.
+    /// Completed heuristically by an operator or a branch. The transaction is retained until an operator forgets it.
     Forced,
     Ended,
 }
@@ -155,13 +158,13 @@ pub struct TransactionView {
     pub id: GlobalId,
     pub state: TransactionState,
     pub outcome: Option<Outcome>,
-    /// This and `age` are `None` after the end, because only the outcome is remembered.
+    /// This and `age` are `None` for a finished transaction, of which only the outcome is retained.
     pub began_at: Option<Timestamp>,
     pub age: Option<Duration>,
     pub branches: Vec<BranchView>,
     /// Advice for the operator, including its consequences. Empty if no action is needed.
     pub suggestion: String,
-    /// The steps that it has taken, in their order. Those of an earlier leadership are missing.
+    /// The transaction's steps in order, excluding those of an earlier leadership.
     pub steps: Vec<TransactionStep>,
 }
 
@@ -174,9 +177,9 @@ pub struct TransactionStep {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BranchView {
     pub resource: ResourceName,
-    /// The state as far as we know it: enlisted, prepared, delegated, committed, rolled back, heuristic ...
+    /// The last known state of the branch, such as enlisted, prepared, delegated, committed, rolled back or heuristic.
     pub state: String,
-    /// The last failure to reach it.
+    /// The error of the last failed call to the resource.
     pub error: Option<String>,
     pub heuristic: Option<Heuristic>,
 }
@@ -184,14 +187,15 @@ pub struct BranchView {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResourceView {
     pub resource: Resource,
-    /// Attached in this epoch, and its last health check has not failed: recovery and commits can use it.
+    /// Whether the resource is usable for commits and recovery: it was attached in this epoch, and its last health
+    /// check did not fail.
     pub attached: bool,
-    /// The reason why it is not attached, with the remedy.
+    /// Why the resource is not attached, with the remedy.
     pub problem: Option<String>,
     pub in_doubt: u64,
 }
 
-/// A request that had no effect, and why.
+/// The reason why a request was refused. A refused request has no effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RequestRefused {
     #[error("transaction {id} is not active here; it has ended, timed out or was never started")]

@@ -5,8 +5,8 @@ mod resource_test;
 
 use handfast_protocol::Resource;
 
-/// Re-registers `resource`. If the address is unchanged, so are the settings, because applications rely on them. Only
-/// foreign keys can be switched on.
+/// Re-registers `resource`. If the address is unchanged, the settings are kept, because applications rely on them. The
+/// only change allowed is to enable foreign keys.
 pub(crate) fn in_place_of(resource: Resource, registered: &Resource) -> Resource {
     if resource.address != registered.address {
         return resource;
@@ -15,7 +15,7 @@ pub(crate) fn in_place_of(resource: Resource, registered: &Resource) -> Resource
     Resource { foreign_keys, passwords_bound: registered.passwords_bound, ..resource }
 }
 
-/// A last resource as a client remembers it from an earlier transaction.
+/// The registration of a last resource that a client cached from an earlier transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remembered {
     pub resource: Resource,
@@ -24,7 +24,7 @@ pub struct Remembered {
 }
 
 impl Remembered {
-    /// Whether this is what is registered now.
+    /// Whether the cached registration matches the current one.
     pub(crate) fn is(&self, registered: &Resource) -> bool {
         let Resource { foreign_keys, passwords_bound, .. } = *registered;
         match self.knows_settings {

@@ -48,14 +48,14 @@ enum CommandForm {
         resource: String,
         through: IdForm,
     },
-    /// The form of feature level 2.
+    /// The format of feature level 2.
     AddResourceV2 {
         name: String,
         resource: ResourceRecordV2,
     },
 }
 
-/// Appends the stored form of `command`.
+/// Appends the serialized form of `command`.
 pub fn encode_command(command: &Command, into: &mut Vec<u8>) {
     encode(&to_form(command), into);
 }

@@ -36,7 +36,8 @@ pub(crate) fn decode_identity(bytes: &[u8]) -> Result<Identity, RecordUnreadable
     })
 }
 
-/// A resource of feature level 1, without its name, which is in the key. Also a part of the command that adds it.
+/// A resource at feature level 1, without its name, which is in the key. The command that adds a resource also uses
+/// this type.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ResourceRecord {
     kind: u8,
@@ -47,7 +48,7 @@ pub(crate) struct ResourceRecord {
 }
 
 impl ResourceRecord {
-    /// `cleared`: the id up to which its marker rows are cleared (P14).
+    /// `cleared` is the id up to which the resource's marker rows are deleted (P14).
     pub fn new(resource: &Resource, cleared: Option<GlobalId>) -> ResourceRecord {
         ResourceRecord {
             kind: kind_number(resource.kind),
@@ -71,7 +72,7 @@ impl ResourceRecord {
     }
 }
 
-/// A resource of feature level 2: with its settings.
+/// A resource at feature level 2, which adds its settings.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ResourceRecordV2 {
     first: ResourceRecord,
@@ -82,7 +83,7 @@ pub(crate) struct ResourceRecordV2 {
 impl ResourceRecordV2 {
     const VERSION: u8 = 2;
 
-    /// `None` if the form of level 1 is enough.
+    /// Returns `None` if the level 1 format is sufficient.
     pub fn if_needed(resource: &Resource, cleared: Option<GlobalId>) -> Option<ResourceRecordV2> {
         let Resource { foreign_keys, passwords_bound, .. } = *resource;
         let is_needed = !foreign_keys || passwords_bound;
@@ -168,14 +169,15 @@ pub(crate) fn decode_transaction(id: GlobalId, bytes: &[u8]) -> Result<Transacti
     })
 }
 
-/// The remembered outcome of an ended transaction (P20).
+/// The retained outcome of a finished transaction (P20).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct OutcomeRecord {
     pub outcome: Outcome,
     pub heuristic: Option<Heuristic>,
-    /// The last resource that decided it, for a client that reports otherwise after the end.
+    /// The last resource that decided the transaction, in case a client later reports a different result.
     pub delegated_to: Option<ResourceName>,
-    /// Its entry in the order of forgetting; an entry of another number is an older end of the same transaction.
+    /// The outcome's position in expiry order. An entry with another ordinal is from an earlier completion of the same
+    /// transaction.
     pub ordinal: u64,
 }
 
@@ -206,7 +208,7 @@ pub(crate) fn decode_outcome(bytes: &[u8]) -> Result<OutcomeRecord, RecordUnread
     })
 }
 
-/// One place in the order in which outcomes are forgotten.
+/// An entry in the expiry order of outcomes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct OrderRecord {
     pub ended_at: Timestamp,
@@ -228,12 +230,12 @@ pub(crate) fn decode_order(bytes: &[u8]) -> Result<OrderRecord, RecordUnreadable
     Ok(OrderRecord { ended_at: Timestamp(form.ended_at), id: form.id.into() })
 }
 
-/// All that is kept of forgotten outcomes (P20).
+/// The summary that remains of expired outcomes (P20).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct HorizonRecord {
-    /// The highest id whose outcome was forgotten.
+    /// The highest id whose outcome has expired.
     pub highest: Option<GlobalId>,
-    /// The lowest ordinal that is still in the order.
+    /// The lowest ordinal that has not expired.
     pub oldest: u64,
 }
 

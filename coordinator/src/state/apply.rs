@@ -9,7 +9,7 @@ use super::{RecordedBranch, Registered, State, Transaction, keys};
 use crate::{Branch, Command, Done, Identity, Refused, codec};
 
 impl State {
-    /// A leadership begins (P2): from here on only commands about its own transactions may make new records.
+    /// Starts a leadership (P2). From now on, only transactions of this epoch may get new records.
     pub fn begin_epoch(&mut self, overlay: &mut Overlay<'_>, identity: Identity) -> Result<(), StoreError> {
         let goes_on = |before: Identity| {
             (before.coordinator, before.incarnation) != (identity.coordinator, identity.incarnation)
@@ -29,7 +29,8 @@ impl State {
         Ok(())
     }
 
-    /// Applies one command. A refused one changes nothing. The same commands make the same state, byte by byte.
+    /// Applies one command deterministically: the same commands produce the same bytes. A refused command changes
+    /// nothing.
     pub fn apply(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -165,8 +166,9 @@ impl State {
         Ok(ended.map_or(Done::Recorded, Done::Ended))
     }
 
-    /// A new record for an ended transaction, because one of its branches turned out to have ended otherwise. Without a
-    /// remembered outcome it was rolled back: a committed one is not forgotten before all its branches have acknowledged.
+    /// Creates a new record for a finished transaction, because a branch turned out to have a different outcome. If no
+    /// outcome is retained, the transaction rolled back: a commit does not expire before all its branches have
+    /// acknowledged.
     fn reopened(&self, overlay: &Overlay<'_>, now: Timestamp, id: GlobalId) -> Result<Transaction, StoreError> {
         let remembered = self.outcomes.read(overlay, id)?;
         Ok(Transaction {
@@ -192,7 +194,7 @@ impl State {
         Done::Recorded
     }
 
-    /// Keeps a decided transaction while it has open branches or a heuristic outcome, else ends it.
+    /// Retains a decided transaction while it has open branches or a heuristic outcome, and finishes it otherwise.
     fn settle(&mut self, overlay: &mut Overlay<'_>, now: Timestamp, transaction: Transaction) {
         if transaction.ended().is_some() && transaction.heuristic().is_none() {
             self.end(overlay, now, &transaction);
@@ -227,8 +229,8 @@ impl State {
         Ok(self.transactions.contains_key(&id) || self.outcomes.read(overlay, id)?.is_some())
     }
 
-    /// The number of the next decision. It follows from the records alone, so that a member that restarted counts like one that
-    /// did not.
+    /// Returns the sequence number of the next decision. It is derived only from the records, so it is the same on a
+    /// member that restarted.
     fn next_decision(&self) -> u64 {
         self.decisions.last_key_value().map_or(1, |(last, _)| last + 1)
     }

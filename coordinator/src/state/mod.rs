@@ -37,9 +37,9 @@ pub struct State {
     identity: Option<Identity>,
     resources: BTreeMap<ResourceName, Registered>,
     transactions: BTreeMap<GlobalId, Transaction>,
-    /// The decided ones of `transactions` in the order of their decisions (P19).
+    /// The decided entries of `transactions`, in decision order (P19).
     decisions: BTreeMap<u64, GlobalId>,
-    /// The number of `transactions` that wait for each resource, without zeros.
+    /// The number of `transactions` that wait for each resource. Resources with none are omitted.
     in_doubt: BTreeMap<ResourceName, u64>,
     outcomes: Outcomes,
 }
@@ -47,12 +47,12 @@ pub struct State {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Registered {
     resource: Resource,
-    /// Its `committed` marker rows up to here are cleared (P14).
+    /// The id up to which the resource's `committed` marker rows are deleted (P14).
     cleared: Option<GlobalId>,
 }
 
 impl State {
-    /// The state as the store holds it.
+    /// Loads the state from the store.
     pub fn open(store: &dyn Store) -> Result<State, StoreError> {
         let identity = match store.get(Family::State, &keys::identity())? {
             Some(bytes) => Some(codec::decode_identity(&bytes).map_err(unreadable("identity", &keys::identity()))?),
@@ -103,12 +103,12 @@ impl State {
         self.resources.values().map(|registered| &registered.resource)
     }
 
-    /// The id up to which this resource's marker rows are cleared (P14).
+    /// Returns the id up to which the resource's marker rows are deleted (P14).
     pub fn markers_cleared(&self, name: &ResourceName) -> Option<GlobalId> {
         self.resources.get(name).and_then(|registered| registered.cleared)
     }
 
-    /// A transaction between its delegation or decision and its end.
+    /// Returns the record of a transaction that is delegated or decided, but not yet finished.
     pub fn transaction(&self, id: GlobalId) -> Option<&Transaction> {
         self.transactions.get(&id)
     }
@@ -117,14 +117,14 @@ impl State {
         self.transactions.values()
     }
 
-    /// The transactions with a higher id, in order.
+    /// Returns the transactions with an id above `after`, in order.
     pub fn transactions_after(&self, after: Option<GlobalId>) -> impl Iterator<Item = &Transaction> {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         self.transactions.range((start, Bound::Unbounded)).map(|(_, transaction)| transaction)
     }
 
-    /// The number of transactions that wait for this resource: delegated to it, not acknowledged, or with a heuristic outcome
-    /// there.
+    /// Returns the number of transactions that wait for the resource: those that are delegated to it, await its
+    /// acknowledgment, or have a heuristic outcome there.
     pub fn in_doubt_of(&self, name: &ResourceName) -> u64 {
         self.in_doubt.get(name).copied().unwrap_or(0)
     }
@@ -137,12 +137,12 @@ impl State {
             .is_some_and(|transaction| transaction.branches.iter().any(|branch| !branch.acknowledged))
     }
 
-    /// The outcome of a transaction, as far as the log knows (P20).
+    /// Returns what the durable state records about a transaction's outcome (P20).
     pub fn outcome(&self, store: &dyn Store, id: GlobalId) -> Result<Recorded, StoreError> {
         self.recorded(&Overlay::new(store), id)
     }
 
-    /// The outcome of an ended transaction and the last resource that decided it, if they are remembered.
+    /// Returns a finished transaction's outcome and the last resource that decided it, if they are still retained.
     pub(crate) fn decided_by(
         &self,
         store: &dyn Store,
@@ -152,7 +152,7 @@ impl State {
         Ok(record.map(|record| (record.outcome, record.delegated_to)))
     }
 
-    /// The time before which outcomes are due to be forgotten; `None` while none are (P20).
+    /// Returns the cutoff time for expiring outcomes, or `None` if no outcome is due to expire (P20).
     pub(crate) fn forgetting_due(&self, store: &dyn Store, now: Timestamp) -> Result<Option<Timestamp>, StoreError> {
         let kept_for = u64::try_from(OUTCOMES_KEPT_FOR.as_millis()).unwrap_or(u64::MAX);
         let before = Timestamp(now.0.saturating_sub(kept_for));
@@ -177,7 +177,7 @@ impl State {
         Ok(if ours && !below { Recorded::Unknown } else { Recorded::Forgotten })
     }
 
-    /// Keeps the mirror, its indexes and its counts together; `None` takes the transaction out.
+    /// Updates the in-memory mirror together with its indexes and counts. `None` removes the transaction.
     fn mirror(&mut self, id: GlobalId, transaction: Option<Transaction>) {
         if let Some(before) = self.transactions.remove(&id) {
             self.decisions.remove(&before.decision);
@@ -200,12 +200,12 @@ impl State {
     }
 }
 
-/// Ids have an order only within one coordinator and incarnation.
+/// Whether two ids have the same coordinator and incarnation. Only such ids are ordered.
 fn same_maker(one: GlobalId, other: GlobalId) -> bool {
     one.coordinator == other.coordinator && one.incarnation == other.incarnation
 }
 
-/// Every record of a kind whose number is bounded.
+/// Reads all records of one kind, whose number must be bounded.
 fn entries(store: &dyn Store, kind: keys::KeyKind) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
     let mut found = Vec::new();
     store.scan(Family::State, &kind.start(), &kind.end(), &mut |key, value| {
@@ -215,7 +215,7 @@ fn entries(store: &dyn Store, kind: keys::KeyKind) -> Result<Vec<(Bytes, Bytes)>
     Ok(found)
 }
 
-/// The key is spelled out only for a record that cannot be read: outcomes are read all the time.
+/// Formats the key only if decoding fails, because outcomes are read on the hot path.
 fn unreadable(what: &'static str, key: &[u8]) -> impl FnOnce(RecordUnreadable) -> StoreError {
     move |cause| StoreError::Unreadable { what, key: hexadecimal(key), cause: cause.to_string() }
 }

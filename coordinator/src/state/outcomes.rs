@@ -20,7 +20,7 @@ pub(super) struct Outcomes {
     pub marks: OutcomeMarks,
 }
 
-/// The end of a transaction, as it is remembered.
+/// The data that is retained when a transaction finishes.
 #[derive(Debug)]
 pub(super) struct End<'a> {
     pub id: GlobalId,
@@ -31,7 +31,7 @@ pub(super) struct End<'a> {
 }
 
 impl Outcomes {
-    /// `epoch`: the present one.
+    /// Loads the bookkeeping of retained outcomes. `epoch` is the current epoch.
     pub fn open(store: &dyn Store, epoch: Option<Identity>) -> Result<Outcomes, StoreError> {
         let horizon = match store.get(Family::State, &keys::horizon())? {
             Some(bytes) => codec::decode_horizon(&bytes).map_err(unreadable("horizon", &keys::horizon()))?,
@@ -51,7 +51,7 @@ impl Outcomes {
         self.next - self.horizon.oldest
     }
 
-    /// The outcome that is forgotten next.
+    /// Returns the outcome that expires next.
     pub fn oldest(&self, overlay: &Overlay<'_>) -> Result<Option<OrderRecord>, StoreError> {
         if self.count() == 0 { Ok(None) } else { read_order(overlay, self.horizon.oldest).map(Some) }
     }
@@ -79,19 +79,19 @@ impl Outcomes {
             let above = overlay.scan(Family::State, &key(sequence.saturating_add(1)), &key(u64::MAX), 1)?;
             Ok(!above.is_empty())
         };
-        // The one that ended last is near the highest.
+        // The transaction that finished last has an id close to the highest.
         let last = if self.count() == 0 { None } else { Some(read_order(overlay, self.next - 1)?.id) };
         let last = last.filter(|id| epoch.made(*id) && id.epoch == number).map_or(0, |id| id.sequence);
         self.marks = OutcomeMarks::since(epoch, first_without(last, is_any_above)?);
         Ok(())
     }
 
-    /// The remembered outcome of a transaction.
+    /// Reads the retained outcome of a transaction.
     pub fn read(&self, overlay: &Overlay<'_>, id: GlobalId) -> Result<Option<OutcomeRecord>, StoreError> {
         if self.marks.may_have(id) { read(overlay, id) } else { Ok(None) }
     }
 
-    /// Forgets what ended before `before` or is beyond the kept number, a bounded number at a time.
+    /// Expires a bounded number of outcomes that are older than `before` or exceed the retention limit.
     pub fn forget(&mut self, overlay: &mut Overlay<'_>, before: Timestamp) -> Result<(), StoreError> {
         for _ in 0..OUTCOMES_FORGOTTEN_AT_ONCE_MAX {
             let Some(oldest) = self.oldest(overlay)? else {
@@ -101,7 +101,7 @@ impl Outcomes {
                 break;
             }
             overlay.delete(Family::State, keys::order(self.horizon.oldest));
-            // A transaction that was opened again by a late heuristic ended twice: its later end stays.
+            // A transaction that a late heuristic outcome reopened has finished twice. Keep its later outcome.
             if read(overlay, oldest.id)?.is_some_and(|record| record.ordinal == self.horizon.oldest) {
                 overlay.delete(Family::State, keys::outcome(oldest.id));
                 self.raise(oldest.id);
@@ -112,7 +112,8 @@ impl Outcomes {
         Ok(())
     }
 
-    /// Ids of another incarnation have no order with ours; they are below every horizon anyhow.
+    /// Raises the horizon to `id`. Ids of another incarnation are not ordered with this one's, and count as below every
+    /// horizon.
     fn raise(&mut self, id: GlobalId) {
         let higher = |highest: GlobalId| !super::same_maker(id, highest) || id > highest;
         if self.horizon.highest.is_none_or(higher) {
@@ -140,7 +141,8 @@ fn read_order(overlay: &Overlay<'_>, ordinal: u64) -> Result<OrderRecord, StoreE
     codec::decode_order(&bytes).map_err(unreadable("order of outcomes", &key))
 }
 
-/// The lowest number from `from` on for which `has` is false, if it is true for all numbers below. It takes a few dozen steps.
+/// Returns the lowest number at or above `from` for which `has` is false, in a few dozen probes. `has` must be true for
+/// all lower numbers.
 fn first_without(from: u64, has: impl Fn(u64) -> Result<bool, StoreError>) -> Result<u64, StoreError> {
     let mut step = 1;
     while has(from + step - 1)? {

@@ -11,14 +11,14 @@ use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transaction {
     pub id: GlobalId,
-    /// The last resource, whose row decides or has decided (P11).
+    /// The last resource, whose marker row decides the outcome (P11).
     pub delegated_to: Option<ResourceName>,
     pub outcome: Option<Outcome>,
-    /// The order of decisions (P19); zero while undecided.
+    /// The position in decision order (P19), or zero while undecided.
     pub decision: u64,
     /// The time when it was delegated, or decided without a delegation.
     pub since: Timestamp,
-    /// The branches of phase two; the last resource only if it turned out to have ended otherwise.
+    /// The branches of phase two. The last resource is included only if its outcome turned out to differ.
     pub branches: Vec<RecordedBranch>,
 }
 
@@ -26,7 +26,7 @@ pub struct Transaction {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordedBranch {
     pub resource: ResourceName,
-    /// It needs no further call: it did as decided, or ended on its own.
+    /// Whether the branch needs no further call, because it applied the decision or completed heuristically.
     pub acknowledged: bool,
     pub heuristic: Option<Heuristic>,
 }
@@ -36,18 +36,19 @@ impl Transaction {
         self.branches.iter().find(|branch| branch.resource == *resource)
     }
 
-    /// Delegated, and its last resource has not told: nothing but a durable row ends that (P11).
+    /// Whether the transaction is delegated and its outcome is still unknown. Only a durable marker row can decide it
+    /// (P11).
     pub fn is_undecided(&self) -> bool {
         self.outcome.is_none()
     }
 
-    /// The outcome, once every branch has ended, as decided or otherwise.
+    /// Returns the outcome once every branch has completed, normally or heuristically.
     pub fn ended(&self) -> Option<Outcome> {
         self.outcome.filter(|_| self.branches.iter().all(|branch| branch.acknowledged))
     }
 
-    /// The heuristic outcome of the whole (XA+ 2.3.3): a hazard outweighs everything; branches that ended otherwise beside
-    /// branches that did as decided make a mixed one.
+    /// Returns the heuristic outcome of the whole transaction (XA+ 2.3.3). A hazard takes precedence. The outcome is
+    /// mixed if some branches applied the decision and others did not.
     pub fn heuristic(&self) -> Option<Heuristic> {
         let found: Vec<Heuristic> = self.branches.iter().filter_map(|branch| branch.heuristic).collect();
         let first = *found.first()?;
@@ -59,30 +60,31 @@ impl Transaction {
         Some(if alike && alone { first } else { Heuristic::Mixed })
     }
 
-    /// Whether this resource is one of those that the transaction still waits for.
+    /// Whether the transaction still waits for the resource.
     pub fn waits_for(&self, resource: &ResourceName) -> bool {
         let delegated = self.is_undecided() && self.delegated_to.as_ref() == Some(resource);
         delegated || self.branch(resource).is_some_and(|branch| !branch.acknowledged || branch.heuristic.is_some())
     }
 
-    /// Every resource that it names, each once.
+    /// Returns the transaction's resources without duplicates.
     pub fn resources(&self) -> impl Iterator<Item = &ResourceName> {
         let last = self.delegated_to.iter().filter(|last| self.branch(last).is_none());
         self.branches.iter().map(|branch| &branch.resource).chain(last)
     }
 }
 
-/// The outcome of a transaction, as far as the durable state knows it.
+/// What the durable state records about a transaction's outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Recorded {
-    /// No record, and none was ever dropped: rolled back, unless it is active (presumed abort, D4).
+    /// There is no record, and none has expired. The transaction rolled back unless it is active (presumed abort, D4).
     Unknown,
-    /// Nothing is known until the last resource tells (P11).
+    /// The outcome is unknown until the last resource reports it (P11).
     Delegated,
     Decided {
         outcome: Outcome,
         heuristic: Option<Heuristic>,
     },
-    /// No record, but there may have been one (P20): below the horizon, or of another coordinator or incarnation.
+    /// There is no record, but one may have existed (P20): the id is below the horizon, or belongs to another
+    /// coordinator or incarnation.
     Forgotten,
 }

@@ -12,7 +12,7 @@ use crate::{Branch, Command, Identity, Refused};
 type CheckResult = Result<Result<(), Refused>, StoreError>;
 
 impl State {
-    /// Whether [`State::apply`] would refuse it now; nothing is changed.
+    /// Checks whether [`State::apply`] would refuse the command, without changing anything.
     pub fn check(&self, overlay: &Overlay<'_>, command: &Command) -> CheckResult {
         match command {
             Command::AddResource { resource } => Ok(self.validate_add(&resource.name)),
@@ -29,7 +29,7 @@ impl State {
         }
     }
 
-    /// A registration may be replaced, but not while anything at the old one is in doubt (P3).
+    /// A registration may be replaced only if it has no in-doubt transactions (P3).
     fn validate_add(&self, name: &ResourceName) -> Result<(), Refused> {
         self.none_in_doubt(name)?;
         let count = self.resources.len();
@@ -80,8 +80,8 @@ impl State {
         })
     }
 
-    /// A branch may turn out to have ended otherwise when its transaction has no record any more, or never had one because it was
-    /// rolled back. The transaction then gets a record, because a heuristic outcome must never go unnoticed (G6).
+    /// A branch may report a heuristic outcome after its transaction's record was removed, or for a rollback that never
+    /// had a record. The transaction then gets a record, because a heuristic outcome must never go unnoticed (G6).
     fn validate_acknowledge(
         &self,
         overlay: &Overlay<'_>,
