@@ -94,7 +94,29 @@ async fn ask(
 impl Upgraded {
     /// Returns the server's messages. Polling them also writes the client's messages, so the connection needs no task of its own.
     pub fn open(self, frames: mpsc::Receiver<v1::ClientFrames>) -> ServerFrames {
-        let (reading, writing) = tokio::io::split(self.0);
+        UpgradedSession::open(self.0, frames)
+    }
+}
+
+struct UpgradedSession<S> {
+    frames: mpsc::Receiver<v1::ClientFrames>,
+    /// True until the client ends the session.
+    speaks: bool,
+    /// The rest of the message that is being written.
+    outgoing: Bytes,
+    /// True from the start of a message until the stream has flushed its last byte.
+    is_writing: bool,
+    writing: WriteHalf<S>,
+    incoming: Delimited,
+    reading: ReadHalf<S>,
+    heartbeat: Interval,
+    /// The number of heartbeats that were due since the server was last heard.
+    missed: u32,
+}
+
+impl<S: AsyncRead + AsyncWrite + Send + 'static> UpgradedSession<S> {
+    fn open(stream: S, frames: mpsc::Receiver<v1::ClientFrames>) -> ServerFrames {
+        let (reading, writing) = tokio::io::split(stream);
         let mut heartbeat = tokio::time::interval(HEARTBEAT);
         // After the client itself stood still, the ticks in between do not count: the server may have sent its heartbeats.
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -102,6 +124,7 @@ impl Upgraded {
             frames,
             speaks: true,
             outgoing: Bytes::new(),
+            is_writing: false,
             writing,
             incoming: Delimited::new(ANSWER_BYTES_MAX),
             reading,
@@ -112,23 +135,7 @@ impl Upgraded {
             Ok(session.next().await?.map(|message| (message, session)))
         }))
     }
-}
 
-struct UpgradedSession {
-    frames: mpsc::Receiver<v1::ClientFrames>,
-    /// True until the client ends the session.
-    speaks: bool,
-    /// The rest of the message that is being written.
-    outgoing: Bytes,
-    writing: WriteHalf<TokioIo<hyper::upgrade::Upgraded>>,
-    incoming: Delimited,
-    reading: ReadHalf<TokioIo<hyper::upgrade::Upgraded>>,
-    heartbeat: Interval,
-    /// The number of heartbeats that were due since the server was last heard.
-    missed: u32,
-}
-
-impl UpgradedSession {
     /// The next message with frames; `None` if the server has ended the session. Nothing is lost when the call is cancelled.
     async fn next(&mut self) -> Result<Option<v1::ServerFrames>, Status> {
         loop {
@@ -141,17 +148,16 @@ impl UpgradedSession {
             // costs time.
             tokio::select! {
                 biased;
-                written = self.writing.write_buf(&mut self.outgoing), if !self.outgoing.is_empty() => {
-                    if written.is_err() {
-                        // The server has gone. Its last messages are still to be read, and then the reason for the end.
-                        (self.speaks, self.outgoing) = (false, Bytes::new());
-                    } else if self.outgoing.is_empty() {
-                        // Free the memory too, so that a silent client holds none.
-                        self.outgoing = Bytes::new();
-                    }
+                written = write(&mut self.writing, &mut self.outgoing), if self.is_writing => {
+                    // If the server has gone, its last messages and the reason for the end are still to be read.
+                    self.speaks &= written.is_ok();
+                    // This also frees the buffer, so that an idle client holds none.
+                    (self.is_writing, self.outgoing) = (false, Bytes::new());
                 }
-                message = self.frames.recv(), if self.speaks && self.outgoing.is_empty() => match message {
-                    Some(message) => self.outgoing = message.encode_length_delimited_to_vec().into(),
+                message = self.frames.recv(), if self.speaks && !self.is_writing => match message {
+                    Some(message) => {
+                        (self.is_writing, self.outgoing) = (true, message.encode_length_delimited_to_vec().into());
+                    }
                     None => {
                         self.speaks = false;
                         self.writing.shutdown().await?;
@@ -171,5 +177,29 @@ impl UpgradedSession {
                 }
             }
         }
+    }
+}
+
+/// Cancel safe. A TLS stream buffers what a full socket does not take, and sends it only on a flush or the next write.
+async fn write(stream: &mut (impl AsyncWrite + Unpin), outgoing: &mut Bytes) -> io::Result<()> {
+    stream.write_all_buf(outgoing).await?;
+    stream.flush().await
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::{FutureExt, StreamExt};
+    use tokio::io::{AsyncReadExt, BufWriter};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_request_does_not_stay_in_the_buffer_of_the_stream() {
+        let (client, mut server) = tokio::io::duplex(64);
+        let (requests, frames) = mpsc::channel(1);
+        let mut session = UpgradedSession::open(BufWriter::new(client), frames);
+        requests.send(v1::ClientFrames::default()).await.unwrap();
+        assert!(session.next().now_or_never().is_none());
+        assert_eq!(server.read_u8().now_or_never().map(Result::unwrap), Some(0), "the length of the empty message");
     }
 }

@@ -10,7 +10,7 @@ use handfast_wire::{Delimited, HEARTBEAT, SESSION_PROTOCOL, v1};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use prost::Message;
-use tokio::io::{AsyncWriteExt, WriteHalf};
+use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, interval_at};
 use tokio_stream::StreamExt;
 use tonic::Status;
@@ -59,7 +59,7 @@ async fn serve(stream: TokioIo<Upgraded>, sessions: &Sessions, principal: Princi
     answered
 }
 
-async fn write(mut answers: ResponseStream, writing: &mut WriteHalf<TokioIo<Upgraded>>) -> Result<(), Status> {
+async fn write(mut answers: ResponseStream, writing: &mut (impl AsyncWrite + Unpin)) -> Result<(), Status> {
     let mut heartbeat = interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
     loop {
         let message = tokio::select! {
@@ -70,5 +70,27 @@ async fn write(mut answers: ResponseStream, writing: &mut WriteHalf<TokioIo<Upgr
             _ = heartbeat.tick() => v1::ServerFrames::default(),
         };
         writing.write_all(&message.encode_length_delimited_to_vec()).await?;
+        // A TLS stream buffers what a full socket does not take, and sends it only on a flush or the next write.
+        writing.flush().await?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use tokio::io::{AsyncReadExt, BufWriter};
+    use tokio::sync::{Semaphore, mpsc};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_message_does_not_stay_in_the_buffer_of_the_stream() {
+        let (server, mut client) = tokio::io::duplex(64);
+        let (_session, responses) = mpsc::channel(1);
+        let responses = ResponseStream::new(responses, Arc::new(Semaphore::new(1)), Arc::default());
+        tokio::spawn(async move { write(responses, &mut BufWriter::new(server)).await });
+        let heartbeat = tokio::time::timeout(HEARTBEAT * 10, client.read_u8()).await;
+        assert_eq!(heartbeat.unwrap().unwrap(), 0, "the length of the empty message");
     }
 }
