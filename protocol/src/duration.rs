@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a span of time such as 200ms, 5s, 2m or 1h")]
+#[error("{0:?} is not a duration such as 200ms, 5s, 2m or 1h")]
 pub struct DurationError(pub String);
 
 /// The units with their milliseconds, the longest first.

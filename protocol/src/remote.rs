@@ -11,7 +11,7 @@ use crate::QueueName;
 pub struct RemoteName(String);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the name of a remote is 1 to 48 of the characters a-z 0-9 - _; {0:?} is none")]
+#[error("the name of a remote is 1 to 48 of the characters a-z 0-9 - _; {0:?} is not valid")]
 pub struct RemoteNameError(pub String);
 
 impl RemoteName {

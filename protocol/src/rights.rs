@@ -101,7 +101,7 @@ impl RightsOn {
 
 /// A name that stands for no right.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{name} is no right on a {}; there are: {}", thing(*on), names(*on))]
+#[error("{name} is not a permission on a {}; valid permissions: {}", thing(*on), names(*on))]
 pub struct UnknownRight {
     pub name: String,
     pub on: RightsOn,
@@ -200,7 +200,9 @@ mod tests {
     fn a_misspelt_name_is_answered_with_the_names() {
         let refused = Rights::named(RightsOn::Queue, "Recieve").unwrap_err().to_string();
         assert!(
-            refused.starts_with("Recieve is no right on a queue; there are: FullControl, ReceiveMessage, "),
+            refused.starts_with(
+                "Recieve is not a permission on a queue; valid permissions: FullControl, ReceiveMessage, "
+            ),
             "{refused}"
         );
     }

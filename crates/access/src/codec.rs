@@ -213,7 +213,7 @@ fn write<T: Serialize>(form: &T) -> Bytes {
 fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Unreadable> {
     let Some((&version, rest)) = bytes.split_first() else { return Err(Unreadable("it is empty".to_owned())) };
     if version != VERSION {
-        return Err(Unreadable(format!("its format version is {version}; this program reads up to {VERSION}")));
+        return Err(Unreadable(format!("its format version is {version}; this binary supports up to {VERSION}")));
     }
     let read = bincode::serde::decode_from_slice(rest, bincode::config::standard().with_limit::<RECORD_BYTES_MAX>());
     let (form, length): (T, usize) = read.map_err(|error| Unreadable(error.to_string()))?;

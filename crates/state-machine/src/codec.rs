@@ -21,7 +21,7 @@ const VERSION: u8 = 1;
 pub enum BatchUnreadable {
     #[error("it is empty")]
     Empty,
-    #[error("its format version is {0}; this program reads up to {VERSION}")]
+    #[error("its format version is {0}; this binary supports up to {VERSION}")]
     Version(u8),
     #[error("it ends in the middle")]
     Short,

@@ -20,7 +20,7 @@ pub fn sha256(bytes: &[u8]) -> [u8; 32] {
 pub struct Fingerprint([u8; 32]);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0} is no fingerprint; it looks like {PREFIX} and 64 hexadecimal digits")]
+#[error("{0} is not a fingerprint; expected {PREFIX} and 64 hexadecimal digits")]
 pub struct NotAFingerprint(pub String);
 
 impl Fingerprint {

@@ -15,10 +15,10 @@ const REMEDY: &str = "give it as this prints it: openssl x509 -noout -subject -n
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SubjectError {
-    #[error("this is no subject of a certificate, such as CN=till,O=Shop; {REMEDY}")]
+    #[error("not a certificate subject such as CN=till,O=Shop; {REMEDY}")]
     Malformed,
     #[error(
-        "{0} is no known attribute of a subject; connect with the certificate once, and copy its name from the server's refusal"
+        "{0} is not a known subject attribute; connect with the certificate once, and copy its name from the server's refusal"
     )]
     UnknownAttribute(String),
     /// Binding both would let in a second subject.

@@ -19,7 +19,7 @@ pub enum Trust {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TrustError {
-    #[error("this machine has no list of authorities that it trusts; name one with SSL_CERT_FILE")]
+    #[error("this host has no trusted CA certificates; name a file of them in SSL_CERT_FILE")]
     NoSystem,
     #[error(transparent)]
     Tls(#[from] rustls::Error),

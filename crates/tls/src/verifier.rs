@@ -45,7 +45,7 @@ impl Verifier {
         }
         let shown = shown.map_or_else(|| Fingerprint::of(server), Ok)?;
         Err(Error::General(format!(
-            "the server shows {shown}, and {pin} was expected: this is another server, or somebody between"
+            "the server's fingerprint is {shown}, not {pin}: this is a different server, or the connection is intercepted"
         )))
     }
 

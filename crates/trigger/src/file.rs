@@ -261,7 +261,7 @@ mod tests {
                 "queue = 'orders'\n[send]\nqueue = 'Orders'",
                 "a.toml:3: the trigger reads from orders, so each message would loop forever",
             ),
-            ("queue = 'a'\ntimeout = '10'", "a.toml:2: \"10\" is not a span of time such as 200ms, 5s, 2m or 1h"),
+            ("queue = 'a'\ntimeout = '10'", "a.toml:2: \"10\" is not a duration such as 200ms, 5s, 2m or 1h"),
             ("queue = 'a'\ntimeout = '24h'", "a.toml:2: \"24h\" is not between 1ms and 23h"),
             ("queue = 'a'\ntimeout = '0s'", "a.toml:2: \"0s\" is not between 1ms and 23h"),
             ("queue = 7", "a.toml:1: invalid type: integer `7`, expected a string"),

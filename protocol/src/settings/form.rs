@@ -27,7 +27,7 @@ pub enum FormValues {
 pub enum WebFormError {
     #[error("{0:?} is not the origin of a page; write it like https://shop.example")]
     Origin(String),
-    #[error("{0:?} is no address of a page; write it like https://shop.example/thanks")]
+    #[error("{0:?} is not the URL of a page; write it like https://shop.example/thanks")]
     Then(String),
     #[error("write the origin of the page, a space, and the address that follows, or none")]
     Parts,

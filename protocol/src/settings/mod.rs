@@ -351,7 +351,7 @@ mod tests {
             ("closed", "yes", "closed: sends, receives, both or none"),
             ("dead-letter", "Home", "dead-letter: no queue of dead letters can be called home"),
             ("base-priority", "40000", "base-priority: not a number from -32768 to 32767"),
-            ("ttbr", "5", "ttbr: \"5\" is not a span of time such as 200ms, 5s, 2m or 1h"),
+            ("ttbr", "5", "ttbr: \"5\" is not a duration such as 200ms, 5s, 2m or 1h"),
             ("colour", "red", "no setting of a queue is called \"colour\""),
         ];
         for (name, text, expected) in table {

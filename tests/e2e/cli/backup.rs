@@ -169,9 +169,6 @@ fn a_backup_to_another_disk_requires_enough_free_space() {
     }
     let refused = back_up("c");
     let output = refused.refused(1);
-    assert!(
-        output.starts_with("error: the backup needs 4") && output.contains(" MiB, and there is room for "),
-        "{output}"
-    );
+    assert!(output.starts_with("error: the backup needs 4") && output.contains(" MiB, but only "), "{output}");
     assert!(!disk.mount_point().join("c").exists());
 }

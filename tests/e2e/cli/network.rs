@@ -105,7 +105,11 @@ fn the_first_minutes_on_a_network() {
     let refused = server.own(&["user", "remove", "ann"]);
     assert_eq!(refused.refused(1), "error: ann owns 1 queues; name their new owner with --heir\n");
     let refused = server.own(&["queue", "grant", "orders", "shop", "Recieve"]);
-    assert!(refused.refused(2).contains("Recieve is no right on a queue; there are: FullControl, ReceiveMessage, "));
+    assert!(
+        refused
+            .refused(2)
+            .contains("Recieve is not a permission on a queue; valid permissions: FullControl, ReceiveMessage, ")
+    );
 }
 
 #[test]
@@ -129,10 +133,7 @@ fn s1_s4_unauthenticated_clients_get_a_specific_error() {
     let other = format!("sha256:{}", "0a".repeat(32));
     let refused = entry(&format!("{url}#{other}"), &shop.key).run(&["queue", "list"]);
     let text = refused.refused(1);
-    assert!(
-        text.contains(pin) && text.contains(&other) && text.contains("another server, or somebody between"),
-        "{text}"
-    );
+    assert!(text.contains(pin) && text.contains(&other) && text.contains("the connection is intercepted"), "{text}");
 }
 
 #[tokio::test]

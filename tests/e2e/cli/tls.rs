@@ -163,7 +163,9 @@ fn a_subject_is_taken_in_each_form_that_openssl_prints() {
         fixture.run(&["user", "certificate", "shop", &printed, "--remove"]).ok();
         assert_eq!(status(), "401", "{printed}");
     }
-    for (subject, cause) in [("CN=till, O=Shop", "'O=Shop,CN=till' or 'CN=till,O=Shop'"), ("till", "no subject")] {
+    for (subject, cause) in
+        [("CN=till, O=Shop", "'O=Shop,CN=till' or 'CN=till,O=Shop'"), ("till", "not a certificate subject")]
+    {
         let refused = fixture.run(&["user", "certificate", "shop", subject]);
         assert!(refused.refused(2).contains(cause), "{}", refused.stderr);
     }

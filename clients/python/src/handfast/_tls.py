@@ -27,7 +27,7 @@ class Trust:
 
     def __init__(self, fingerprint: str) -> None:
         if fingerprint and not re.fullmatch(PREFIX + "[0-9a-fA-F]{64}", fingerprint):
-            raise ValueError(f"{fingerprint} is no fingerprint; it looks like {PREFIX} and 64 hexadecimal digits")
+            raise ValueError(f"{fingerprint} is not a fingerprint; expected {PREFIX} and 64 hexadecimal digits")
         self._fingerprint = fingerprint.lower()
         self._context = None if fingerprint else ssl.create_default_context()
 
@@ -39,7 +39,7 @@ class Trust:
             if found != self._fingerprint:
                 raise Distrusted(
                     f"the server shows {found}, and {self._fingerprint} was expected: "
-                    "this is another server, or somebody between"
+                    "this is the connection is intercepted"
                 )
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             # This authority signs for its own servers alone, so their names do not matter.

@@ -90,7 +90,7 @@ impl Manager {
             Ok(record) => record,
             // Nothing was ever in it.
             Err(RequestRefused::PartUnused { .. }) => return Ok(Some(unused(cx, name))),
-            Err(_) if is_of_remote(cx, name) => return Ok(Some(unused(cx, name))),
+            Err(_) if cx.state.is_of_remote(name) => return Ok(Some(unused(cx, name))),
             Err(refused) => return Err(refused.into()),
         };
         let oldest = cx.state.oldest(cx.store, name)?;
@@ -266,11 +266,6 @@ fn unused(cx: &StepContext<'_>, name: &QueueName) -> Answer {
         exclusive_reader: false,
         tally: Tally::default(),
     }))
-}
-
-/// Whether messages under this name are for a remote that is known.
-pub(super) fn is_of_remote(cx: &StepContext<'_>, name: &QueueName) -> bool {
-    name.at_remote().is_some_and(|(_, remote)| cx.state.remote(&remote).is_some())
 }
 
 /// The queue of that name, unless it is being deleted.

@@ -12,7 +12,6 @@ use super::branch::envelope_bytes;
 use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
 use super::limits::{DELIVERY_BYTES_MAX, DELIVERY_MESSAGE_BYTES, REMOTE_BUNDLE_BYTES_MAX, REMOTE_BUNDLE_MESSAGES_MAX};
-use super::queues::is_of_remote;
 use super::window::WindowEntry;
 use super::{Answer, Manager, NewBody, RequestRefused, Space};
 use crate::limits::{INLINE_BODY_BYTES_MAX, REFUSALS_RETAINED, STREAMS_MAX};
@@ -85,7 +84,7 @@ impl Manager {
     /// Makes the outgoing queue of that name, so that messages can be sent there at once. `false`: its remote is unknown, or it
     /// is there.
     pub(super) fn open_outgoing(&mut self, cx: &mut StepContext<'_>, user: UserId, name: &QueueName) -> bool {
-        if !is_of_remote(cx, name) || cx.state.queue_named(name).is_some() || self.opening.contains_key(name) {
+        if !cx.state.is_of_remote(name) || cx.state.queue_named(name).is_some() || self.opening.contains_key(name) {
             return false;
         }
         let last = self.last_opened.max(cx.state.last_outgoing());

@@ -111,6 +111,11 @@ impl State {
         self.outgoing.remotes.get(name)
     }
 
+    /// Whether `name` has the form `QUEUE@REMOTE` with a registered remote.
+    pub fn is_of_remote(&self, name: &QueueName) -> bool {
+        name.at_remote().is_some_and(|(_, remote)| self.remote(&remote).is_some())
+    }
+
     pub fn outgoing(&self, queue: QueueId) -> Option<&OutgoingQueue> {
         self.outgoing.queues.get(&queue)
     }

@@ -119,8 +119,9 @@ fn write_server(page: &mut Page, stats: &ServerStats) {
         ("handfast_key_ends_seconds", key, stats.authenticator.earliest_key_expiry().map(|ends| ends.0 / 1000)),
     ];
     for (name, help, ends) in ends {
+        page.head(MetricKind::Gauge, name, help);
         if let Some(ends) = ends {
-            page.single(MetricKind::Gauge, name, help, ends);
+            page.line(name, &[], ends);
         }
     }
     let commits = "Commit latency, from request to response";

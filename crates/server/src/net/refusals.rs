@@ -16,7 +16,7 @@ pub const TOO_MANY_CONNECTIONS: &str =
 pub enum Refused {
     #[error("{0} is not a host name of this server; to allow it, start the server with: --host-name {0}")]
     Host(String),
-    #[error("the header Host names no host; this server's names are given with --host-name")]
+    #[error("the Host header is not a valid host name; this server's names are given with --host-name")]
     UnreadableHost,
     #[error("this server rejects cross-origin requests")]
     Origin,

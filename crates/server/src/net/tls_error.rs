@@ -51,6 +51,6 @@ pub enum TlsError {
     Tls(#[from] rustls::Error),
     #[error("a thread for TLS cannot be started: {0}")]
     Thread(std::io::Error),
-    #[error("the clock of this machine is wrong: no certificate can be made")]
+    #[error("cannot generate a certificate: this host's clock is wrong")]
     Clock,
 }

@@ -84,7 +84,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_message_does_not_stay_in_the_buffer_of_the_stream() {
         let (server, mut client) = tokio::io::duplex(64);
         let (_session, responses) = mpsc::channel(1);

@@ -17,7 +17,7 @@ pub enum Unfit {
     #[error("{} is not empty; name a new directory", .path.display())]
     NotEmpty { path: PathBuf },
     #[error(
-        "the backup needs {} MiB, and there is room for {} MiB in {}; name a directory on another disk",
+        "the backup needs {} MiB, but only {} MiB are free in {}; choose a directory on another disk",
         .needed.div_ceil(1 << 20), .room >> 20, .path.display()
     )]
     NoSpace { path: PathBuf, needed: u64, room: u64 },

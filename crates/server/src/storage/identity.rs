@@ -33,7 +33,7 @@ const VERSION: u32 = 1;
 pub enum IdentityUnreadable {
     #[error("line {line} of the identity file is not understood")]
     Line { line: usize },
-    #[error("the identity file has a format of version {version} and this program reads up to {VERSION}")]
+    #[error("the identity file has a format of version {version} and this binary supports up to {VERSION}")]
     Newer { version: u32 },
 }
 

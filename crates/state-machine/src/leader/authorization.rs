@@ -306,7 +306,7 @@ pub(super) fn authorize_queue(
         // The first send to a remote's queue creates the outgoing queue. Settings and grants create it too, but only
         // its owners, the administrators, may change those (S25).
         return match rights {
-            _ if !is_of_remote(context, name) => Ok(()),
+            _ if !context.state.queue.is_of_remote(name) => Ok(()),
             Rights::WRITE_MESSAGE => authorize_manager(context, user, Rights::CREATE_QUEUE, "create queues"),
             Rights::GET_QUEUE_PROPERTIES | Rights::PEEK_MESSAGE | Rights::RECEIVE_MESSAGE => Ok(()),
             _ => Err(Refusal::Queue(RequestRefused::QueueNotFound { name: name.clone() })),
@@ -324,11 +324,6 @@ pub(super) fn authorize_queue(
         return Err(Refusal::Queue(RequestRefused::QueueNotFound { name: name.clone() }));
     }
     Err(denied(context, user, verb, Some(queue), rights & !has))
-}
-
-/// Whether the name is that of a queue at a registered remote.
-pub(super) fn is_of_remote(context: StepContext<'_>, name: &QueueName) -> bool {
-    name.at_remote().is_some_and(|(_, remote)| context.state.queue.remote(&remote).is_some())
 }
 
 /// Whether the user may send to the queue that a request names as a target, if it names one.

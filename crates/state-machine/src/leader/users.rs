@@ -8,7 +8,7 @@ use handfast_queue::leader::RequestRefused;
 use handfast_store::StoreError;
 
 use super::Leader;
-use super::authorization::{is_of_remote, rights_on_part};
+use super::authorization::rights_on_part;
 use super::continuation::Continuation;
 use crate::command::Command;
 use crate::event::Action;
@@ -164,7 +164,9 @@ fn resolve_names(
         Request::ListMembers => return Ok(ResolvedRequest::Known(access::Answer::Members(members(context)))),
         Request::ShowRights { on } => {
             let rights = match place(on.as_ref()) {
-                Err(_) if on.is_some_and(|name| is_of_remote(context, &name)) => vec![administrators_own(context)],
+                Err(_) if on.is_some_and(|name| context.state.queue.is_of_remote(&name)) => {
+                    vec![administrators_own(context)]
+                }
                 on => rights(context, on?),
             };
             return Ok(ResolvedRequest::Known(access::Answer::Rights(rights)));

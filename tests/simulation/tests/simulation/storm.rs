@@ -10,7 +10,7 @@ use handfast_simulation::swarm;
 const SETS: u64 = 15;
 const STORMS: u64 = 100;
 
-/// The crash-recoveries a second that one processor must reach in the best set (docs/testing.md).
+/// The crash-recoveries a second that one processor must reach in the best set (docs/internals/testing.md).
 const EACH_SECOND: f64 = 5_000.0;
 
 /// How long the test keeps repeating the measurement. Other load on the host can take a third of a CPU for a minute.

@@ -91,7 +91,7 @@ fn cited_rules(repository: &Repository) -> impl Iterator<Item = (&str, usize, &s
 }
 
 fn rules(line: &str) -> impl Iterator<Item = &str> {
-    let is_number = |digits: &str| digits.len() <= 3 && digits.parse::<u8>().is_ok();
+    let is_number = |digits: &str| !digits.starts_with('0') && digits.parse::<u8>().is_ok();
     let words = line.split(|c: char| !c.is_alphanumeric() && c != '_');
     words.filter(move |word| word.strip_prefix(RULE_LETTERS).is_some_and(is_number))
 }
