@@ -1,9 +1,9 @@
-//! Bytes in JSON.
+//! Encodes arbitrary bytes as JSON strings.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-/// Bytes as text if they are UTF-8, otherwise in base64.
+/// Bytes represented as a string: unchanged if they are valid UTF-8, and base64-encoded otherwise.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Encoded {
     pub text: String,

@@ -1,19 +1,20 @@
-//! The JSON that users see of a server, as `docs/reference/json.md` promises it. Every record is made from the views of the client. The
-//! command line prints these records.
+//! The JSON records that the command line prints and the HTTP API returns, as documented in `docs/reference/json.md`.
+//! They are built from the client's view types.
 //!
-//! Existing fields keep their name, type, meaning and order; new ones may be added.
+//! Existing fields keep their name, type, meaning and order. New fields may be added.
 //!
-//! - a queue: [`QueueRecord`], and its changes [`QueueCreated`], [`QueueSet`], [`QueueDeleted`],
+//! - Queues: [`QueueRecord`], [`QueueCreated`], [`QueueSet`], [`QueueDeleted`],
 //!   [`QueuePurged`] and [`QueueMovedRecord`]
-//! - a message or a dead letter: [`MessageRecord`], [`DeadLettersReturned`], [`DeadLettersDiscarded`], [`DeadLetterGroupRecord`]
-//! - messages that are sent: [`MessageSent`], [`MessageCancelled`], [`MessagesImported`], [`ImportPreview`]
-//! - a resource: [`ResourceRecord`], [`FindingRecord`], [`ResourceChanged`]
-//! - a remote: [`RemoteRecord`], [`RemoteChanged`]
-//! - a transaction: [`TransactionRecord`], [`TransactionOutcome`], [`TransactionResolved`]
-//! - a server: [`StatusRecord`], [`BackupRecord`], [`ConsoleOpened`]
-//! - users and rights: [`UserRecord`], [`RightsRecord`], and their changes [`KeyRecord`], [`UserChanged`] and [`RightsChanged`]
+//! - Messages and dead letters: [`MessageRecord`], [`DeadLettersReturned`], [`DeadLettersDiscarded`],
+//!   [`DeadLetterGroupRecord`]
+//! - Sending: [`MessageSent`], [`MessageCancelled`], [`MessagesImported`], [`ImportPreview`]
+//! - Resources: [`ResourceRecord`], [`FindingRecord`], [`ResourceChanged`]
+//! - Remotes: [`RemoteRecord`], [`RemoteChanged`]
+//! - Transactions: [`TransactionRecord`], [`TransactionOutcome`], [`TransactionResolved`]
+//! - The server: [`StatusRecord`], [`BackupRecord`], [`ConsoleOpened`]
+//! - Users and permissions: [`UserRecord`], [`RightsRecord`], [`KeyRecord`], [`UserChanged`], [`RightsChanged`]
 //!
-//! The reports of triggers, benchmarks, crash tests and the demo belong to the crates that run these.
+//! The reports of triggers, benchmarks, crash tests and the demo are defined in the crates that produce them.
 
 mod encoded;
 mod message;

@@ -1,4 +1,4 @@
-//! Messages and dead letters.
+//! JSON records for messages and dead letters.
 
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -59,7 +59,7 @@ struct JournalRecord {
     transaction: String,
 }
 
-/// The description of additional fields, which most messages lack.
+/// The schema of `T` with every field optional, for fields that most messages do not have.
 struct Rare<T>(PhantomData<T>);
 
 type DeadLetterFields = Rare<DeadLetterRecord>;
@@ -133,7 +133,7 @@ impl From<&Received> for MessageRecord {
 }
 
 impl MessageRecord {
-    /// The transaction that holds the message, if one does.
+    /// Sets the transaction that has locked the message, if any.
     #[must_use]
     pub fn held_by(self, transaction: Option<&str>) -> MessageRecord {
         MessageRecord { held_by: transaction.map(str::to_owned), ..self }
@@ -142,17 +142,17 @@ impl MessageRecord {
 
 #[derive(Debug, Serialize, ToSchema)]
 pub struct DeadLettersReturned {
-    /// Messages.
+    /// The number of dead letters that were returned to their queues.
     pub returned: u64,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
 pub struct DeadLettersDiscarded {
-    /// Messages.
+    /// The number of dead letters that were discarded.
     pub discarded: u64,
 }
 
-/// Dead letters with one cause.
+/// A group of dead letters that have the same cause.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct DeadLetterGroupRecord {
     group: String,

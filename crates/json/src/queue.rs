@@ -1,4 +1,4 @@
-//! Queues, and the answers to their changes.
+//! JSON records for queues and the results of queue operations.
 
 use handfast_client::settings::{Figure, SETTINGS, SettingRow};
 use handfast_client::{QueueView, SettingsInForce};
@@ -14,19 +14,20 @@ pub struct QueueRecord {
     bytes: u64,
     locked: u64,
     in_doubt: u64,
-    /// Messages that wait for their delivery time or for a distant retry. They are not part of `messages`.
+    /// The number of messages waiting for their delivery time or for a retry more than a minute away. Not included in
+    /// `messages`.
     scheduled: u64,
-    /// Received messages in the journal. They are not part of `messages`.
+    /// The number of received messages retained in the journal. Not included in `messages`.
     journaled: u64,
-    /// `None`: no limit.
+    /// The number of failed attempts after which a message is dead-lettered, or `null` for no limit.
     max_attempts: Option<u32>,
     max_abandoned: Option<u32>,
     waiting_receives: u64,
     exclusive_reader: bool,
     created_at: String,
-    /// The last change of a setting.
+    /// When a setting was last changed.
     modified_at: String,
-    /// The number of all messages that ever came.
+    /// The total number of messages that have ever arrived.
     arrived: u64,
     oldest_at: Option<String>,
     full: bool,
@@ -34,7 +35,7 @@ pub struct QueueRecord {
     settings: SettingFields,
 }
 
-/// The settings that have no field above, in the order of their table.
+/// The remaining queue settings.
 #[derive(Debug)]
 pub struct SettingFields(SettingsInForce);
 
@@ -99,7 +100,7 @@ impl From<QueueView> for QueueRecord {
     }
 }
 
-/// `None` for the greatest number, which means that there is no limit.
+/// Maps `u32::MAX`, which means unlimited, to `None`.
 fn limited(count: u32) -> Option<u32> {
     (count != u32::MAX).then_some(count)
 }
@@ -107,14 +108,14 @@ fn limited(count: u32) -> Option<u32> {
 #[derive(Debug, Serialize, ToSchema)]
 pub struct QueueCreated<'a> {
     pub queue: &'a str,
-    /// False if the queue was there already.
+    /// False if the queue already existed.
     pub created: bool,
 }
 
 #[derive(Debug, Serialize)]
 pub struct QueueSet<'a> {
     pub queue: &'a str,
-    /// The names of the settings that were given, as fields of [`QueueRecord`].
+    /// The settings that the request specified, named as in the queue record.
     pub set: Vec<String>,
 }
 
@@ -127,9 +128,9 @@ pub struct QueueDeleted<'a> {
 #[derive(Debug, Serialize)]
 pub struct QueuePurged<'a> {
     pub queue: &'a str,
-    /// Messages.
+    /// The number of messages that were removed.
     pub removed: u64,
-    /// Messages that have left for a remote and may arrive.
+    /// The number of messages that are in flight to a remote and may still arrive.
     pub on_their_way: u64,
 }
 
@@ -137,9 +138,9 @@ pub struct QueuePurged<'a> {
 pub struct QueueMovedRecord<'a> {
     pub queue: &'a str,
     pub to: &'a str,
-    /// Messages.
+    /// The number of messages that were moved.
     pub moved: u64,
-    /// Messages that stayed because a transaction holds them.
+    /// The number of messages that were not moved because a transaction has locked them.
     pub held: u64,
 }
 

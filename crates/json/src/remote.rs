@@ -1,4 +1,4 @@
-//! Remotes, and the answers to their changes.
+//! JSON records for remotes and the results of operations on them.
 
 use handfast_client::{RemoteView, Timestamp};
 use serde::Serialize;
@@ -9,10 +9,10 @@ pub struct RemoteRecord {
     pub name: String,
     /// `connected`, `connecting`, `away`, `paused` or `stopped`.
     pub state: String,
-    /// Messages for the remote, and those of them that may have left.
+    /// The number of messages waiting for the remote, including those that may be in flight (`on_the_way`).
     pub waiting: u64,
     pub on_the_way: u64,
-    /// `null`: it has never answered since this server started.
+    /// The time since the remote last responded, or `null` if it has not responded since this server started.
     pub last_answer_seconds: Option<f64>,
     pub next_try_seconds: Option<f64>,
     pub problem: String,
@@ -26,9 +26,9 @@ pub struct RemoteQueueRecord {
     queue: String,
     waiting: u64,
     on_the_way: u64,
-    /// The age of the oldest message; `null` without messages.
+    /// The age of the oldest message, or `null` if there are no messages.
     oldest_seconds: Option<f64>,
-    /// The reason why they wait; empty while they are being delivered.
+    /// Why the messages are waiting. Empty while they are being delivered.
     reason: String,
 }
 

@@ -1,4 +1,4 @@
-//! Resources, the findings of their test, and the answers to their changes.
+//! JSON records for resources, their health checks and the results of operations on them.
 
 use handfast_client::{Finding, ResourceView};
 use serde::Serialize;

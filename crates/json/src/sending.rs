@@ -1,4 +1,4 @@
-//! The answers to somebody who sends messages.
+//! JSON records for the results of sending, importing and cancelling messages.
 
 use handfast_client::Bytes;
 use serde::Serialize;
@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 
 use crate::encoded::Encoded;
 
-/// A message that was sent.
+/// The result of sending a message.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct MessageSent<'a> {
     pub queue: &'a str,
@@ -15,7 +15,7 @@ pub struct MessageSent<'a> {
     pub ids: Vec<String>,
 }
 
-/// A message that was taken back before its time had come.
+/// The result of cancelling a scheduled message before its delivery time.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct MessageCancelled<'a> {
     pub queue: &'a str,
@@ -23,26 +23,26 @@ pub struct MessageCancelled<'a> {
     pub id: String,
 }
 
-/// Many messages that were sent.
+/// The result of a bulk import.
 #[derive(Debug, Serialize)]
 pub struct MessagesImported<'a> {
     pub queue: &'a str,
     pub sent: u64,
-    /// Messages that an earlier run of the same producer had sent.
+    /// The number of messages skipped because an earlier run of the same producer had already sent them.
     pub skipped: u64,
 }
 
-/// Many messages that would be sent.
+/// The result of a dry run of a bulk import.
 #[derive(Debug, Serialize)]
 pub struct ImportPreview<'a> {
     pub queue: &'a str,
     pub messages: u64,
-    /// The form of the input, for people.
+    /// A human-readable description of the detected input format.
     pub recognised: String,
     pub first: Vec<PreviewRecord>,
 }
 
-/// A message that would be sent.
+/// A message that the import would send.
 #[derive(Debug, Serialize)]
 pub struct PreviewRecord {
     line: u64,

@@ -1,4 +1,4 @@
-//! A server's status, and its backup.
+//! JSON records for server status, console login links and backups.
 
 use handfast_client::{BackupView, GaugeView, Uuid};
 use serde::Serialize;
@@ -31,7 +31,7 @@ impl From<GaugeView> for GaugeRecord {
     }
 }
 
-/// A way into the console.
+/// A single-use login link for the console.
 #[derive(Debug, Serialize)]
 pub struct ConsoleOpened<'a> {
     pub url: &'a str,

@@ -1,4 +1,4 @@
-//! Transactions, and the answer to an operator who ends one.
+//! JSON records for transactions, their outcomes and manual resolution by an operator.
 
 use handfast_client::{BranchView, GlobalId, Heuristic, KnownOutcome, Resolution, TransactionView};
 use serde::Serialize;
@@ -19,7 +19,7 @@ impl From<BranchView> for BranchRecord {
     }
 }
 
-/// The one word of a heuristic outcome.
+/// Returns the JSON value for a heuristic outcome.
 fn heuristic_word(heuristic: Heuristic) -> &'static str {
     match heuristic {
         Heuristic::Commit => "commit",
@@ -54,7 +54,7 @@ impl From<TransactionView> for TransactionRecord {
     }
 }
 
-/// The outcome of a transaction, for the program that works in it.
+/// The outcome of a transaction, as reported to the application that ran it.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct TransactionOutcome {
     gtrid: String,
@@ -70,7 +70,7 @@ impl TransactionOutcome {
     }
 }
 
-/// An outcome, and its reason.
+/// Returns the values of the `outcome` and `reason` fields.
 fn words(outcome: &KnownOutcome) -> (&'static str, String) {
     match outcome {
         KnownOutcome::Committed => ("committed", String::new()),
@@ -87,7 +87,7 @@ pub struct TransactionResolved {
     /// `committed`, `rolled back`, `heuristic`, `undecided` or `forgotten`.
     pub outcome: &'static str,
     pub reason: String,
-    /// Whether every database and service has heard the decision. `None` if there is none to tell.
+    /// Whether every database and service has received the decision, or `null` if there is no decision to deliver.
     pub told: Option<bool>,
 }
 
@@ -99,7 +99,7 @@ impl TransactionResolved {
         TransactionResolved { gtrid: id.to_string(), outcome, reason, told }
     }
 
-    /// The answer after the server dropped a heuristic outcome.
+    /// Creates the response for a heuristic outcome that the server has been told to forget.
     pub fn forgotten(id: GlobalId) -> TransactionResolved {
         TransactionResolved { gtrid: id.to_string(), outcome: "forgotten", reason: String::new(), told: None }
     }

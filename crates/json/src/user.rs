@@ -1,4 +1,4 @@
-//! Users, groups, keys and rights, and the answers to their changes.
+//! JSON records for users, groups, API keys and permissions, and the results of changing them.
 
 use handfast_client::{MadeKey, RightsOn, RightsView, UserKeyView, UserView};
 use serde::Serialize;
@@ -42,7 +42,7 @@ impl UserRecord {
         &self.name
     }
 
-    /// One line for people: the kind, the groups, and each key by its first digits.
+    /// Returns a one-line, human-readable summary of the kind, groups, key prefixes and certificates.
     pub fn summary(&self) -> String {
         let key = |key: &UserKeyRecord| {
             let label = if key.label.is_empty() { String::new() } else { format!(" ({})", key.label) };
@@ -56,7 +56,7 @@ impl UserRecord {
     }
 }
 
-/// A key that was made. It is shown this once.
+/// A newly created API key. The key is never shown again.
 #[derive(Serialize)]
 pub struct KeyRecord<'a> {
     user: &'a str,
@@ -70,7 +70,7 @@ impl<'a> KeyRecord<'a> {
     }
 }
 
-/// The key itself is never printed with `{:?}`.
+/// Omits the secret key from debug output.
 impl std::fmt::Debug for KeyRecord<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("KeyRecord").field("user", &self.user).finish_non_exhaustive()
@@ -95,7 +95,7 @@ impl RightsRecord {
         RightsRecord { name: view.name, rights: view.rights.to_names(on), owner: view.is_owner }
     }
 
-    /// One line for people: the name, and the rights.
+    /// Returns the name and the permissions as human-readable table columns.
     pub fn columns(&self) -> (&str, String) {
         (&self.name, self.rights.join(" ") + if self.owner { " (owner)" } else { "" })
     }
@@ -103,7 +103,7 @@ impl RightsRecord {
 
 #[derive(Debug, Serialize)]
 pub struct RightsChanged<'a> {
-    /// `None`: the queue manager.
+    /// The queue, or `null` if the permissions apply to the queue manager.
     pub queue: Option<&'a str>,
     pub name: &'a str,
     pub given: Vec<&'static str>,
