@@ -1,7 +1,7 @@
-"""The program that `handfast crash-test --program 'python crash_worker.py'` runs, kills and judges.
+"""The worker that `handfast crash-test --program 'python crash_worker.py'` runs, kills and checks.
 
-It does the work of the built-in trigger: it takes orders, writes each into a table, and sends it on. It also writes
-down what it asks and hears, as `tests/proof/crash_test/src/witness.rs` does.
+Like the built-in trigger, it receives orders, inserts each into a table and forwards it. It also records its requests
+and responses, as the history recorder in `crates/crash-test` does.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Servers that belong to the tests: Handfast, PostgreSQL and MariaDB, each with a directory and a port of its own."""
+"""Starts temporary Handfast, PostgreSQL and MariaDB servers for tests, each with its own directory and port."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A connection that breaks at a chosen moment: a proxy that loses the answer to one request."""
+"""A proxy that simulates a connection failure by dropping the response to a chosen request."""
 
 from __future__ import annotations
 

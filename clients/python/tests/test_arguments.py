@@ -1,4 +1,4 @@
-"""The usual slips of a Python program, and errors and messages as pickles."""
+"""Tests the errors for common invalid arguments, and the pickling of errors and messages."""
 
 from __future__ import annotations
 

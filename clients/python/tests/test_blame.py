@@ -1,4 +1,4 @@
-"""No message stops a worker for ever, and no outage dead-letters a good one."""
+"""Tests that a poison message cannot block a worker, and that an outage never dead-letters a valid message."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The queues under another transaction manager."""
+"""Tests the queues as a participant of an external transaction manager."""
 
 from __future__ import annotations
 

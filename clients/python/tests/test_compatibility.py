@@ -1,4 +1,4 @@
-"""A program that was written against an earlier release runs, and does what it did."""
+"""Tests that an application written for an earlier release still behaves the same."""
 
 from __future__ import annotations
 

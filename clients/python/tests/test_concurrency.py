@@ -1,4 +1,4 @@
-"""One client or transaction in several tasks, threads, event loops and processes."""
+"""Tests sharing a client or transaction between tasks, threads, event loops and processes."""
 
 from __future__ import annotations
 

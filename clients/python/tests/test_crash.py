@@ -1,4 +1,4 @@
-"""`handfast crash-test` kills a server and a program over this client, and judges what both have done."""
+"""Runs `handfast crash-test`, which kills the server and a Python worker and then checks their history."""
 
 from __future__ import annotations
 

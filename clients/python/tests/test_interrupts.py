@@ -1,4 +1,4 @@
-"""A cancellation or a KeyboardInterrupt at each wait of a call: no effect, or a result that can be had."""
+"""Cancels or interrupts calls wherever they wait. Each call must have no effect or make its result available."""
 
 from __future__ import annotations
 

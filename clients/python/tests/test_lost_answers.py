@@ -1,4 +1,4 @@
-"""A commit whose answer is lost: the marker row and the coordinator decide, and the client finds out."""
+"""Tests that the client learns the outcome of a commit whose response was lost."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The first program of the README runs as it stands."""
+"""Runs the first examples of the README and of the package docstring unmodified."""
 
 from __future__ import annotations
 

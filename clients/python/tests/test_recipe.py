@@ -1,4 +1,4 @@
-"""The statements are those of `vectors.toml`, byte for byte, as they are in Rust."""
+"""Tests that the generated SQL matches `vectors.toml` byte for byte, as it does in the Rust client."""
 
 from __future__ import annotations
 

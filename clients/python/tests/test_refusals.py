@@ -1,4 +1,4 @@
-"""The meaning of a refusal is the same as in Rust."""
+"""Tests that the Python and Rust clients interpret refusals identically."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A transaction over queues and each kind of database, against real servers."""
+"""Tests transactions that span queues and each supported database, against real servers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A server with users asks for a key. On a network it speaks TLS."""
+"""Tests API key authentication and TLS."""
 
 from __future__ import annotations
 

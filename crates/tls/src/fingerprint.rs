@@ -1,4 +1,4 @@
-//! Names of keys that fit into one line.
+//! Public key fingerprints, which identify a key in one line of text.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,7 +15,7 @@ pub fn sha256(bytes: &[u8]) -> [u8; 32] {
     hash
 }
 
-/// The SHA-256 of the public key in a certificate. Certificates can be renewed under it.
+/// The SHA-256 hash of a certificate's public key. It stays the same when the certificate is renewed with the same key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fingerprint([u8; 32]);
 

@@ -1,6 +1,6 @@
-//! TLS as the clients of servers and of databases speak it: the authorities that they trust, and how they check a server.
+//! Client-side TLS for connections to Handfast servers and databases: trusted CAs and server certificate verification.
 //!
-//! All of it uses `ring`, which every function here names itself. So an application may choose another library for its own
+//! This crate always selects the `ring` provider explicitly, so an application can use a different provider for its own
 //! connections.
 
 pub mod database;
@@ -22,13 +22,13 @@ pub use subject::{SubjectError, canonical_subject};
 pub use tokio_rustls::client::TlsStream;
 pub use trust::{Trust, TrustError};
 
-/// The cryptography of all our connections.
+/// Returns the cryptography provider for all of Handfast's TLS connections.
 #[expect(deprecated, reason = "aws-lc-rs has an exchange against quantum computers, and takes much longer to build")]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-/// Makes protected connections. Copies share the settings.
+/// Establishes TLS connections. Clones share the same configuration.
 #[derive(Clone)]
 pub struct Connector(TlsConnector);
 
@@ -43,7 +43,8 @@ impl Connector {
         Ok(Connector(TlsConnector::from(Arc::new(trust.client_config()?))))
     }
 
-    /// Protects a connection to `host`. An error tells what is wrong with the server's certificate.
+    /// Performs a TLS handshake with `host` over `stream`. If verification fails, the error describes the problem with
+    /// the server's certificate.
     pub async fn connect<S>(&self, host: &str, stream: S) -> io::Result<TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -54,7 +55,7 @@ impl Connector {
     }
 }
 
-/// The text of our own verifier, without the words that rustls puts before it.
+/// Strips the prefix that rustls adds to the errors of this crate's verifier.
 fn plain(error: io::Error) -> io::Error {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     match inner {

@@ -1,4 +1,4 @@
-//! Reads the subject of a certificate as openssl prints it, and writes it as the server compares it: by RFC 4514.
+//! Converts a certificate subject from the formats that OpenSSL prints to RFC 4514, which the server uses for matching.
 //!
 //! | form | example | order |
 //! |---|---|---|
@@ -6,7 +6,7 @@
 //! | OpenSSL 3.0 | `subject=O = Shop, CN = till` | as in the certificate |
 //! | OpenSSL 3.2 | `subject=O=Shop, CN=till` | as in the certificate |
 //! | `-subj`, `-nameopt compat` | `/O=Shop/CN=till` | as in the certificate |
-//! | `-nameopt multiline` | `commonName = till`, one part a line | as in the certificate |
+//! | `-nameopt multiline` | `commonName = till`, one part per line | as in the certificate |
 
 use x509_cert::attr::AttributeTypeAndValue;
 use x509_cert::name::{RdnSequence, RelativeDistinguishedName};
@@ -21,7 +21,7 @@ pub enum SubjectError {
         "{0} is not a known subject attribute; connect with the certificate once, and copy its name from the server's refusal"
     )]
     UnknownAttribute(String),
-    /// Binding both would let in a second subject.
+    /// The order of the parts is ambiguous. Accepting both orders would also authenticate a different subject.
     #[error("tools print this form in either order, so the subject is '{0}' or '{1}'; {REMEDY}")]
     Ambiguous(String, String),
 }
@@ -35,17 +35,17 @@ enum Layout {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Token {
-    /// It may be a separator or padding.
+    /// An unescaped character, which may be a separator or padding.
     Plain(char),
-    /// Escaped or quoted.
+    /// An escaped or quoted character.
     Literal(char),
-    /// Written in hexadecimal: a byte of UTF-8, or a character of Latin-1.
+    /// A hexadecimal escape, which is either a UTF-8 byte or a Latin-1 character.
     Byte(u8),
 }
 
 const SPACE: Token = Token::Plain(' ');
 
-/// The subject in the one form in which the server knows it.
+/// Converts a subject to the canonical RFC 4514 form that the server uses.
 pub fn canonical_subject(text: &str) -> Result<String, SubjectError> {
     let text = text.trim();
     let by_openssl = text.strip_prefix("subject=");
@@ -74,7 +74,7 @@ pub fn canonical_subject(text: &str) -> Result<String, SubjectError> {
     }
 }
 
-/// `None` if a quotation or an escape is not finished.
+/// Tokenizes a subject. Returns `None` if a quoted string or an escape sequence is unterminated.
 fn tokens(mut rest: &str, layout: Layout) -> Option<Vec<Token>> {
     let (mut tokens, mut is_quoted) = (Vec::new(), false);
     while let Some(c) = take(&mut rest) {
@@ -101,7 +101,7 @@ fn take(rest: &mut &str) -> Option<char> {
     Some(c)
 }
 
-/// Reads the text behind a backslash.
+/// Parses the escape sequence that follows a backslash.
 fn escape(rest: &mut &str, layout: Layout) -> Option<Token> {
     let mut number = |prefix: &str, digits: usize| {
         let (number, behind) = rest.strip_prefix(prefix)?.split_at_checked(digits)?;
@@ -145,7 +145,7 @@ fn attribute(tokens: &[Token], layout: Layout) -> Result<AttributeTypeAndValue, 
     }
     let value: String = text(value).bytes().map(|byte| format!("\\{byte:02x}")).collect();
     let attribute = format!("{known}={value}").parse::<AttributeTypeAndValue>().ok();
-    // The server knows an attribute without a name by its DER, and a text does not tell the type of string in that.
+    // The server identifies an unnamed attribute by its DER encoding, whose string type cannot be derived from text.
     attribute
         .filter(|attribute| !attribute.to_string().starts_with(|c: char| c.is_ascii_digit()))
         .ok_or(SubjectError::UnknownAttribute(key))

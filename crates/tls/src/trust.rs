@@ -1,4 +1,4 @@
-//! The servers that a client believes.
+//! Defines which servers a client trusts: those certified by a system CA, or those with a pinned CA key.
 
 use std::sync::{Arc, OnceLock};
 
@@ -10,9 +10,10 @@ use crate::verifier::{Check, Verifier};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Trust {
-    /// Those with a certificate for their name, from an authority that this machine trusts. `SSL_CERT_FILE` names another list.
+    /// Trusts servers that have a certificate for their host name from a CA in the system trust store. `SSL_CERT_FILE`
+    /// overrides the trust store.
     Authorities,
-    /// The one server, or group of servers, whose authority has this key. Its names do not matter.
+    /// Trusts only the server, or group of servers, whose CA has this public key. Host names are not checked.
     Pinned(Fingerprint),
 }
 
@@ -26,7 +27,7 @@ pub enum TrustError {
 }
 
 impl Trust {
-    /// The settings of a client that believes these servers.
+    /// Builds a rustls client configuration that trusts these servers.
     pub fn client_config(&self) -> Result<ClientConfig, TrustError> {
         let check = match self {
             Trust::Authorities => Check::Authorities(of_machine()?),
@@ -40,7 +41,7 @@ impl Trust {
     }
 }
 
-/// The machine's own list. It is long, so it is read once.
+/// Returns the system's trusted CAs. The list is large, so it is loaded only once.
 fn of_machine() -> Result<Arc<RootCertStore>, TrustError> {
     static ROOTS: OnceLock<Arc<RootCertStore>> = OnceLock::new();
     let roots = ROOTS.get_or_init(|| {

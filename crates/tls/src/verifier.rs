@@ -1,4 +1,4 @@
-//! Checks the certificate that a server shows.
+//! Verifies the certificate that a Handfast server presents.
 
 use std::sync::Arc;
 
@@ -24,8 +24,8 @@ pub struct Verifier {
 }
 
 impl Verifier {
-    /// The authority with the pinned key is among the certificates, and has signed the server's. The names in it do not matter,
-    /// because this authority signs for its own servers alone.
+    /// Checks that the chain includes the CA with the pinned key, and that this CA signed the server certificate. Host
+    /// names are not checked, because this CA signs only for its own servers.
     fn check_pin(
         &self,
         pin: Fingerprint,
@@ -69,14 +69,14 @@ impl Verifier {
 const UNKNOWN: &str = "this machine does not know the authority that signed the server's certificate; SSL_CERT_FILE names a \
                        list that has it, and the address of a Handfast server can end with #FINGERPRINT";
 
-/// `openssl req -x509` makes a certificate that is server and authority at once. This is the only fault of such a certificate, since
-/// its dates are checked earlier. rustls has no name of its own for the fault.
+/// Detects the error for a server certificate that is also a CA, as produced by `openssl req -x509`. Such a certificate
+/// has no other defect, because its validity period is checked first. rustls has no dedicated variant for this error.
 fn is_authority(error: &Error) -> bool {
     matches!(error, Error::InvalidCertificate(CertificateError::Other(_)))
         && format!("{error:?}").contains("CaUsedAsEndEntity")
 }
 
-/// Whether the certificate itself stands in the list of authorities. The list has keys without their outermost header.
+/// Returns whether the certificate's own key is in the trust store, which holds keys without their outer DER header.
 fn has_key_of(roots: &RootCertStore, certificate: &ParsedCertificate<'_>) -> bool {
     let key = certificate.subject_public_key_info();
     let is_same = |listed: &[u8]| key.as_ref().strip_suffix(listed).is_some_and(|header| header.len() <= 4);
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
     use crate::provider;
 
-    /// A server's certificate for `queue.example.org`, and that of its authority.
+    /// Returns a server certificate for `queue.example.org` and the certificate of its CA.
     fn server(name: &str) -> [CertificateDer<'static>; 2] {
         let mut authority = CertificateParams::default();
         authority.distinguished_name.push(DnType::CommonName, name);
@@ -160,7 +160,7 @@ mod tests {
         assert_eq!(checked(Check::Pinned(pin), &own, "10.0.0.7"), Ok(()));
         let refused = checked(Check::Pinned(pin), &other, "10.0.0.7").unwrap_err();
         assert!(refused.contains(&pin.to_string()) && refused.contains(&seen.to_string()), "{refused}");
-        // Somebody shows the right authority beside a certificate that it never signed.
+        // The peer presents the pinned CA together with a certificate that this CA did not sign.
         let mixed = [other[0].clone(), own[1].clone()];
         assert!(checked(Check::Pinned(pin), &mixed, "queue.example.org").is_err());
     }
@@ -178,7 +178,7 @@ mod tests {
         assert!(unknown.contains("does not know the authority"), "{unknown}");
     }
 
-    /// As in the handbook of PostgreSQL: `openssl req -new -x509`.
+    /// Uses a certificate created as in the PostgreSQL manual, with `openssl req -new -x509`.
     #[test]
     fn a_certificate_that_is_its_own_authority_is_believed_if_it_is_in_the_list() {
         let own = |years| {

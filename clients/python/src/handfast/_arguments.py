@@ -1,4 +1,4 @@
-"""Validates the arguments of the public calls. Each error names its argument."""
+"""Validates the arguments of public methods. Each error names the invalid argument."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The same client for asyncio."""
+"""The asyncio client, which mirrors the blocking client."""
 
 from __future__ import annotations
 
@@ -23,39 +23,40 @@ if TYPE_CHECKING:
 
 
 class AsyncHandfast:
-    """`Handfast` for asyncio. Each event loop that uses it has connections of its own.
+    """The asyncio version of `Handfast`. Each event loop that uses the client gets its own connections.
 
-    If `send`, `send_many` or `receive` is cancelled too late to stop it, it returns its result, and the task is
-    cancelled at its next wait.
+    If `send`, `send_many` or `receive` is cancelled too late to be stopped, the call returns its result, and the task
+    is cancelled at its next `await`.
     """
 
     def __init__(self, url: str | None = None) -> None:
         self._server = Server(server_url(url), Asyncio())
 
     def transaction(self, timeout: float = TIMEOUT) -> AsyncTransaction:
-        """A transaction for an `async with` block. The server rolls it back after `timeout` seconds."""
+        """Creates a transaction for an `async with` block. The server rolls it back after `timeout` seconds."""
         return AsyncTransaction(Work(self._server, timeout))
 
     async def send(self, queue: str, message: str | bytes | Message) -> str:
-        """Sends a message in a transaction of its own. Returns its id. The message is durable then."""
+        """Sends a message in its own transaction, and returns its ID once the message is durable."""
         return (await self.send_many(queue, [message]))[0]
 
     async def send_many(self, queue: str, messages: Iterable[str | bytes | Message]) -> list[str]:
-        """Sends all of the messages or none, up to 1,000."""
+        """Sends up to 1,000 messages atomically, and returns their IDs."""
         # A cancellation that the call before has postponed is raised here, before anything is sent.
         await asyncio.sleep(0)
         return await single.send(self._server, queue, messages)
 
     async def receive(self, queue: str, wait: float = TIMEOUT) -> Received:
-        """Receives a message in a transaction of its own. If the work on it may fail, use `transaction()`."""
+        """Receives and consumes a message in its own transaction. If processing can fail, use `transaction()` instead.
+        """
         return await single.receive(self._server, queue, wait)
 
     async def outcome(self, id: str) -> Outcome:  # noqa: A002
-        """Asks how a transaction ended. Waits up to five seconds if it is not decided yet."""
+        """Returns the outcome of a transaction, waiting up to five seconds if it is still undecided."""
         return await ask_outcome(self._server, id)
 
     def close(self) -> None:
-        """Closes the idle connections. The client can be used again."""
+        """Closes idle connections. The client remains usable."""
         self._server.close()
 
     async def __aenter__(self) -> AsyncHandfast:
@@ -66,56 +67,58 @@ class AsyncHandfast:
 
 
 class AsyncTransaction:
-    """`Transaction` for asyncio. Its end runs through, even if its task is cancelled meanwhile."""
+    """The asyncio version of `Transaction`. A commit or rollback runs to completion even if the task is cancelled."""
 
     def __init__(self, work: Work) -> None:
         self._work = work
 
     @property
     def id(self) -> str | None:
-        """The id by which the server's tools show the transaction. It begins with its first call."""
+        """The transaction ID, as shown by the server's tools. `None` until the first call starts the transaction."""
         return self._work.id
 
     @property
     def outcome(self) -> Outcome | None:
-        """How the transaction has ended, also if its commit was cancelled. `None` before its end."""
+        """The outcome, or `None` until the transaction ends. It is set even if the commit was cancelled."""
         return self._work.outcome
 
     async def receive(self, queue: str, wait: float | None = None) -> Received:
-        """Receives the next message, which stays locked until the end. Raises `NoMessage` after `wait` seconds.
+        """Receives and locks the next message. The lock is held until the transaction ends.
 
-        Without `wait` it waits until the transaction's time is up.
+        Raises `NoMessage` if no message arrives within `wait` seconds. Without `wait`, waits until the transaction
+        times out.
         """
         return await self._work.receive(queue, wait)
 
     async def send(self, queue: str, message: str | bytes | Message) -> str:
-        """Sends a message. Returns its id. It can be received when the transaction has committed."""
+        """Sends a message and returns its ID. The message becomes visible when the transaction commits."""
         return (await self.send_many(queue, [message]))[0]
 
     async def send_many(self, queue: str, messages: Iterable[str | bytes | Message]) -> list[str]:
-        """Sends several messages with one request, in their order."""
+        """Sends several messages in order, in a single request, and returns their IDs."""
         return await self._work.send(queue, messages)
 
     async def join(self, name: str, connection: Connection) -> None:
-        """Lets a registered database join, over a connection of your own that leads to it.
+        """Adds the registered database `name` to the transaction, using your own connection to that database.
 
-        Use the connection as always from here on, but leave `commit()` and `rollback()` to the transaction.
+        Use the connection as usual afterwards, but do not call its `commit()` or `rollback()`.
         """
         await self._work.join(name, connection)
 
     async def commit(self) -> None:
-        """Commits before the end of the block. Raises a `NotCommitted` if that is not certain."""
+        """Commits without waiting for the block to exit. Raises `NotCommitted` unless the commit is confirmed."""
         await self._to_its_end(self._work.commit())
 
     async def rollback(self, error: str | None = None) -> None:
-        """Rolls back before the end of the block, without an exception.
+        """Rolls back without waiting for the block to exit, and without raising an exception.
 
-        `error`: the received messages are to blame. An attempt is counted, and the last one makes them dead letters.
+        Pass `error` if the received messages caused the failure. This counts as a failed attempt, and messages that
+        reach the queue's attempt limit are dead-lettered.
         """
         await self._to_its_end(self._work.roll_back(blame(error)))
 
     async def reject(self, error: str) -> None:
-        """Rolls back. The received messages can never be processed, and are dead letters at once."""
+        """Rolls back and immediately dead-letters the received messages. Use it if they can never be processed."""
         await self._to_its_end(self._work.roll_back(blame(error, wire.Blame.REJECT)))
 
     async def __aenter__(self) -> AsyncTransaction:
@@ -127,7 +130,7 @@ class AsyncTransaction:
         await self._to_its_end(self._work.leave(error))
 
     async def _to_its_end(self, end: Coroutine[Any, Any, None]) -> None:
-        """Nobody can stop the end of a transaction half way (P21). When this returns, nothing uses its connections."""
+        """Shields a commit or rollback from cancellation (P21). On return, its connections are no longer in use."""
         if not self._work.can_wait:
             await end
             return

@@ -1,11 +1,11 @@
-"""Decides what a rollback counts against the received messages (P22, P103).
+"""Decides whether a rollback counts against the received messages (P22, P103).
 
-- A joined database refused their values: an attempt.
-- An interrupt, or an outage of a database or of the server: nothing.
-- Any other exception has an unknown cause: it counts in `abandoned`.
+- If a joined database rejected their values, it counts in `attempts`.
+- An interrupt, or an outage of a database or the server, is not counted.
+- Any other exception has an unknown cause and counts in `abandoned`.
 
-A driver's error is recognized by the names of its classes. It may come before `join`, from a driver that is not
-imported here, or from a second copy of the module, as after `pymysql.install_as_MySQLdb()`.
+Driver errors are recognized by class name, because they can be raised before `join`, by a driver that this package has
+not imported, or by a second copy of a module, as after `pymysql.install_as_MySQLdb()`.
 """
 
 from __future__ import annotations

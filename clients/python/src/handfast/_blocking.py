@@ -1,4 +1,4 @@
-"""The client for programs and threads that wait."""
+"""The blocking (synchronous) client."""
 
 from __future__ import annotations
 
@@ -32,9 +32,10 @@ def server_url(url: str | None) -> str:
 
 
 class Handfast:
-    """A client of one server. Threads can share it, and a forked process opens connections of its own.
+    """A client for one server. It can be shared between threads, and a forked process opens its own connections.
 
-    `url`: by default the variable `HANDFAST_SERVER`, or else `http://127.0.0.1:1801`. The first call connects.
+    `url` defaults to the environment variable `HANDFAST_SERVER`, or to `http://127.0.0.1:1801` if that is not set. The
+    client connects on first use.
     """
 
     def __init__(self, url: str | None = None) -> None:
@@ -46,19 +47,20 @@ class Handfast:
         return type(self), (self._server.url_with_fingerprint,)
 
     def transaction(self, timeout: float = TIMEOUT) -> Transaction:
-        """A transaction for a `with` block. The server rolls it back after `timeout` seconds."""
+        """Creates a transaction for a `with` block. The server rolls it back after `timeout` seconds."""
         return Transaction(Work(self._server, timeout))
 
     def send(self, queue: str, message: str | bytes | Message) -> str:
-        """Sends a message in a transaction of its own. Returns its id. The message is durable then."""
+        """Sends a message in its own transaction, and returns its ID once the message is durable."""
         return self.send_many(queue, [message])[0]
 
     def send_many(self, queue: str, messages: Iterable[str | bytes | Message]) -> list[str]:
-        """Sends all of the messages or none, up to 1,000."""
+        """Sends up to 1,000 messages atomically, and returns their IDs."""
         return run(single.send(self._server, queue, messages))
 
     def receive(self, queue: str, wait: float = TIMEOUT) -> Received:
-        """Receives a message in a transaction of its own. If the work on it may fail, use `transaction()`."""
+        """Receives and consumes a message in its own transaction. If processing can fail, use `transaction()` instead.
+        """
 
         def keep(message: Received) -> None:
             self._kept.setdefault((os.getpid(), queue), []).append(message)
@@ -69,15 +71,15 @@ class Handfast:
         return run(single.receive(self._server, queue, wait, keep))
 
     def outcome(self, id: str) -> Outcome:  # noqa: A002
-        """Asks how a transaction ended. Waits up to five seconds if it is not decided yet."""
+        """Returns the outcome of a transaction, waiting up to five seconds if it is still undecided."""
         return run(ask_outcome(self._server, id))
 
     def branch(self, timeout: float = TIMEOUT) -> Branch:
-        """The queues for another transaction manager, with the two-phase methods of PEP 249."""
+        """Creates a `Branch`, through which an external transaction manager can coordinate the queues (PEP 249)."""
         return Branch(self._server, timeout)
 
     def close(self) -> None:
-        """Closes the idle connections. The client can be used again."""
+        """Closes idle connections. The client remains usable."""
         for process, queue in list(self._kept):
             messages = self._kept.pop((process, queue), [])
             if process == os.getpid():
@@ -103,9 +105,9 @@ class Handfast:
 
 
 class Transaction:
-    """Receives messages, changes databases and sends messages: all of it happens, or nothing does.
+    """A transaction that atomically receives messages, updates databases and sends messages.
 
-    Leaving its block commits. An exception rolls back. Calls from several threads take turns.
+    It commits when its `with` block exits, and rolls back on an exception. Concurrent calls are serialized.
     """
 
     def __init__(self, work: Work) -> None:
@@ -113,49 +115,51 @@ class Transaction:
 
     @property
     def id(self) -> str | None:
-        """The id by which the server's tools show the transaction. It begins with its first call."""
+        """The transaction ID, as shown by the server's tools. `None` until the first call starts the transaction."""
         return self._work.id
 
     @property
     def outcome(self) -> Outcome | None:
-        """How the transaction has ended, also if its commit was interrupted. `None` before its end."""
+        """The outcome, or `None` until the transaction ends. It is set even if the commit was interrupted."""
         return self._work.outcome
 
     def receive(self, queue: str, wait: float | None = None) -> Received:
-        """Receives the next message, which stays locked until the end. Raises `NoMessage` after `wait` seconds.
+        """Receives and locks the next message. The lock is held until the transaction ends.
 
-        Without `wait` it waits until the transaction's time is up.
+        Raises `NoMessage` if no message arrives within `wait` seconds. Without `wait`, waits until the transaction
+        times out.
         """
         return run(self._work.receive(queue, wait))
 
     def send(self, queue: str, message: str | bytes | Message) -> str:
-        """Sends a message. Returns its id. It can be received when the transaction has committed."""
+        """Sends a message and returns its ID. The message becomes visible when the transaction commits."""
         return self.send_many(queue, [message])[0]
 
     def send_many(self, queue: str, messages: Iterable[str | bytes | Message]) -> list[str]:
-        """Sends several messages with one request, in their order."""
+        """Sends several messages in order, in a single request, and returns their IDs."""
         return run(self._work.send(queue, messages))
 
     def join(self, name: str, connection: Connection) -> None:
-        """Lets a registered database join, over a connection of your own that leads to it.
+        """Adds the registered database `name` to the transaction, using your own connection to that database.
 
-        Use the connection as always from here on, but leave `commit()` and `rollback()` to the transaction.
+        Use the connection as usual afterwards, but do not call its `commit()` or `rollback()`.
         """
         run(self._work.join(name, connection))
 
     def commit(self) -> None:
-        """Commits before the end of the block. Raises a `NotCommitted` if that is not certain."""
+        """Commits without waiting for the block to exit. Raises `NotCommitted` unless the commit is confirmed."""
         run(self._work.commit())
 
     def rollback(self, error: str | None = None) -> None:
-        """Rolls back before the end of the block, without an exception.
+        """Rolls back without waiting for the block to exit, and without raising an exception.
 
-        `error`: the received messages are to blame. An attempt is counted, and the last one makes them dead letters.
+        Pass `error` if the received messages caused the failure. This counts as a failed attempt, and messages that
+        reach the queue's attempt limit are dead-lettered.
         """
         run(self._work.roll_back(blame(error)))
 
     def reject(self, error: str) -> None:
-        """Rolls back. The received messages can never be processed, and are dead letters at once."""
+        """Rolls back and immediately dead-letters the received messages. Use it if they can never be processed."""
         run(self._work.roll_back(blame(error, wire.Blame.REJECT)))
 
     def __enter__(self) -> Transaction:

@@ -1,4 +1,4 @@
-"""Message bodies on the wire: large ones, and those of large batches, travel in parts."""
+"""Splits and reassembles message bodies. Large bodies, and the bodies of large batches, are transferred in parts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""A transaction's work at a database. Each database has a module that does it over the program's own connection."""
+"""The interface to a transaction's database branch. One module per database implements it on the application's own
+connection.
+"""
 
 from __future__ import annotations
 

@@ -1,13 +1,13 @@
-"""The end of a transaction.
+"""Commits or rolls back a transaction. A commit has four steps:
 
-1. All branches are made ready. Two-phase databases prepare. The last resource is asked whether its branch is sound.
-   A failure rolls everything back.
-2. The coordinator is asked to commit, with the names of the prepared branches. Without a last resource the answer is
+1. The client finishes all branches: two-phase databases prepare, and the last resource's branch is validated.
+   Any failure rolls everything back.
+2. The client sends a commit request that lists the prepared branches. If there is no last resource, the response is
    the outcome.
-3. With a last resource it answers `go`, once it is durable that the last resource decides (P11). The client writes the
-   marker row and commits. That commit is the decision.
-4. The client reports the result, and the coordinator answers with the outcome. If the client is not certain of the
-   result, it says so, and the coordinator asks the database itself (P12).
+3. Otherwise, the coordinator durably records that the last resource decides, and responds with `go` (P11). The client
+   writes the marker row and commits at that database. This commit is the decision.
+4. The client reports the result, and the coordinator responds with the outcome. If the client reports that the result
+   is uncertain, the coordinator queries the database itself (P12).
 """
 
 from __future__ import annotations

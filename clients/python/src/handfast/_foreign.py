@@ -1,4 +1,4 @@
-"""The queues as a resource of another transaction manager, with the two-phase methods of PEP 249."""
+"""Lets an external transaction manager coordinate the queues through the two-phase commit methods of PEP 249."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ CANNOT_COMMIT = Outcome("rolled back", "the queues cannot commit; the branch is 
 
 
 class Xid(NamedTuple):
-    """The name of a branch: at most 64 bytes for each part."""
+    """An XA branch identifier. `gtrid` and `bqual` are each limited to 64 bytes."""
 
     format_id: int
     gtrid: bytes
@@ -36,14 +36,15 @@ class Xid(NamedTuple):
 
 
 class Branch:
-    """The queues' part of a transaction that another manager leads.
+    """The queues' branch of a transaction that an external transaction manager coordinates.
 
-    The manager calls `tpc_begin`, `tpc_prepare` and `tpc_commit` or `tpc_rollback`, as at a connection to a database.
+    The manager calls `tpc_begin`, `tpc_prepare`, and then `tpc_commit` or `tpc_rollback`, as it would on a database
+    connection.
     """
 
     def __init__(self, server: Server, timeout: float) -> None:
         self.outcome: Outcome | None = None
-        """How the last branch has ended, also if its commit was interrupted. `None` before its end."""
+        """The outcome of the latest branch, or `None` until it ends. It is set even if the commit was interrupted."""
         self._server = server
         self._timeout = timeout
         self._work: Work | None = None
@@ -58,7 +59,7 @@ class Branch:
         return Xid(format_id, as_bytes("gtrid", gtrid), as_bytes("bqual", bqual))
 
     def tpc_begin(self, xid: Xid) -> None:
-        """Begins a branch. The server rolls it back after the timeout, unless it is prepared by then."""
+        """Starts a branch. The server rolls it back if it is not prepared within the timeout."""
         xid = self.xid(*xid)
         with self._turn():
             if self._xid is not None:
@@ -68,19 +69,19 @@ class Branch:
             self._work, self._xid, self._is_active, self.outcome = work, xid, True, None
 
     def receive(self, queue: str, wait: float | None = None) -> Received:
-        """Receives the next message, which stays locked until the end. Raises `NoMessage` after `wait` seconds."""
+        """Receives the next message and locks it until the branch ends. Raises `NoMessage` after `wait` seconds."""
         return run(self._active().receive(queue, wait))
 
     def send(self, queue: str, message: str | bytes | Message) -> str:
-        """Sends a message. Returns its id. It can be received when the branch has committed."""
+        """Sends a message and returns its ID. The message becomes visible when the branch commits."""
         return self.send_many(queue, [message])[0]
 
     def send_many(self, queue: str, messages: Iterable[str | bytes | Message]) -> list[str]:
-        """Sends several messages with one request, in their order."""
+        """Sends several messages in order, in a single request, and returns their IDs."""
         return run(self._active().send(queue, messages))
 
     def tpc_prepare(self) -> None:
-        """Makes the work durable. It can be committed or rolled back from here on, whatever happens."""
+        """Prepares the branch durably, so that it can be committed or rolled back even after a crash."""
         with self._turn():
             vote = self._ask(wire.BranchPrepare(self._ended()), wire.Voted).vote
             if vote == wire.Voted.READ_ONLY:
@@ -90,7 +91,10 @@ class Branch:
                 raise RolledBack(CANNOT_COMMIT.reason)
 
     def tpc_commit(self, xid: Xid | None = None) -> None:
-        """Commits the prepared branch, or without `tpc_prepare` in one phase. `xid`: a branch of `tpc_recover`."""
+        """Commits the current branch, in one phase if `tpc_prepare` was not called.
+
+        Pass `xid` to commit a branch returned by `tpc_recover`.
+        """
         if xid is not None:
             self._ask(wire.BranchCommit(wire.Xid(*self.xid(*xid))), wire.Done)
             return
@@ -103,9 +107,10 @@ class Branch:
                 raise RolledBack(CANNOT_COMMIT.reason)
 
     def tpc_rollback(self, xid: Xid | None = None) -> None:
-        """Rolls the branch back. `xid`: a branch of `tpc_recover`.
+        """Rolls back the current branch. Pass `xid` to roll back a branch returned by `tpc_recover`.
 
-        Before `tpc_prepare`, an exception that is being handled counts against the messages as in a transaction.
+        If this is called before `tpc_prepare` while an exception is being handled, the exception counts against the
+        received messages as it would in a `Transaction`.
         """
         if xid is not None and (self.xid(*xid) != self._xid or self._process != os.getpid()):
             self._ask(wire.BranchRollback(wire.Xid(*self.xid(*xid))), wire.Done)
@@ -124,7 +129,7 @@ class Branch:
                 self.outcome = ROLLED_BACK
 
     def tpc_recover(self) -> list[Xid]:
-        """The prepared branches, each for `tpc_commit(xid)` or `tpc_rollback(xid)`."""
+        """Lists the prepared branches. Resolve each with `tpc_commit(xid)` or `tpc_rollback(xid)`."""
         found: list[Xid] = []
         while True:
             after = wire.Xid(*found[-1]) if found else None
@@ -147,7 +152,7 @@ class Branch:
         return work
 
     def _ended(self) -> wire.Xid:
-        """Ends the work. From now on the branch belongs to its xid, and no longer to its connection."""
+        """Ends the active phase and detaches the branch from its connection. Only its xid identifies it afterwards."""
         work = self._active()
         assert self._xid
         xid = wire.Xid(*self._xid)

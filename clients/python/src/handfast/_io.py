@@ -1,7 +1,7 @@
-"""The two ways to wait: a thread blocks, or a task of asyncio is suspended.
+"""Abstracts over blocking and asyncio I/O.
 
-All work of this client is written once, as coroutines over `Io`. `Blocking` never suspends, so `run` carries such a
-coroutine out like a function.
+The client logic is written once, as coroutines that use `Io`. The `Blocking` implementation never suspends, so `run`
+can execute such a coroutine like an ordinary function.
 """
 
 from __future__ import annotations

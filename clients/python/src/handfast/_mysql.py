@@ -1,9 +1,9 @@
-"""A transaction's work at MariaDB and MySQL, over a connection of PyMySQL. It is always the last resource.
+"""Implements a MariaDB or MySQL branch on a PyMySQL connection. This branch is always the last resource.
 
-The end has four statements: proof that the open transaction is the one that was begun (P48), the outcome, which is
-null unless the server flushes each commit (P49), the marker row, and COMMIT. The number of those that succeeded tells
-how it ended. PyMySQL sends several statements in one message only if the connection has the flag MULTI_STATEMENTS;
-otherwise they go one by one.
+The commit consists of four statements: a check that the open transaction is the one Handfast started (P48), an
+assignment of the outcome, which is null unless the server flushes every commit (P49), the marker row insert, and
+COMMIT. The number of statements that succeeded determines the result. PyMySQL sends them in one round trip if the
+connection has the MULTI_STATEMENTS flag, and one at a time otherwise.
 """
 
 from __future__ import annotations

@@ -1,12 +1,13 @@
-"""A transaction's work at PostgreSQL, over a connection of psycopg 3.
+"""Implements a PostgreSQL branch on a psycopg 3 connection.
 
-The last message has five statements: deferred constraints and triggers, the return to the connection's own user (two
-of them), the marker row, and COMMIT or PREPARE TRANSACTION. PostgreSQL skips the rest after the first error. So if
-all are answered without an error, the block was sound and has committed. If one before the last fails, the
-transaction is certain to be rolled back (P6).
+The final query has five statements: one that runs deferred constraints and triggers, two that restore the connection's
+original user, the marker row insert, and COMMIT or PREPARE TRANSACTION. PostgreSQL skips the remaining statements after
+an error. If all five succeed, the transaction was valid and is committed or prepared. If any of the first four fails,
+the transaction is guaranteed to roll back (P6).
 
-psycopg hides the number of answers, so the statements go through its libpq wrapper, `connection.pgconn`.
-`tpc_prepare()` is not used: after it psycopg waits for a `tpc_commit()`, and the coordinator does that.
+psycopg does not expose how many statements succeeded, so the query is sent through its libpq wrapper,
+`connection.pgconn`. `tpc_prepare()` is not used because psycopg would then expect a `tpc_commit()`, whereas the
+coordinator commits the prepared transaction.
 """
 
 from __future__ import annotations

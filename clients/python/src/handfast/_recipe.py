@@ -1,4 +1,4 @@
-"""The statements that begin and end the work at a database: `databases/NAME/recipe.toml`, the same for all clients."""
+"""Loads the SQL statements that start and end a database branch. All clients share `crates/db-*/recipe.toml`."""
 
 from __future__ import annotations
 

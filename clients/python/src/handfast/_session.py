@@ -1,4 +1,4 @@
-"""A session with a server, on a connection of its own, and the pool of idle sessions."""
+"""Server sessions, each on a dedicated connection, and the pool of idle sessions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Calls that commit by themselves. An interrupt that comes too late to stop one must not lose its result."""
+"""Auto-commit sends and receives. If an interrupt arrives too late to stop a call, its result is preserved."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A transaction's work at SQLite, over a connection of Python's own module. It is always the last resource."""
+"""Implements a SQLite branch on a `sqlite3` connection. This branch is always the last resource."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""TLS with a server: it is believed by the fingerprint in its URL, or by this machine's list of authorities."""
+"""TLS connections to the server, verified against the fingerprint in the URL or the system's trusted CAs."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The messages of a session and their encoding.
+"""Defines and encodes the protocol messages of a session.
 
-`protocol/wire/proto/handfast.proto` describes them; a test compares the two. Only the messages and fields that this
-client uses are here, and unknown ones are passed over.
+A test checks these definitions against `protocol/wire/proto/handfast.proto`. Only the messages and fields that this
+client uses are defined; unknown ones are skipped.
 """
 
 from __future__ import annotations

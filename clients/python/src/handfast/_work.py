@@ -1,4 +1,4 @@
-"""The work of a transaction, whichever way its caller waits."""
+"""The transaction logic shared by the blocking and asyncio clients."""
 
 from __future__ import annotations
 

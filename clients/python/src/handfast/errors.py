@@ -1,4 +1,4 @@
-"""Everything that this package raises. Each text names the thing, the reason and the remedy."""
+"""The exceptions of this package. Each error message states what failed, why, and how to fix it."""
 
 from __future__ import annotations
 
@@ -11,9 +11,10 @@ State = Literal["committed", "rolled back", "heuristic", "undecided", "forgotten
 
 
 class Outcome(NamedTuple):
-    """The coordinator's answer to the question how a transaction ended.
+    """The outcome of a transaction, as reported by the coordinator.
 
-    `undecided`: it is not over yet; ask again. `forgotten`: it ended so long ago that nobody knows how.
+    `undecided` means that the transaction has not ended yet, so query it again. `forgotten` means that it ended too
+    long ago for its outcome to be retained.
     """
 
     state: State
@@ -21,10 +22,10 @@ class Outcome(NamedTuple):
 
 
 class HandfastError(Exception):
-    """The base of all errors of this package."""
+    """The base class of this package's errors."""
 
     is_retryable = False
-    """Whether nothing took effect, and the same work may succeed later, from its beginning."""
+    """True if nothing took effect and retrying the operation from the start may succeed."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         # By default `pickle` and `copy` call the constructor with `args`, which has the text alone.
@@ -36,26 +37,29 @@ def _restore(kind: type[HandfastError], args: tuple[object, ...]) -> HandfastErr
 
 
 class RequestError(HandfastError):
-    """A request got no usable answer."""
+    """A request did not get a usable response."""
 
     may_have_happened = False
     """Whether the request may have had an effect."""
 
 
 class Unreachable(RequestError):
-    """The server is away. Nothing was sent."""
+    """The server could not be reached. The request was not sent."""
 
     is_retryable = True
 
 
 class Lost(RequestError):
-    """The connection was lost before the answer came. Retryable inside a transaction, which is rolled back then."""
+    """The connection was lost before the response arrived.
+
+    Inside a transaction this error is retryable, because the transaction is rolled back.
+    """
 
     is_retryable = may_have_happened = True
 
 
 class Unreadable(RequestError):
-    """The other side is no Handfast server, or one of another version."""
+    """The peer is not a Handfast server, or runs an incompatible version."""
 
     may_have_happened = True
 
@@ -66,24 +70,24 @@ _RETRYABLE = {4, 5, 6, 8, 9, 10, 15, UNKNOWN, 19, STOPPING}
 
 
 class Refused(RequestError):
-    """The server says no, in its own words."""
+    """The server refused the request. The error message comes from the server."""
 
     def __init__(self, text: str, code: int) -> None:
         super().__init__(text)
         self.code = code
-        """The number of the refusal in `handfast.proto`."""
+        """The refusal code, as defined in `handfast.proto`."""
         self.is_retryable = code in _RETRYABLE
         self.may_have_happened = code in (UNKNOWN, STOPPING)
 
 
 class NoMessage(HandfastError):
-    """No message came in time. Nothing was received."""
+    """No message arrived before the timeout. Nothing was received."""
 
     is_retryable = True
 
 
 class JoinError(HandfastError):
-    """A database cannot join the transaction. The transaction can only be rolled back."""
+    """A database could not join the transaction. The transaction can now only be rolled back."""
 
     def __init__(self, text: str, *, is_retryable: bool = False) -> None:
         super().__init__(text)
@@ -91,16 +95,16 @@ class JoinError(HandfastError):
 
 
 class NotCommitted(HandfastError):
-    """The transaction is not known to be committed."""
+    """The base class of errors that mean the transaction is not known to have committed."""
 
     def __init__(self, text: str, id: str | None = None) -> None:  # noqa: A002
         super().__init__(text)
         self.id = id
-        """The transaction's id; `None` if it had not begun."""
+        """The transaction ID, or `None` if the transaction had not started."""
 
 
 class RolledBack(NotCommitted):
-    """Nothing was done. Received messages are back in their queues."""
+    """The transaction was rolled back and had no effect. Received messages were returned to their queues."""
 
     def __init__(self, text: str, id: str | None = None, *, is_retryable: bool = True) -> None:  # noqa: A002
         super().__init__(text, id)
@@ -108,10 +112,10 @@ class RolledBack(NotCommitted):
 
 
 class EndedByProgram(RolledBack):
-    """The program, its pool or its ORM committed, rolled back or closed a connection that had joined.
+    """The application, its connection pool or its ORM committed, rolled back or closed a joined connection.
 
-    The rest of the transaction is rolled back, but committed rows stay. Correct the program: a retry would duplicate
-    them.
+    The rest of the transaction is rolled back, but committed rows remain. Fix the application instead of retrying,
+    because a retry would duplicate those rows.
     """
 
     def __init__(self, text: str, id: str | None = None) -> None:  # noqa: A002
@@ -119,17 +123,17 @@ class EndedByProgram(RolledBack):
 
 
 class Heuristic(NotCommitted):
-    """A part ended otherwise than decided. An operator has to look."""
+    """A participant's outcome differs from the coordinator's decision. An operator must investigate."""
 
 
 class Unknown(NotCommitted):
-    """The answer was lost. The transaction will commit or roll back; never assume which.
+    """The response was lost, so the transaction may commit or roll back. Do not assume either outcome.
 
-    In asyncio, `await client.outcome(error.id)` asks instead of `ask_again()`, which blocks.
+    Call `ask_again()` to query the outcome. That method blocks, so in asyncio use `await client.outcome(error.id)`.
     """
 
     received: Received | None = None
-    """After `Handfast.receive`: the message. It has left its queue if the outcome is `committed`."""
+    """The message, if `Handfast.receive` raised this error. It was consumed if the outcome is `committed`."""
 
     def __init__(self, id: str, ask: Callable[[], Outcome]) -> None:  # noqa: A002
         super().__init__(f"the outcome of {id} is not known yet; ask again, or run: handfast transaction show {id}", id)
@@ -137,14 +141,14 @@ class Unknown(NotCommitted):
         self._query = _Query(ask)
 
     def ask_again(self) -> Outcome:
-        """Asks the coordinator. Waits up to five seconds for a decision."""
+        """Queries the coordinator for the outcome, waiting up to five seconds for a decision."""
         if self._query.ask is None:
             raise HandfastError(f"this copy of the error has no server; call outcome({self.id!r}) on a client")
         return self._query.ask()
 
 
 class _Query:
-    """Holds the function of an `Unknown`, so that the error can be pickled even if the function cannot."""
+    """Wraps the callback of an `Unknown`, so that the error can be pickled even if the callback cannot."""
 
     def __init__(self, ask: Callable[[], Outcome] | None) -> None:
         self.ask = ask
@@ -161,4 +165,4 @@ class _Query:
 
 
 class UnsafeSqliteWarning(RuntimeWarning):
-    """Python's SQLite library has a bug that can lose committed rows when several processes write to a file."""
+    """Python's SQLite version has a bug that can lose committed rows when several processes write to one file."""

@@ -1,4 +1,4 @@
-"""Messages as a program makes them, and as it gets them."""
+"""The types of outgoing and received messages, and their conversion to and from the wire format."""
 
 from __future__ import annotations
 
@@ -15,33 +15,33 @@ from ._arguments import as_bytes, as_seconds, as_text
 
 @dataclass(frozen=True)
 class Message:
-    """A message to send. A text can stand for a message that has only a body."""
+    """A message to send. If you need no properties, you can send a plain `str` or `bytes` instead."""
 
     body: str | bytes
     label: str = ""
-    """A text for people, of up to 249 characters."""
+    """A human-readable description of up to 249 characters."""
     correlation_id: str | bytes = b""
-    """By custom the id of the message that this one answers. At most 64 bytes; a text is sent as UTF-8."""
+    """By convention, the ID of the message being replied to. At most 64 bytes; a `str` is encoded as UTF-8."""
     response_queue: str = ""
-    """The queue for the answer."""
+    """The queue to which replies should be sent."""
     priority: int = 3
-    """0 to 7."""
+    """The priority, from 0 (lowest) to 7 (highest)."""
     time_to_be_received: float | None = None
-    """If nobody has received the message after these seconds, it moves to the dead-letter queue."""
+    """The time to live in seconds. A message that is not received in this time is dead-lettered."""
     drop_expired: bool = False
-    """After that time it is dropped instead."""
+    """Whether to drop the message when it expires instead of dead-lettering it."""
     headers: Mapping[str, str | bytes] = field(default_factory=dict)
-    """Names and values of your own, at most 32 KiB in all. A text is sent as UTF-8."""
+    """Application-defined headers, at most 32 KiB in total. A `str` value is encoded as UTF-8."""
 
     @staticmethod
     def json(value: object, **properties: Any) -> Message:
-        """A message with `value` as JSON."""
+        """Creates a message whose body is `value` serialized as JSON."""
         return Message(json.dumps(value), **properties)
 
 
 @dataclass(frozen=True)
 class DeadLetter:
-    """The reason why a message is in the queue `dead-letter`."""
+    """Describes why and when a message was dead-lettered, and which queue it came from."""
 
     queue: str
     reason: str
@@ -51,7 +51,7 @@ class DeadLetter:
 
 @dataclass(frozen=True)
 class Received:
-    """A message that was received."""
+    """A received message."""
 
     queue: str
     id: str
@@ -64,7 +64,7 @@ class Received:
     attempts: int
     """The number of failures that the message has caused."""
     abandoned: int
-    """The number of deliveries that failed without a known cause: an exception, a timeout or a lost consumer."""
+    """The number of deliveries that failed for an unknown reason: an exception, a timeout or a consumer disconnect."""
     sent_at: datetime
     arrived_at: datetime
     dead_letter: DeadLetter | None
@@ -74,12 +74,12 @@ class Received:
         return self.body.decode()
 
     def json(self) -> Any:
-        """The value that the body has as JSON."""
+        """Parses the body as JSON."""
         return json.loads(self.body)
 
 
 def outgoing(queue: str, messages: Iterable[str | bytes | Message]) -> list[wire.NewMessage]:
-    """Validates the arguments of a send, and converts them for the wire."""
+    """Validates the arguments of a send and converts them to the wire format."""
     if isinstance(messages, (str, bytes, bytearray, memoryview, Mapping)) or not isinstance(messages, Iterable):
         raise TypeError(f"send_many takes a list of messages, not {type(messages).__name__}; use send for one message")
     queue = as_text("queue", queue)

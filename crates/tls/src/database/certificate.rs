@@ -1,4 +1,4 @@
-//! A parsed certificate of any version: its signature, dates, purpose and names.
+//! Parses X.509 certificates of any version, and checks their signature, validity period, purpose and host names.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -15,7 +15,8 @@ use x509_cert::{TbsCertificate, Version};
 
 pub type Algorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
 
-/// The extensions that may be critical. Policies restrict nothing, because no setting asks for one.
+/// The extensions that are accepted when marked critical. Certificate policies impose no restriction, because no
+/// setting requires a policy.
 const UNDERSTOOD: [ObjectIdentifier; 6] = [
     BasicConstraints::OID,
     KeyUsage::OID,
@@ -25,7 +26,7 @@ const UNDERSTOOD: [ObjectIdentifier; 6] = [
     rfc5280::ID_CE_CERTIFICATE_POLICIES,
 ];
 
-/// The envelope that certificates and revocation lists share.
+/// The signed outer structure common to certificates and revocation lists.
 #[derive(Debug)]
 pub struct Signed {
     pub content: Vec<u8>,
@@ -51,14 +52,14 @@ impl Signed {
         issuer.has_signed(&self.content, self.signature.raw_bytes(), &fitting)
     }
 
-    /// Those of `algorithms` that can verify this kind of signature.
+    /// Returns the members of `algorithms` that can verify this type of signature.
     pub fn supported(&self, algorithms: Algorithms<'_>) -> Vec<&'static dyn SignatureVerificationAlgorithm> {
         let id = content_of(&self.algorithm);
         algorithms.iter().copied().filter(|algorithm| id.as_deref() == Some(&*algorithm.signature_alg_id())).collect()
     }
 }
 
-/// rustls names an algorithm by its DER without the outer header.
+/// Returns the algorithm's DER encoding without the outer header, which is how rustls identifies algorithms.
 fn content_of(algorithm: &AlgorithmIdentifierOwned) -> Option<Vec<u8>> {
     Some(AnyRef::from_der(&algorithm.to_der().ok()?).ok()?.value().to_vec())
 }
@@ -89,12 +90,12 @@ impl Certificate {
         })
     }
 
-    /// The subject, quoted and escaped for an error.
+    /// Returns the subject, quoted and escaped for use in error messages.
     pub fn name(&self) -> String {
         format!("{:?}", self.fields.subject.to_string())
     }
 
-    /// Whether the key of this certificate made the signature, with one of the algorithms.
+    /// Returns whether `signature` verifies against this certificate's public key with one of `algorithms`.
     pub fn has_signed(&self, message: &[u8], signature: &[u8], algorithms: Algorithms<'_>) -> bool {
         let key = &self.fields.subject_public_key_info;
         let id = content_of(&key.algorithm);
@@ -120,7 +121,7 @@ impl Certificate {
         self.fields.extensions.iter().flatten().any(|extension| extension.extn_id == NameConstraints::OID)
     }
 
-    /// The checks that need no other certificate. `now` counts from the Unix epoch.
+    /// Runs the checks that do not involve another certificate. `now` is the time since the Unix epoch.
     pub fn check_alone(&self, now: Duration) -> Result<(), String> {
         let (name, validity) = (self.name(), &self.fields.validity);
         if now < validity.not_before.to_unix_duration() {
@@ -147,7 +148,8 @@ impl Certificate {
         }
     }
 
-    /// As in libpq, the CN counts if no alternative name is of the host's kind: a DNS name, or an IP address.
+    /// Checks the host name. As in libpq, the CN is used only if no subject alternative name has the same type as the
+    /// host (DNS name or IP address).
     pub fn check_name(&self, host: &str) -> Result<(), String> {
         let is_ip = host.parse::<IpAddr>().is_ok();
         let (mut names, mut has_kind) = (Vec::new(), false);
@@ -182,7 +184,7 @@ fn ip_address(bytes: &[u8]) -> Option<IpAddr> {
     <[u8; 4]>::try_from(bytes).map(IpAddr::from).or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }
 
-/// `*` stands for the first label, and for no more.
+/// Matches a wildcard name. `*` matches only the first label.
 fn wildcard_covers(name: &str, host: &str) -> bool {
     let domains = name.strip_prefix("*.").zip(host.split_once('.'));
     domains.is_some_and(|(covered, (_, domain))| !covered.is_empty() && covered.eq_ignore_ascii_case(domain))

@@ -1,4 +1,5 @@
-//! Finds a valid chain from a server's certificate to a trusted one. The server may send its chain in any order.
+//! Builds and validates a chain from a server certificate to a trusted root. The server may send its certificates in
+//! any order.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,20 +12,21 @@ use rustls::server::ParsedCertificate;
 use super::certificate::{Algorithms, Certificate};
 use super::revocation::{RevocationList, check_not_revoked};
 
-/// Signatures that one search verifies. Certificates that sign each other would make it endless.
+/// The maximum number of signatures verified per search. Without a limit, certificates that sign each other could cause
+/// an endless search.
 const SIGNATURES_MAX: usize = 64;
 
 #[derive(Debug)]
 pub struct Checks {
     pub roots: Arc<[Certificate]>,
-    /// The place of the roots, for errors.
+    /// Where the roots were loaded from, for error messages.
     pub roots_from: String,
     pub revocation_lists: Vec<RevocationList>,
     pub checks_name: bool,
 }
 
 impl Checks {
-    /// The error names cause and remedy.
+    /// Verifies the server's certificate chain. An error states the cause and the remedy.
     pub fn verify(
         &self,
         server: &Certificate,
@@ -53,7 +55,7 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    /// Tries each issuer of the last certificate of `chain`, which begins with the server's.
+    /// Tries each possible issuer of the last certificate in `chain`, which starts with the server certificate.
     fn extend(&mut self, chain: &[&'a Certificate]) -> Result<(), String> {
         let last = chain[chain.len() - 1];
         let roots = self.checks.roots.iter().map(|root| (root, true));
@@ -79,8 +81,8 @@ impl<'a> Search<'a> {
         Err(failure.unwrap_or_else(|| self.no_issuer(last)))
     }
 
-    /// A file of roots may be a bundle with intermediate authorities. The chain goes on to their own root, whose limits and
-    /// revocation list count.
+    /// A root file may also contain intermediate CAs. The chain then continues to their root, so that the root's
+    /// constraints and revocation list apply.
     fn has_trusted_issuer(&self, certificate: &Certificate) -> bool {
         !certificate.is_self_issued()
             && self.checks.roots.iter().any(|root| root.fields.subject == certificate.fields.issuer)
@@ -101,7 +103,7 @@ impl<'a> Search<'a> {
         )
     }
 
-    /// Checks a chain whose signatures are verified, and whose last certificate is trusted.
+    /// Validates a chain whose signatures have been verified and whose last certificate is trusted.
     fn check(&self, chain: &[&Certificate]) -> Result<(), String> {
         let (now, server) = (Duration::from_secs(self.now.as_secs()), chain[0]);
         chain.iter().try_for_each(|certificate| certificate.check_alone(now))?;
@@ -134,7 +136,8 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// rustls checks each chain that it can read once more. It alone checks name constraints, which do not cover the CN.
+    /// Validates the chain again with rustls, if rustls can parse it. Only this step checks name constraints, which do
+    /// not apply to the CN.
     fn check_by_web_pki(
         &self,
         server: &Certificate,
@@ -151,9 +154,9 @@ impl<'a> Search<'a> {
     }
 }
 
-/// `below`: the intermediate certificates between the issuer and the server's.
+/// Checks that `issuer` may issue certificates. `below` holds the intermediates between it and the server certificate.
 fn check_may_issue(issuer: &Certificate, below: &[&Certificate], is_root: bool) -> Result<(), String> {
-    // Version 1 has no flags. As in OpenSSL, a root may also show by its key usage alone that it is a CA.
+    // Version 1 certificates have no CA flag. As in OpenSSL, key usage alone can also mark a root as a CA.
     let is_old_root = is_root
         && issuer.is_self_issued()
         && issuer.constraints.is_none()

@@ -1,4 +1,4 @@
-//! Reads the files that TLS settings name.
+//! Loads the certificates, private keys and revocation lists that the TLS settings refer to.
 
 use std::fmt::Display;
 use std::fs;
@@ -16,7 +16,7 @@ use super::chain::Checks;
 use super::revocation::RevocationList;
 use super::{ClientIdentity, Verification};
 
-/// More than the largest revocation lists of public CAs.
+/// The file size limit, which exceeds the largest revocation lists of public CAs.
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
 #[derive(Debug, thiserror::Error)]
@@ -32,7 +32,7 @@ pub enum TlsSettingError {
     Tls(#[from] rustls::Error),
 }
 
-/// The machine's own list is long, so it is read once.
+/// The system's trusted CAs. The list is large, so it is loaded only once.
 static OF_MACHINE: LazyLock<Arc<[Certificate]>> =
     LazyLock::new(|| parsable(&rustls_native_certs::load_native_certs().certs));
 
@@ -61,7 +61,8 @@ pub fn checks(verification: &Verification) -> Result<Checks, TlsSettingError> {
     Ok(Checks { roots, roots_from, revocation_lists, checks_name: verification.checks_name })
 }
 
-/// rustls' own constructor refuses certificates of version 1.
+/// Loads a client certificate and its key. The rustls constructor is not used because it rejects version 1
+/// certificates.
 pub fn identity(identity: &ClientIdentity, provider: &CryptoProvider) -> Result<CertifiedKey, TlsSettingError> {
     let missing = |path: &Path, wanted| TlsSettingError::Missing { place: path.display().to_string(), wanted };
     let chain: Vec<CertificateDer<'_>> = read(&identity.certificate)?;
@@ -86,7 +87,8 @@ fn read_all<T: PemObject>(paths: &[PathBuf]) -> Result<Vec<T>, TlsSettingError> 
     Ok(all)
 }
 
-/// The objects in a file. In a directory, as in OpenSSL, only the files count that `openssl rehash` has named.
+/// Reads the PEM objects in a file or directory. As in OpenSSL, files in a directory are read only if they are named as
+/// by `openssl rehash`.
 fn read<T: PemObject>(path: &Path) -> Result<Vec<T>, TlsSettingError> {
     if !path.is_dir() {
         return T::pem_slice_iter(&bytes(path)?).collect::<Result<_, _>>().map_err(|cause| unreadable(path, cause));
@@ -101,7 +103,7 @@ fn read<T: PemObject>(path: &Path) -> Result<Vec<T>, TlsSettingError> {
     read_all(&files)
 }
 
-/// `5ed36f99.0` for a certificate, `5ed36f99.r0` for a revocation list.
+/// Returns whether the file has a hashed name, such as `5ed36f99.0` (certificate) or `5ed36f99.r0` (revocation list).
 fn is_hashed(file: &Path) -> bool {
     let name = file.file_name().and_then(|name| name.to_str()?.split_once('.'));
     name.is_some_and(|(hash, number)| {
@@ -111,7 +113,7 @@ fn is_hashed(file: &Path) -> bool {
     })
 }
 
-/// The content of a file, without a byte order mark.
+/// Reads a file and strips any byte order mark.
 fn bytes(path: &Path) -> Result<Vec<u8>, TlsSettingError> {
     let metadata = fs::metadata(path).map_err(|cause| unreadable(path, cause))?;
     if !metadata.is_file() || metadata.len() > FILE_BYTES_MAX {

@@ -1,5 +1,8 @@
-//! TLS to databases, with the rules of `psql` and `mysql`. Both use OpenSSL, which accepts certificates that the Web PKI does not:
-//! version 1, a host name in the CN alone, a server certificate with the CA flag. The databases' own manuals make such certificates.
+//! TLS for database connections, following the same rules as `psql` and `mysql`.
+//!
+//! Both tools use OpenSSL, which accepts certificates that the Web PKI rejects: version 1 certificates, a host name
+//! only in the CN, and server certificates with the CA flag. The instructions in the databases' manuals produce such
+//! certificates.
 
 mod certificate;
 mod chain;
@@ -21,21 +24,21 @@ pub use files::TlsSettingError;
 use crate::{Connector, provider};
 use verifier::DatabaseVerifier;
 
-/// The TLS settings of a connection to a database. The default encrypts, and verifies nothing.
+/// TLS settings for a database connection. By default, the connection is encrypted but the server is not verified.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DatabaseTls {
     pub verification: Option<Verification>,
     pub identity: Option<ClientIdentity>,
-    /// `None` allows both versions.
+    /// Restricts the connection to one TLS version. `None` allows both supported versions.
     pub only_version: Option<TlsVersion>,
 }
 
-/// The checks of the server's certificate. Each path is a PEM file, or a directory of such files.
+/// Settings for verifying the server certificate. Each path is a PEM file or a directory of PEM files.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Verification {
-    /// Empty for the CAs that this machine trusts.
+    /// The trusted CAs. If empty, the system's CAs are used.
     pub roots: Vec<PathBuf>,
-    /// If there is a path, each CA of the chain needs a current certificate revocation list.
+    /// If not empty, every CA in the chain must have a current certificate revocation list.
     pub revocation_lists: Vec<PathBuf>,
     pub checks_name: bool,
 }
@@ -54,7 +57,8 @@ pub enum TlsVersion {
 }
 
 impl DatabaseTls {
-    /// Reads the files. Each connection calls this, so that renewed files count without a restart.
+    /// Builds the rustls configuration from the files. It is called for every connection, so renewed files take effect
+    /// without a restart.
     pub fn client_config(&self) -> Result<ClientConfig, TlsSettingError> {
         let provider = provider();
         let checks = self.verification.as_ref().map(files::checks).transpose()?;
@@ -78,7 +82,7 @@ impl DatabaseTls {
     }
 }
 
-/// Rewords the error of a handshake with a database, so that it names a cause and a remedy.
+/// Rewrites a database handshake error to state the cause and the remedy.
 pub fn explain_handshake(error: io::Error) -> io::Error {
     let remedy = match error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
         Some(Error::AlertReceived(AlertDescription::ProtocolVersion) | Error::PeerIncompatible(_)) => {
@@ -94,8 +98,8 @@ pub fn explain_handshake(error: io::Error) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("{error}: {remedy}"))
 }
 
-/// For the fuzz target: verifies `server` against `root` and `list` as a handshake with `localhost` does. `None`: `server` or `root`
-/// is no certificate.
+/// Fuzzing entry point that verifies `server` against `root` and `list`, as a handshake with `localhost` would. Returns
+/// `None` if `server` or `root` is not a certificate.
 #[doc(hidden)]
 pub fn verify_der(server: &[u8], root: &[u8], list: &[u8], now: UnixTime) -> Option<Result<(), String>> {
     let parse = |der: &[u8]| certificate::Certificate::parse(&der.into()).ok();

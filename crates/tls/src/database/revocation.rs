@@ -1,5 +1,7 @@
-//! Certificate revocation lists (RFC 5280, section 5). `openssl ca -gencrl` makes version 1 unless it is given a CRL number, and
-//! neither rustls nor x509-cert reads that version.
+//! Parses and checks certificate revocation lists (RFC 5280, section 5).
+//!
+//! This module has its own parser because `openssl ca -gencrl` produces a version 1 list unless a CRL number is
+//! configured, and neither rustls nor x509-cert can read that version.
 
 use std::time::Duration;
 
@@ -19,7 +21,8 @@ pub struct RevocationList {
     this_update: Time,
     next_update: Option<Time>,
     revoked: Vec<RevokedCert>,
-    /// False for a delta or a partition, which a critical extension marks. Such a list can revoke, but clears no certificate.
+    /// False for a delta or partitioned list, which is marked by a critical extension. Such a list can revoke a
+    /// certificate, but cannot prove that a certificate is not revoked.
     is_complete: bool,
 }
 
@@ -43,7 +46,7 @@ impl RevocationList {
     }
 }
 
-/// As in OpenSSL, a certificate whose issuer has no current list counts as revoked.
+/// Checks for revocation. As in OpenSSL, a certificate is treated as revoked if its issuer has no current list.
 pub fn check_not_revoked(
     certificate: &Certificate,
     issuer: &Certificate,

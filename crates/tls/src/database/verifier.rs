@@ -1,4 +1,4 @@
-//! The checks of a handshake with a database, in the form that rustls calls.
+//! Implements the rustls certificate verifier for database connections.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
@@ -11,7 +11,7 @@ use super::chain::Checks;
 
 #[derive(Debug)]
 pub struct DatabaseVerifier {
-    /// `None` accepts any certificate. The server still has to prove that it has the key.
+    /// `None` accepts any certificate. The server must still prove that it holds the private key.
     pub checks: Option<Checks>,
     pub algorithms: WebPkiSupportedAlgorithms,
 }
