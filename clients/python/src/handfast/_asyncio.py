@@ -47,8 +47,7 @@ class AsyncHandfast:
         return await single.send(self._server, queue, messages)
 
     async def receive(self, queue: str, wait: float = TIMEOUT) -> Received:
-        """Receives and consumes a message in its own transaction. If processing can fail, use `transaction()` instead.
-        """
+        """Receives and consumes a message in its own transaction. Use `transaction()` if processing can fail."""
         return await single.receive(self._server, queue, wait)
 
     async def outcome(self, id: str) -> Outcome:  # noqa: A002

@@ -59,8 +59,7 @@ class Handfast:
         return run(single.send(self._server, queue, messages))
 
     def receive(self, queue: str, wait: float = TIMEOUT) -> Received:
-        """Receives and consumes a message in its own transaction. If processing can fail, use `transaction()` instead.
-        """
+        """Receives and consumes a message in its own transaction. Use `transaction()` if processing can fail."""
 
         def keep(message: Received) -> None:
             self._kept.setdefault((os.getpid(), queue), []).append(message)

@@ -1,6 +1,4 @@
-"""The interface to a transaction's database branch. One module per database implements it on the application's own
-connection.
-"""
+"""The interface of a database branch. One module per database implements it on the application's connection."""
 
 from __future__ import annotations
 
