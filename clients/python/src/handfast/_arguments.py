@@ -6,7 +6,7 @@ import math
 from datetime import timedelta
 from typing import Any
 
-# A hundred years stand for `math.inf`.
+# `math.inf` is clamped to 100 years.
 SECONDS_MAX = 100 * 365 * 24 * 3600.0
 
 

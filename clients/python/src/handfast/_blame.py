@@ -38,7 +38,7 @@ MYSQL_SESSION_LIMITS = (1153, 4031)
 MYSQL_LOGIN = (1044, 1049, 1130, 1698, 1862, 3118, 4151)
 MYSQL_CLIENT = range(2000, 2014)
 
-# The result codes of SQLite's texts. Python tells the code itself from 3.11 on.
+# Maps SQLite error messages to result codes, which Python exposes only from 3.11 on.
 SQLITE_CODES = {
     "database is locked": 5,
     "database table is locked": 6,
@@ -53,7 +53,7 @@ SQLITE_CODES = {
 
 
 def blame(error: object, kind: int = wire.Blame.MESSAGE) -> wire.Blame:
-    """A blame with `error` as its text. `None` blames nobody."""
+    """Creates a blame with `error` as its reason. With `None`, nothing counts against the messages."""
     if error is None or kind == wire.Blame.NONE:
         return wire.Blame()
     return wire.Blame(kind, str(error).encode(errors="backslashreplace")[:ERROR_BYTES_MAX].decode(errors="ignore"))
@@ -78,13 +78,13 @@ def blame_for(
     if is_down and not is_too_large and not any(map(_is_session_limit, found)):
         return wire.Blame()
     if not branches and any(map(_is_driver_cut_short, found)):
-        # Without a text the server counts nothing while a database is down.
+        # Without a reason, the server does not count the failure while a database is down.
         return blame("", wire.Blame.UNKNOWN)
     return blame("".join(traceback.format_exception_only(type(error), error)).strip(), wire.Blame.UNKNOWN)
 
 
 def causes(error: BaseException, outer: BaseException | None) -> list[BaseException]:
-    """The error and those behind it: a library may have wrapped the driver's, or put it into a group."""
+    """Returns the error and its causes, because a library may wrap or group the driver's exception."""
     found = [error]
     for each in found:
         members = getattr(each, "exceptions", None)
@@ -96,7 +96,7 @@ def causes(error: BaseException, outer: BaseException | None) -> list[BaseExcept
 
 
 def is_outage(error: BaseException) -> bool:
-    """Whether the error says that the server or a database cannot work now, whichever message is at hand."""
+    """Whether the error indicates a server or database outage, unrelated to the current message."""
     if isinstance(error, Refused):
         return error.is_retryable or error.may_have_happened
     if isinstance(error, (RequestError, Unknown, JoinError, UnsafeSqliteWarning)):

@@ -6,18 +6,18 @@ from . import _wire as wire
 from ._session import Session
 from .errors import TOO_LARGE, Refused, Unreadable
 
-# A larger body travels in parts.
+# Larger bodies are transferred in parts.
 PART_BYTES_MAX = 256 << 10
 BODY_BYTES_MAX = 64 << 20
-# If the bodies of one send have more, the largest ones are staged ahead of it. Small ones are not worth a round trip.
+# If a send's bodies exceed this total, the largest are staged first. Small bodies are not worth a round trip.
 INLINE_BYTES_MAX = 8 << 20
 STAGED_BYTES_MIN = 4 << 10
-# The server stages no more for all of its clients together.
+# The server's limit on staged bytes, across all clients.
 SEND_BYTES_MAX = 256 << 20
 
 
 async def stage(session: Session, messages: list[wire.NewMessage]) -> None:
-    """Sends bodies ahead until the rest fits into one request. Staged bodies have no effect until a send names them."""
+    """Stages bodies until the rest fit in one request. A staged body has no effect until a send refers to it."""
     inline = sum(map(_size, messages))
     if inline > SEND_BYTES_MAX:
         size = f"{inline} bytes, and the limit is {SEND_BYTES_MAX}"

@@ -44,7 +44,7 @@ class Failure(Exception):
 
 
 class Decision(NamedTuple):
-    """The answer of a database to the deciding commit. If it is not `is_committed`, the marker row tells."""
+    """The result of the deciding commit. If `is_committed` is false, the marker row determines the outcome."""
 
     is_committed: bool
     error: str = ""
@@ -78,11 +78,11 @@ class Joining:
         )
 
     def table(self, name: str) -> str:
-        """A table of ours there, ready for SQL."""
+        """Returns the qualified SQL name of a Handfast table."""
         return f"{self.resource.schema}.{name}" if self.resource.schema else name
 
     def check_id(self, found: object) -> None:
-        """Nothing is done in a database that is not the registered one (P3)."""
+        """Raises `JoinError` if the database is not the registered one (P3)."""
         if found != self.resource_id:
             remedy = f"give the connection of the registered one, or run: handfast resource add {self.name} ..."
             said = f"its id is {found or 'missing'}, expected {self.resource_id}"
@@ -174,7 +174,7 @@ class Branch(ABC):
 
     @abstractmethod
     def close(self) -> None:
-        """Closes the connection in the midst of whatever is under way (P21)."""
+        """Closes the connection, aborting any operation in progress (P21)."""
 
     @abstractmethod
     def blames(self, error: BaseException) -> bool:

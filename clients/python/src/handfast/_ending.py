@@ -37,11 +37,11 @@ from .errors import (
 
 R = TypeVar("R", wire.Rollback, wire.BranchRollback)
 
-# The time for the answer to the commit itself.
+# The timeout for the response to a commit request.
 ANSWERED_WITHIN = 60.0
-# After its connection was lost, a commit asks so long for its outcome. A server that restarts is back by then.
+# How long a commit polls for its outcome after losing its connection. This allows for a server restart.
 ASKED_FOR = 15.0
-# One question for an outcome waits so long at the server for a decision.
+# How long the server waits for a decision before it responds to an outcome query.
 OUTCOME_WAIT = 5.0
 
 PAUSE_MIN, PAUSE_MAX = 0.05, 2.0
@@ -58,7 +58,7 @@ LEAVE_IT = (
 
 
 class Ending:
-    """`session` began the transaction, and only its report decides (P11). Without an id nothing has begun."""
+    """Ends one transaction. Only a report on the original `session` decides it (P11). No ID means it never began."""
 
     def __init__(self, server: Server, session: Session | None, id: str | None, branches: list[Branch]) -> None:  # noqa: A002
         self.outcome = UNDECIDED
@@ -66,13 +66,13 @@ class Ending:
         self._session = session
         self._id = id or ""
         self._branches = branches
-        # How far it has come, for `recover`.
+        # The progress of the commit, which `recover` uses.
         self._is_asked = False
         self._deciding: Branch | None = None
         self._decision: Decision | None = None
 
     async def commit(self) -> None:
-        """Commits. Anything else is raised."""
+        """Commits, and raises an exception for any other outcome."""
         if self._session is None or not self._id:
             self.outcome = COMMITTED
             return
@@ -102,7 +102,7 @@ class Ending:
         self._conclude(outcome)
 
     async def _finish(self) -> tuple[wire.Commit, Branch | None]:
-        """Makes all branches ready. Returns the request for the commit, and the last resource."""
+        """Prepares or validates every branch. Returns the commit request and the last resource."""
         for branch in self._branches:
             if branch.is_given_away():
                 await self._roll_back_databases()
@@ -148,7 +148,7 @@ class Ending:
         return await self._ask_until(until) if outcome.state == "undecided" else outcome
 
     async def recover(self) -> None:
-        """Ends the transaction after an interrupt at any point of its end, and learns the outcome. Counts nothing."""
+        """Completes an interrupted commit or rollback and determines the outcome, without counting a failure."""
         if self._session is None or not self._id or self.outcome != UNDECIDED:
             return
         if self._is_asked or self._session.is_torn:
@@ -163,7 +163,7 @@ class Ending:
         self.outcome = await self._ask_until(time.monotonic() + ASKED_FOR) if self._is_asked else ROLLED_BACK
 
     def release(self) -> None:
-        """Gives the connections back. Without an outcome it closes them, so that the coordinator finds out (P21)."""
+        """Releases the connections. If the outcome is unknown, closes them so the coordinator can resolve it (P21)."""
         for branch in self._branches:
             if self.outcome == UNDECIDED and not branch.is_ended:
                 branch.close()
@@ -175,7 +175,7 @@ class Ending:
         self._server.keep(self._session)
 
     async def _ask_until(self, until: float) -> Outcome:
-        """Asks until it is decided."""
+        """Polls the coordinator until the transaction is decided."""
         pause = PAUSE_MIN
         while True:
             try:
@@ -211,7 +211,7 @@ class Ending:
             text = f"the transaction at {branch.name} was ended by a rollback of the program; {LEAVE_IT}"
             await self._tell_rollback(blame(text), text)
             return EndedByProgram(text, self._id)
-        # A refusal says nothing about the messages if the database is not well otherwise (P22).
+        # An error does not count against the messages if the database is unhealthy (P22).
         kind = wire.Blame.NONE if failure.kind == wire.Blame.MESSAGE and branch.is_lost else failure.kind
         await self._tell_rollback(blame(text, kind), text)
         is_retryable = failure.is_retryable and kind != wire.Blame.MESSAGE
@@ -254,14 +254,14 @@ class Ending:
 
 
 def understood(ask: R, session: Session) -> R:
-    """The rollback as the session's server understands it."""
+    """Adapts a rollback request to the server's protocol version."""
     if ask.blame and ask.blame.kind == wire.Blame.UNKNOWN and session.version < UNKNOWN_BLAME_SINCE:
         return dataclasses.replace(ask, blame=None)
     return ask
 
 
 async def tell_rollback(session: Session, ask: R) -> None:
-    """If the server does not hear it, it rolls back when it learns that the session is gone."""
+    """Requests a rollback. If the request is lost, the server rolls back when it detects the disconnect."""
     ask = understood(ask, session)
     with contextlib.suppress(RequestError):
         await (session.server if session.is_torn else session).ask(ask, wire.Done, ASKED_FOR)

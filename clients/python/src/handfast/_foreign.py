@@ -21,7 +21,7 @@ from .messages import Message, Received
 
 A = TypeVar("A", bound=wire.Answer)
 
-# Branches that one answer of `tpc_recover` has.
+# The page size of `tpc_recover`.
 PAGE = 1_000
 
 CANNOT_COMMIT = Outcome("rolled back", "the queues cannot commit; the branch is rolled back")
@@ -176,7 +176,7 @@ class Branch:
                 not_retryable_if_done(error, "the commit may have taken effect")
             raise
         except BaseException:
-            # The manager's next verb must not overtake this one.
+            # The transaction manager's next request must not overtake this one.
             run(session.settle())
             raise
         finally:

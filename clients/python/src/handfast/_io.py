@@ -25,7 +25,7 @@ T = TypeVar("T")
 
 READ_BYTES = 64 << 10
 
-# If the other side takes nothing for so long, it is gone.
+# The write timeout. A peer that accepts no data for this long is considered disconnected.
 WRITTEN_WITHIN = 30.0
 
 
@@ -45,11 +45,11 @@ class Owner(NamedTuple):
 
 
 class Stream(Protocol):
-    """A connection. Bytes that have come stay in `received` until somebody takes them."""
+    """A connection. Incoming bytes are buffered in `received` until they are consumed."""
 
     received: bytearray
     is_private: bool
-    """Nobody on the way can read it."""
+    """Whether the connection is safe from eavesdropping."""
 
     async def write(self, data: bytes) -> None: ...
 
@@ -57,7 +57,7 @@ class Stream(Protocol):
         """Waits for more bytes. Returns false if none came in time. Raises `Broken` if the connection is lost."""
 
     def is_open(self) -> bool:
-        """Whether the connection is still there, as far as this machine knows. Does not wait."""
+        """Whether the connection is still open, as far as this host can tell. Does not block."""
 
     def fileno(self) -> int:
         """The socket's descriptor, or -1 once it is closed."""
@@ -80,13 +80,13 @@ class Io(Protocol):
         """Waits until the socket can be read, or also written if `is_writing`. Raises a `TimeoutError`."""
 
     async def call(self, function: Callable[[], T]) -> T:
-        """Carries out a function that blocks."""
+        """Runs a blocking function."""
 
     async def shielded(self, work: Coroutine[Any, Any, None]) -> None:
         """Runs `work` to its end. If the task is cancelled meanwhile, the cancellation is raised afterwards."""
 
     def postpone(self, interrupt: BaseException) -> bool:
-        """Has a caught cancellation raised again at the task's next wait. Returns false for any other interrupt."""
+        """Re-raises a caught cancellation at the task's next `await`. Returns false for any other interrupt."""
 
     def lock(self) -> AbstractAsyncContextManager[object]: ...
 
@@ -119,12 +119,12 @@ async def clean_up(io: Io, interrupt: BaseException, work: Coroutine[Any, Any, N
 
 
 def is_here(address: Any) -> bool:
-    """Whether the address of a socket's other side is on this machine."""
+    """Whether a socket's peer address is a loopback address."""
     return ipaddress.ip_address(address[0]).is_loopback
 
 
 def run(work: Coroutine[Any, Any, T]) -> T:
-    """Carries out a coroutine over `Blocking`."""
+    """Runs a coroutine that uses `Blocking` I/O to completion."""
     try:
         work.send(None)
     except StopIteration as done:
@@ -323,7 +323,7 @@ class Asyncio:
                 loop.remove_writer(fileno)
 
     async def call(self, function: Callable[[], T]) -> T:
-        # Nobody else may use the function's connection before it is done.
+        # The function needs exclusive use of its connection until it returns.
         return await _to_its_end(asyncio.get_running_loop().run_in_executor(None, function))
 
     async def shielded(self, work: Coroutine[Any, Any, None]) -> None:
@@ -350,7 +350,7 @@ class Asyncio:
 
 
 class AsyncioStream(asyncio.Protocol):
-    """Keeps its bytes itself, so that none are lost when a reader is cancelled."""
+    """Buffers incoming bytes itself, so that cancelling a reader loses no data."""
 
     def __init__(self) -> None:
         self.received = bytearray()

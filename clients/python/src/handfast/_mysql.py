@@ -30,10 +30,10 @@ NO_TABLE = 1146
 # The session's counters tell in which way a transaction has ended whose savepoint is gone.
 COUNTERS = "SHOW SESSION STATUS WHERE Variable_name IN ('Com_commit', 'Com_rollback', 'Handler_rollback')"
 
-# The place of the marker row's statement at the end, and of the commit.
+# The indexes of the marker row insert and of COMMIT among the commit statements.
 MARK, COMMIT = 2, 3
 
-# The database ends a session that is silent for the time of its transaction and this much longer.
+# The database closes a session that is idle for the transaction timeout plus this margin.
 WAIT_LONGER = 30
 
 
@@ -81,10 +81,10 @@ class MysqlBranch(Branch):
         return {row[0]: row[1] for row in (await self._run(COUNTERS)).rows}
 
     async def _note_settings(self) -> None:
-        """Notes how the session is, to set it so again at the end."""
+        """Records the session settings so that they can be restored when the transaction ends."""
         version, packet_bytes = (await self._do("SELECT VERSION(), @@max_allowed_packet")).row
         self.statement_bytes_max = int(packet_bytes)
-        # The variable for the access mode has another name at each of the two.
+        # MariaDB and MySQL use different names for the access mode variable.
         access = "tx_read_only" if "MariaDB" in version else "transaction_read_only"
         settings = await self._do(
             "SELECT CONCAT('SET SESSION autocommit = ', @@SESSION.autocommit, ', SESSION completion_type = ', "
@@ -98,7 +98,7 @@ class MysqlBranch(Branch):
         self._restore = list(settings.row)
 
     async def _check(self) -> None:
-        """Sets the session. Checks that this is the registered database (P3), takes writes and flushes each commit."""
+        """Configures the session. Checks that the database is the registered one (P3), writable and durable."""
         # PyMySQL has chosen the character set, and reads the answers in it.
         settings = RECIPE.text("session", "set").split("; ")
         await self._do(*(setting for setting in settings if not setting.startswith("SET NAMES")))
@@ -152,7 +152,7 @@ class MysqlBranch(Branch):
         return Decision(False, error)
 
     async def _read_outcome(self, sql: str) -> Decision:
-        """The row is there already. It is the coordinator's, or our own: a proxy has sent the commit again."""
+        """Handles an existing marker row, written by the coordinator or by a commit that a proxy sent twice."""
         run = await self._run(sql)
         outcome = None if run.error or not run.row else run.row[0]
         if outcome not in ("committed", "rolled_back"):
@@ -183,7 +183,7 @@ class MysqlBranch(Branch):
         return False
 
     async def _end(self) -> bool:
-        """Sets the session as it was. If that fails, the connection is closed."""
+        """Restores the session settings, and closes the connection if that fails."""
         if (await self._run(*self._restore)).error is None:
             return True
         self.close()
@@ -236,7 +236,7 @@ class MysqlBranch(Branch):
 
 
 def judge(run: Run) -> str:
-    """The meaning of the answers to the end."""
+    """Interprets the results of the commit statements."""
     if run.error is None:
         return "committed" if run.answered == COMMIT + 1 else "uncertain"
     number = mysql_number(run.error)

@@ -37,7 +37,7 @@ NOT_NULL = "23502"
 # because a pooler changes the sessions. The second is turned on inside the transaction, and so stays on after a commit.
 JOINED, WITNESS = "handfast.joined", "handfast.committed"
 
-# The number of statements in the last message, and the place of the marker row's among them.
+# The number of statements in the final query, and the index of the marker row insert.
 LAST, MARK = 5, 3
 
 Field = pq.DiagnosticField
@@ -64,7 +64,7 @@ class Error(NamedTuple):
 
     @property
     def is_of_statement(self) -> bool:
-        """PostgreSQL refused a statement and goes on. A pooler that lost its connection (08) knows nothing more."""
+        """Whether a statement failed but the session survived. A pooler's connection error (08) proves nothing."""
         return self.severity == "ERROR" and not self.code.startswith("08")
 
     @property
@@ -171,7 +171,7 @@ class PostgresBranch(Branch):
         self.is_ended = True
 
     async def _examine(self) -> None:
-        """Looks for reasons why the last message would fail: constraints, or a transaction that is another one."""
+        """Checks whether the final query would fail, because of a constraint or because another transaction is open."""
         table = self.joining.table(OUTCOME_TABLE)
         begun = RECIPE.text("condition", "is_begun")
         look = f"SELECT {begun}, pg_catalog.to_regclass({self._literal(table)}) IS NOT NULL"
@@ -197,10 +197,10 @@ class PostgresBranch(Branch):
                 return Decision(True)
         elif len(run.rows) < LAST - 1 and error.is_of_statement:
             if error.code == "23505" and (error.table, error.schema) == (OUTCOME_TABLE, self._bare_schema()):
-                # The coordinator's row stands there: the transaction is rolled back for ever (P12).
+                # The coordinator has written a rollback marker, so the transaction can never commit (P12).
                 await self.roll_back()
                 return Decision(False, "recovery had ended it before")
-            # The marker row is ours, so no message is to blame for its failure.
+            # A failure to write the marker row does not count against the messages.
             raise error.failure(is_of_work=not run.rows)
         self.close()
         # If the database said nothing, only the connection is known to be gone.
@@ -217,7 +217,7 @@ class PostgresBranch(Branch):
         if status == Status.IDLE and self._is_proved:
             return True
         if status == Status.ACTIVE:
-            # A statement that nobody waits for any more. Else its locks would outlive the connection.
+            # Cancel the abandoned statement, or its locks would outlive the connection.
             with contextlib.suppress(psycopg.Error):
                 self._connection.pgconn.get_cancel().cancel()
             self.close()
@@ -268,7 +268,7 @@ class PostgresBranch(Branch):
                 if result.ntuples:
                     run.row[:] = [self._text(result.get_value(0, column)) for column in range(result.nfields)]
         except (psycopg.Error, OSError) as error:
-            # Nobody knows how far the statements came. The database rolls back what it has not committed.
+            # It is unknown which statements ran. The database rolls back any uncommitted work.
             pgconn.finish()
             return run._replace(error=run.error or Error(str(error)))
         except BaseException:

@@ -29,18 +29,18 @@ CLIENT = "handfast-python 0.1.0"
 # Programs compare `Refused.code` with the codes of version 3, which this client spoke first.
 RELEASED_CODES = {23: 8, 25: 8, ACCESS_DENIED: 1}
 
-# The variable with the key of the user, if the server has users.
+# The environment variable that holds the API key.
 KEY = "HANDFAST_KEY"
 
 USUAL_PORTS = {"http": 80, "https": 443}
 
 CONNECT_WITHIN = 5.0
-# The server sends heartbeats at this interval. If it misses three, it is gone.
+# The server's heartbeat interval. After three missed heartbeats, the connection is considered lost.
 HEARTBEAT = 10.0
 SILENCE_MAX = 3 * HEARTBEAT
 # A wait that can be withdrawn checks for that at this interval.
 POLL = 0.25
-# An interrupted call waits so long for the answer to its request, and so long if the request may not have left.
+# How long an interrupted call waits for its response. The shorter time applies if the request may not have been sent.
 SETTLED_WITHIN, SETTLED_SOON = 15.0, 2.0
 # The server closes a connection that sends a larger request.
 REQUEST_BYTES_MAX = 16 << 20
@@ -51,11 +51,11 @@ IDLE_MAX = 100
 
 
 class Withdrawn(Exception):
-    """The caller does not want the answer any more. The request is still open at the server."""
+    """The caller no longer wants the response. The request is still pending on the server."""
 
 
 class Pool:
-    """The idle sessions of one process and event loop. It has no lock, which a fork or a finalizer could find taken."""
+    """The idle sessions of one process and event loop. Lock-free, because a fork or finalizer could deadlock."""
 
     def __init__(self) -> None:
         self.idle: deque[Session] = deque()
@@ -119,7 +119,7 @@ class Server:
         return self._pools[owner]
 
     async def ask(self, ask: wire.Ask, kind: type[A], within: float | None = None) -> A:
-        """Asks something that belongs to no session."""
+        """Sends a request that is not tied to a particular session."""
         session = await self.session()
         try:
             return await session.ask(ask, kind, within)
@@ -127,7 +127,7 @@ class Server:
             self.keep(session)
 
     async def connect(self) -> Session:
-        """A client stays the same user when the variable changes. It takes the new key once its own is refused."""
+        """Connects with the key accepted earlier. A changed `HANDFAST_KEY` is used only once that key is refused."""
         current = os.environ.get(KEY, "").strip()
         if self._key and current and current != self._key:
             with contextlib.suppress(Refused):
@@ -160,7 +160,7 @@ class Server:
         return session
 
     def keep(self, session: Session) -> None:
-        """Takes a session that nobody uses any more."""
+        """Returns a session to the idle pool."""
         pool = self._pools.get(session.owner)
         if pool and len(pool.idle) < IDLE_MAX and not session.owner.is_gone and session.is_fit():
             pool.idle.append(session)
@@ -182,7 +182,7 @@ class Call:
 
 
 class Session:
-    """One caller uses it at a time."""
+    """A connection to the server, used by one caller at a time."""
 
     def __init__(self, server: Server, stream: Stream) -> None:
         self.server = server
@@ -203,7 +203,7 @@ class Session:
             "Connection: upgrade",
             "Upgrade: handfast",
         ]
-        # A key never travels in clear.
+        # The API key is never sent over an insecure connection.
         if key and self._stream.is_private:
             lines.append(f"Authorization: Bearer {key}")
         request = "\r\n".join([*lines, "", ""])
@@ -226,7 +226,7 @@ class Session:
 
     def _check_upgrade(self, head: bytes) -> None:
         status, line = head.split(b" ")[1:2], head.split(b"\r\n")[0].decode("latin-1")
-        # Our servers say the reason in the header of gRPC.
+        # A Handfast server reports the reason in the `grpc-message` header.
         found = re.search(rb"\r\ngrpc-message: *([^\r]*)", head, re.IGNORECASE)
         reason = unquote_to_bytes(found[1]).decode("utf-8", "replace") if found else None
         if status in ([b"401"], [b"403"]):
@@ -237,7 +237,7 @@ class Session:
             raise Unreadable(f"{self.server.url} is no Handfast server: it answered {line!r}")
 
     async def ask(self, ask: wire.Ask, kind: type[A], within: float | None = None) -> A:
-        """Sends a request and waits for its answer. `within`: after this many seconds the connection is given up."""
+        """Sends a request and waits for the response. Abandons the connection after `within` seconds."""
         return await self.ask_either(ask, kind, kind, within)
 
     async def ask_either(
@@ -260,7 +260,7 @@ class Session:
         return answer
 
     def has_sent(self, ask: wire.Ask) -> bool:
-        """Whether `ask` is the last request, and may have left."""
+        """Whether `ask` is the most recent request and may have been sent."""
         return self._last is not None and self._last.ask is ask
 
     def late_answer(self, ask: wire.Ask) -> wire.Answer | None:
@@ -290,7 +290,7 @@ class Session:
 
     @property
     def is_torn(self) -> bool:
-        """An interrupt has cut a write, so the server may have half a request. No other one can follow it."""
+        """Whether an interrupted write may have left a partial request, which makes the connection unusable."""
         return not all(call.is_written for call in self._unanswered.values())
 
     async def _send(self, ask: wire.Ask) -> Call:
@@ -333,7 +333,7 @@ class Session:
                 raise self._lost("no answer in time")
 
     def _take(self) -> None:
-        """Gives the replies that have come whole to their calls. A message without frames is a heartbeat."""
+        """Dispatches complete replies to their calls. A message without frames is a heartbeat."""
         received = self._stream.received
         try:
             while received:
@@ -360,7 +360,7 @@ class Session:
             raise self._unreadable(str(error)) from error
 
     def is_fit(self) -> bool:
-        """Whether another transaction may use it. Nobody reads between requests, so the heartbeats have gathered."""
+        """Whether the session can be reused. Heartbeats accumulate while it is idle, because nothing reads them."""
         # An idle session does not hold on to the bodies of its last request.
         self._last = None
         if self._is_closed or self._unanswered or not self._stream.is_open():

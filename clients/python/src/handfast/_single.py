@@ -18,7 +18,7 @@ MESSAGES_MAX = 1_000
 
 
 def not_retryable_if_done(error: RequestError, effect: str) -> None:
-    """Marks the error of a request that commits by itself: repeating it could do the work twice."""
+    """Marks the error of an auto-commit request as not retryable if the request may have taken effect."""
     if error.may_have_happened:
         error.is_retryable = False
         error.args = (f"{error}; {effect}",)

@@ -25,7 +25,7 @@ FULL, EXTRA = 2, 3
 BEGUN = "SAVEPOINT handfast_begun"
 IS_BEGUN = "RELEASE handfast_begun"
 
-# A number of the connection that is raised inside the transaction, and so stays raised only if somebody commits.
+# A per-connection counter that is incremented inside the transaction. The increment survives only a commit.
 WITNESS = "PRAGMA temp.user_version"
 
 
@@ -107,7 +107,7 @@ class SqliteBranch(Branch):
             raise JoinError(f"{self.name} would not be flushed: synchronous is {found}, {self._synchronous} expected")
 
     async def _patiently(self, sql: str, within: float) -> None:
-        """Tries again while others hold a lock. SQLite's own wait would stop all tasks of asyncio, even the holder."""
+        """Retries while the database is locked. SQLite's busy wait would block all tasks, including the lock holder."""
         until, pause = time.monotonic() + within, 0.001
         timeout = self._rows("PRAGMA busy_timeout")[0][0]
         self._run("PRAGMA busy_timeout = 0")
@@ -132,7 +132,7 @@ class SqliteBranch(Branch):
         except sqlite3.ProgrammingError as error:  # The connection belongs to another thread.
             raise Failure(str(error), Blame.UNKNOWN, is_retryable=False) from error
         except (sqlite3.Error, JoinError) as error:
-            # The row is ours, so no message is to blame for its failure.
+            # A failure to write the marker row does not count against the messages.
             raise Failure(str(error)) from error
 
     def _check_begun(self) -> None:

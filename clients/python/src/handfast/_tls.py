@@ -13,17 +13,17 @@ PREFIX = "sha256:"
 CERTIFICATE_BYTES_MAX = 64 << 10
 CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----")
 
-# Places in the DER form of a certificate (RFC 5280): what stands before the public key in its signed part.
+# The layout of a DER certificate (RFC 5280): the fields that precede the public key in the signed part.
 VERSION_TAG = 0xA0
 FIELDS_BEFORE_KEY = 5
 
 
 class Distrusted(Exception):
-    """The server is not the one that was meant."""
+    """The server's identity could not be verified."""
 
 
 class Trust:
-    """The servers that a client believes. `fingerprint`: the part of the URL behind `#`, which may be empty."""
+    """Defines which servers the client trusts. `fingerprint` is the URL fragment, which may be empty."""
 
     def __init__(self, fingerprint: str) -> None:
         if fingerprint and not re.fullmatch(PREFIX + "[0-9a-fA-F]{64}", fingerprint):
@@ -32,7 +32,7 @@ class Trust:
         self._context = None if fingerprint else ssl.create_default_context()
 
     async def context(self, io: Io, host: str, port: int, within: float) -> ssl.SSLContext:
-        """The settings of a protected connection. The first call fetches the certificate that the fingerprint names."""
+        """Returns the TLS context. The first call fetches the certificate that the fingerprint identifies."""
         if self._context is None:
             authority = await _fetch_authority(io, host, port, within)
             found = fingerprint(ssl.PEM_cert_to_DER_cert(authority))
@@ -50,7 +50,7 @@ class Trust:
 
 
 async def _fetch_authority(io: Io, host: str, port: int, within: float) -> str:
-    """Asks the server for the certificate of its authority. Nothing is believed yet, and nothing secret is sent."""
+    """Fetches the server's CA certificate over an unverified connection, without sending any secrets."""
     anybody = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     anybody.check_hostname = False
     anybody.verify_mode = ssl.CERT_NONE
@@ -64,7 +64,7 @@ async def _fetch_authority(io: Io, host: str, port: int, within: float) -> str:
             if not await stream.read(until - time.monotonic()):
                 raise TimeoutError("no answer in time")
     except Broken:
-        # A server that drops the connection without a word is restarting or overloaded.
+        # A server that closes the connection without responding is restarting or overloaded.
         if not stream.received:
             raise
         found = None
@@ -96,7 +96,7 @@ def fingerprint(certificate: bytes) -> str:
 
 
 def _element(der: bytes, at: int) -> tuple[int, int, int]:
-    """The element at a place: its tag, where its content begins, and where it ends."""
+    """Parses the DER element at an offset. Returns its tag and the start and end of its content."""
     head = der[at : at + 2]
     if len(head) < 2:
         raise Distrusted("the server's authority has a malformed certificate")

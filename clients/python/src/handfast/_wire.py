@@ -15,7 +15,7 @@ VARINT, FIXED64, BYTES, FIXED32 = 0, 1, 2, 5
 
 
 class Malformed(ValueError):
-    """Bytes that are no message."""
+    """The bytes are not a valid protocol message."""
 
 
 class Field(NamedTuple):
@@ -168,7 +168,7 @@ def varint(value: int) -> bytes:
 
 
 def read_varint(encoded: bytes | bytearray, at: int) -> tuple[int, int]:
-    """The number that begins at `at`, and the place behind it. An `IndexError` says that its end is missing."""
+    """Decodes the varint at `at`. Returns its value and the next offset, or raises `IndexError` if it is truncated."""
     value = shift = 0
     while shift < 70:
         byte = encoded[at]
@@ -495,7 +495,7 @@ ANSWERS: dict[int, type[Answer]] = {answer.ANSWERS: answer for answer in Answer.
 
 
 def frames(request_id: int, ask: Ask) -> bytes:
-    """A message of the session with one request, behind its length."""
+    """Encodes one request as a length-prefixed session message."""
     frame = varint(1 << 3 | VARINT) + varint(request_id) + _within(2, _within(ask.ASKS, ask.encode()))
     message = _within(1, frame)
     return varint(len(message)) + message

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 # The time limit of a transaction, which the server has as well.
 TIMEOUT = 60.0
 
-# A join gives up so long before the transaction's time is up. Else a busy database would count against the messages.
+# A join times out this long before the transaction does, so that a busy database does not count against the messages.
 JOIN_MARGIN = 2.0
 
 HAS_ENDED = "this transaction has ended; begin another one"
@@ -83,7 +83,7 @@ class Work:
         async with self._turn():
             session = await self._enter()
             if self._name is None:
-                # The time of the transaction begins with its first message.
+                # The transaction timeout starts when the first message is received.
                 seconds, ask.begin = self._timeout if wait is None else wait, wire.Begin(self._timeout_ms())
             else:
                 seconds = self._seconds_left() if wait is None else min(wait, self._seconds_left())
@@ -123,7 +123,7 @@ class Work:
         return error
 
     async def _undo_first_receive(self, session: Session, ask: wire.Receive) -> None:
-        """Puts the message back, if one was taken. The transaction is as new then."""
+        """Returns the received message, if any, to its queue, and resets the transaction to its initial state."""
         try:
             await session.settle_receive(ask)
             answer = session.late_answer(ask)
@@ -255,7 +255,7 @@ class Work:
         return not self._turns or self._turns[0][0] == self._server.io.owner()
 
     def _turn(self) -> AbstractAsyncContextManager[object]:
-        """Every call begins here."""
+        """Acquires the lock that serializes calls on this transaction."""
         if not self._turns:
             # If two threads come here at once, both use the first entry.
             self._turns.append((self._server.io.owner(), self._server.io.lock()))
@@ -267,7 +267,7 @@ class Work:
         return lock
 
     def _last_turn(self) -> AbstractAsyncContextManager[object]:
-        """The turn of the end. A receive that still waits gives way to it."""
+        """Acquires the call lock for a commit or rollback, preempting a receive that is still waiting."""
         turn = self._turn()
         self._is_ending = True
         return turn
