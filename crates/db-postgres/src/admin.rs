@@ -11,7 +11,7 @@ use tokio_postgres::{Client, Error, SimpleQueryMessage};
 
 use crate::connect::{Connected, Target, config_of, connect};
 
-/// Between two looks.
+/// The polling interval.
 const PAUSE: Duration = Duration::from_millis(20);
 
 const PREPARED: &str = "select gid from pg_prepared_xacts where database = current_database()";

@@ -12,20 +12,21 @@ pub const LOCK_HEARTBEAT: Duration = Duration::from_secs(2);
 pub const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub const LOCK_HOLDER_WAIT: Duration = Duration::from_secs(5);
 
-/// Between two looks whether a session waits for a lock. Only work that was cut off before is looked at.
+/// The interval between checks for lock waits. Only work that has timed out before is monitored.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// An idle connection older than this is closed, because firewalls forget silent connections.
+/// Idle connections are closed after this time, because firewalls drop inactive connections.
 pub const IDLE_CONNECTION_AGE_MAX: Duration = Duration::from_secs(300);
 
-/// The values of a statement have few combinations of types. If they have more, their SQL is made anew.
+/// The cache size for a statement's combinations of value types, which are normally few. SQL for further combinations
+/// is regenerated.
 pub const CACHED_QUERIES_MAX: usize = 1_000;
 
 /// The search for the types of a statement's parameters ends after this many refusals. Each is a round trip, and a line in the
 /// database's log.
 pub const TYPINGS_TRIED_MAX: usize = 1_000;
 
-/// One step of that search gives another type to this many parameters, such as the arguments of a function.
+/// The maximum number of parameters, such as a function's arguments, that one step of the type search changes.
 pub const RETYPED_AT_ONCE_MAX: usize = 32;
 
 /// PostgreSQL's limit for the dimensions of an array.

@@ -14,12 +14,12 @@ pub fn share(end: Instant, left: usize) -> Instant {
     now + end.saturating_duration_since(now) / u32::try_from(left).unwrap_or(u32::MAX)
 }
 
-/// Tries `open` at the addresses of `HOST:PORT` in turn. Returns the first success, else the last failure. The second argument of
-/// `open` tells whether there is only one address.
+/// Calls `open` for each address of `HOST:PORT` in turn, and returns the first success or the last failure. The second
+/// argument of `open` is true if there is only one address.
 ///
 /// # Errors
 ///
-/// Those of `open`. A name without an address and a silent address are I/O errors.
+/// Returns the error of `open`, or an I/O error if the name does not resolve or an address times out.
 pub async fn open_first<T, E, F>(
     host_and_port: &str,
     within: Duration,

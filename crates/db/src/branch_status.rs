@@ -18,7 +18,7 @@ const LOOK_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct BranchStatus {
     /// The outcome in the marker row.
     pub marker: Option<Outcome>,
-    /// Its branch is prepared, and waits for the decision.
+    /// The transaction's branch is prepared and awaits the decision.
     pub is_prepared: bool,
 }
 

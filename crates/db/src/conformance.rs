@@ -16,7 +16,7 @@ pub use cases::{marker, two_phase};
 /// An application, on its own connection to the database that the driver is for.
 #[async_trait]
 pub trait Client: Send + Sync {
-    /// Empties the table of outcomes. The rows of the coordinators and of the resource stay.
+    /// Empties the outcome table, but keeps the coordinator and resource rows.
     async fn reset(&self);
 
     /// Begins, inserts the row `(gtrid, 'committed')`, and leaves the transaction open. Another that is open is rolled back.
@@ -25,7 +25,7 @@ pub trait Client: Send + Sync {
     /// Inserts the row in the open transaction.
     async fn mark(&self, id: GlobalId) -> Written;
 
-    /// Runs a statement that fails in the open transaction. The application goes on as if nothing had happened (P6).
+    /// Runs a failing statement in the open transaction and ignores the error (P6).
     async fn fail(&self);
 
     /// Ends the transaction that [`Client::write`] left open. No database reports an error, even if the actual outcome
@@ -56,7 +56,7 @@ pub trait Client: Send + Sync {
     async fn prepare_foreign(&self, name: &str);
     async fn is_prepared(&self, name: &str) -> bool;
 
-    /// Ends a prepared branch by hand, as an operator can.
+    /// Resolves a prepared branch manually, as an operator would.
     async fn end_by_hand(&self, xid: &Xid, outcome: Outcome);
 
     /// Every marker row, in the order of its gtrid.

@@ -27,7 +27,7 @@ impl Finding {
         Finding { ok: false, what: what.into(), remedy: Some(remedy.into()) }
     }
 
-    /// The good finding if `holds`, else the bad one with its remedy.
+    /// Returns the `good` finding if `holds`, and otherwise the `wrong` finding with its remedy.
     pub fn when(holds: bool, good: impl Into<String>, wrong: impl Into<String>, remedy: impl Into<String>) -> Finding {
         if holds { Finding::good(good) } else { Finding::bad(wrong, remedy) }
     }

@@ -20,7 +20,7 @@ pub struct Registration<'a> {
     pub identity: Identity,
 }
 
-/// A resource that is ready to be registered, and what its owner should know about it.
+/// A resource that is ready to be registered, with notes for its administrator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Installed {
     pub resource: Resource,

@@ -28,7 +28,7 @@ pub enum RollbackCause {
     /// A call was dropped before it completed. Its effect is unknown, so the transaction cannot commit.
     #[error("{call} was cancelled before it completed")]
     Cancelled { call: &'static str },
-    /// This client could not begin its work at the database.
+    /// The client could not start its branch in the database.
     #[error("{resource} could not be used: {error}")]
     Enlist { resource: ResourceName, error: String },
 }
@@ -95,7 +95,7 @@ impl BranchFailure {
         BranchFailure { cause, blame: Blame::None, refused: None }
     }
 
-    /// Whether a call was cancelled. It may still be under way on its connection.
+    /// Whether a call was cancelled. The call may still be running on its connection.
     pub fn is_cancelled(&self) -> bool {
         matches!(self.cause, RollbackCause::Cancelled { .. })
     }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use serde_json::value::RawValue;
 
-/// A JSON value, as each database binds it in its own way.
+/// A JSON value, which each database binds by its own rules.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Value<'a> {
     kind: ValueKind,

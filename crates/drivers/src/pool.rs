@@ -18,7 +18,7 @@ use super::registration::{examine, install};
 /// fails only the affected call.
 pub struct Drivers {
     secrets: Secrets,
-    /// Locked to look a driver up, never over an await.
+    /// Locked only for a lookup, never across an await.
     ready: Mutex<BTreeMap<ResourceName, Ready>>,
 }
 

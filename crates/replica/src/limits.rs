@@ -36,11 +36,11 @@ pub(crate) const APPLIES_QUEUED_MAX: u64 = 64;
 /// Entries handed to the state machine in one call: amortises the round trip to its thread.
 pub(crate) const APPLY_ENTRIES_MAX: usize = 1024;
 
-/// Payload bytes handed to the state machine in one call: one of its batches stays a few MiB even
-/// when the entries are large (a single larger entry goes alone).
+/// The maximum payload bytes passed to the state machine in one call, which keeps its batches to a few MiB. A larger
+/// entry is passed alone.
 pub(crate) const APPLY_BYTES_MAX: usize = 4 << 20;
 
-/// Bytes read from the log at once: what apply and replay hold in memory beside the log's cache.
+/// The maximum bytes per log read. This bounds the memory that apply and replay use in addition to the log's cache.
 pub(crate) const READ_BYTES_MAX: usize = 4 << 20;
 
 /// The largest record without its payload (log id, vote, membership). It bounds decoding when a length field is

@@ -13,10 +13,10 @@ pub const STATE_MEMTABLE: usize = 16 * MIB;
 /// only a tombstone on disk.
 pub const MESSAGES_MEMTABLE: usize = 32 * MIB;
 
-/// Memtable of the bodies that are stored apart from their messages. A body comes in pieces of at most 256 KiB.
+/// The memtable size for bodies that are stored separately from their messages, in chunks of at most 256 KiB.
 pub const BODIES_MEMTABLE: usize = 16 * MIB;
 
-/// One memtable that is written, and one that is flushed. A writer that is faster than the disk has to wait.
+/// One active memtable and one being flushed. A writer that outpaces the disk blocks.
 pub const MEMTABLES_PER_FAMILY: i32 = 2;
 
 /// RocksDB flushes when the active memtables together reach this size. It is below the sum of the three, so that no

@@ -98,7 +98,7 @@ fn directory(dir: &Path, action: &'static str) -> impl FnOnce(io::Error) -> Open
     move |cause| OpenError::Directory { dir, action, cause }
 }
 
-/// Turns RocksDB's error into one that tells the user what to do.
+/// Converts a RocksDB error into an error with a remedy.
 fn classify(dir: &Path, error: &Error) -> OpenError {
     let cause = error.to_string();
     let dir = dir.to_path_buf();

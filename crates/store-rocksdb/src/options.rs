@@ -60,7 +60,7 @@ pub fn families() -> Vec<ColumnFamilyDescriptor> {
     shape.set_num_shard_bits(limits::BLOCK_CACHE_SHARD_BITS);
     let cache = Cache::new_lru_cache_opts(&shape);
     let ours = Family::ALL.into_iter().map(|each| ColumnFamilyDescriptor::new(name(each), family(each, &cache)));
-    // RocksDB insists on a family of this name; it stays empty.
+    // RocksDB requires a default column family. It stays empty.
     ours.chain([ColumnFamilyDescriptor::new(rocksdb::DEFAULT_COLUMN_FAMILY_NAME, Options::default())]).collect()
 }
 
@@ -82,7 +82,7 @@ fn family(family: Family, cache: &Cache) -> Options {
     table.set_partition_filters(true);
     table.set_metadata_block_size(limits::METADATA_BLOCK);
     if family == Family::State {
-        // Messages and bodies get no filter: they are only looked up if they exist, so it would always say yes.
+        // Messages and bodies have no Bloom filter: only existing keys are looked up, so a filter would always match.
         table.set_bloom_filter(limits::STATE_FILTER_BITS, false);
     }
     let mut options = Options::default();
@@ -99,7 +99,7 @@ fn family(family: Family, cache: &Cache) -> Options {
     options
 }
 
-/// No write goes to RocksDB's own log (D1).
+/// Write options that disable RocksDB's own write-ahead log (D1).
 pub fn write() -> WriteOptions {
     let mut options = WriteOptions::default();
     options.disable_wal(true);

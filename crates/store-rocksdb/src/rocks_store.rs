@@ -78,7 +78,7 @@ impl Store for RocksStore {
             }
             entries.next();
         }
-        // A bad block ends the iteration just as the last key does. Only the status tells the difference (P29).
+        // A corrupt block ends the iteration just like the last key. Only the status distinguishes the two (P29).
         entries.status().map_err(|error| failed("scan", family, &error))
     }
 

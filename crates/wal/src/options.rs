@@ -6,7 +6,7 @@ use crate::limits::{CACHE_BYTES_DEFAULT, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MA
 /// The settings of a log. They may change between restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogOptions {
-    /// Size of the segments that are made from now on.
+    /// The size of newly created segments.
     pub segment_bytes: u64,
     /// Payload bytes of recent entries that are kept in memory. Entries that are not written yet are always kept, in
     /// addition.

@@ -13,7 +13,7 @@ use crate::limits::POLL_INTERVAL;
 
 const IS_BLOCKED: &str = "select cardinality(pg_catalog.pg_blocking_pids($1)) > 0";
 
-/// It never ends by itself. If the database cannot be asked, nothing is found.
+/// Polls until it is dropped. If the database cannot be queried, no waits are recorded.
 pub(super) async fn watch_for_locks(resource: &Arc<Resource>, backend: i32, waits: &LockWaits) -> Infallible {
     if let Ok(connection) = PostgresConnection::connect(resource).await {
         while let Ok(row) = connection.client().query_typed_one(IS_BLOCKED, &[(&backend, Type::INT4)]).await {

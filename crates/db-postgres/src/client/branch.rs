@@ -24,8 +24,8 @@ use super::pool::PostgresPool;
 use super::statement_errors::is_statement_error;
 use crate::values::Query;
 
-/// Makes a wait for a lock fail before the statement is cut off: after half of the statement's time. The session's own limits
-/// count too.
+/// Limits lock waits to half of the statement's time, so that they fail before the statement times out. The session's
+/// own limits still apply.
 const WAIT_LESS_FOR_LOCKS: &str = "\
     select set_config('lock_timeout', longest::text, true) from ( \
         select greatest(1, ceil(min(span)))::int8 as longest from ( \
@@ -88,7 +88,7 @@ pub struct PostgresBranch {
     failure: Option<BranchFailure>,
     /// The stage that the last statement has reached.
     stage: StatementStage,
-    /// The time of the database's last answer.
+    /// When the database last responded.
     last_response: Instant,
     /// A statement has begun and not ended. If the next call finds it so, the statement was cancelled.
     is_running: bool,
@@ -260,12 +260,13 @@ impl PostgresBranch {
         }
     }
 
-    /// Whether its commit is expected to succeed: the database answered just now, and the session only read and wrote rows.
+    /// Whether the commit is expected to succeed: the database responded recently, and the session has only read and
+    /// written rows.
     fn is_expected_sound(&self) -> bool {
         self.last_response.elapsed() < DATABASE_HEARD_WITHIN && self.connection().is_plain()
     }
 
-    /// Hands over the connection for the end of the transaction. The flag tells whether the transaction has yet to begin there.
+    /// Releases the connection for ending the transaction. The flag is true if BEGIN has not been sent yet.
     fn into_connection(mut self) -> (PostgresConnection, bool) {
         (self.connection.take().expect("only this and drop take it"), self.is_due)
     }
@@ -322,7 +323,8 @@ impl DatabaseBranch for PostgresBranch {
             let done = DoneBranch::new(connection, pool, id, is_due, is_examined).await?;
             return Ok(Finished::Last(Box::new(done)));
         }
-        // PREPARE itself finds what is wrong. The examination only looks whether the session has lost the marker row's statement.
+        // PREPARE detects other problems itself. The check only tests whether the session has lost the prepared marker
+        // statement.
         let is_examined = pool.idle.is_examined() && connection.is_plain();
         DoneBranch::new(connection, pool, id, is_due, is_examined).await?.prepare().await?;
         Ok(Finished::Prepared)
@@ -343,7 +345,7 @@ impl DatabaseBranch for PostgresBranch {
 }
 
 impl PostgresBranch {
-    /// The number by which PostgreSQL knows the session. It is asked before the transaction begins there.
+    /// Returns the session's backend process id, which is queried before the transaction begins.
     async fn session(&mut self) -> Result<i32, PostgresStatementError> {
         self.is_running = true;
         let response = self.connection().client().query_typed_one("select pg_catalog.pg_backend_pid()", &[]).await;
@@ -381,9 +383,9 @@ impl PostgresBranch {
 
     async fn is_statement_error(&self, bound: &Bound<'_>, query: &Query, error: &PostgresStatementError) -> bool {
         match error {
-            // A value stands where PostgreSQL takes none.
+            // The statement has a parameter where PostgreSQL does not allow one.
             PostgresStatementError::Parameters { .. } => true,
-            // While it was read, the refusal itself tells.
+            // An error from parsing can be classified directly.
             PostgresStatementError::Database { cause, .. } if self.stage != StatementStage::Read => {
                 let Some(db_error) = cause.as_db_error() else { return false };
                 is_statement_error(self.connection().resource(), bound.statement, query, db_error).await
@@ -425,8 +427,8 @@ impl Drop for PostgresBranch {
     }
 }
 
-/// Finds the parameter that could not be written, if the error did not come from the database. The driver does not tell which
-/// errors are of this kind.
+/// Finds the parameter that could not be encoded, if the error did not come from the database. The driver does not
+/// identify such errors.
 fn unwritable(
     error: &tokio_postgres::Error,
     statement: &Statement,

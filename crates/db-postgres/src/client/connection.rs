@@ -22,20 +22,20 @@ use crate::connect::{ConnectError, Connected, Target, config_of, connect, connec
 use crate::limits::IDLE_CONNECTION_AGE_MAX;
 use crate::recipe::RECIPE;
 
-/// The name of the marker row's statement, prepared in a session of our own.
+/// The name of the prepared marker statement in sessions that Handfast opens.
 pub const MARK: &str = "handfast_mark";
 
 #[derive(Debug)]
 pub struct PostgresConnection {
     resource: Arc<Resource>,
     client: Client,
-    /// The task that moves the bytes. Aborting it closes the socket at once, whatever is under way.
+    /// The connection's I/O task. Aborting it closes the socket immediately, even during a request.
     driver: Option<AbortHandle>,
     tls: Option<Arc<ClientConfig>>,
-    /// Present on the application's own connection: where it goes afterwards.
+    /// Returns a lent connection to the application. `None` for other connections.
     lent: Option<oneshot::Sender<Client>>,
     statements: BTreeMap<String, Statement>,
-    /// Makes the session act as the user that it was checked with, whatever a statement has changed (`SET ROLE`).
+    /// SQL that restores the user with which the session was verified, undoing any `SET ROLE`.
     own_user: String,
     /// The session only read and wrote rows, so the next transaction finds it like a new one.
     is_clean: bool,
@@ -52,7 +52,8 @@ impl PostgresConnection {
         let Resource { address, passwords_bound, .. } = &**resource;
         let target = Target { resource: name, address, config: &config, passwords_bound: *passwords_bound };
         let connected = connect(target, &Secrets::from_environment(), DATABASE_CONNECT_WITHIN).await;
-        // The task ends when the client is dropped or the connection breaks; every call on the client tells of the latter.
+        // The task ends when the client is dropped or the connection breaks. Every later call reports a broken
+        // connection.
         let Connected { client, io, tls, .. } = connected.map_err(|error| not_connected(name, error))?;
         let mut connection = PostgresConnection::new(resource, client, Some(io.abort_handle()), None);
         connection.tls = tls;
@@ -155,7 +156,7 @@ impl PostgresConnection {
         Ok(())
     }
 
-    /// Cancels the statement that is under way, over a connection of its own.
+    /// Cancels the running statement over a separate connection.
     pub async fn cancel(&self) -> Result<(), Error> {
         let cancelling = self.client.cancel_token();
         match &self.tls {
@@ -225,8 +226,8 @@ impl PostgresConnection {
         &self.resource
     }
 
-    /// A statement may leave something in the session, so no other transaction gets it afterwards. Its prepared statements may be
-    /// gone (DEALLOCATE).
+    /// Marks the connection as not reusable, because a statement may leave session state behind or deallocate prepared
+    /// statements.
     pub fn mark_used_otherwise(&mut self) {
         self.is_clean = false;
         self.statements.clear();
@@ -244,14 +245,14 @@ impl PostgresConnection {
         }
         let statement = Box::pin(self.client.prepare(sql)).await?;
         if self.statements.len() >= STATEMENTS_KEPT_MAX {
-            // An application that makes a new text each time fills the list. Then it starts anew.
+            // An application that generates new SQL each time fills the cache, which is then cleared.
             self.statements.clear();
         }
         self.statements.insert(sql.to_owned(), statement.clone());
         Ok(statement)
     }
 
-    /// Whether its session is as it was made, as far as anybody knows.
+    /// Whether the session is in its initial state, as far as is known.
     pub fn is_plain(&self) -> bool {
         self.is_clean && self.lent.is_none()
     }
@@ -260,8 +261,8 @@ impl PostgresConnection {
         self.client.is_closed()
     }
 
-    /// For a connection whose transaction has ended for certain. A lent one goes back to the application. Any other is returned
-    /// if it is fit for the next transaction.
+    /// Releases a connection whose transaction has definitely ended. A lent connection goes back to the application;
+    /// any other is returned if it is reusable.
     pub fn end(mut self) -> Option<PostgresConnection> {
         if let Some(back) = self.lent.take() {
             // If the application no longer waits for it, it is closed.
@@ -295,7 +296,7 @@ impl PostgresConnection {
         }
     }
 
-    /// Closes it in the midst of whatever is under way (P21).
+    /// Closes the connection immediately, even during a request (P21).
     pub fn abort(self) {
         if let Some(driver) = self.driver {
             driver.abort();

@@ -38,8 +38,8 @@ pub struct DoneBranch {
 }
 
 impl DoneBranch {
-    /// Runs before the coordinator is asked. If the branch is examined, a failure that can be foreseen shows here. If `is_due`,
-    /// the branch had no statement yet and begins now.
+    /// Runs before the commit request to the coordinator. If the branch gets a pre-commit check, predictable failures
+    /// surface here. If `is_due`, the branch has run no statement yet and begins now.
     pub async fn new(
         mut connection: PostgresConnection,
         pool: Arc<PostgresPool>,
@@ -61,7 +61,7 @@ impl DoneBranch {
         match checked.await {
             Ok(Ok(())) => Ok(DoneBranch { connection, pool, id }),
             Ok(Err(failure)) => {
-                // Nothing is in doubt: the application's own connection goes back to it.
+                // Nothing is in doubt, so a lent connection can go back to the application.
                 drop(connection.roll_back().await);
                 Err(failure)
             }
@@ -92,7 +92,7 @@ impl DoneBranch {
             }
             Ok(Err(EndFailure::Failed(error))) => {
                 connection.abort();
-                // If the database said nothing, we only know that the connection is gone.
+                // Without an error from the database, all that is known is that the connection was lost.
                 Decision::Uncertain { error: error.as_db_error().map(|_| postgres_text(&error)) }
             }
             Ok(Err(EndFailure::Odd)) | Err(_) => {
@@ -102,8 +102,8 @@ impl DoneBranch {
         }
     }
 
-    /// Prepares a two-phase branch, which can then commit or roll back, whatever happens. After a failure it may be prepared all
-    /// the same, because only the answer was lost. The coordinator finds it by its name and rolls it back (P8).
+    /// Prepares a two-phase branch, which can then commit or roll back after any crash. The branch may be prepared even
+    /// after an error, if only the response was lost. The coordinator then finds it by name and rolls it back (P8).
     pub async fn prepare(self) -> Result<(), BranchFailure> {
         let resource = Arc::clone(self.connection.resource());
         let name = PreparedName { id: self.id, resource: resource.name.clone() };
@@ -125,7 +125,7 @@ impl DoneBranch {
             Err(_) => not_to_commit(&resource.name, format!("no response within {DATABASE_COMMIT_WITHIN:?}")),
         };
         self.connection.abort();
-        // A failure that a message is to blame for says nothing about the database.
+        // A failure caused by a message does not indicate a problem with the database.
         if failure.blame == Blame::None {
             self.pool.idle.has_failed();
         }
@@ -140,7 +140,7 @@ impl DoneBranch {
             (Ok(()), [_, _, _, 1, _]) => Ok(()),
             (Ok(()), _) => Err(EndFailure::Odd),
             (Err(error), [] | [_] | [_, _] | [_, _, _]) if is_of_statement(&error) => {
-                // The marker row is ours, so no message is to blame for its failure.
+                // Handfast writes the marker row, so its failure never counts against the message.
                 let fault = if run.rows.is_empty() { fault_of(&error) } else { Fault::World };
                 Err(EndFailure::LeftOff { error, fault })
             }
@@ -177,12 +177,12 @@ enum EndFailure {
     LeftOff { error: Error, fault: Fault },
     /// The final statement failed, or it is unknown which statement failed.
     Failed(Error),
-    /// The answers do not fit the statements.
+    /// The responses do not match the statements.
     Odd,
 }
 
-/// Looks for reasons why the last message would fail: constraints, a transaction that is not the one that was begun, a missing
-/// marker table. If the session has lost the marker row's prepared statement, the message will have the full text.
+/// Checks for conditions that would fail the final batch: violated constraints, a replaced transaction or a missing
+/// marker table. If the session has lost the prepared marker statement, the batch will use the full SQL text.
 async fn examine(connection: &mut PostgresConnection) -> Result<(), BranchFailure> {
     let resource = Arc::clone(connection.resource());
     let table = resource.table(marker::OUTCOME_TABLE);
@@ -223,8 +223,8 @@ fn not_to_commit(resource: &ResourceName, error: String) -> BranchFailure {
     BranchFailure::blameless(RollbackCause::Database { resource: resource.clone(), error })
 }
 
-/// Whether PostgreSQL refused a statement and goes on. If a pooler in between reports a lost connection, the transaction may have
-/// committed.
+/// Whether PostgreSQL rejected a statement and kept the session open. If a pooler reports a lost connection instead,
+/// the transaction may have committed.
 fn is_of_statement(error: &Error) -> bool {
     error.as_db_error().is_some_and(|db_error| {
         db_error.parsed_severity() == Some(Severity::Error) && !db_error.code().code().starts_with("08")

@@ -12,7 +12,7 @@ use crate::recipe::RECIPE;
 pub enum StatementStage {
     /// PostgreSQL was reading it. It had no value of a message yet.
     Read,
-    /// It ran, but PostgreSQL had read it earlier. The tables may have changed since.
+    /// The statement was executed from an earlier parse, and the tables may have changed since.
     RanFromBefore,
     Ran,
     /// The same for SET, TRUNCATE and others that take no values.
@@ -43,13 +43,13 @@ pub fn of_sqlstate(code: &str) -> Fault {
     }
 }
 
-/// The parts of a refusal that tell whose fault it is.
+/// The parts of a database error that determine its classification.
 #[derive(Debug, Clone, Copy)]
 pub struct Refusal<'e> {
     code: &'e str,
     /// The function inside of PostgreSQL that refused.
     routine: &'e str,
-    /// The error arose inside of a function or in a value, so the statement's own text is right.
+    /// The error arose in a function or a value, so the statement's own text is valid.
     is_inside: bool,
 }
 
@@ -104,7 +104,7 @@ impl Refusal<'_> {
             (StatementStage::Read, Fault::Message) => Fault::Statement,
             (StatementStage::Read, Fault::Unlisted) if begins(&RECIPE.blame.unlisted, self.code) => Fault::Statement,
             (StatementStage::Read, Fault::Cut) if self.code == FEATURE_NOT_SUPPORTED => Fault::Statement,
-            // It had no value of a message yet.
+            // No message value was bound yet.
             (StatementStage::Read, Fault::Unlisted) => Fault::World,
             // When PostgreSQL reads it again, it either works or is refused for good.
             (StatementStage::RanFromBefore, _) if is_of_text || is_stale_plan => Fault::World,
@@ -124,7 +124,7 @@ pub fn blame_of(error: &tokio_postgres::Error) -> Blame {
 /// Formats the error on one line, with its SQLSTATE, message and detail.
 pub fn postgres_text(error: &tokio_postgres::Error) -> String {
     let Some(db_error) = error.as_db_error() else {
-        // The driver's own words say only that something failed; why is in its cause.
+        // The driver's message is generic; the reason is in the error's source.
         let cause = std::error::Error::source(error);
         return cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"));
     };
@@ -161,7 +161,7 @@ mod tests {
     fn p22_a_statement_that_no_message_passes_is_told_from_a_value_that_does_not_fit() {
         use StatementStage::{End, Ran, RanFromBefore, RanWithoutValues, Read};
         let table = [
-            // Code, routine, whether it was said inside of a function or a value, stage.
+            // Code, routine, whether the error arose in a function or a value, stage.
             ("42P01", "parserOpenTable", false, Read, Fault::Statement),
             ("42P18", "exec_parse_message", false, Read, Fault::Statement),
             ("22P02", "pg_strtoint32", false, Read, Fault::Statement),

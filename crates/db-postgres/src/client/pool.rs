@@ -43,7 +43,7 @@ impl ConnectionPool for PostgresPool {
     }
 
     async fn is_healthy(&self, resource: &Arc<Resource>) -> bool {
-        // It is closed at once: each refused message may ask.
+        // Close the connection immediately, because every failed message may cause this check.
         PostgresConnection::connect(resource).await.is_ok()
     }
 }

@@ -12,8 +12,8 @@ use super::connection::PostgresConnection;
 use super::fault::Refusal;
 use crate::values::Query;
 
-/// Table and position of a column that gets a value from the statement alone: no default fills it, and no trigger before an insert. A
-/// partition stands for its whole table.
+/// Selects the table and position of a column that only the statement can fill, because it has no default and no BEFORE
+/// INSERT trigger. A partition is resolved to its whole table.
 const UNFILLED_COLUMN: &str = "\
     select relname::text, (select count(*)::int4 from pg_catalog.pg_attribute \
                            where attrelid = c.oid and attnum between 1 and a.attnum and not attisdropped) \
@@ -23,7 +23,7 @@ const UNFILLED_COLUMN: &str = "\
     join pg_catalog.pg_type t on t.oid = atttypid and typdefault is null \
     where not exists (select from pg_catalog.pg_trigger where tgrelid = refusing and tgtype & 7 = 7)";
 
-/// Whether PostgreSQL refuses the statement in this way whatever the message.
+/// Whether PostgreSQL would return this error for every message.
 pub(super) async fn is_statement_error(
     resource: &Arc<Resource>,
     statement: &Statement,

@@ -80,8 +80,8 @@ mod tests {
 
     use super::*;
 
-    /// A false server. It reads the greeting and sends `question` in pieces. Returns the client's answer and the cause of its
-    /// error.
+    /// Runs a fake server that reads the startup message and sends `question` in fragments. Returns the client's
+    /// response and the cause of its error.
     async fn answer_to(question: &'static [u8]) -> (Vec<u8>, String) {
         let (ours, mut theirs) = tokio::io::duplex(1 << 10);
         let server = tokio::spawn(async move {

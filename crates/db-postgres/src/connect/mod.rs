@@ -48,11 +48,11 @@ pub struct Target<'a> {
     pub address: &'a str,
     /// The same address, parsed, with the caller's own settings.
     pub config: &'a Config,
-    /// False for a resource that was registered before S13: it goes on getting any password, whatever its address.
+    /// False for a resource that was registered before S13, which still gets any password regardless of its address.
     pub passwords_bound: bool,
 }
 
-/// An open connection. Aborting `io` closes its socket at once, whatever is under way.
+/// An open connection. Aborting `io` closes its socket immediately, even during a request.
 #[derive(Debug)]
 pub struct Connected {
     pub client: Client,
@@ -81,7 +81,8 @@ pub enum ConnectError {
     NoServer,
 }
 
-/// If all servers are standbys, this gives a connection to the first of them. The caller sees that it cannot write, and says so.
+/// Connects to the first writable server. If all servers are standbys, it connects to the first, and the caller reports
+/// that the connection is read-only.
 pub async fn connect(target: Target<'_>, secrets: &Secrets, within: Duration) -> Result<Connected, ConnectError> {
     let servers = Server::all_of(target.config);
     let end = Instant::now() + within;
@@ -174,7 +175,8 @@ impl Search<'_> {
         Ok(ServerLogin { server, password, ignored, allows_cleartext, protection, tls, tls_failure })
     }
 
-    /// Returns the connection, and whether it takes writes. The only server is not asked, because there is no other to turn to.
+    /// Returns the connection and whether it is writable. A single server is not checked, because there is no
+    /// alternative.
     async fn open(
         &self,
         login: &ServerLogin<'_>,
@@ -204,7 +206,8 @@ impl ServerLogin<'_> {
     async fn open(&self, config: &Config, address: Option<SocketAddr>) -> Result<Connected, Error> {
         let Some(tls) = &self.tls else { return self.open_plain(config, address).await };
         let mode = self.protection.mode;
-        // Anybody on the way can answer a connection that only prefers TLS, so the rule about passwords holds inside it, too.
+        // A man in the middle can accept a connection that only prefers TLS, so the password rule also applies inside
+        // such a session.
         let handshake = Handshake::new(Arc::clone(tls), self.allows_cleartext || mode == Mode::Require);
         match mode {
             Mode::Disable => self.open_plain(config, address).await,
@@ -217,7 +220,8 @@ impl ServerLogin<'_> {
                 first => first,
             },
             Mode::Prefer => {
-                // The driver goes on in the same socket if the server has no TLS. There nothing would watch over the password.
+                // If the server has no TLS, the driver continues on the same socket, where nothing would protect the
+                // password.
                 let first = if self.allows_cleartext { SslMode::Prefer } else { SslMode::Require };
                 match self.open_tls(config, first, &handshake).await {
                     Err(failure) if handshake.has_begun() => match self.open_plain(config, address).await {
@@ -272,7 +276,7 @@ impl ServerLogin<'_> {
         let server = self.name();
         let name = server.clone();
         let io = tokio::spawn(async move {
-            // A call that waits for an answer learns of the loss from the client half. An idle connection may be lost unnoticed.
+            // A pending call gets the error from the client half. The loss of an idle connection may go unnoticed.
             if let Err(error) = connection.await {
                 debug!(server = %name, %error, "connection lost");
             }
@@ -281,7 +285,7 @@ impl ServerLogin<'_> {
     }
 }
 
-/// Of two attempts, the second one's error, unless it only says that `pg_hba.conf` has no line for that kind of connection.
+/// Returns the second attempt's error, unless it only says that `pg_hba.conf` has no entry for that kind of connection.
 fn more_telling(first: Error, second: Error) -> Error {
     if second.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION) { first } else { second }
 }

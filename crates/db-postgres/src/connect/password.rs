@@ -8,7 +8,7 @@ use handfast_protocol::{ResourceName, pgpass};
 /// The file that libpq reads if `PGPASSFILE` is not set.
 const PASSWORD_FILE: &str = if cfg!(windows) { "postgresql/pgpass.conf" } else { ".pgpass" };
 
-/// Finds the password to connect with. If there is none, that is no error: a database may not ask for one.
+/// Looks up the password. A missing password is not an error, because the database may not require one.
 pub async fn find(secrets: &Secrets, login: &Login<'_>) -> Result<Lookup, PasswordElsewhere> {
     let set = secrets.password_for(login.resource, "PGPASSWORD");
     if let Some((password, _)) = set.as_ref().filter(|_| login.may_use_variables) {
@@ -37,7 +37,7 @@ async fn password_file(secrets: &Secrets) -> Result<Option<String>, PasswordFile
 #[derive(Debug, Clone, Copy)]
 pub struct Login<'a> {
     pub resource: &'a ResourceName,
-    /// Every name that the server goes by, in the order of preference; one at least.
+    /// The server's names in order of preference. Never empty.
     pub hosts: &'a [String],
     pub port: u16,
     pub database: &'a str,
@@ -67,7 +67,8 @@ mod tests {
 
     use super::*;
 
-    /// Gives the password that is sent, or the reason why none is. One is in a variable, and perhaps one in the password file.
+    /// Returns the password that is sent, or the reason why none is. A variable holds a password, and with `in_file` so
+    /// does the password file.
     async fn sent(may_use_variables: bool, in_file: bool) -> String {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         writeln!(file, "{}:*:*:*:of the file", if in_file { "db.example" } else { "other" }).unwrap();

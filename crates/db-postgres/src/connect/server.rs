@@ -45,7 +45,7 @@ impl Server {
         self.port
     }
 
-    /// The name for people: a host, an IP address, or the directory of a socket.
+    /// Returns the display name: a host name, an IP address or a socket directory.
     pub fn name(&self) -> String {
         match (&self.host, self.ip) {
             (Some(Host::Tcp(name)), _) => name.clone(),
@@ -56,9 +56,9 @@ impl Server {
         }
     }
 
-    /// Its names in a password file, in the order of preference. A socket goes by its directory, and one in the default
-    /// directory also by `localhost`. For a resource that was registered before S13, every socket goes by `localhost`, as it did
-    /// then.
+    /// Returns the server's names in a password file, in order of preference. A socket matches its directory, and also
+    /// `localhost` if that is a default directory. For resources registered before S13, every socket still matches
+    /// `localhost`.
     pub fn names_in_password_file(&self, is_bound: bool) -> Vec<String> {
         let name = self.name();
         let is_localhost =
@@ -67,7 +67,7 @@ impl Server {
         [Some(name), is_localhost.then(|| "localhost".to_owned()), ip].into_iter().flatten().collect()
     }
 
-    /// Its IP addresses. A socket has none.
+    /// Resolves the server's IP addresses. A Unix socket has none.
     pub async fn addresses(&self) -> io::Result<Vec<SocketAddr>> {
         match (&self.host, self.ip) {
             (_, Some(ip)) => Ok(vec![SocketAddr::new(ip, self.port)]),
@@ -88,7 +88,7 @@ impl Server {
             Some(Host::Unix(directory)) => {
                 config.host_path(directory);
             }
-            // The driver makes no TLS without a host.
+            // The driver needs a host name for TLS.
             None => {
                 config.host(self.name());
             }

@@ -103,7 +103,7 @@ impl Settings {
         Ok(Settings { by_parameter, home: secrets.home() })
     }
 
-    /// An empty value stands for the default.
+    /// An empty value selects the default.
     pub fn get(&self, parameter: &str) -> Option<&Setting> {
         self.by_parameter.get(parameter).filter(|setting| !setting.value.is_empty())
     }

@@ -23,7 +23,7 @@ pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
     if let Err(failure) = looked.unwrap_or(Err(Failure::TimedOut)) {
         let again = again(target);
         let remedy = match &failure {
-            // These say the remedy themselves, in the words that a call would use.
+            // These errors already include their remedy, in the same wording as for a failed call.
             Failure::Address(_) | Failure::Authentication { .. } | Failure::NotConnected(_) => {
                 format!("then run: {again}")
             }
@@ -90,7 +90,7 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
     }
 }
 
-/// Whether a pooler gives our session, with our settings, to another client while we use it.
+/// Whether a pooler shares this session and its settings with other clients.
 async fn is_shared(
     session: &Session,
     address: &PostgresAddress,
@@ -220,7 +220,7 @@ async fn privilege(
     needed: &[&str],
     missing: &str,
 ) -> Result<Finding, Failure> {
-    // `has_table_privilege` with several names answers whether one of them is held, hence one question each.
+    // With several privileges, `has_table_privilege` tests whether any is held, so each needs its own call.
     const HELD: &str = "SELECT to_regclass($1) IS NOT NULL, \
          coalesce((SELECT bool_and(has_table_privilege(to_regclass($1), privilege)) \
          FROM unnest(string_to_array($2, ',')) AS privilege), false), current_user::text";

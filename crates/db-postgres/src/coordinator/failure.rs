@@ -33,7 +33,7 @@ pub enum Failure {
         ignored: Option<PasswordFileIgnored>,
         cause: tokio_postgres::Error,
     },
-    /// There is no connection, and PostgreSQL's words do not say why.
+    /// The connection failed, and PostgreSQL's message does not give the reason.
     #[error(transparent)]
     NotConnected(ConnectError),
     #[error("{}", postgres_words(.0))]
@@ -67,7 +67,8 @@ impl CallError for Failure {
     fn class(&self) -> Class {
         match self {
             Failure::WrongResource { found } => Class::Other { found: *found },
-            // Our statements name only our own tables. If one is missing, the database was emptied or exchanged (P3).
+            // These statements use only Handfast tables, so a missing table means that the database was emptied or
+            // replaced (P3).
             Failure::Postgres(error) if error.code().is_some_and(|code| code.code() == UNDEFINED_TABLE) => {
                 Class::Other { found: None }
             }
@@ -85,8 +86,8 @@ fn class(error: &tokio_postgres::Error) -> Class {
         return Class::Unreachable;
     };
     match code.code() {
-        // A lock that is held, a statement that ran out of time, a deadlock, a prepared transaction that another connection
-        // is finishing right now: the next attempt may find it otherwise.
+        // Transient errors that a retry may avoid: a held lock, a statement timeout, a deadlock, or a prepared
+        // transaction that another connection is completing.
         "55P03" | "57014" | "40001" | "40P01" | "55000" => Class::TimedOut,
         // Shutting down, starting up, dropped, no connection free.
         "57P01" | "57P02" | "57P03" | "57P04" | "57P05" | "53300" => Class::Unreachable,
@@ -95,7 +96,7 @@ fn class(error: &tokio_postgres::Error) -> Class {
     }
 }
 
-/// The server's own words with its SQLSTATE and hint; else every cause in turn.
+/// Formats an error as the server's message with its SQLSTATE and hint, or otherwise as its chain of causes.
 pub fn postgres_words(error: &tokio_postgres::Error) -> String {
     let Some(db_error) = error.as_db_error() else {
         return sources(error);

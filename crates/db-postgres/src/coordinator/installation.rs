@@ -44,7 +44,7 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
 
 struct Made {
     schema: String,
-    /// The tables that were missing and were made, with their schema.
+    /// The schema-qualified names of the tables that were created.
     tables: Vec<String>,
     resource_id: Uuid,
     verdict: AttachVerdict,
@@ -62,7 +62,7 @@ impl<E: Into<Failure>> From<E> for Stopped {
 }
 
 async fn make(mut session: Session, identity: Identity) -> Result<Made, Stopped> {
-    // The schema of the user's unqualified names. It is read before we set a search path of our own.
+    // Read the user's default schema before changing the search path.
     let row = session.client.query_typed_one("SELECT quote_ident(current_schema())", &[]).await?;
     let schema: String = row.try_get::<_, Option<String>>(0)?.ok_or(Failure::NoSchema)?;
     session.prepare_for_work().await?;
@@ -92,8 +92,9 @@ async fn make(mut session: Session, identity: Identity) -> Result<Made, Stopped>
 /// The key is "handfast" in ASCII.
 const ONE_AT_A_TIME: &str = "SELECT pg_advisory_xact_lock(x'68616e6466617374'::bigint)";
 
-/// Makes the missing tables. An existing table of the same name stays as it is, and [`Tables::probes`] tells whether it is ours.
-/// `IF NOT EXISTS` would need the right to create tables even if all of them exist, because an administrator made them.
+/// Creates the missing tables. An existing table is left unchanged, and [`Tables::probes`] checks whether it is a
+/// Handfast table. `IF NOT EXISTS` would require the CREATE privilege even if an administrator has already created all
+/// tables.
 async fn create_missing(transaction: &Transaction<'_>, tables: &Tables) -> Result<Vec<String>, Failure> {
     let mut made = Vec::new();
     for (table, create) in tables.create() {
@@ -106,7 +107,7 @@ async fn create_missing(transaction: &Transaction<'_>, tables: &Tables) -> Resul
     Ok(made)
 }
 
-/// The id that the database has, else a new one (P3).
+/// Returns the database's resource id, generating one if it has none (P3).
 async fn resource_id(transaction: &Transaction<'_>, tables: &Tables) -> Result<Uuid, Failure> {
     let row = match transaction.query_typed_opt(&tables.select_resource_id(), &[]).await? {
         Some(row) => row,

@@ -22,7 +22,8 @@ use super::shared::{attach, read_attachment};
 use super::tables::Tables;
 use crate::limits::{LOCK_HEARTBEAT, LOCK_HOLDER_WAIT, LOCK_POLL_INTERVAL};
 
-/// The name of the sessions that hold the lock: one for each process, which may know a database by several names.
+/// The name of the sessions that hold the lock. It is unique per process, because a process may register one database
+/// under several names.
 static PROCESS: LazyLock<String> = LazyLock::new(|| format!("{PRODUCT}{}", Uuid::now_v7().simple()));
 const PRODUCT: &str = "handfast ";
 
@@ -117,7 +118,7 @@ impl Lock {
         Ok(Lock { session, resource: resource.clone(), coordinator })
     }
 
-    /// Takes the lock. If another session has it, this looks whether that session is in use.
+    /// Acquires the lock. If another session holds it, checks whether that session is active.
     async fn wait(&self) -> Result<Holder, Failure> {
         let until = Instant::now() + LOCK_HOLDER_WAIT;
         let mut seen = None;
@@ -128,7 +129,7 @@ impl Lock {
             let key: [_; 1] = [(&self.key() as &(dyn tokio_postgres::types::ToSql + Sync), Type::INT8)];
             if let Some(row) = self.session.client.query_typed_opt(HOLDER, &key).await? {
                 let (name, used): (String, Option<String>) = (row.try_get(0)?, row.try_get(1)?);
-                // If a proxy lends one session to many clients, the lock may stay behind in any session and tells nothing.
+                // If a proxy shares sessions among clients, the lock may be left in any session and proves nothing.
                 if name == *PROCESS || !name.starts_with(PRODUCT) {
                     return Ok(Holder::ThisProcess);
                 }

@@ -48,7 +48,7 @@ impl PostgresMarker {
                 lease.give_back();
                 Ok(Told::Done)
             }
-            // It prepares nothing. The query makes a scan serve as a health check.
+            // A last resource has no prepared branches. The query lets the scan serve as a health check.
             Ask::Scan { .. } => {
                 let lease = self.sessions.take().await?;
                 lease.session.check_resource(&self.resource).await?;
@@ -71,8 +71,8 @@ impl Driver for PostgresMarker {
     }
 }
 
-/// Asks how a transaction ended, and ends it if it is open (P12). The row arrives before the statement has committed. Only the
-/// end of the stream tells that it has, and `tokio_postgres` waits for that.
+/// Returns the outcome of a transaction, and ends the transaction if it is undecided (P12). The row arrives before the
+/// statement has committed; only the end of the stream confirms the commit, and `tokio_postgres` waits for it.
 async fn fence(session: &Session, resource: &Resource, id: GlobalId) -> Result<Outcome, Failure> {
     let gtrid = id.to_bytes();
     let fence = Tables::of(resource).fence();

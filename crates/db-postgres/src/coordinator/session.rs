@@ -13,7 +13,7 @@ use super::failure::{Failure, is_network};
 use super::tables::Tables;
 use crate::connect::{ConnectError, Connected, Target, connect, is_elsewhere};
 
-/// An open connection. Dropping it closes the socket at once, whatever is under way.
+/// An open connection. Dropping it closes the socket immediately, even during a request.
 #[derive(Debug)]
 pub struct Session {
     pub client: Client,
@@ -26,8 +26,8 @@ pub struct Session {
 }
 
 impl Session {
-    /// Connects, and neither changes nor checks a setting. `passwords_bound`: a password goes only to the address that it was
-    /// given for (S13).
+    /// Connects without changing or checking any setting. With `passwords_bound`, a password is sent only to the
+    /// address that it was configured for (S13).
     pub async fn connect(
         address: &PostgresAddress,
         name: &ResourceName,
@@ -49,8 +49,9 @@ impl Session {
         }
     }
 
-    /// Makes every commit of this session flush (P12, P13), in READ COMMITTED, on a primary. Every wait in the database ends
-    /// before ours does. The owner chooses which standbys a commit waits for, so only `off` is changed. Notices are turned off.
+    /// Configures the session for flushed commits (P12, P13) in READ COMMITTED on a primary, with database timeouts
+    /// shorter than Handfast's own, and without notices. `synchronous_commit` is changed only if it is `off`, because
+    /// the administrator chooses which standbys a commit waits for.
     pub async fn prepare_for_work(&self) -> Result<(), Failure> {
         let (lock, statement) = (LOCK_TIMEOUT.as_millis(), STATEMENT_TIMEOUT.as_millis());
         let settings = format!(
@@ -83,7 +84,8 @@ impl Session {
 impl handfast_db::Session for Session {
     type Failure = Failure;
 
-    /// Connects to a registered resource, makes the settings and reads them back (P12), and compares the resource's id (P3).
+    /// Connects to a registered resource, applies and verifies the session settings (P12), and checks the resource id
+    /// (P3).
     async fn open(resource: &Resource, secrets: &Secrets) -> Result<Session, Failure> {
         let address = resource.address.parse()?;
         let session = Session::connect(&address, &resource.name, resource.passwords_bound, secrets).await?;
@@ -109,9 +111,9 @@ impl Drop for Session {
 const RAISE_FROM_OFF: &str = "SELECT pg_catalog.set_config('synchronous_commit', 'on', false) \
      WHERE pg_catalog.current_setting('synchronous_commit') = 'off'";
 
-/// `statement_timeout` also ends the wait of `COMMIT PREPARED` for standbys. PostgreSQL then reports success, although perhaps no
-/// standby has the commit. So there is no such limit here: we give up first, and ask again. The branch is busy until the
-/// statement ends.
+/// `statement_timeout` also ends the wait of `COMMIT PREPARED` for standbys, and PostgreSQL then reports success even
+/// if no standby has the commit. The timeout is therefore disabled: the coordinator times out by itself and retries.
+/// The branch is busy until the statement ends.
 const NO_STATEMENT_TIMEOUT: &str = "SET statement_timeout = 0";
 
 const READ_BACK: &str = "SELECT current_setting('synchronous_commit'), current_setting('transaction_isolation'), \
@@ -144,7 +146,7 @@ pub fn expect_resource(resource: &Resource, found: Option<Uuid>) -> Result<(), F
     }
 }
 
-/// Whether the server refused the login, or asked for a password that we do not have.
+/// Whether the server rejected the login, or required a password that is not available.
 fn is_refused_login(error: &tokio_postgres::Error) -> bool {
     match error.code() {
         Some(code) => code.code().starts_with("28"),

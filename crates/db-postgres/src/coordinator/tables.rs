@@ -31,7 +31,7 @@ impl Tables {
         }
     }
 
-    /// Each table with the statement that makes it.
+    /// Returns each table with its CREATE statement.
     pub fn create(&self) -> [(&str, String); 3] {
         let Tables { outcome, resource, coordinator } = self;
         [
@@ -65,7 +65,7 @@ impl Tables {
         ]
     }
 
-    /// Each table with a statement that fails unless it has our columns.
+    /// Returns each table with a statement that fails unless the table has the expected columns.
     pub fn probes(&self) -> [(&'static str, String); 3] {
         [
             (OUTCOME_TABLE, format!("SELECT gtrid, outcome, asked, decided_at FROM {} LIMIT 0", self.outcome)),
@@ -100,9 +100,9 @@ impl Tables {
         )
     }
 
-    /// Asks for an outcome, and writes a rollback if there is none (P12). The answer also shows whether this commit flushes, and
-    /// in which database it is made. An UPDATE always writes to the log, so that the flush of its commit covers the row that it
-    /// read. `$1`: the gtrid.
+    /// SQL that reads an outcome, and records a rollback if there is none (P12). The result also shows whether this
+    /// commit flushes, and identifies the database. An UPDATE always writes to the log, so the flush of its commit
+    /// covers the row that it read. `$1` is the gtrid.
     pub fn fence(&self) -> String {
         format!(
             "INSERT INTO {} AS marker (gtrid, outcome) VALUES ($1, '{ROLLED_BACK}') \
@@ -113,14 +113,14 @@ impl Tables {
         )
     }
 
-    /// Reads an outcome and changes its row. So the commit of this statement makes the row as durable as the owner wants a commit
-    /// to be. `$1`: the gtrid.
+    /// SQL that reads an outcome and updates its row, so that the statement's commit makes the row as durable as the
+    /// administrator has configured commits to be. `$1` is the gtrid.
     pub fn read_outcome(&self) -> String {
         format!("UPDATE {} SET asked = asked + 1 WHERE gtrid = $1 RETURNING outcome", self.outcome)
     }
 
-    /// One bounded step of P14. `$1`, `$2`: first and last gtrid, `$3`: how many rows. It deletes by `ctid`, which takes half as
-    /// long as finding each row by its gtrid again.
+    /// SQL that clears a bounded batch of marker rows (P14). `$1` and `$2` are the first and last gtrid, and `$3` is
+    /// the row limit. Deleting by `ctid` takes half as long as looking up each gtrid again.
     pub fn clear(&self) -> String {
         let outcome = &self.outcome;
         format!(

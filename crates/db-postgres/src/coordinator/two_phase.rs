@@ -80,7 +80,7 @@ impl Driver for PostgresTwoPhase {
     }
 }
 
-/// The number of branches that the server can hold prepared at a time, ours and others' (P9).
+/// Returns the server's limit of concurrently prepared branches, which all applications share (P9).
 async fn slots(session: &Session) -> Result<u32, Failure> {
     let setting = "SELECT current_setting('max_prepared_transactions')::int";
     let slots: i32 = session.client.query_typed_one(setting, &[]).await?.try_get(0)?;
@@ -116,7 +116,7 @@ fn prefix_of(coordinator: CoordinatorId, resource: &Resource) -> String {
     format!("{ours}-")
 }
 
-/// Phase two. The statement runs alone, outside a transaction block, and has flushed when it answers.
+/// Runs phase two. The statement runs alone, outside a transaction block, and has been flushed when it returns.
 async fn finish(
     session: &Session,
     resource: &Resource,
@@ -175,17 +175,17 @@ async fn marker_outcome(session: &Session, resource: &Resource, id: GlobalId) ->
     }
 }
 
-/// Compares the wanted outcome with the marker row (P7). A row proves the commit that made it. A missing row proves nothing by
-/// itself.
+/// Compares the intended outcome with the marker row (P7). A row proves the commit that inserted it; a missing row
+/// proves nothing by itself.
 fn verdict(wanted: Outcome, marker_outcome: Option<Outcome>) -> Told {
     match (wanted, marker_outcome) {
-        // It was committed earlier, and the answer was lost.
+        // The branch committed earlier, and the response was lost.
         (Outcome::Committed, Some(Outcome::Committed)) => Told::Done,
         // The branch was rolled back externally, because only a rollback removes both the branch and its marker row.
         (Outcome::Committed, None) => Told::Heuristic(Heuristic::Hazard),
-        // The row that the branch would have made was taken: it cannot have committed.
+        // Another row has the key that the branch would have inserted, so the branch cannot have committed.
         (Outcome::Committed, Some(Outcome::RolledBack)) => Told::Heuristic(Heuristic::Rollback),
-        // Never prepared, or rolled back already, by us or by hand.
+        // The branch was never prepared, or was already rolled back by the coordinator or manually.
         (Outcome::RolledBack, None | Some(Outcome::RolledBack)) => Told::Done,
         // A branch that should have rolled back was committed manually.
         (Outcome::RolledBack, Some(Outcome::Committed)) => Told::Heuristic(Heuristic::Commit),

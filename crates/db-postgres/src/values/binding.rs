@@ -12,7 +12,7 @@ use super::array::array;
 #[derive(Debug)]
 pub struct Binding<'v> {
     pub value: &'v Value<'v>,
-    /// It goes straight into a column, which converts it.
+    /// The value is stored directly in a column, which converts it.
     pub is_converted: bool,
 }
 
@@ -35,7 +35,7 @@ impl ToSql for Binding<'_> {
         Ok(IsNull::No)
     }
 
-    /// PostgreSQL itself says what it cannot read.
+    /// Accepts every type, because PostgreSQL reports the values that it cannot parse.
     fn accepts(_: &Type) -> bool {
         true
     }

@@ -9,7 +9,7 @@ pub enum Literal {
     Int8,
     Numeric,
     Boolean,
-    /// A text, an object or null. PostgreSQL gives a quoted literal the type that is expected at its place.
+    /// A string, an object or null. PostgreSQL infers the type of a quoted literal from its context.
     Quoted,
     List,
 }
@@ -32,7 +32,7 @@ impl Literal {
         }
     }
 
-    /// The type that PostgreSQL gives to it; `None` where the place decides.
+    /// Returns the literal's PostgreSQL type, or `None` if the context determines it.
     pub fn postgres_type(self) -> Option<&'static str> {
         match self {
             Literal::Int4 => Some("int4"),

@@ -11,14 +11,14 @@ use handfast_db::sql::{ParameterRole, Statement, StatementParameter};
 use super::binding::Binding;
 use super::literal::Literal;
 
-/// The ways to tell PostgreSQL the types. The first form in which it can prepare the statement is taken.
+/// The ways to declare parameter types. The first form that PostgreSQL can prepare is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Form {
     /// Numbers and booleans have the types of their literals.
     Typed,
     /// Quoted literals are declared as texts as well, for `:note is null`.
     TypedTexts,
-    /// A name that comes again is one parameter, for `group by` over an expression with it.
+    /// A repeated name is a single parameter, which `group by` needs for an expression that contains it.
     TypedOnce,
     /// PostgreSQL infers every type.
     Inferred,
@@ -30,7 +30,7 @@ impl Form {
     pub const TYPED: [Form; 3] = [Form::Typed, Form::TypedTexts, Form::TypedOnce];
     pub const INFERRED: [Form; 2] = [Form::Inferred, Form::Converted];
 
-    /// Whether a name that comes again is one parameter.
+    /// Whether a repeated name is a single parameter.
     fn is_shared(self) -> bool {
         matches!(self, Form::TypedOnce | Form::Inferred)
     }
@@ -40,12 +40,12 @@ impl Form {
     }
 }
 
-/// The types that PostgreSQL is told.
+/// The parameter types that are declared to PostgreSQL.
 #[derive(Debug, Clone)]
 pub struct Typing {
     /// For each place of a parameter. `None` leaves it to PostgreSQL.
     pub declared: Vec<Option<&'static str>>,
-    /// A name that comes again is one parameter.
+    /// A repeated name is a single parameter.
     pub is_shared: bool,
     /// Every value is sent as if a column converted it.
     pub is_inferred: bool,
@@ -81,7 +81,7 @@ pub struct Query {
 /// A place of a parameter in the SQL.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
-    /// Its bytes, with its cast.
+    /// The parameter's byte range, including its cast.
     pub range: Range<usize>,
     /// The number after its `$`.
     pub number: usize,
@@ -90,7 +90,7 @@ pub struct Place {
 /// One parameter of the SQL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Taken {
-    /// Its number among those of the statement.
+    /// The index among the statement's parameters.
     parameter: usize,
     /// A column converts it.
     is_converted: bool,

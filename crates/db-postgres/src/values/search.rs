@@ -18,7 +18,8 @@ use super::query::{Form, Query, Typing};
 use crate::client::PostgresBranch;
 use crate::limits::{RETYPED_AT_ONCE_MAX, TYPINGS_TRIED_MAX};
 
-/// `None` leaves the type to PostgreSQL. Text comes before the numbers, so that `"007"` stays as it is wherever it can.
+/// The candidate types; `None` lets PostgreSQL infer the type. Text precedes the numeric types, so that `"007"` is
+/// preserved where possible.
 const TYPES: [Option<&str>; 5] = [None, Some("text"), Some("numeric"), Some("int4"), Some("boolean")];
 
 /// Errors that other types may avoid.
@@ -143,7 +144,8 @@ impl<'a> TypeSearch<'a> {
         typing
     }
 
-    /// The types of the parameters as PostgreSQL prepares them. `None` if it cannot be asked, or has refused too often.
+    /// Prepares the statement and returns its parameter types. Returns `None` if PostgreSQL cannot be queried or has
+    /// rejected too many attempts.
     async fn prepare(&mut self, typing: &Typing) -> Option<Result<Vec<Type>, Refused>> {
         if self.refusals >= TYPINGS_TRIED_MAX {
             return None;
@@ -173,7 +175,7 @@ fn position(query: &Query, error: &DbError) -> Option<(usize, usize)> {
     Some((next, query.places.get(next).map_or(query.sql.len(), |place| place.range.start).saturating_sub(offset)))
 }
 
-/// Runs of parameters around the parameter `next`, each with a type for them. The smallest changes come first.
+/// Returns ranges of parameters around `next`, each with a candidate type, smallest change first.
 fn changes(next: Option<usize>, count: usize) -> Vec<(Range<usize>, Option<&'static str>)> {
     let runs: Vec<Range<usize>> = match next {
         None => (0..count).map(|place| place..place + 1).collect(),

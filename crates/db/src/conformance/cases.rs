@@ -7,7 +7,8 @@ use uuid::Uuid;
 
 use super::{Case, Step, Written};
 
-/// For a last resource of this kind (P11-P15), registered as `resource` by the coordinator `ours` in its epoch.
+/// Returns the cases for a last resource of this kind (P11-P15), which the coordinator `ours` has registered as
+/// `resource`.
 pub fn marker(ours: Identity, resource: &ResourceName, kind: ResourceKind) -> Vec<Case> {
     let world = World { ours, resource };
     let mut cases = world.attachment(None);

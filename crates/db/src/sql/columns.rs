@@ -8,7 +8,7 @@ use super::scope::Insert;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TypeContext {
     pub column: Option<(ColumnUse, ColumnSource)>,
-    /// It is the pattern of `LIKE`.
+    /// The value is the pattern of a `LIKE`.
     pub is_pattern: bool,
     /// The parameter is one of several possible results, as in `COALESCE`, `CASE` or `UNION`. False if the results are
     /// compared with each other, as in `GREATEST`.

@@ -42,8 +42,8 @@ fn reason(words: &str) -> &'static str {
     }
 }
 
-/// Words that begin transaction control in every dialect, whatever follows. In SQLite ATTACH is one as well: a commit over
-/// several files in WAL mode is not atomic.
+/// Keywords that start a transaction control statement in every dialect. In SQLite, ATTACH counts too, because a commit
+/// across several files is not atomic in WAL mode.
 const CONTROL: [&str; 8] = ["BEGIN", "COMMIT", "END", "ROLLBACK", "SAVEPOINT", "RELEASE", "ABORT", "START"];
 const CONTROL_SQLITE: [&str; 2] = ["ATTACH", "DETACH"];
 /// Statements that commit at MariaDB and MySQL. Those for temporary tables do not.
@@ -112,7 +112,7 @@ struct WordReader<'a> {
 }
 
 impl WordReader<'_> {
-    /// The next word in capitals. Empty if something else comes next.
+    /// Returns the next word in upper case, or an empty string if the next token is not a word.
     fn next_word(&mut self) -> String {
         self.skip_blanks();
         let is_word = |c: char| c.is_alphanumeric() || c == '_' || c == '$';
@@ -130,7 +130,7 @@ impl WordReader<'_> {
         }
     }
 
-    /// Blanks, comments, empty statements and the parentheses that may stand before a SELECT.
+    /// Skips whitespace, comments, empty statements and the parentheses that may precede a SELECT.
     fn skip_blanks(&mut self) {
         // U+FEFF: SQLite reads a byte order mark as a blank.
         let is_blank = |c: char| c.is_ascii_whitespace() || matches!(c, '\u{b}' | '\u{feff}' | ';' | '(');

@@ -124,7 +124,7 @@ impl<'a> Outline<'a> {
         }
     }
 
-    /// The tokens of the span that are not in parentheses. A `(` stands for each pair.
+    /// Returns the span's tokens outside parentheses. Each parenthesized group is represented by its `(`.
     pub fn level(&self, span: Span) -> impl Iterator<Item = usize> {
         let next = |at: &usize| Some(self.partners.get(*at)?.max(at) + 1);
         std::iter::successors(Some(span.start), next).take_while(move |at| *at < span.end)

@@ -12,7 +12,7 @@ use super::outline::Outline;
 pub struct StatementParameter {
     /// The bytes that it takes. For a list they include `in (` and `)`.
     pub range: Range<usize>,
-    /// Its number among the statement's parameters, from 0.
+    /// The zero-based index among the statement's parameters.
     pub parameter: usize,
     pub role: ParameterRole,
     pub context: TypeContext,

@@ -18,8 +18,8 @@ pub struct Insert {
 }
 
 impl Outline<'_> {
-    /// A query whose one column is the column that `name` refers to. It has the statement's tables, nested as they are there, so the
-    /// database resolves the name in the same way.
+    /// Builds a query that selects only the column that `name` refers to. The query nests the same tables as the
+    /// statement, so the database resolves the name identically.
     pub fn query_of_column(&self, name: Span) -> String {
         let (mut selected, mut inner) = (self.text(name.clone()), Some(name.start));
         while let Some(at) = inner {

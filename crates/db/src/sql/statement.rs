@@ -86,7 +86,7 @@ impl Statement {
 }
 
 impl Statement {
-    /// The SQL with the text that `write` gives at each place of a parameter.
+    /// Returns the SQL with each parameter occurrence replaced by the text that `write` returns.
     pub fn with(&self, mut write: impl FnMut(&StatementParameter) -> String) -> String {
         let (mut sql, mut copied) = (String::with_capacity(2 * self.sql.len()), 0);
         for place in &self.places {
@@ -118,7 +118,7 @@ struct Scanner<'a> {
 }
 
 impl<'a> Scanner<'a> {
-    /// Takes one token, and says whether there was one.
+    /// Consumes one token. Returns false at the end of the input.
     fn step(&mut self) -> Result<bool, StatementError> {
         let rest = self.rest();
         let Some(first) = rest.chars().next() else { return Ok(false) };

@@ -23,7 +23,7 @@ impl Words {
         self.0.iter().map(String::as_str).collect()
     }
 
-    /// The words outside of parentheses. A `(` stands for each pair with its content.
+    /// Returns the words outside parentheses. Each parenthesized group is represented by its `(`.
     pub(super) fn outer(&self) -> Vec<&str> {
         level(&self.all())
     }

@@ -90,9 +90,9 @@ pub async fn probe_service(client: &mut Client) -> Result<(), Failure> {
 pub enum Approach {
     /// The resource is being added.
     First,
-    /// The resource was added earlier. The service compares this coordinator with the one that it knows.
+    /// The resource is already registered. The service compares this coordinator with the one that it has recorded.
     Again,
-    /// The operator accepts any coordinator that the service knows, or none.
+    /// The operator accepts whichever coordinator the service has recorded, if any.
     Adopt,
 }
 

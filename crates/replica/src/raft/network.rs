@@ -14,7 +14,7 @@ use openraft::{EmptyNode, RaftNetworkFactory, RaftNetworkV2};
 use super::snapshot::{MarkSnapshot, NoSnapshotData};
 use super::type_config::{TypeConfig, Vote};
 
-/// openraft's trait, with our snapshots.
+/// openraft's network trait, specialized for this crate's snapshots.
 pub(crate) trait Network:
     RaftNetworkFactory<TypeConfig, Network: NetSnapshot<TypeConfig, SnapshotData = NoSnapshotData>>
 {

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use super::record::log_index;
 use super::type_config::FlushMark;
 
-/// The log knows the exact number, but behind a lock. This copy is updated after each append and each flush.
+/// A cached copy of a number that the log keeps behind a lock. It is updated after each append and each flush.
 pub(crate) struct Unflushed {
     log: LogWriter,
     mark: watch::Receiver<Option<FlushMark>>,
@@ -23,8 +23,8 @@ impl Unflushed {
         unflushed
     }
 
-    /// An append and a flush may refresh at the same time, and the older number may stay. The next append corrects it, and
-    /// the limits need no exact number.
+    /// If an append and a flush refresh concurrently, the older value may win. The next append corrects it, and the
+    /// limits do not need an exact value.
     pub(crate) fn refresh(&self) {
         let marked = self.mark.borrow().as_ref().and_then(|mark| mark.last_log_id);
         let index = marked.map_or(0, |log_id| log_index(log_id.index));

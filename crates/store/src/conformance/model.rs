@@ -21,8 +21,9 @@ struct Model {
     families: BTreeMap<Family, BTreeMap<Bytes, Bytes>>,
 }
 
-/// Runs `script` on `store` and on a model, and compares every answer. After a crash, the store must equal the model as
-/// it was after some batch: no batch is halved, none is lost before a later one, and no flushed one is lost.
+/// Runs `script` against `store` and a model, and compares every result. After a crash the store must equal the model's
+/// state after some batch: no batch is partly applied, none is lost while a later one survives, and no flushed batch is
+/// lost.
 pub fn follow_model<S: Reopen>(store: S, script: &[u8]) {
     let mut run = Run { store, flushed: Model::default(), live: Model::default(), unflushed: Vec::new() };
     let mut script = Script { bytes: script.iter() };

@@ -13,7 +13,7 @@ use crate::runner::limits::INTERRUPTIONS_MAX;
 pub enum Last {
     /// The database or the trigger's timeout cancelled the work.
     Cut,
-    /// Its commit took too long.
+    /// The message's commit timed out.
     SlowCommit,
 }
 

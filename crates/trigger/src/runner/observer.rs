@@ -27,7 +27,7 @@ pub trait Observer: fmt::Debug + Send + Sync {
     }
 }
 
-/// A step of a transaction. Most requests are two steps: one before the request, and one with its answer.
+/// A step of a transaction. Most requests produce two steps: one before the request and one with its response.
 #[derive(Debug, Clone, Copy)]
 pub enum WorkerStep<'s> {
     Began,

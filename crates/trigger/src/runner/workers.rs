@@ -186,7 +186,7 @@ impl Runner {
         Ok(open.is_none())
     }
 
-    /// One message, from its receive to its outcome.
+    /// Processes one message, from the receive to the outcome.
     async fn iteration(
         &self,
         reader: &mut Option<ExclusiveReader>,
@@ -225,7 +225,8 @@ impl Runner {
         };
         self.in_doubt_check.received();
         if let Some(reader) = reader.as_ref() {
-            // The lease may have been lost before the receive. Then the message goes back to its place (P23).
+            // The lease may have been lost before the receive. The message then returns to its position in the queue
+            // (P23).
             reader.check()?;
         }
         let last = self.interruptions.take(message.id);
@@ -287,7 +288,7 @@ impl Runner {
         Ok(true)
     }
 
-    /// Rolls back, and tells the server whether the message is at fault.
+    /// Rolls back, and reports to the server whether the failure counts against the message.
     async fn give_back(
         &self,
         transaction: Transaction,
@@ -316,7 +317,7 @@ impl Runner {
                 self.attempt_counted(message, error, 1);
                 failure
             }
-            // The server may not have counted the attempt, so it is made again.
+            // The server may not have counted the attempt, so it is repeated.
             (Err(error), FailureKind::Message { .. } | FailureKind::Unusable { .. }) => error.into(),
             (_, _) => failure,
         }
@@ -355,8 +356,8 @@ impl Runner {
                 self.health.recovered();
                 Ok(Iteration::Done)
             }
-            // A constraint that is checked at the end refused the commit, and the client has already told the server
-            // that the message is at fault.
+            // A deferred constraint failed at commit. The client has already reported that the failure counts against
+            // the message.
             CommitOutcome::RolledBack {
                 why: RollbackCause::Statement { error, blame: Blame::Message { .. } | Blame::Reject { .. }, .. },
             } => {
@@ -434,7 +435,7 @@ fn is_sharing_violation(error: &ReceiveError) -> bool {
     matches!(error, ReceiveError::Request(error) if error.code() == Some(RefusalCode::SharingViolation))
 }
 
-/// Asks the server for the resource's kind, and parses the statements in its dialect.
+/// Fetches the resource's kind from the server, and parses the statements in that SQL dialect.
 async fn statements(handfast: &Handfast, database: Database) -> Result<Statements, TriggerError> {
     let resources = handfast.resources().await?;
     let Some(found) = resources.into_iter().find(|view| view.resource.name == database.resource) else {

@@ -95,7 +95,7 @@ impl SimulatedDisk {
         self.lock().pending_before.clone()
     }
 
-    /// Changes of any kind since the disk was made. `Fault::Halt` counts the same ones.
+    /// Returns the number of changes of any kind since the disk was created. `Fault::Halt` uses the same count.
     pub fn changes(&self) -> u64 {
         self.lock().counts.changes
     }
