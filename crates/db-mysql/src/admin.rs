@@ -48,12 +48,12 @@ impl AdminConnection for MysqlAdmin {
         Ok(rows.iter().map(texts).collect())
     }
 
-    /// It prepares nothing for us.
+    /// Handfast never prepares branches in this database.
     async fn prepared(&mut self) -> Result<Vec<String>, AdminError> {
         Ok(Vec::new())
     }
 
-    /// Asks for the right PROCESS. Which table they write to is not known.
+    /// Requires the PROCESS privilege. The database does not show which table a transaction writes to.
     async fn writers(&mut self, _: &str, within: Duration) -> Result<Vec<String>, AdminError> {
         let until = Instant::now() + within;
         loop {

@@ -9,10 +9,10 @@ use mysql_async::{DriverError, Error};
 use crate::connect::mysql_text;
 use crate::recipe::RECIPE;
 
-/// How far a statement had come when it was refused.
+/// The stage at which a statement failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StatementStage {
-    /// It was read. No value of a message has come into it.
+    /// The statement was being parsed, and no message value was bound yet.
     Read,
     Ran,
 }
@@ -41,7 +41,7 @@ fn of_number(number: u16, stage: StatementStage) -> Fault {
         // Access denied: here a statement was refused, and not the connection.
         _ if is_on(&lists.statement) => Fault::Statement,
         _ if is_on(&lists.connection) || is_on(&lists.world) => Fault::World,
-        // No value of a message has come into it.
+        // No message value was bound yet.
         StatementStage::Read => Fault::Statement,
         StatementStage::Ran if is_on(&lists.message) => Fault::Message,
         StatementStage::Ran => Fault::Unlisted,
@@ -54,7 +54,7 @@ const OPTION_PREVENTS: u16 = 1290;
 /// A query has more or fewer columns than variables that take them.
 const UNEQUAL_COLUMNS: u16 = 1222;
 
-/// Whether a trigger's statement is refused in this way whatever the message, though the database could prepare it.
+/// Whether a trigger's statement would fail with this error for every message, although the database could prepare it.
 pub fn is_statement_error(statement: &Statement, error: &Error) -> bool {
     let Error::Server(db_error) = error else { return false };
     // A variable, a query or a function can bring in the values that an earlier statement has left.
@@ -79,13 +79,13 @@ pub fn is_read_only(error: &Error) -> bool {
     matches!(error, Error::Server(db_error) if db_error.code == READ_ONLY)
 }
 
-/// The proof of the transaction says that it is not the one that was begun. From another statement the same number may say that there is
-/// no such procedure.
+/// Whether the check of the transaction found that the original transaction has ended. From any other statement, the
+/// same error code may mean that a procedure does not exist.
 pub fn has_ended(error: &Error) -> bool {
     matches!(error, Error::Server(db_error) if RECIPE.answer.ended.contains(&db_error.code))
 }
 
-/// The server or a proxy says something of the connection, and not of a statement.
+/// Whether the error from the server or a proxy concerns the connection rather than a statement.
 pub fn is_of_connection(error: &Error) -> bool {
     match error {
         Error::Server(db_error) => RECIPE.blame.connection.contains(&db_error.code),

@@ -61,7 +61,7 @@ impl Database for Mysql {
         SCHEMES.iter().any(|scheme| url.starts_with(scheme)).then_some(url)
     }
 
-    /// It takes part with a marker row only.
+    /// MariaDB and MySQL are supported only as a last resource.
     fn kind(&self, is_two_phase: bool) -> Option<ResourceKind> {
         (!is_two_phase).then_some(ResourceKind::MysqlMarker)
     }

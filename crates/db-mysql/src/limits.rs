@@ -9,9 +9,8 @@ pub const WAIT_LONGER: Duration = Duration::from_secs(30);
 /// A client closes an idle connection before the server does.
 pub const IDLE_AGE_MAX: Duration = Duration::from_secs(25);
 
-/// A server has a session at the database that keeps copies of the server away (P3). It uses the session at this beat, and the
-/// database ends a session that is silent for longer than the second time. A server that lost its power is back later than that,
-/// or waits for it.
+/// The heartbeat interval of the session that holds the instance lock (P3). The database closes that session if it is
+/// idle for longer than the timeout below. A server that lost power either restarts after that timeout or waits for it.
 pub const LOCK_HEARTBEAT: Duration = Duration::from_secs(2);
 pub const LOCK_SESSION_TIMEOUT: Duration = Duration::from_secs(6);
 
@@ -19,7 +18,7 @@ pub const LOCK_SESSION_TIMEOUT: Duration = Duration::from_secs(6);
 /// has not been read for 100 ms.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(150);
 
-/// Between two looks whether a statement waits for a lock. A time limit of a few tenths of a second still gets several.
+/// The interval between checks for lock waits. Even a time limit of a few hundred milliseconds gets several samples.
 pub const LOCK_SAMPLE_INTERVAL: Duration = Duration::from_millis(40);
 
 /// MySQL's shortest limit of a wait for a row is a second, and it checks that limit once a second.

@@ -14,12 +14,12 @@ const SYSTEM_FILES: [&str; 2] = ["/etc/my.cnf", "/etc/mysql/my.cnf"];
 /// Files that one reading opens. Files may include each other in a circle.
 const FILES_MAX: usize = 100;
 
-/// One line of a section. In the name `-` stands for `_` too, and the prefix `loose-` is left out.
+/// An option in a section. The name is normalized: `_` becomes `-`, and the prefix `loose-` is removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     pub section: String,
     pub name: String,
-    /// `None` for a name that stands alone.
+    /// `None` for an option without a value.
     pub value: Option<String>,
 }
 

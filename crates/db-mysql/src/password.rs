@@ -8,7 +8,7 @@ use handfast_protocol::ResourceName;
 
 use crate::option_file::{OWN_FILE, parse, value_of};
 
-/// The server that asks for the password.
+/// The server for which a password is looked up.
 #[derive(Debug, Clone, Copy)]
 pub struct Login<'a> {
     pub resource: &'a ResourceName,
@@ -16,7 +16,7 @@ pub struct Login<'a> {
     pub host: &'a str,
     pub port: u16,
     pub is_local: bool,
-    /// TLS is required. Anybody on the way can turn off TLS that is only preferred.
+    /// TLS is required. Merely preferred TLS does not count, because a man in the middle can disable it.
     pub has_tls: bool,
 }
 
@@ -26,7 +26,7 @@ pub struct PasswordLookup {
     pub ignored: Option<PasswordFileIgnored>,
 }
 
-/// The password to connect with. If there is none, the database may not ask for one.
+/// Looks up the password. There may be none, because the database may not require one.
 pub async fn find(secrets: &Secrets, login: Login<'_>) -> PasswordLookup {
     if !login.is_local && !login.has_tls {
         return PasswordLookup::default();

@@ -21,14 +21,15 @@ const FILES: [&str; 6] = ["ssl-ca", "ssl-capath", "ssl-crl", "ssl-crlpath", "ssl
 /// The options that are on or off.
 const SWITCHES: [&str; 2] = ["ssl", "ssl-verify-server-cert"];
 
-/// The key for passwords on connections without TLS. The driver asks the server for it, and cannot be given one.
+/// The option for the key that encrypts passwords on connections without TLS. The driver always fetches this key from
+/// the server, and cannot be configured with one.
 const SERVER_KEY: &str = "server-public-key-path";
 
 /// An option that cannot be honoured.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{option} {reason}")]
 pub struct Unprotected {
-    /// Its name, and its file unless it stands in the address.
+    /// The option's name, and its file unless the option is in the address.
     pub option: String,
     pub reason: &'static str,
 }
@@ -59,7 +60,7 @@ pub struct Protection {
 }
 
 impl TlsOptions {
-    /// Takes an option if it is about protection, and tells whether it is.
+    /// Stores the option if it is a TLS or security option, and returns whether it is.
     pub fn set(&mut self, name: &str, value: Option<&str>, file: Option<PathBuf>) -> bool {
         let (name, value) = match name.split_once('-') {
             Some(("skip" | "disable", name)) => (name, "0"),
@@ -147,7 +148,7 @@ impl TlsOptions {
             return Err(self.refused(list, "needs a root certificate; set ssl-ca"));
         }
         let verification = verifies.then_some(Verification { roots, revocation_lists, checks_name });
-        // One file may hold both.
+        // One file may hold both the certificate and the key.
         let (certificate, key) = (self.get("ssl-cert"), self.get("ssl-key"));
         let identity = certificate.or(key).zip(key.or(certificate));
         let identity =
@@ -160,7 +161,7 @@ impl TlsOptions {
         let is_in_address = |name: &str| self.0.get(name).is_some_and(|given| given.file.is_none());
         let address_asks =
             FILES.iter().chain(&SWITCHES).any(|name| is_in_address(name) && self.switch(name) != Some(false));
-        // A file cannot turn off what the address asks for.
+        // An option file cannot disable what the address requires.
         let counts = |name: &str| is_in_address(name) || !address_asks;
         match self.ssl_mode() {
             Some("DISABLED") if counts("ssl-mode") => Mode::Disabled,
@@ -186,7 +187,7 @@ impl TlsOptions {
         }
     }
 
-    /// An empty value stands for the default.
+    /// An empty value selects the default.
     fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(|given| given.value.as_str()).filter(|value| !value.is_empty())
     }

@@ -70,7 +70,7 @@ pub struct BlameRecipe {
 pub static RECIPE: LazyLock<Recipe> = LazyLock::new(|| recipe(include_str!("../recipe.toml")));
 
 impl Recipe {
-    /// The statements that begin a transaction with this much time left, and set `spares` spare savepoints.
+    /// Returns the SQL that begins a transaction with `left` remaining and sets `spares` spare savepoints.
     pub fn begin(&self, left: Duration, spares: usize) -> String {
         let seconds = (left + WAIT_LONGER).as_secs().to_string();
         let mut statements = vec![fill(&self.transaction.begin, &[("seconds", &seconds)])];

@@ -24,7 +24,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, split}
 use tokio::net::{TcpListener, TcpStream};
 use tracing::debug;
 
-/// A connection that is lost without a word is noticed after a while.
+/// The TCP keepalive time, which detects connections that were dropped silently.
 pub const KEEPALIVE: Duration = Duration::from_secs(15);
 
 /// No packet of a login is longer.
@@ -40,7 +40,8 @@ const OK: u8 = 0x00;
 const ERROR: u8 = 0xFF;
 /// `caching_sha2_password` has accepted the hash. An OK packet follows.
 const HASH_ACCEPTED: &[u8] = &[1, 3];
-/// `caching_sha2_password` and `sha256_password` ask for the password itself. Inside TLS it is sent as it is.
+/// The packet with which `caching_sha2_password` and `sha256_password` request the password. Inside TLS the password is
+/// sent as plain text.
 const PASSWORD_REQUEST: &[u8] = &[1, 4];
 const SWITCH_TO_SHA256: &[u8] = b"\xFEsha256_password\0";
 
@@ -107,7 +108,7 @@ impl Greeted {
             stream.set_nodelay(true)?;
             self.relay(Packets { stream, number: 0 }, &token, opts.pass().unwrap_or_default(), tls).await
         };
-        // The relay comes first: if it fails, the driver only sees a closed connection.
+        // Poll the relay first: if it fails, the driver sees only a closed connection.
         let ((), conn) = tokio::try_join!(biased; relay, driver)?;
         Ok(conn)
     }
@@ -138,8 +139,8 @@ impl Greeted {
     }
 }
 
-/// Passes the login on up to the server's verdict, and then starts the task that copies. The driver believes that it has no TLS, so
-/// this answers in its place if the server asks for the `password` itself.
+/// Relays the login until the server accepts or rejects it, and then starts the copying task. The driver is unaware of
+/// TLS, so the relay responds on its behalf if the server requests the plain `password`.
 async fn authenticate<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     mut driver: Packets<TcpStream>,
     mut server: Packets<S>,
@@ -170,7 +171,7 @@ async fn authenticate<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
 async fn forward(mut driver: TcpStream, server: impl AsyncRead + AsyncWrite) {
     let ((mut from_driver, mut to_driver), (mut from_server, mut to_server)) = (driver.split(), split(server));
     let ended = tokio::select! {
-        // The server's last words come first: they may say why it takes no more.
+        // Read the server's last packets first, because they may explain why it stopped accepting data.
         biased;
         ended = copy(&mut from_server, &mut to_driver) => ended,
         ended = copy(&mut from_driver, &mut to_server) => ended,
@@ -180,11 +181,11 @@ async fn forward(mut driver: TcpStream, server: impl AsyncRead + AsyncWrite) {
     }
 }
 
-/// One side of a login. Each packet has a header with its length and its number.
+/// One side of a login exchange. Each packet has a header with its length and sequence number.
 #[derive(Debug)]
 struct Packets<S> {
     stream: S,
-    /// That of the next packet.
+    /// The sequence number of the next packet.
     number: u8,
 }
 

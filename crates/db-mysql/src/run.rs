@@ -3,7 +3,7 @@
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Row};
 
-/// The answers to the statements.
+/// The results of a batch of statements.
 #[derive(Debug)]
 pub struct Run {
     /// The number of statements that succeeded.
@@ -23,7 +23,7 @@ async fn read(conn: &mut Conn, sql: &str, answered: &mut usize, last: &mut Optio
     let mut answers = conn.query_iter(sql).await?;
     loop {
         let is_answered = answers.columns().is_some();
-        // The error of the statement behind the last answer comes here, too.
+        // An error from the statement after the last result is also returned here.
         while let Some(row) = answers.next().await? {
             *last = Some(row);
         }

@@ -33,7 +33,7 @@ impl Tables {
         }
     }
 
-    /// Each table by its bare name, with the statement that makes it.
+    /// Returns each table's unqualified name with its CREATE statement.
     pub fn create(&self) -> [(&'static str, String); 3] {
         let Tables { outcome, resource, coordinator } = self;
         let columns = [
@@ -59,7 +59,7 @@ impl Tables {
         columns.map(|(name, table, columns)| (name, format!("CREATE TABLE {table} ({columns}) ENGINE = InnoDB")))
     }
 
-    /// Each table with a statement that fails unless it has our columns.
+    /// Returns each table with a statement that fails unless the table has the expected columns.
     pub fn probes(&self) -> [(&'static str, String); 3] {
         [
             (OUTCOME_TABLE, format!("SELECT gtrid, outcome, asked, decided_at FROM {} LIMIT 0", self.outcome)),
@@ -113,9 +113,9 @@ impl Tables {
         )
     }
 
-    /// Asks for an outcome by inserting the opposite one (P12). It waits for a commit in flight, and counts once its own COMMIT is
-    /// answered. Its flush covers the row that it read, because it changes that row. The row that it gives has the outcome and the
-    /// resource's id.
+    /// SQL that determines an outcome by trying to insert the opposite row (P12). It waits for a commit in flight, and
+    /// is valid once its own COMMIT is acknowledged. It updates the row that it reads, so its flush covers that row.
+    /// The result holds the outcome and the resource id.
     pub fn fence(&self, id: GlobalId) -> String {
         let Tables { outcome, resource, .. } = self;
         let gtrid = id.to_gtrid();

@@ -12,7 +12,7 @@ use rusqlite::{Connection, Error, ErrorCode};
 pub struct SqliteAdmin(Connection);
 
 impl SqliteAdmin {
-    /// Makes the file, if it is not there.
+    /// Opens the file, creating it if necessary.
     pub fn open(path: &Path) -> Result<SqliteAdmin, AdminError> {
         let database = Connection::open(path).map_err(failed)?;
         database.pragma_update(None, "journal_mode", "wal").map_err(failed)?;

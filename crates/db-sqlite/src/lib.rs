@@ -69,7 +69,7 @@ impl Database for Sqlite {
         true
     }
 
-    /// It prepares nothing.
+    /// SQLite cannot prepare transactions.
     fn kind(&self, is_two_phase: bool) -> Option<ResourceKind> {
         (!is_two_phase).then_some(ResourceKind::SqliteMarker)
     }

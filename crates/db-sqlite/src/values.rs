@@ -16,7 +16,7 @@ use rusqlite::types::{ToSqlOutput, Value as SqliteValue};
 #[derive(Debug)]
 pub struct Binding<'v> {
     value: Cow<'v, Value<'v>>,
-    /// It goes straight into a column, or is compared with a TEXT column, which converts it.
+    /// The value is stored directly in a column or compared with a TEXT column, and the column converts it.
     is_converted: bool,
 }
 
@@ -94,7 +94,7 @@ impl rusqlite::ToSql for Binding<'_> {
     }
 }
 
-/// An integer if no character of the text is lost, else the text.
+/// Returns an integer if the conversion preserves every character, and otherwise the text.
 fn integer(text: &str) -> SqliteValue {
     match text.parse::<i64>() {
         Ok(number) if number.to_string() == text => SqliteValue::Integer(number),

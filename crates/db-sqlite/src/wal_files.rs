@@ -11,11 +11,12 @@ use rusqlite::Connection;
 const GROUP_WRITES: u32 = 0o020;
 const OTHERS_WRITE: u32 = 0o002;
 
-/// Gives both files the group of the database, as far as this process may. The finding names users who stay locked out.
+/// Sets the group of both files to the database's group, if this process is permitted to. The finding names the users
+/// who remain locked out.
 ///
-/// It opens neither file: closing one would release this process's locks on it.
+/// Neither file is opened, because closing it would release this process's locks on it.
 pub fn share_with_group(connection: &Connection) -> Option<Finding> {
-    // SQLite makes the files at the first read.
+    // SQLite creates the files at the first read.
     connection.query_row("PRAGMA schema_version", [], |_| Ok(())).ok()?;
     let path = connection.path()?;
     let database = fs::metadata(path).ok().filter(|database| database.mode() & OTHERS_WRITE == 0)?;

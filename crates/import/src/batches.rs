@@ -17,7 +17,7 @@ pub struct Batch {
     pub properties: Vec<Properties>,
     /// The delivery time of each message.
     pub deliver_at: Vec<Option<Timestamp>>,
-    /// The lines on which its first and its last record begin.
+    /// The line numbers at which the batch's first and last records start.
     pub lines: (u64, u64),
     /// Bytes of the input up to its end.
     pub offset: u64,

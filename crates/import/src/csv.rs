@@ -47,7 +47,7 @@ pub struct CsvRows<R> {
     header_fields: usize,
     /// The JSON prefix for the line number, such as `{"line":`; empty without a line key.
     line_key: Vec<u8>,
-    /// `"name":` for each column, with what comes before it.
+    /// The encoded `"name":` of each column, including the preceding punctuation.
     keys: Vec<Vec<u8>>,
     /// Columns that have had a number such as `9.90`, whose point cannot group digits.
     with_decimal_points: BTreeSet<usize>,
@@ -182,7 +182,7 @@ impl<R: BufRead> CsvRows<R> {
         Ok(())
     }
 
-    /// Adds the field to `body` if it is a number, and says whether it is.
+    /// Appends the field to `body` if it is a number, and returns whether it is.
     fn push_number(&self, body: &mut Vec<u8>, field: &[u8], column: usize) -> Result<bool, ImportError> {
         let has_commas = self.decimal_comma == Some(true);
         if is_json_number(field) && !(has_commas && field.contains(&b'.')) {

@@ -86,7 +86,7 @@ impl Sample {
         !self.is_whole && self.bytes.len() < SAMPLE_BYTES
     }
 
-    /// Adds the next line with its end, and says how long it is: 0 at the end of the input.
+    /// Appends the next line with its line ending. Returns its length, or 0 at the end of the input.
     pub fn read_line(&mut self, input: &mut impl BufRead) -> Result<usize, ImportError> {
         let begin = self.bytes.len();
         let is_end = |byte: &u8| matches!(byte, b'\r' | b'\n');

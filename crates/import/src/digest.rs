@@ -18,7 +18,8 @@ impl Digest {
         Digest { checksum: crc32c::crc32c(queue.folded().as_bytes()), edition }
     }
 
-    /// The digest of the records that a producer has sent to this queue, by its mark; `None` if the mark does not tell.
+    /// Recovers from a producer's mark the digest of the records that it has sent to this queue. Returns `None` if the
+    /// mark does not determine the digest.
     pub fn after(producer_next: u64, mark: u64, queue: &QueueName) -> Option<Digest> {
         match (producer_next, mark) {
             (0, _) => Some(Digest::of(queue, Edition::LATEST)),
@@ -33,7 +34,7 @@ impl Digest {
         Digest { checksum: crc32c::crc32c_append(length, body), ..self }
     }
 
-    /// The digest as a producer's mark. It is never 0, which stands for no mark.
+    /// Encodes the digest as a producer's mark. The result is never 0, which means no mark.
     pub fn mark(self) -> u64 {
         self.edition.mark() | u64::from(self.checksum)
     }

@@ -13,7 +13,7 @@ use super::{Edition, ImportError, Record};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Content {
     Any,
-    /// Each line is checked; its text stays as it is.
+    /// Each line is validated as JSON and sent unchanged.
     Json,
 }
 

@@ -98,7 +98,7 @@ pub struct Rows<R> {
 }
 
 impl<R: BufRead> Rows<R> {
-    /// `line` and `offset` say where the input begins in the whole file.
+    /// `line` and `offset` give the position of `input` in the whole file.
     pub fn new(input: R, dialect: Dialect, line: u64, offset: u64) -> Rows<R> {
         let reader = Reader { dialect, state: RowState::FieldStart, line, opened: line, ends_with_return: None };
         Rows { input, reader, offset }

@@ -29,7 +29,7 @@ pub struct Text<R> {
     encoding: Encoding,
     /// Bytes of UTF-16 that are no whole character yet.
     rest: Vec<u8>,
-    /// Text that was made of UTF-16, and how much of it was taken.
+    /// Text decoded from UTF-16, and how much of it has been consumed.
     decoded: Vec<u8>,
     taken: usize,
     /// Bytes of the mark.

@@ -31,7 +31,7 @@ enum ValuesState {
 /// The role of a line.
 enum LineRole {
     Value,
-    /// The beginning of a value that goes on in the next line.
+    /// The start of a value that continues on the next line.
     Begin,
     /// The start of the top-level array.
     Array,

@@ -13,7 +13,7 @@ const ONCE: &str = "_once";
 /// A form that a browser has submitted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubmittedForm {
-    /// A JSON object. A field that comes several times is an array.
+    /// A JSON object. A repeated field becomes an array.
     pub body: Vec<u8>,
     /// The idempotency key in the hidden field `_once`.
     pub once: Option<String>,

@@ -15,11 +15,12 @@ use tokio::time::{Instant, sleep};
 use super::connection::MysqlConnection;
 use crate::limits::{LOCK_SAMPLE_INTERVAL, SHORTEST_ROW_WAIT_ENDS};
 
-/// The waits for rows that have ever begun in all sessions, and those that go on now. Every user may ask.
+/// Selects the total and the current number of row lock waits across all sessions. It needs no privilege.
 pub(super) const WAITS_BEGUN: &str = "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_waits'";
 const WAITS_NOW: &str = "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'";
 
-/// It never ends by itself. If the database cannot be asked, nothing is found. `begun`: [`WAITS_BEGUN`] before the first statement.
+/// Polls until it is dropped. If the database cannot be queried, no waits are recorded. `begun` is the result of
+/// [`WAITS_BEGUN`] before the first statement.
 pub(super) async fn watch_for_locks(
     resource: &Arc<Resource>,
     session: u32,
@@ -48,11 +49,11 @@ async fn look(conn: &mut Conn, session: u32, rows: &mut RowWaits) -> Result<bool
     }
 }
 
-/// The way to see a session's waits for rows.
+/// How a session's row lock waits are detected.
 enum RowWaits {
     /// There are none.
     Refused,
-    /// The performance schema lists them. That takes a right which few users have.
+    /// The performance schema lists the waits. Reading it needs a privilege that few users have.
     Listed { thread: u64 },
     /// The server's counters show that some session waits, and that a wait began so recently that it may be this session's. In doubt the
     /// message is spared.

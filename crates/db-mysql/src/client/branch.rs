@@ -69,10 +69,10 @@ pub struct MysqlBranch {
     /// Until the transaction ends.
     connection: Option<MysqlConnection>,
     until: Instant,
-    /// The first statement is still to come: it begins the transaction there.
+    /// No statement has run yet. The first one begins the database transaction.
     is_due: bool,
     failure: Option<BranchFailure>,
-    /// When the database last answered.
+    /// When the database last responded.
     last_response: Instant,
     /// A statement has started and not finished. If its future was dropped, the statement was cancelled.
     is_running: bool,
@@ -122,7 +122,7 @@ impl MysqlBranch {
         Ok(self.exec(sql, params).await?.into_iter().next())
     }
 
-    /// Runs a statement for its effect. Gives the number of rows that it changed.
+    /// Executes a statement and returns the number of affected rows.
     pub async fn exec_drop(&mut self, sql: &str, params: impl Into<Params> + Send) -> Result<u64, MysqlStatementError> {
         self.carry_out(sql, params.into()).await?;
         Ok(self.connection().conn.affected_rows())
@@ -213,7 +213,8 @@ impl MysqlBranch {
         Err((fault, words))
     }
 
-    /// Looks up the columns of all statements at once: a query between two of them would change `ROW_COUNT()`.
+    /// Looks up the columns of all statements in advance, because a query between two statements would change
+    /// `ROW_COUNT()`.
     async fn look_up_columns(&mut self, statements: &[Bound<'_>]) -> Result<(), Stopped> {
         for bound in statements {
             self.is_running = true;
@@ -250,7 +251,8 @@ impl MysqlBranch {
         Stopped { index: None, fault: Fault::World, error: error.words() }
     }
 
-    /// Whether the values of a message made the text that was refused: the database takes the statement with others.
+    /// Whether the message's values caused the rejection, which is the case if the database accepts the statement with
+    /// neutral values.
     async fn takes(&mut self, refused: &str, neutral: &str) -> bool {
         let conn = &mut self.connection_mut().conn;
         refused != neutral && conn.prep(refused).await.is_err() && conn.prep(neutral).await.is_ok()
@@ -351,7 +353,7 @@ impl Drop for MysqlBranch {
         if self.is_running {
             self.runtime.spawn(connection.kill());
         } else {
-            // The application's own connection goes back to the application.
+            // A lent connection goes back to the application.
             self.runtime.spawn(connection.roll_back());
         }
     }

@@ -17,7 +17,7 @@ const ARGUMENTS: &str = "\
     SELECT parameter_name, dtd_identifier FROM information_schema.parameters \
     WHERE specific_schema = COALESCE(?, DATABASE()) AND specific_name = ? AND routine_type = 'PROCEDURE' ORDER BY ordinal_position";
 
-/// The recent answers of one session. A column that was not found has no type, and its value acts as a literal.
+/// A session's cache of column types. A column that was not found has no type, and its value acts as a literal.
 #[derive(Debug, Default)]
 pub struct ColumnTypes {
     found: BTreeMap<TypeQuery, Vec<Column>>,
@@ -40,7 +40,7 @@ struct Column {
 }
 
 impl ColumnTypes {
-    /// Forgets old answers, because a table may have been altered.
+    /// Evicts old entries, because a table may have been altered.
     pub fn expire(&mut self) {
         if self.since.is_none_or(|since| since.elapsed() >= COLUMN_TYPES_TTL) {
             self.forget();
@@ -51,7 +51,7 @@ impl ColumnTypes {
         *self = ColumnTypes { found: BTreeMap::new(), since: Some(Instant::now()) };
     }
 
-    /// Asks for the columns of the statement that are not known. It fails only if a later try may succeed.
+    /// Looks up the statement's uncached columns. It returns only errors that a retry may avoid.
     pub async fn look_up(&mut self, conn: &mut Conn, statement: &Statement) -> Result<(), Error> {
         for (_, source) in statement.places.iter().filter_map(|place| place.context.column.as_ref()) {
             if let Entry::Vacant(unknown) = self.found.entry(TypeQuery::of(source)) {
@@ -95,7 +95,7 @@ impl TypeQuery {
             TypeQuery::Query(query) => {
                 let prepared = conn.prep(query).await?;
                 let kind = prepared.columns().first().and_then(ColumnType::of_result);
-                // The driver would answer from its cache the next time.
+                // Close the statement, or the driver would use its cached copy next time.
                 conn.close(prepared).await?;
                 return Ok(vec![Column { name: String::new(), kind, is_visible: true }]);
             }

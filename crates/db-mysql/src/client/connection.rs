@@ -26,16 +26,16 @@ pub struct MysqlConnection {
     pub conn: Conn,
     /// Present on the application's own connection.
     lent: Option<Lent>,
-    /// Nothing but rows was asked of it: the next transaction finds a session like a new one.
+    /// The session has only read and written rows, so it can be reused as if it were new.
     is_clean: bool,
     opened: Instant,
     idle_since: Instant,
-    /// The bytes that the server takes at once.
+    /// The server's maximum packet size in bytes.
     pub packet_max: usize,
     /// The spare savepoints that the open transaction has left.
     spares: usize,
     pub column_types: ColumnTypes,
-    /// Tells the server from the others behind the same address.
+    /// Distinguishes this server from others behind the same address.
     node: String,
 }
 
@@ -100,7 +100,8 @@ impl MysqlConnection {
         }
     }
 
-    /// Sets the session, and looks at the server: the registered database (P3), which takes writes and flushes each commit.
+    /// Configures the session, and checks that the server is the registered database (P3), is writable and flushes each
+    /// commit.
     async fn set(&mut self) -> Result<(), JoinError> {
         self.run(&RECIPE.session.set).await.result.map_err(database)?;
         let sql = format!(
@@ -168,12 +169,13 @@ impl MysqlConnection {
         &self.resource
     }
 
-    /// Something stays in the session: it is not for others afterwards.
+    /// Marks the connection as not reusable, because state may remain in the session.
     pub fn mark_used_otherwise(&mut self) {
         self.is_clean = false;
     }
 
-    /// Its transaction has ended for certain: it goes back to the application, or is fit for the next one.
+    /// Releases a connection whose transaction has definitely ended. A lent connection goes back to the application;
+    /// any other is returned if it is reusable.
     pub async fn end(mut self) -> Option<MysqlConnection> {
         if let Some(Lent { back, restore }) = self.lent.take() {
             if timeout(DATABASE_CONNECT_WITHIN, self.run(&restore)).await.is_ok_and(|run| run.result.is_ok()) {
@@ -186,7 +188,7 @@ impl MysqlConnection {
         self.is_clean.then_some(self)
     }
 
-    /// Rolls back, and ends it. Rows in tables without transactions stay, and the log says so.
+    /// Rolls back and releases the connection. Changes to non-transactional tables remain, and are logged.
     pub async fn roll_back(mut self) -> Option<MysqlConnection> {
         match timeout(DATABASE_COMMIT_WITHIN, self.conn.query_drop(&RECIPE.transaction.roll_back)).await {
             Ok(Ok(())) => {
@@ -202,7 +204,7 @@ impl MysqlConnection {
 
     /// Behind a load balancer a connection may lead to another node, where the same number belongs to another session.
     async fn connect_to_node(resource: &Arc<Resource>, node: &str) -> Option<MysqlConnection> {
-        // They stay open, so that a balancer that counts connections goes on to the next node.
+        // Keep these connections open, so that a least-connections load balancer moves on to the next node.
         let mut others = Vec::new();
         while others.len() < KILL_CONNECTIONS_MAX {
             match MysqlConnection::connect(resource).await {
@@ -222,7 +224,7 @@ impl MysqlConnection {
         drop(self);
         let killed = async {
             let mut other = MysqlConnection::connect_to_node(&resource, &node).await?;
-            // A server that was started again gives the same numbers to others.
+            // A restarted server reuses connection ids.
             let uptime = "SHOW GLOBAL STATUS LIKE 'Uptime'";
             let (_, seconds) = other.conn.query_first::<(String, u64), _>(uptime).await.ok()??;
             if seconds < age.as_secs() {
@@ -255,7 +257,7 @@ struct NotFlushed {
     sync_binlog: u64,
 }
 
-/// As the server's last answer says.
+/// Whether the server's last response reported an open transaction.
 pub fn is_in_transaction(conn: &Conn) -> bool {
     conn.last_ok_packet().is_some_and(|ok| ok.status_flags().contains(StatusFlags::SERVER_STATUS_IN_TRANS))
 }

@@ -35,8 +35,9 @@ pub struct DoneBranch {
 }
 
 impl DoneBranch {
-    /// Checks the transaction before the coordinator is asked. If no statement has begun it yet, it begins here and has
-    /// `begins_within` left. With `is_examined`, a transaction that is gone fails here.
+    /// Checks the transaction before the commit request to the coordinator. If no statement has run yet, the
+    /// transaction begins here with `begins_within` remaining. With `is_examined`, a transaction that has already ended
+    /// fails here.
     pub async fn new(
         mut connection: MysqlConnection,
         pool: Arc<MysqlPool>,
@@ -55,7 +56,7 @@ impl DoneBranch {
         let error = match checked.await {
             Ok(Ok(())) => return Ok(DoneBranch { connection, pool, id }),
             Ok(Err(error)) => {
-                // Nothing is in doubt: the application's own connection goes back to it.
+                // Nothing is in doubt, so a lent connection can go back to the application.
                 drop(connection.roll_back().await);
                 if has_ended(&error) {
                     return Err(of_ended(&resource, &error));
@@ -93,7 +94,8 @@ impl DoneBranch {
         }
     }
 
-    /// The row is there already. It is a fence's, or our own: a proxy has sent the commit again.
+    /// Reads a marker row that already exists. It was inserted by a fence, or by this transaction if a proxy resent the
+    /// commit.
     async fn read_outcome(mut self, sql: &str) -> Decision {
         let read = timeout(DATABASE_COMMIT_WITHIN, self.connection.conn.query_first::<String, _>(sql)).await;
         let decision = match read.map(|read| read.map(|outcome| outcome.unwrap_or_default())) {
@@ -139,7 +141,7 @@ impl LastResource for DoneBranch {
     }
 }
 
-/// The meaning of the answers to the last message.
+/// The interpretation of the responses to the final batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Verdict {
     Committed,

@@ -38,7 +38,7 @@ impl ConnectionPool for MysqlPool {
     }
 
     async fn is_healthy(&self, resource: &Arc<Resource>) -> bool {
-        // It is closed at once: each refused message may ask.
+        // Close the connection immediately, because every failed message may cause this check.
         MysqlConnection::connect(resource).await.is_ok()
     }
 }

@@ -102,7 +102,8 @@ async fn status(session: &mut Session, name: &str) -> Result<Option<String>, Fai
     Ok(row.map(|(_, value)| value))
 }
 
-/// A trigger looks there whether work that took too long has waited for rows (P22).
+/// Checks whether row lock waits are visible. A trigger uses them to tell whether work that timed out was blocked
+/// (P22).
 async fn lock_waits(session: &mut Session, findings: &mut Vec<Finding>) -> Result<(), Failure> {
     if session.conn.query_drop("SELECT 1 FROM performance_schema.data_lock_waits LIMIT 0").await.is_err() {
         let user = account(session).await?;
@@ -117,7 +118,7 @@ async fn lock_waits(session: &mut Session, findings: &mut Vec<Finding>) -> Resul
     Ok(())
 }
 
-/// A statement that the binary log cannot hold in the isolation that we ask for.
+/// The error for a statement that the binary log cannot record at the requested isolation level.
 const NOT_IN_BINARY_LOG: u16 = 1665;
 
 /// The server refuses every write.
@@ -167,7 +168,7 @@ async fn tables(
                     ));
                     return Ok(());
                 }
-                // That was found before.
+                // An earlier check has already reported this.
                 Err(Error::Server(db_error)) if READS_ONLY.contains(&db_error.code) => return Ok(()),
                 Err(Error::Server(_)) => refused.push(right),
                 Err(error) => return Err(error.into()),

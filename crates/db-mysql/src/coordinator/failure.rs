@@ -51,7 +51,8 @@ impl CallError for Failure {
     fn class(&self) -> Class {
         match self {
             Failure::WrongResource { found } => Class::Other { found: *found },
-            // Our statements name only our own tables. So the database was emptied or exchanged (P3).
+            // These statements use only Handfast tables, so a missing table means that the database was emptied or
+            // replaced (P3).
             Failure::Mysql(Error::Server(db_error)) if db_error.code == NO_TABLE => Class::Other { found: None },
             Failure::Mysql(Error::Server(db_error)) if AGAIN.contains(&db_error.code) => Class::TimedOut,
             Failure::Mysql(error) if is_of_connection(error) => Class::Unreachable,

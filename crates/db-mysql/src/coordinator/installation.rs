@@ -43,7 +43,7 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
 }
 
 struct Made {
-    /// Those that were not there.
+    /// The tables that were created.
     tables: Vec<&'static str>,
     resource_id: Uuid,
     verdict: AttachVerdict,
@@ -60,7 +60,8 @@ impl<E: Into<Failure>> From<E> for Stopped {
     }
 }
 
-/// Each statement that makes a table commits by itself. A lock keeps two that install at a time apart; it ends with the session.
+/// Each CREATE TABLE commits implicitly, so a lock serializes concurrent installations. The lock is released when the
+/// session ends.
 async fn make(session: &mut Session, database: &str, schema: &str, identity: Identity) -> Result<Made, Stopped> {
     let one_at_a_time = format!("DO GET_LOCK('handfast', {})", LOCK_TIMEOUT.as_secs());
     session.conn.query_drop(one_at_a_time).await?;
@@ -91,8 +92,8 @@ async fn make(session: &mut Session, database: &str, schema: &str, identity: Ide
     Ok(Made { tables: made, resource_id, verdict: verdict.await? })
 }
 
-/// Makes the tables that are not there. `IF NOT EXISTS` would ask for the right to create also where there is nothing to make, and an
-/// administrator may have made them. A server may give a table another engine than was asked for, without a word.
+/// Creates the missing tables. `IF NOT EXISTS` would require the CREATE privilege even if an administrator has already
+/// created all tables. A server may silently substitute another storage engine.
 async fn create_missing(session: &mut Session, database: &str, tables: &Tables) -> Result<Vec<&'static str>, Failure> {
     const ENGINE: &str = "SELECT engine FROM information_schema.tables WHERE table_schema = ? AND table_name = ?";
     let mut made = Vec::new();

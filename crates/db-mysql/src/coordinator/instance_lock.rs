@@ -19,7 +19,7 @@ use super::session::Session;
 use crate::limits::{LOCK_HEARTBEAT, LOCK_SESSION_TIMEOUT};
 use crate::tables::Tables;
 
-/// The locks of this process. It may know a database by several names.
+/// The locks that this process holds. A process may register one database under several names.
 static HELD: LazyLock<Mutex<BTreeMap<String, Weak<Keeper>>>> = LazyLock::new(Mutex::default);
 
 /// Held by the one that takes such a lock. Another name of the same database then finds it in [`HELD`].
@@ -33,7 +33,7 @@ pub struct InstanceLock {
     keeper: tokio::sync::Mutex<Option<Arc<Keeper>>>,
 }
 
-/// The task that holds the session. Dropped, it gives the lock back.
+/// The task that owns the lock's session. Dropping it releases the lock.
 #[derive(Debug)]
 struct Keeper(AbortHandle);
 
@@ -101,7 +101,7 @@ impl InstanceLock {
     }
 }
 
-/// Takes the lock, and waits for it a little longer than a silent session may have it.
+/// Acquires the lock, waiting slightly longer than an idle session can hold it.
 async fn lock(session: &mut Session, name: &str) -> Result<bool, Failure> {
     let silent = LOCK_SESSION_TIMEOUT.as_secs();
     session.run(&format!("SET SESSION wait_timeout = {silent}")).await.result?;

@@ -50,7 +50,7 @@ impl MysqlMarker {
                 lease.give_back();
                 Ok(Told::Done)
             }
-            // It prepares nothing. The query makes a scan serve as a health check.
+            // A last resource has no prepared branches. The query lets the scan serve as a health check.
             Ask::Scan { .. } => {
                 let mut lease = self.sessions.take().await?;
                 lease.session.check_resource(&self.resource).await?;

@@ -20,7 +20,7 @@ pub enum ColumnType {
     /// Also SET.
     Enum,
     Json,
-    /// TINYINT, which BOOLEAN stands for.
+    /// TINYINT, for which BOOLEAN is an alias.
     Boolean,
     Bit,
     Float,

@@ -38,7 +38,7 @@ impl Unfit {
     }
 }
 
-/// The SQL that stands for a value, and the parameters in it.
+/// The SQL fragment for a value, and its parameters.
 #[derive(Debug, Clone)]
 struct Written {
     sql: String,
@@ -107,8 +107,8 @@ pub fn with_kinds(sql: &str, params: &Params) -> String {
     format!("/* {kinds} */ {sql}")
 }
 
-/// The bytes of the largest packet that goes to the server: the SQL, or the values. If these are too many for one packet of the protocol,
-/// each value goes by itself.
+/// Returns the size in bytes of the largest packet sent to the server, which holds either the SQL or the values. Values
+/// that together exceed one protocol packet are sent separately.
 pub fn size(sql: &str, given: &[MysqlValue]) -> usize {
     const HEADER: usize = 11;
     let size = |value: &MysqlValue| usize::try_from(value.bin_len()).unwrap_or(usize::MAX);

@@ -98,7 +98,7 @@ fn numbers(given: &str) -> Option<Vec<u64>> {
     given.split(['-', '/', '.', ':', ' ', 'T']).map(|field| field.parse().ok()).collect()
 }
 
-/// `0` in the form stands for any digit.
+/// A `0` in `form` matches any digit.
 fn has_form(given: &str, form: &str) -> bool {
     given.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte }).eq(form.bytes())
 }

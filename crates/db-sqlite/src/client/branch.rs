@@ -86,7 +86,7 @@ pub struct SqliteBranch {
     connection: SqliteConnection,
     /// The pending result of BEGIN, until it has been awaited.
     begun: Option<oneshot::Receiver<rusqlite::Result<()>>>,
-    /// One writer at a time: this process's transactions queue up here and not in SQLite's sleeping retries.
+    /// Serializes this process's transactions, so that they queue here instead of sleeping in SQLite's busy handler.
     permit: OwnedSemaphorePermit,
     pool: Arc<SqlitePool>,
     failure: Option<BranchFailure>,
@@ -95,8 +95,8 @@ pub struct SqliteBranch {
 }
 
 impl SqliteBranch {
-    /// Begins, and takes the write lock at once: a transaction that reads first and writes later may find that it cannot (P15).
-    /// [`Self::begun`] tells whether it could.
+    /// Begins the transaction and takes the write lock immediately, because upgrading a read transaction later may fail
+    /// (P15). [`Self::begun`] returns the result.
     pub(super) async fn start(
         connection: SqliteConnection,
         permit: OwnedSemaphorePermit,

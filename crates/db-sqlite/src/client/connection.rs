@@ -15,7 +15,7 @@ pub struct SqliteConnection {
     commands: mpsc::Sender<Command>,
     interrupt: Interrupt,
     resource: Arc<Resource>,
-    /// It is our own connection and only read and wrote rows, so the next transaction finds it like a new one.
+    /// The connection is not lent and has only read and written rows, so it can be reused as if it were new.
     is_reusable: bool,
     /// The file that was at the resource's path before it was opened.
     file: Option<FileIdentity>,
@@ -43,7 +43,7 @@ impl SqliteConnection {
         self.is_reusable = false;
     }
 
-    /// Ends the statement that is under way.
+    /// Interrupts the running statement.
     pub fn interrupt(&self) {
         self.interrupt.interrupt();
     }
@@ -53,7 +53,7 @@ impl SqliteConnection {
         self.start(command).await.await.ok()
     }
 
-    /// The same without waiting for the answer. Later commands run after this one.
+    /// Sends a command without waiting for its result. Commands run in order.
     pub async fn start<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> oneshot::Receiver<T> {
         let (reply, answer) = oneshot::channel();
         // If the thread has ended, the reply is dropped with the command, and `answer` fails.
@@ -61,7 +61,8 @@ impl SqliteConnection {
         answer
     }
 
-    /// Ends the work: the thread writes the marker row while the caller asks the coordinator.
+    /// Ends the branch's work. The thread writes the marker row while the caller sends the commit request to the
+    /// coordinator.
     pub async fn mark(self, id: GlobalId) -> MarkedConnection {
         let (go, go_receiver) = oneshot::channel();
         let decision = self.start(|reply| Command::Commit { id, go: go_receiver, reply }).await;
@@ -76,14 +77,14 @@ impl SqliteConnection {
         }
     }
 
-    /// For a connection whose transaction has ended. Returns it if the next transaction may have it. A lent one is dropped, and
-    /// its thread gives it back.
+    /// Releases a connection whose transaction has ended, and returns it if it is reusable. A lent connection is
+    /// dropped, and its thread returns it to the application.
     pub fn end(self) -> Option<SqliteConnection> {
         self.is_reusable.then_some(self)
     }
 }
 
-/// Its thread holds the transaction open until the coordinator has answered.
+/// A connection whose thread holds the transaction open until the coordinator responds.
 #[derive(Debug)]
 pub struct MarkedConnection {
     connection: SqliteConnection,

@@ -23,7 +23,7 @@ pub fn of_sqlite(error: &rusqlite::Error, is_readable: bool) -> Fault {
         | rusqlite::Error::MultipleStatement => Fault::Message,
         // A value that cannot be read.
         rusqlite::Error::FromSqlConversionFailure(..) | rusqlite::Error::IntegralValueOutOfRange(..) => Fault::Unlisted,
-        // The application used its driver in a wrong way.
+        // The application misused its driver.
         _ => Fault::World,
     }
 }

@@ -16,7 +16,7 @@ use super::thread::Source;
 
 #[derive(Debug)]
 pub struct SqlitePool {
-    // Locked for a look, never over an await.
+    // Locked only briefly, never across an await.
     idle: Mutex<Option<SqliteConnection>>,
     /// Transactions wait here for their turn, in order.
     permit: Arc<Semaphore>,

@@ -7,7 +7,7 @@ use rusqlite::types::Value;
 use super::connection::SqliteConnection;
 use super::thread::Command;
 
-/// Gives a row if the column gets a value from the statement alone: it has no default and is not generated.
+/// Returns a row if only the statement can fill the column, because it has no default and is not generated.
 const UNFILLED_COLUMN: &str =
     "select 1 from pragma_table_xinfo(?1) where name = ?2 and dflt_value is null and hidden = 0";
 

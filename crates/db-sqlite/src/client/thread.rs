@@ -21,7 +21,8 @@ use crate::recipe::RECIPE;
 
 type Reply<T> = oneshot::Sender<T>;
 
-/// `Commit` writes the marker row at once and commits after `go`. If `go` never comes, the transaction stays open.
+/// A command for the connection's thread. `Commit` writes the marker row immediately and commits after `go`; without
+/// `go`, the transaction stays open.
 #[derive(Debug)]
 pub enum Command {
     Begin { reply: Reply<rusqlite::Result<()>> },
@@ -114,7 +115,7 @@ fn open_file(resource: &Resource) -> Result<Connection, JoinError> {
     let open = || {
         let connection = Connection::open_with_flags(path, flags)?;
         connection.busy_timeout(SQLITE_BUSY_TIMEOUT)?;
-        // The mode may not change, because the file is busy or cannot have WAL. Then EXTRA makes commits durable.
+        // Changing the mode can fail if the file is busy or does not support WAL. EXTRA then makes commits durable.
         drop(connection.query_row(&RECIPE.session.journal, [], |_| Ok(())));
         crate::wal_files::share_with_group(&connection);
         // The library enforces foreign keys by default, and the setting cannot be changed inside a transaction.
@@ -124,8 +125,8 @@ fn open_file(resource: &Resource) -> Result<Connection, JoinError> {
     open().map_err(database)
 }
 
-/// Checks that this is the registered database (P3), without another one attached and outside of a transaction. Makes it flush at
-/// each commit (P13), and returns the value of `synchronous` that does so.
+/// Checks that the connection is to the registered database (P3), has no other database attached and is not in a
+/// transaction. Enables a flush at each commit (P13), and returns the `synchronous` value used.
 fn ready(connection: Connection, resource: &Resource) -> Result<(Connection, i64), JoinError> {
     if !connection.is_autocommit() {
         return Err(JoinError::TransactionOpen);
@@ -185,7 +186,7 @@ fn database(cause: rusqlite::Error) -> JoinError {
 struct Worker {
     resource: Arc<Resource>,
     connection: Connection,
-    /// The value that makes commits durable.
+    /// The `synchronous` setting that makes commits durable.
     synchronous: i64,
     lent: Option<oneshot::Sender<Connection>>,
     /// No commit on it is in doubt: it may go back (P21).
@@ -277,7 +278,7 @@ impl Worker {
                 Ok(()) => Err(Decision::Fenced),
                 Err(error) => Err(Decision::Uncertain { error: Some(error.to_string()) }),
             },
-            // The row is ours, so no message is to blame for its failure.
+            // Handfast writes the marker row, so its failure never counts against the message.
             Err(error) => Err(self.undecided(error.to_string(), Fault::World)),
         }
     }

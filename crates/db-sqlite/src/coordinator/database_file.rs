@@ -34,7 +34,7 @@ impl DatabaseFile {
         let connection = Connection::open_with_flags(path, flags)?;
         connection.busy_timeout(LOCK_TIMEOUT)?;
         let file = DatabaseFile { connection, path: path.to_owned(), identity };
-        // The file may have been replaced between the look and the open.
+        // The file may have been replaced between the check and the open.
         file.check_in_place()?;
         // If SQLite may not write to a file, it opens it for reading, without an error.
         if file.connection.is_readonly(rusqlite::MAIN_DB)? {

@@ -61,7 +61,8 @@ fn look(path: &Path, registered: Option<&Resource>) -> Vec<Finding> {
     findings
 }
 
-/// A registered file must exist. A file that is to be added will be made, if its directory exists.
+/// Returns the finding for a missing file. A registered file must exist; a new one will be created if its directory
+/// exists.
 fn missing(path: &Path, registered: Option<&Resource>) -> Finding {
     let shown = path.display();
     if let Some(resource) = registered {

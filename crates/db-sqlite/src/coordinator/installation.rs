@@ -85,7 +85,7 @@ fn make_tables(name: &ResourceName, path: &Path, identity: Identity) -> Result<(
     Ok((resource_id, notes))
 }
 
-/// The mode stays in the file when the resource is removed, too.
+/// Returns the note about WAL mode, which persists in the file even after the resource is removed.
 fn wal_note(path: &Path) -> String {
     let shown = path.display();
     format!(

@@ -37,7 +37,7 @@ impl SqliteMarker {
             }
             Ask::Fence { id } => self.work(move |file, _| fence(file, id)).await,
             Ask::ClearMarkers { from, through } => self.work(move |file, _| clear_markers(file, from, through)).await,
-            // It prepares nothing. The query makes a scan serve as a health check.
+            // A last resource has no prepared branches. The query lets the scan serve as a health check.
             Ask::Scan { .. } => {
                 self.work(|file, resource| file.check_resource(resource).map(|()| Told::Scanned(Vec::new()))).await
             }
@@ -126,7 +126,7 @@ pub fn write_attachment(connection: &Connection, identity: Identity) -> Result<(
 fn fence(file: &mut DatabaseFile, id: GlobalId) -> Result<Told, Failure> {
     let transaction = file.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     let outcome: String = transaction.query_row(FENCE, [id.to_bytes().as_slice()], |row| row.get(0))?;
-    // The flush of this commit also makes the row durable that was read.
+    // The flush of this commit also makes the row that was read durable.
     transaction.commit()?;
     match outcome.as_str() {
         COMMITTED => Ok(Told::Fenced(Outcome::Committed)),

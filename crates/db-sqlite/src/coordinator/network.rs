@@ -14,7 +14,7 @@ pub fn network_finding(path: &Path) -> Option<Finding> {
     ))
 }
 
-/// The number by which Linux knows the kind of file system.
+/// Returns Linux's magic number for the type of file system.
 #[cfg(target_os = "linux")]
 #[allow(clippy::useless_conversion, reason = "the number is shorter on other processors")]
 fn file_system(path: &Path) -> Option<i64> {

@@ -16,7 +16,7 @@ pub const CREATE: &str = "\
         incarnation text NOT NULL,
         epoch text NOT NULL) WITHOUT ROWID;";
 
-/// Each table with a statement that cannot be prepared unless it has our columns.
+/// Each table with a statement that cannot be prepared unless the table has the expected columns.
 pub const PROBES: [(&str, &str); 3] = [
     ("handfast_outcome", "SELECT gtrid, outcome, asked, decided_at FROM handfast_outcome"),
     ("handfast_resource", "SELECT one_row, resource_id FROM handfast_resource"),
@@ -43,13 +43,13 @@ pub const WRITE_ATTACHMENT: &str = "\
 /// `?1`: the gtrid.
 pub const SELECT_OUTCOME: &str = "SELECT outcome FROM handfast_outcome WHERE gtrid = ?1";
 
-/// Asks for an outcome, and writes a rollback if there is none (P12). It always writes, so that the flush of its commit covers
-/// the row that it read. `?1`: the gtrid.
+/// Reads an outcome, and records a rollback if there is none (P12). It always writes, so that the flush of its commit
+/// covers the row that it read. `?1` is the gtrid.
 pub const FENCE: &str = "\
     INSERT INTO handfast_outcome (gtrid, outcome) VALUES (?1, 'rolled_back')
     ON CONFLICT (gtrid) DO UPDATE SET asked = asked + 1 RETURNING outcome";
 
-/// One bounded step of P14. `?1`, `?2`: first and last gtrid, `?3`: how many rows.
+/// Clears a bounded batch of marker rows (P14). `?1` and `?2` are the first and last gtrid, and `?3` is the row limit.
 pub const CLEAR: &str = "\
     DELETE FROM handfast_outcome WHERE gtrid IN (SELECT gtrid FROM handfast_outcome
     WHERE gtrid BETWEEN ?1 AND ?2 AND outcome = 'committed' ORDER BY gtrid LIMIT ?3)";
