@@ -18,8 +18,8 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Idle connections are closed after this time, because firewalls drop inactive connections.
 pub const IDLE_CONNECTION_AGE_MAX: Duration = Duration::from_secs(300);
 
-/// The cache size for a statement's combinations of value types, which are normally few. SQL for further combinations
-/// is regenerated.
+/// The capacity of the query cache, which is cleared when full. A statement normally has few combinations of value
+/// types.
 pub const CACHED_QUERIES_MAX: usize = 1_000;
 
 /// The search for the types of a statement's parameters ends after this many refusals. Each is a round trip, and a line in the

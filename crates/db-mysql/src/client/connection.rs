@@ -188,7 +188,8 @@ impl MysqlConnection {
         self.is_clean.then_some(self)
     }
 
-    /// Rolls back and releases the connection. Changes to non-transactional tables remain, and are logged.
+    /// Rolls back and releases the connection. Changes to non-transactional tables remain, which is reported in the
+    /// log.
     pub async fn roll_back(mut self) -> Option<MysqlConnection> {
         match timeout(DATABASE_COMMIT_WITHIN, self.conn.query_drop(&RECIPE.transaction.roll_back)).await {
             Ok(Ok(())) => {
