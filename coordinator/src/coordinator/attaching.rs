@@ -44,7 +44,7 @@ impl Coordinator {
         }
     }
 
-    /// Records a health check, unless the resource was removed or registered anew meanwhile.
+    /// Records the result of a health check, unless the resource was removed or re-registered meanwhile.
     pub(super) fn probed(&mut self, now: Timestamp, resource: &Resource, failure: Option<CallFailed>) {
         let Some(attachment) = self.attachments.get_mut(&resource.name) else { return };
         if attachment.resource != *resource || attachment.attach_state != AttachState::Attached {
@@ -81,11 +81,11 @@ impl Coordinator {
                 attachment.attach_attempts = 0;
                 attachment.outage = None;
                 attachment.last_up = Some(cx.now);
-                // Rows may be left of transactions that ended before this epoch.
+                // Transactions that finished before this epoch may have left marker rows.
                 attachment.markers.due = true;
                 Ok(Answer::Done)
             }
-            // The late answer to a question that was asked before the operator's.
+            // This is a late response to an attach call that preceded the operator's request.
             Ok(_) if was_attached && adopt.is_none() => Ok(Answer::Done),
             Ok(_) if is(Mutant::AdoptsWithoutOperator) => {
                 attachment.attach_state = AttachState::Attached;

@@ -14,7 +14,7 @@ use crate::{CallFailed, Identity, Resource};
 pub(super) struct Attachment {
     pub resource: Resource,
     pub attach_state: AttachState,
-    /// The number of branches that it can hold prepared, as it told when it was attached (P9).
+    /// The number of prepared branches that the resource can hold, as reported when it was attached (P9).
     pub slots: Option<u32>,
     /// The failure of the last call, if it failed.
     pub problem: Option<CallFailed>,
@@ -23,13 +23,13 @@ pub(super) struct Attachment {
     /// The time of the last successful attach or health check in this epoch.
     pub last_up: Option<Timestamp>,
     pub attach_attempts: u32,
-    /// The operator said in this epoch that no other directory uses this database (P3).
+    /// Whether the operator confirmed in this epoch that no other data directory uses this database (P3).
     pub adopted: bool,
-    /// Transactions that have joined it and are not done with it: each holds a slot at a two-phase resource.
+    /// The transactions that currently use the resource. At a two-phase resource, each holds a slot.
     pub users: BTreeSet<GlobalId>,
     /// Enlist requests waiting for a slot, in arrival order.
     pub waiting: BTreeMap<u64, Waiter>,
-    /// Calls that wait because the resource is not attached, or because too many calls are under way.
+    /// Calls that wait because the resource is not attached or the concurrency limit is reached.
     pub queue: VecDeque<ResourceCall>,
     pub running: usize,
     /// Commits that a service has not been notified of, in decision order (P19).
@@ -45,7 +45,7 @@ pub(super) struct Attachment {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum AttachState {
-    /// It is being asked to attach, or will be asked again.
+    /// An attach call is in flight or will be retried.
     Attaching,
     Attached,
     /// The resource was used more recently than this coordinator knows, or has no record of it. The coordinator leaves
@@ -64,13 +64,13 @@ pub(super) struct Waiter {
 /// The state of the search for orphaned branches (P8).
 #[derive(Debug, Clone, Default)]
 pub(super) struct Sweep {
-    /// The time when the scan that is under way was asked for.
+    /// When the running scan was requested.
     pub scanning_since: Option<Timestamp>,
-    /// Branches that the last scan saw and that no live transaction owns, each with the time when it was seen first.
+    /// Branches in the last scan that no live transaction owns, each with the time when it was first seen.
     pub seen: BTreeMap<Xid, Timestamp>,
-    /// Branches that are being ended.
+    /// Branches that are being committed or rolled back.
     pub ending: BTreeSet<Xid>,
-    /// A barrier is awaited for some of them.
+    /// Whether some branches are waiting for a log barrier.
     pub at_barrier: bool,
     /// Branches of other incarnations, never touched before `adopt` (P3).
     pub foreign: usize,
@@ -78,12 +78,12 @@ pub(super) struct Sweep {
     pub future_epoch: usize,
 }
 
-/// The clearing of marker rows (P14).
+/// The state of marker row deletion (P14).
 #[derive(Debug, Clone, Default)]
 pub(super) struct Markers {
-    /// Transactions that joined the resource and are not over. Their marker rows must stay.
+    /// Unfinished transactions that enlisted the resource. Their marker rows must be kept.
     pub unended: BTreeSet<GlobalId>,
-    /// There may be rows to clear that are in no range yet.
+    /// Whether there may be deletable rows that no range covers yet.
     pub due: bool,
     /// The last id of the next range to clear.
     pub next_range_end: Option<GlobalId>,
@@ -121,7 +121,8 @@ impl Attachment {
         self.users.len() + orphans < usize::try_from(limit).unwrap_or(usize::MAX)
     }
 
-    /// The failure of the last call. If none has failed, the resource has not answered yet, which counts as a timeout.
+    /// Returns the failure of the last call. If no call has failed, the resource has not responded yet, which counts as
+    /// a timeout.
     pub fn failure(&self) -> CallFailed {
         let unacknowledged = || CallFailed::TimedOut { resource: self.resource.name.clone() };
         self.problem.clone().unwrap_or_else(unacknowledged)
@@ -132,12 +133,12 @@ impl Attachment {
         self.attach_state != AttachState::Attaching || self.attach_attempts > 0
     }
 
-    /// The reason why it is not attached yet.
+    /// Describes why the resource is not attached yet.
     pub fn delay(&self) -> String {
         self.problem.as_ref().map_or_else(|| "it has not responded yet".to_owned(), CallFailed::to_string)
     }
 
-    /// The problem that the operator should know of, with the remedy. `None` if all is well.
+    /// Describes the resource's problem and its remedy for the operator, or returns `None` if it is healthy.
     pub fn problem_text(&self) -> Option<String> {
         let name = &self.resource.name;
         match self.attach_state {

@@ -26,8 +26,7 @@ impl Coordinator {
         id.epoch < self.identity.epoch || is_of_epoch && id.sequence <= self.sequence
     }
 
-    /// Begins a transaction, and returns its id and its deadline. Nothing of it is durable. A `timeout` of zero means the default
-    /// of 60 s.
+    /// Starts a transaction in memory, and returns its id and deadline. A zero `timeout` selects the default of 60 s.
     pub fn begin(
         &mut self,
         now: Timestamp,
@@ -47,7 +46,7 @@ impl Coordinator {
         Ok((id, deadline))
     }
 
-    /// Restarts the time of an active transaction, and returns the new deadline.
+    /// Restarts the timeout of an active transaction, and returns the new deadline.
     pub fn restart_clock(&mut self, now: Timestamp, id: GlobalId, timeout: Duration) -> Timestamp {
         let transaction = self.transactions.get_mut(&id).expect("only an active transaction receives");
         self.timers.cancel(transaction.deadline, Timer::Deadline(id));
@@ -79,7 +78,7 @@ impl Coordinator {
         Ok(())
     }
 
-    /// `id` is active.
+    /// Checks whether the transaction may enlist the resource. `id` must be active.
     fn may_join(&self, id: GlobalId, name: &ResourceName) -> Result<Joining, RequestRefused> {
         let transaction = &self.transactions[&id];
         let Some(attachment) = self.attachments.get(name) else {
@@ -121,7 +120,7 @@ impl Coordinator {
         Ok(Joining::WhenASlotIsFree)
     }
 
-    /// The same for a last resource at which the client has worked before it asked to join.
+    /// Like `may_join`, for a last resource that the client used before enlisting it.
     pub(super) fn may_join_last(&self, id: GlobalId, last: &Remembered) -> Result<(), RequestRefused> {
         let name = &last.resource.name;
         self.may_join(id, name)?;
@@ -129,7 +128,7 @@ impl Coordinator {
         if is_it { Ok(()) } else { Err(RequestRefused::OtherResource { id, name: name.clone() }) }
     }
 
-    /// Joins the resource, unless the transaction has joined it already.
+    /// Enlists the resource, unless it is already enlisted.
     pub(super) fn join(&mut self, id: GlobalId, name: &ResourceName) {
         let attachment = self.attachments.get_mut(name).expect("only attached resources are joined");
         let transaction = self.transactions.get_mut(&id).expect("only active transactions are joined");
@@ -157,7 +156,7 @@ impl Coordinator {
         transaction.waiting.push(WaitingEnlist { resource: name.clone(), position, request });
     }
 
-    /// Lets transactions join that wait for a slot, first come first served (P9).
+    /// Admits transactions that are waiting for a slot, in FIFO order (P9).
     pub(super) fn admit(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
         loop {
             let Some(attachment) = self.attachments.get_mut(name) else {
@@ -176,7 +175,8 @@ impl Coordinator {
         }
     }
 
-    /// Takes the transaction out of every queue for slots. Returns the requests that waited there, which are to be answered.
+    /// Removes the transaction from all wait lists for slots. Returns its waiting requests, to which the caller must
+    /// respond.
     pub(super) fn leave_queues(&mut self, id: GlobalId) -> Vec<RequestId> {
         let Some(transaction) = self.transactions.get_mut(&id) else {
             return Vec::new();

@@ -14,7 +14,7 @@ use crate::{Ask, CallFailed, CallId, Told};
 /// The purpose of a call to a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ResourceCall {
-    /// With the operator's request to adopt, if it is one (P3).
+    /// Attaches the resource. For an adoption, carries the operator's request (P3).
     Attach {
         adopt: Option<RequestId>,
     },
@@ -29,7 +29,7 @@ pub(super) enum ResourceCall {
     Fence {
         id: GlobalId,
     },
-    /// Rolls back a branch of a transaction that left no record; if it fails, the sweep does it.
+    /// Rolls back a branch of an unlogged transaction. If the call fails, the sweep rolls the branch back.
     Undo {
         id: GlobalId,
     },
@@ -48,7 +48,7 @@ pub(super) enum ResourceCall {
 }
 
 impl Coordinator {
-    /// Queues a call; it leaves as soon as the resource can be called.
+    /// Queues a call, which starts as soon as the resource is available.
     pub(super) fn enqueue(&mut self, cx: &mut Context<'_>, name: &ResourceName, purpose: ResourceCall) {
         if let Some(attachment) = self.attachments.get_mut(name) {
             attachment.queue.push_back(purpose);
@@ -82,7 +82,7 @@ impl Coordinator {
         }
     }
 
-    /// Sends a call at once. The caller keeps to the bounds.
+    /// Starts a call immediately. The caller enforces the concurrency limit.
     pub(super) fn call(&mut self, out: &mut Vec<Action>, name: &ResourceName, purpose: ResourceCall) {
         let attachment = self.attachments.get_mut(name).expect("only attached resources are called");
         let xid = |id: GlobalId| id.branch(name.bqual());
@@ -116,7 +116,7 @@ impl Coordinator {
         let found = |id: &GlobalId| self.transactions.get(id);
         let phase = |id: &GlobalId| Some(found(id)?.branches.get(name)?.phase);
         let due = match &purpose {
-            // The transaction was rolled back meanwhile. Its work at the service is undone instead.
+            // The transaction was rolled back meanwhile, so roll back its work at the service instead.
             ResourceCall::Prepare { id } if phase(id) != Some(BranchPhase::Preparing) => {
                 return Some(ResourceCall::Undo { id: *id });
             }
@@ -133,14 +133,14 @@ impl Coordinator {
         due.then_some(purpose)
     }
 
-    /// A call came back, or failed.
+    /// Handles the response to a call, or its failure.
     pub(super) fn called(
         &mut self,
         cx: &mut Context<'_>,
         call: CallId,
         result: Result<Told, CallFailed>,
     ) -> Result<(), StoreError> {
-        // An unknown call was made to a registration that was removed since.
+        // An unknown call belongs to a registration that has since been removed.
         let Some((name, purpose)) = self.calls.remove(&call) else {
             return Ok(());
         };
@@ -166,7 +166,7 @@ impl Coordinator {
             ResourceCall::Undo { id } => self.undone(cx, id, &name, &result),
             ResourceCall::Sweep { xid, outcome } => self.swept(cx, &name, &xid, outcome, &result),
             ResourceCall::Clear { through, .. } => self.clear_markers_completed(cx, &name, through, &result),
-            // If it failed and the service still keeps the branch, a later scan sees it.
+            // If the call failed and the service still has the branch, a later scan finds it.
             ResourceCall::Forget { xid } => {
                 attachment.sweep.ending.remove(&xid);
             }
@@ -175,7 +175,7 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Whether branches of this resource are told in the order of the decisions (P19).
+    /// Whether the resource's branches must be notified in decision order (P19).
     pub(super) fn is_ordered(&self, name: &ResourceName) -> bool {
         let is_service = |attachment: &super::attachment::Attachment| attachment.resource.kind == ResourceKind::Service;
         self.attachments.get(name).is_some_and(is_service) && !is(Mutant::NotifiesOutOfOrder)

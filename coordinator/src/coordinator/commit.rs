@@ -60,7 +60,7 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Answers a request to commit that comes again after the end, because the first answer may have been lost.
+    /// Handles a commit request for a finished transaction. The client may be retrying after a lost response.
     fn committed_before(&self, cx: &Context<'_>, id: GlobalId) -> Result<Result<Answer, RequestRefused>, StoreError> {
         if self.transactions.contains_key(&id) {
             return Ok(Err(RequestRefused::CommitInProgress { id }));
@@ -72,9 +72,9 @@ impl Coordinator {
         })
     }
 
-    /// `id` is active. A client that has connected anew is refused like everybody else. The server will soon notice that the
-    /// first connection is lost, and roll the transaction back. Thanks to the refusal the client does not wait for that with its
-    /// database locked (P21).
+    /// Checks whether this connection may commit the active transaction `id`. A client that reconnected is refused like
+    /// any other. The server will soon detect the lost connection and roll the transaction back, and the refusal saves
+    /// the client from holding its database locks until then (P21).
     pub(super) fn may_commit(
         &self,
         id: GlobalId,
@@ -107,7 +107,7 @@ impl Coordinator {
         }
     }
 
-    /// A service voted, or could not be asked. After a late vote the branch is undone, and nothing else changes.
+    /// Handles a service's vote, or a failed prepare call. A late vote only causes the branch to be rolled back.
     pub(super) fn voted(
         &mut self,
         cx: &mut Context<'_>,
@@ -119,7 +119,7 @@ impl Coordinator {
         let Some(transaction) = preparing else {
             match result {
                 Ok(Told::Voted(PrepareVote::ReadOnly | PrepareVote::Rollback)) => self.leave(cx, id, name),
-                // It is prepared, or may be.
+                // The branch is or may be prepared.
                 _ => self.enqueue(cx, name, ResourceCall::Undo { id }),
             }
             return Ok(());
@@ -181,8 +181,8 @@ impl Coordinator {
         self.propose(cx.out, command, Pending::Record { id });
     }
 
-    /// The first record of a transaction was applied or refused. If it was refused, the transaction is rolled back without a
-    /// record.
+    /// Handles the result of a transaction's first log record. If the record was refused, the transaction is rolled
+    /// back without one.
     pub(super) fn record_applied(&mut self, cx: &mut Context<'_>, id: GlobalId, result: &Result<Done, Refused>) {
         match result {
             Ok(Done::Recorded) => self.delegated(cx, id),

@@ -15,7 +15,7 @@ use crate::state::Recorded;
 use crate::{Answer, CallFailed, Command, Done, Refused, Report, RequestRefused, Told};
 
 impl Coordinator {
-    /// The delegation is durable: from here on only a durable row ends the transaction.
+    /// Handles a delegation that is now durable. From here on, only a durable marker row decides the transaction.
     pub(super) fn delegated(&mut self, cx: &mut Context<'_>, id: GlobalId) {
         self.unrecorded.remove(&id);
         let transaction = self.transactions.get_mut(&id).expect("a proposed transaction stays live");
@@ -49,7 +49,7 @@ impl Coordinator {
             Phase::Active | Phase::Preparing | Phase::Deciding | Phase::Delegating => {
                 self.answer(cx, caller.request, Err(RequestRefused::NotDelegated { id }));
             }
-            // This is the one report that counts, so it is taken even if too many others wait.
+            // This report is authoritative, so it is accepted even if too many other requests are waiting.
             Phase::Delegated | Phase::InDoubt if leads => {
                 transaction.committers.push(caller.request);
                 match report {
@@ -58,7 +58,7 @@ impl Coordinator {
                         self.conclude(cx, id, Outcome::RolledBack, false);
                     }
                     Report::Uncertain => {
-                        // The client has reported, so it does not count as vanished if it is lost later.
+                        // The client has reported, so a later disconnect does not count as abandoning the transaction.
                         if let Some(connection) = transaction.connection.take() {
                             self.unlead(connection, id);
                         }
@@ -87,7 +87,8 @@ impl Coordinator {
         Ok(())
     }
 
-    /// The transaction is over or has no leader any more. The report is answered with the outcome, whatever it says.
+    /// Handles a report on a transaction that has finished or that no session leads. The response is the outcome,
+    /// regardless of the report's content.
     fn report_after_the_end(
         &mut self,
         cx: &mut Context<'_>,
@@ -145,8 +146,8 @@ impl Coordinator {
         self.enqueue(cx, &last, ResourceCall::Fence { id });
     }
 
-    /// The database told the outcome, or did not answer. Without an answer the transaction stays in doubt, and the database is
-    /// asked again, for ever (P11).
+    /// Handles the result of a marker query. If the database did not respond, the transaction stays in doubt and the
+    /// query is retried indefinitely (P11).
     pub(super) fn fenced(
         &mut self,
         cx: &mut Context<'_>,

@@ -5,7 +5,7 @@ use handfast_protocol::{Caller, ConnectionId, GlobalId, RequestId, RollbackReaso
 use super::note::Note;
 use crate::{Answer, Ask, CallFailed, CallId, Command, Done, Refused, Request, RequestRefused, Resource, Told};
 
-/// A command in flight. Its result comes back once, unless the leadership ends first.
+/// Identifies a proposed command. Its result is delivered once, unless the leadership ends first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Proposal(pub u64);
 
@@ -15,7 +15,7 @@ pub enum Event {
         caller: Caller,
         ask: Request,
     },
-    /// The command was applied; the state that comes with the event has its effects.
+    /// The command was applied. The state passed with this event includes its effects.
     Applied {
         proposal: Proposal,
         result: Result<Done, Refused>,
@@ -24,7 +24,8 @@ pub enum Event {
         call: CallId,
         result: Result<Told, CallFailed>,
     },
-    /// The result of the host's periodic health check. It changes the resource's view and whether timeouts count (P103), and no decision.
+    /// The result of the host's periodic health check. It affects the resource's view and whether timeouts count
+    /// (P103), but never a decision.
     Probed {
         resource: Box<Resource>,
         failure: Option<CallFailed>,
@@ -54,15 +55,15 @@ pub enum Action {
         resource: Resource,
         ask: Ask,
     },
-    /// The host rolls back its own branch of this transaction, of which the log has no record. This also follows a refused
-    /// command, for which the host has frozen the branch.
+    /// The host must roll back the local branch of this unlogged transaction. This action also follows a refused
+    /// command for which the host froze the branch.
     RollbackLocal {
         id: GlobalId,
         reason: RollbackReason,
         /// The client let the transaction time out, and no outage of a resource explains it (P103).
         is_client_late: bool,
     },
-    /// For the server's log.
+    /// A message for the server's log.
     Note(Note),
     /// The host passes [`Event::BarrierPassed`] when everything committed to the log before this is applied (P8).
     Barrier {

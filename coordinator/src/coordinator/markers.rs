@@ -20,8 +20,8 @@ impl Coordinator {
         let Some(attachment) = self.attachments.get(name) else {
             return;
         };
-        // Every database keeps the rows: they decide at a last resource (P12), and at the others they tell a branch that was
-        // committed from one that was rolled back by hand (P7).
+        // All databases have marker rows. At a last resource they decide the outcome (P12). At the others they
+        // distinguish a committed branch from one that was rolled back manually (P7).
         if attachment.resource.kind == ResourceKind::Service || attachment.attach_state != AttachState::Attached {
             return;
         }
@@ -45,7 +45,7 @@ impl Coordinator {
         }
     }
 
-    /// The lowest id whose row may still be there.
+    /// Returns the lowest id whose marker row may still exist.
     fn uncleared(&self, cx: &Context<'_>, name: &ResourceName) -> GlobalId {
         let cleared = cx.state.markers_cleared(name).filter(|cleared| self.identity.made(*cleared));
         cleared.map_or(self.lowest(), following)
@@ -61,7 +61,8 @@ impl Coordinator {
         Some(needed.min().map_or(self.own_id(self.sequence), preceding))
     }
 
-    /// The lowest transaction with a heuristic outcome that waits for the operator, who may want to see its row.
+    /// Returns the lowest transaction with a heuristic outcome that awaits an operator, who may want to inspect its
+    /// marker row.
     fn forced(&self, cx: &Context<'_>, name: &ResourceName) -> Option<GlobalId> {
         if cx.state.in_doubt_of(name) == 0 {
             return None;
@@ -70,7 +71,7 @@ impl Coordinator {
         cx.state.transactions().find(waits).map(|record| record.id)
     }
 
-    /// Below every id of this incarnation.
+    /// Returns an id below all ids of this incarnation.
     fn lowest(&self) -> GlobalId {
         GlobalId { epoch: 0, ..self.own_id(0) }
     }
@@ -91,7 +92,7 @@ impl Coordinator {
             Err(_) => {
                 let markers = &mut self.attachments.get_mut(name).expect("the caller found it").markers;
                 markers.clearing = false;
-                // A range that was drawn meanwhile includes this one.
+                // A range that was chosen meanwhile includes this one.
                 markers.next_range_end.get_or_insert(through);
             }
         }

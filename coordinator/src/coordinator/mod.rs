@@ -52,41 +52,41 @@ pub struct Coordinator {
     identity: Identity,
     /// The ids of this epoch begin after this number (P1).
     before_first: u64,
-    /// The number of the transaction that was begun last.
+    /// The sequence of the most recently started transaction.
     sequence: u64,
-    /// The live ones: those of this epoch that have not ended, and those of earlier ones that the state still holds. An ended
-    /// one with a heuristic outcome is not live; it waits in the state for the operator.
+    /// The live transactions: unfinished transactions of this epoch, and those of earlier epochs that are still in the
+    /// state. A finished transaction with a heuristic outcome is not live; it waits in the state for an operator.
     transactions: BTreeMap<GlobalId, LiveTransaction>,
-    /// The live transactions that the log knows nothing of. They may still join any resource (P14).
+    /// The live transactions that are not logged yet. They may still enlist any resource (P14).
     unrecorded: BTreeSet<GlobalId>,
     /// The transactions that each connection leads.
     led: BTreeMap<ConnectionId, BTreeSet<GlobalId>>,
     attachments: BTreeMap<ResourceName, Attachment>,
-    /// Resources whose registration is being changed: nothing joins them meanwhile.
+    /// Resources whose registration is being changed. They cannot be enlisted meanwhile.
     changing: BTreeSet<ResourceName>,
     calls: BTreeMap<CallId, (ResourceName, ResourceCall)>,
     last_call: u64,
     proposals: BTreeMap<Proposal, Pending>,
     last_proposal: u64,
-    /// Branches of a resource that may be ended once the log's barrier is passed (P8).
+    /// The branches of a resource that the sweep may complete once the log barrier has passed (P8).
     barriers: BTreeMap<u64, (ResourceName, Vec<Xid>)>,
     last_barrier: u64,
     last_wait_position: u64,
-    /// Requests that have no answer yet.
+    /// Requests that have no response yet.
     open: BTreeSet<RequestId>,
     reasons: Reasons,
     timers: Timers,
     ended: Aside<Ended>,
 }
 
-/// The numbers of transactions that have ended since the epoch began.
+/// Counts of the transactions that have finished in this epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Ended {
     pub committed: u64,
     pub rolled_back: u64,
 }
 
-/// The state, the store and the time for one step, and the list that takes its actions.
+/// The state, store and time of one step, and the list that collects its actions.
 struct Context<'a> {
     state: &'a State,
     store: &'a dyn Store,
@@ -94,12 +94,12 @@ struct Context<'a> {
     out: &'a mut Vec<Action>,
 }
 
-/// Enough for the calls of an epoch: at a million a second they last for twelve days. The other bits are enough for the epochs of
-/// a directory.
+/// The bits that number calls within an epoch: enough for a million calls a second for twelve days. The remaining bits
+/// suffice for the epochs of a data directory.
 const NUMBER_BITS: u32 = 40;
 
-/// Calls and barriers are numbered from here. An answer to an ended leadership may reach the next one in the same process. No
-/// number is given in both, so the next one does not take it for an answer to a question of its own (P2).
+/// Returns the base for this epoch's call and barrier numbers. A response meant for an earlier leadership may reach the
+/// next one in the same process, so epochs use disjoint numbers (P2).
 fn numbers_before(identity: Identity) -> u64 {
     identity.epoch << NUMBER_BITS
 }
@@ -132,7 +132,8 @@ impl Coordinator {
         }
     }
 
-    /// Begins the leadership. Every resource is attached, and the unfinished transactions of earlier leaderships go on (D9).
+    /// Starts the leadership: attaches every resource, and resumes the unfinished transactions of earlier leaderships
+    /// (D9).
     pub fn start(&mut self, state: &State, now: Timestamp, out: &mut Vec<Action>) {
         assert_eq!(state.identity(), Some(self.identity), "BeginEpoch is applied first (P2)");
         for resource in state.resources() {
@@ -146,7 +147,7 @@ impl Coordinator {
         self.timers.set(now, Timer::Forgetting);
     }
 
-    /// Takes one event. Actions are added to `out` in the order in which they are to be done.
+    /// Handles one event, and appends actions to `out` in the order in which they must be executed.
     pub fn step(
         &mut self,
         state: &State,
@@ -173,7 +174,7 @@ impl Coordinator {
         }
     }
 
-    /// The time at which it wants the next [`Event::Tick`].
+    /// Returns when the next [`Event::Tick`] is due.
     pub fn next_tick(&self) -> Option<Timestamp> {
         self.timers.next()
     }
@@ -183,7 +184,7 @@ impl Coordinator {
         self.transactions.get(&id).is_some_and(|transaction| transaction.phase == Phase::Active)
     }
 
-    /// Whether its client was lost after it had asked for the commit, and before it reported the result.
+    /// Whether the client disconnected after it requested the commit and before it reported the result.
     pub fn has_vanished(&self, id: GlobalId) -> bool {
         self.transactions.get(&id).is_some_and(|transaction| transaction.has_vanished)
     }
@@ -196,7 +197,7 @@ impl Coordinator {
         }
     }
 
-    /// Whether a request of this connection to commit this transaction would be accepted now.
+    /// Whether a commit request for this transaction would be accepted from this connection now.
     pub fn takes_commit(&self, id: GlobalId, connection: ConnectionId, votes: &Votes) -> bool {
         self.is_active(id) && self.may_commit(id, connection, votes).is_ok()
     }
@@ -254,7 +255,7 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Answers a request. Each is answered once.
+    /// Responds to a request. Each request gets exactly one response.
     fn answer(&mut self, cx: &mut Context<'_>, request: RequestId, answer: Result<Answer, RequestRefused>) {
         assert!(self.open.remove(&request), "every request is answered once");
         cx.out.push(Action::Answer { request, answer });

@@ -10,7 +10,7 @@ use crate::CallFailed;
 use crate::limits::NOTE_REPEAT_INTERVAL;
 use crate::state::State;
 
-/// One line of the log.
+/// A message for the server's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Note {
     /// Informational: the server queries or notifies the resource automatically.
@@ -21,11 +21,11 @@ pub enum Note {
     Damage { id: GlobalId, outcome: Option<Outcome>, resource: ResourceName, heuristic: Heuristic },
     /// An operator decided without the resource (P16), so the outcome at that resource is unknown.
     Forced { id: GlobalId, outcome: Outcome, resource: ResourceName },
-    /// The resource came back after all, and its branch was ended as decided.
+    /// A resource that was given up on came back, and its branch was completed as decided.
     EndedLate { id: GlobalId, outcome: Outcome, resource: ResourceName },
 }
 
-/// The times of the last notes about a resource, for each kind.
+/// When each kind of note was last logged for a resource.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct NoteTimes {
     doubt: Option<Timestamp>,
@@ -67,7 +67,7 @@ impl fmt::Display for Note {
 }
 
 impl Coordinator {
-    /// A leadership begins with transactions that earlier ones left undone.
+    /// Logs the unfinished transactions that a new leadership inherits.
     pub(super) fn note_found(&mut self, state: &State, now: Timestamp, out: &mut Vec<Action>) {
         for (name, attachment) in self.attachments.iter_mut().filter(|(name, _)| state.in_doubt_of(name) > 0) {
             let count = waiting_for(state, name);
@@ -78,7 +78,7 @@ impl Coordinator {
         }
     }
 
-    /// The last resource is about to be asked.
+    /// Logs that the last resource is about to be queried.
     pub(super) fn note_doubt(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
         if let Some(attachment) = self.attachments.get_mut(name)
             && is_due(&mut attachment.noted.doubt, cx.now)
@@ -98,7 +98,7 @@ impl Coordinator {
         {
             let count = waiting_for(cx.state, name);
             if count == 0 {
-                // The transactions that ended otherwise than decided wait only for the operator.
+                // Transactions with a heuristic outcome wait only for the operator.
                 attachment.noted.failure = None;
                 return;
             }
@@ -106,8 +106,8 @@ impl Coordinator {
         }
     }
 
-    /// Notes damage once for each resource. That happens before it is recorded, while the server still knows the messages
-    /// concerned.
+    /// Logs heuristic damage once per resource. This happens before the damage is recorded, while the server still
+    /// knows the affected messages.
     pub(super) fn note_damage(
         &mut self,
         cx: &mut Context<'_>,
@@ -125,7 +125,7 @@ impl Coordinator {
     }
 }
 
-/// Transactions that the resource has yet to decide, or to be told of.
+/// Counts the transactions that the resource has yet to decide or be notified of.
 fn waiting_for(state: &State, name: &ResourceName) -> u64 {
     state.transactions().filter(|record| record.ended().is_none() && record.waits_for(name)).count() as u64
 }

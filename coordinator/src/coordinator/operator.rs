@@ -175,7 +175,8 @@ impl Coordinator {
         self.acknowledge(cx, id, &last.0, Some(Heuristic::Hazard), Some(request));
     }
 
-    /// The operator has seen the heuristic outcome. Services that keep it may drop it as well (XA+ 2.3.3).
+    /// Handles an operator's request to forget a heuristic outcome. Services that retain the outcome may then discard
+    /// it too (XA+ 2.3.3).
     pub(super) fn forget(&mut self, cx: &mut Context<'_>, request: RequestId, id: GlobalId) {
         let services = |name: &&ResourceName| {
             self.attachments.get(*name).is_some_and(|found| found.resource.kind == ResourceKind::Service)

@@ -57,7 +57,7 @@ impl Coordinator {
         }
     }
 
-    /// The outcome of a transaction, as far as anybody here can know.
+    /// Returns what this coordinator knows about a transaction's outcome.
     pub(super) fn known(
         &self,
         cx: &Context<'_>,
@@ -65,7 +65,8 @@ impl Coordinator {
     ) -> Result<Result<KnownOutcome, RequestRefused>, StoreError> {
         if let Some(transaction) = self.transactions.get(&id) {
             return Ok(Ok(match transaction.phase {
-                // A client that is told the outcome goes on, and must find the transaction's changes at the services (P19).
+                // A client that learns the outcome expects the transaction's changes to be visible at the services
+                // (P19).
                 Phase::Ending { .. } if transaction.waits_for_services() => {
                     KnownOutcome::Undecided(transaction.state())
                 }
@@ -95,7 +96,7 @@ impl Coordinator {
         })
     }
 
-    /// The refusal of a request that needs an active transaction, for one that is not active (P5).
+    /// Builds the refusal for a request that needs an active transaction, when the transaction is not active (P5).
     pub(super) fn not_active(&self, cx: &Context<'_>, id: GlobalId) -> Result<RequestRefused, StoreError> {
         if self.transactions.contains_key(&id) {
             return Ok(RequestRefused::CommitInProgress { id });
@@ -112,7 +113,7 @@ impl Coordinator {
         })
     }
 
-    /// Forgets the outcomes that are due, one bounded command after the other.
+    /// Expires the outcomes that are due, in a series of bounded commands.
     pub(super) fn forget_outcomes(&mut self, cx: &mut Context<'_>) -> Result<(), StoreError> {
         match cx.state.forgetting_due(cx.store, cx.now)? {
             Some(before) => self.propose(cx.out, Command::ForgetOutcomes { before }, Pending::ForgetOutcomes),

@@ -11,7 +11,7 @@ use super::{Context, Coordinator};
 use crate::limits::PHASE_TWO_ANSWER_MAX;
 use crate::{Answer, CallFailed, Command, Done, KnownOutcome, Refused, RequestRefused, Told, state};
 
-/// Whether a branch that ended on its own did as decided (XA+ 2.3.3). Then there is no damage.
+/// Whether a branch's heuristic outcome matches the decision, in which case there is no damage (XA+ 2.3.3).
 pub(super) fn agrees(outcome: Outcome, heuristic: Heuristic) -> bool {
     match heuristic {
         Heuristic::Commit => outcome == Outcome::Committed,
@@ -21,8 +21,8 @@ pub(super) fn agrees(outcome: Outcome, heuristic: Heuristic) -> bool {
 }
 
 impl Coordinator {
-    /// The decision is applied. The requests that wait for it are answered, at once or when the services have done as decided
-    /// (P19).
+    /// Handles an applied decision. Waiting requests get their response immediately, or once the services have applied
+    /// the decision (P19).
     pub(super) fn decided(&mut self, cx: &mut Context<'_>, id: GlobalId, outcome: Outcome) {
         self.unrecorded.remove(&id);
         match outcome {
@@ -165,7 +165,7 @@ impl Coordinator {
         let transaction = self.transactions.get_mut(&id).expect("its phase was read above");
         let branch = transaction.branches.get_mut(name).expect("an acknowledged branch is one of the transaction's");
         if result.is_err() {
-            // We know of no reason for a refusal. The branch is told again, which does no harm.
+            // A refusal is unexpected here. Notifying the branch again is harmless.
             branch.phase = BranchPhase::NotifyFailed;
             branch.attempts += 1;
             let again = cx.now.after(backoff(branch.attempts));
@@ -190,8 +190,8 @@ impl Coordinator {
         }
     }
 
-    /// A service takes too long to apply the decision. The client is told that the transaction is not over, because reads at the
-    /// service may not see it (P19).
+    /// Handles a service that takes too long to apply the decision. The client is told that the transaction is
+    /// unfinished, because reads at the service may not see it yet (P19).
     pub(super) fn phase_two_is_late(&mut self, cx: &mut Context<'_>, id: GlobalId) {
         let Some(transaction) = self.transactions.get_mut(&id) else {
             return;
@@ -201,7 +201,8 @@ impl Coordinator {
         self.respond_all(cx, committers, &answer);
     }
 
-    /// Every branch has ended. Only the outcome is kept of the transaction, or a heuristic outcome for the operator.
+    /// Retires a transaction whose branches have all completed. Only its outcome is retained, or its heuristic outcome
+    /// for the operator.
     fn retire(&mut self, cx: &mut Context<'_>, id: GlobalId, outcome: Outcome) {
         let answer = Ok(Answer::Outcome(super::outcomes::ended_as(cx.state, id, outcome)));
         let transaction = self.take(id);
@@ -220,7 +221,7 @@ impl Coordinator {
         self.respond_all(cx, transaction.watchers, &answer);
     }
 
-    /// Takes a commit out of the list of those that a service has to be told in order.
+    /// Removes a commit from a service's ordered list of pending notifications.
     pub(super) fn unorder(&mut self, cx: &Context<'_>, id: GlobalId, name: &ResourceName) {
         let Some(attachment) = self.attachments.get_mut(name) else {
             return;
@@ -233,8 +234,8 @@ impl Coordinator {
         }
     }
 
-    /// Takes up a transaction of an earlier leadership: asks for the row of a delegated one, or tells the branches of a decided
-    /// one. The calls wait until their resource is attached (P3).
+    /// Resumes a transaction of an earlier leadership: queries the marker row if it is delegated, or notifies the
+    /// branches if it is decided. The calls wait until their resource is attached (P3).
     pub(super) fn resume(&mut self, record: &state::Transaction, now: Timestamp) {
         if record.ended().is_some() {
             return;

@@ -16,18 +16,18 @@ pub(super) enum Pending {
         id: GlobalId,
         outcome: Outcome,
     },
-    /// `request`: an operator who gave the branch up.
+    /// `request` is set if an operator gave up on the branch.
     Acknowledge {
         id: GlobalId,
         resource: ResourceName,
         request: Option<RequestId>,
     },
-    /// A branch, a row or a client contradicts the decision. `request`: the client's report.
+    /// A branch, a marker row or a client contradicts the decision. `request` is the client's report.
     Contradiction {
         id: GlobalId,
         request: Option<RequestId>,
     },
-    /// `services`: branches that their services may drop as well.
+    /// `services` lists the branches that their services may also forget.
     Forget {
         request: RequestId,
         services: Vec<(ResourceName, Xid)>,
@@ -75,7 +75,7 @@ impl Coordinator {
         Ok(())
     }
 
-    /// The contradiction is recorded. The client that reported it is told the heuristic outcome.
+    /// Handles a contradiction that is now logged. The client that reported it gets the heuristic outcome.
     fn contradicted(
         &mut self,
         cx: &mut Context<'_>,

@@ -42,8 +42,8 @@ impl Coordinator {
         }
     }
 
-    /// The log refuses a change while a recorded transaction is in doubt there. This check also counts branches that the log does
-    /// not know (P3).
+    /// Checks whether the registration may change. The state refuses a change while a logged transaction is in doubt at
+    /// the resource; this check also covers unlogged branches (P3).
     fn may_change(&self, name: &ResourceName) -> Result<(), RequestRefused> {
         if self.changing.contains(name) {
             return Err(RequestRefused::BeingChanged { name: name.clone() });
@@ -91,7 +91,7 @@ impl Coordinator {
         self.answer(cx, request, result.map(|_| Answer::Done).map_err(RequestRefused::from));
     }
 
-    /// Forgets the old registration. Its answers to open calls are ignored.
+    /// Drops the old registration. Responses to its in-flight calls are ignored.
     fn detach(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
         self.attachments.remove(name);
         let pending: Vec<_> = self.calls.iter().filter(|(_, (of, _))| of == name).map(|(call, _)| *call).collect();

@@ -11,7 +11,7 @@ use crate::limits::PHASE_TWO_ANSWER_MAX;
 use crate::{Answer, BranchView};
 
 impl Coordinator {
-    /// The branches are being told. The operator waits for one attempt, if one can be made.
+    /// Makes the operator's request wait for one attempt to notify the branches, if an attempt is possible.
     pub(super) fn await_branches(&mut self, cx: &mut Context<'_>, id: GlobalId) {
         let transaction = &self.transactions[&id];
         if transaction.resolvers.is_empty() {
@@ -27,7 +27,7 @@ impl Coordinator {
         }
     }
 
-    /// Tells the operators whose decision stands all that is known now.
+    /// Sends the current status to the operators whose decision was accepted.
     pub(super) fn respond_to_resolvers(&mut self, cx: &mut Context<'_>, id: GlobalId) {
         let Some(Phase::Ending { outcome }) = self.transactions.get(&id).map(|found| found.phase) else {
             return;
@@ -38,10 +38,11 @@ impl Coordinator {
         self.respond_all(cx, requests.collect(), &Ok(answer));
     }
 
-    /// The answer if the transaction has ended, or is ending, as the operator asked.
+    /// Builds the response for a transaction that has ended, or is ending, with the outcome that the operator
+    /// requested.
     pub(super) fn resolved(&self, cx: &Context<'_>, id: GlobalId, outcome: Outcome) -> Answer {
         let live = |name: &ResourceName| self.transactions.get(&id)?.branches.get(name);
-        // The branch has acknowledged, and the log does not know it yet.
+        // The branch has acknowledged, but the acknowledgment is not logged yet.
         let has_acknowledged =
             |name: &ResourceName| live(name).is_some_and(|branch| branch.phase == BranchPhase::Acknowledging);
         let record = cx.state.transaction(id);

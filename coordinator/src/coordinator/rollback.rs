@@ -22,8 +22,8 @@ impl Coordinator {
         if let Some(transaction) = self.transactions.get_mut(&id)
             && (transaction.phase, transaction.connection) == (Phase::Delegated, Some(caller.connection))
         {
-            // The client was told `go`, and asks for a rollback instead. So it has not committed and will not: there is no row,
-            // and none will come (P11).
+            // The client received `go` but requests a rollback. It therefore has not committed and will not, so no
+            // marker row will appear (P11).
             transaction.committers.push(caller.request);
             self.conclude(cx, id, Outcome::RolledBack, false);
             return Ok(());
@@ -43,7 +43,8 @@ impl Coordinator {
         Ok(())
     }
 
-    /// The time of a transaction is up. It is rolled back if it is active or being prepared, because nothing is decided yet (D6).
+    /// Handles a transaction's timeout. An active or preparing transaction is still undecided, so it is rolled back
+    /// (D6).
     pub(super) fn deadline_passed(&mut self, cx: &mut Context<'_>, id: GlobalId) {
         let phase = self.transactions.get(&id).map(|transaction| transaction.phase);
         if let Some(Phase::Active | Phase::Preparing) = phase {
@@ -51,9 +52,10 @@ impl Coordinator {
         }
     }
 
-    /// Whether a resource that the transaction may need is down. If none has joined it yet, it may need any of them: a client
-    /// connects to its database first, and a last resource may join with the commit. Then only a recent outage counts, so that a
-    /// retired database does not excuse every other consumer.
+    /// Whether a resource that the transaction may need is down. A transaction with no enlisted resource may need any
+    /// of them, because a client connects to its database first and a last resource may join with the commit. In that
+    /// case only a recent outage counts, so that a retired database does not excuse the timeouts of all other
+    /// consumers.
     pub fn has_outage(&self, now: Timestamp, id: GlobalId) -> bool {
         let is_down = |found: &Attachment| {
             found.attach_state == AttachState::Attaching || found.problem.is_some() || found.outage.is_some()
@@ -69,8 +71,8 @@ impl Coordinator {
         }
     }
 
-    /// A client is gone. It cannot commit at its last resource any more, unless it was told `go` (P21). If it has prepared
-    /// everything and asked for the commit, the transaction goes on without it.
+    /// Handles a client's disconnect. The client can no longer commit at its last resource, unless it received `go`
+    /// (P21). If it has prepared everything and requested the commit, the transaction continues without it.
     pub(super) fn disconnected(&mut self, cx: &mut Context<'_>, connection: ConnectionId) {
         for id in self.led.remove(&connection).unwrap_or_default() {
             let transaction = self.transactions.get_mut(&id).expect("who leaves is taken out of the led ones");
@@ -89,7 +91,7 @@ impl Coordinator {
         }
     }
 
-    /// Ends a transaction of which the log knows nothing, or whose first record was refused.
+    /// Rolls back a transaction that is not logged, or whose first record was refused.
     pub(super) fn rollback(&mut self, cx: &mut Context<'_>, id: GlobalId, reason: RollbackReason) {
         assert!(self.unrecorded.contains(&id), "what the log knows is not rolled back without it (P11)");
         self.ended.0.rolled_back += 1;
@@ -105,9 +107,9 @@ impl Coordinator {
         self.reasons.remember(id, reason);
         for (name, branch) in &transaction.branches {
             match branch.phase {
-                // The client may have prepared the branch or be preparing it, or a service has work of it.
+                // The client may have prepared the branch or be preparing it, or a service may hold its work.
                 BranchPhase::Enlisted | BranchPhase::Prepared => self.enqueue(cx, name, ResourceCall::Undo { id }),
-                // Its vote, once it comes, says what there is to undo.
+                // The pending vote determines whether there is anything to roll back.
                 BranchPhase::Preparing => {}
                 BranchPhase::ReadOnly
                 | BranchPhase::Refused
@@ -122,7 +124,7 @@ impl Coordinator {
         }
     }
 
-    /// Takes a transaction out of the live ones. It still holds its slots.
+    /// Removes a transaction from the live set, without freeing its slots.
     pub(super) fn take(&mut self, id: GlobalId) -> super::LiveTransaction {
         let transaction = self.transactions.remove(&id).expect("only live transactions end");
         for timer in [Timer::Deadline(id), Timer::PhaseTwo(id)] {
@@ -140,7 +142,7 @@ impl Coordinator {
         transaction
     }
 
-    /// The connection does not lead this transaction any more.
+    /// Removes the transaction from those that the connection leads.
     pub(super) fn unlead(&mut self, connection: ConnectionId, id: GlobalId) {
         if let Some(led) = self.led.get_mut(&connection) {
             led.remove(&id);
@@ -150,7 +152,7 @@ impl Coordinator {
         }
     }
 
-    /// The call that undoes a branch came back. If it failed, the sweep will find what is left (P8).
+    /// Handles the result of a call that rolls back a branch. If the call failed, the sweep finds the branch (P8).
     pub(super) fn undone(
         &mut self,
         cx: &mut Context<'_>,

@@ -10,7 +10,7 @@ use crate::{BranchView, TransactionState, TransactionView};
 pub(super) enum Waits<'a> {
     /// The resource must not be used until the operator adopts it (P3).
     Blocked(&'a ResourceName),
-    /// The client is committing there, and that decides (P11).
+    /// The client is committing at the last resource, which decides the outcome (P11).
     ForClient(&'a ResourceName),
     /// The resource's marker row is being queried (P12).
     ForRow(&'a ResourceName),

@@ -28,7 +28,7 @@ enum Owner {
     OtherIncarnation,
     /// A later epoch, or an id of this epoch that was not issued, so this leader's state is out of date.
     FutureEpoch,
-    /// Not of this coordinator or not of this resource: never touched (D9).
+    /// The branch belongs to another coordinator or resource, and is never touched (D9).
     Foreign,
 }
 
@@ -76,8 +76,8 @@ impl Coordinator {
         self.admit(cx, name);
     }
 
-    /// Branches that were seen twice, far enough apart, may be ended. But first all that is in the log now must be applied here,
-    /// because it may decide one of them.
+    /// Requests a log barrier for branches that two scans saw far enough apart. The sweep may complete them only after
+    /// the current log is applied, because a pending entry may decide one of them.
     fn await_barrier(&mut self, cx: &mut Context<'_>, name: &ResourceName, started_at: Timestamp) {
         let sweep = &mut self.attachments.get_mut(name).expect("the caller found it").sweep;
         let eligible = |(xid, first): &(&Xid, &Timestamp)| {
@@ -94,7 +94,7 @@ impl Coordinator {
     }
 
     pub(super) fn barrier_passed(&mut self, cx: &mut Context<'_>, barrier: u64) -> Result<(), StoreError> {
-        // The resource may have been removed, or registered anew, since.
+        // The resource may have been removed or re-registered meanwhile.
         let Some((name, eligible)) = self.barriers.remove(&barrier) else {
             return Ok(());
         };
@@ -109,7 +109,7 @@ impl Coordinator {
             let is_recorded = cx.state.transaction(id).is_some();
             let purpose = match cx.state.outcome(cx.store, id)? {
                 Recorded::Delegated => continue,
-                // The operator has seen that it ended on its own, and has said forget. A database lists no such branch.
+                // The operator has already forgotten this heuristic outcome. Databases never list such a branch.
                 Recorded::Decided { heuristic: Some(heuristic), .. }
                     if !is_recorded && is_service && heuristic != Heuristic::Hazard =>
                 {
@@ -142,7 +142,7 @@ impl Coordinator {
     ) {
         let sweep = &mut self.attachments.get_mut(name).expect("the caller found it").sweep;
         sweep.ending.remove(xid);
-        // If it failed, the next scan sees the branch again.
+        // If the call failed, the next scan finds the branch again.
         let Ok(reply) = result else { return };
         sweep.seen.remove(xid);
         let id = GlobalId::try_from(xid).expect("only branches of our own are swept");
@@ -165,8 +165,8 @@ impl Coordinator {
         if id.coordinator != self.identity.coordinator || xid.bqual != name.bqual() {
             return Owner::Foreign;
         }
-        // A heuristic end may have opened a record for a transaction that had none. Such a record covers only the branches that
-        // it names, without those that were given up.
+        // A heuristic outcome may have created a record for a transaction that had none. Such a record covers only the
+        // branches that it lists, excluding those that were given up on.
         let record = cx.state.transaction(id);
         let is_recorded = record
             .is_some_and(|record| record.is_undecided() || record.resources().any(|named| named == name))
@@ -184,8 +184,8 @@ impl Coordinator {
     }
 }
 
-/// Whether an operator gave the branch up because its resource was gone (P16). If it comes back after all, the branch is ended as
-/// decided.
+/// Whether an operator gave up on the branch because its resource was lost (P16). If the resource comes back, the
+/// branch is completed as decided.
 fn is_given_up(cx: &Context<'_>, id: GlobalId, name: &ResourceName) -> bool {
     let branch = cx.state.transaction(id).and_then(|record| record.branch(name));
     branch.is_some_and(|branch| branch.heuristic == Some(Heuristic::Hazard))

@@ -10,19 +10,19 @@ use crate::limits::BACKOFF;
 /// A timer that is no longer needed has no effect when it fires, so cancelling it is optional.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Timer {
-    /// An active transaction has had its time (D6).
+    /// An active transaction times out (D6).
     Deadline(GlobalId),
-    /// The client of a delegated transaction has been silent for too long.
+    /// The client of a delegated transaction has not reported in time.
     Silence(GlobalId),
-    /// The last resource is asked again.
+    /// Retries the marker query at the last resource.
     Fence(GlobalId),
     /// Retries the notification of a branch.
     Notify(GlobalId, ResourceName),
-    /// The answer to a commit waits no longer for services (P19).
+    /// The response to a commit stops waiting for services (P19).
     PhaseTwo(GlobalId),
-    /// An operator waits no longer for branches to be told.
+    /// An operator's request stops waiting for branches to be notified.
     Resolvers(GlobalId),
-    /// A question for an outcome waits no longer.
+    /// An outcome query stops waiting.
     Watch(GlobalId, RequestId),
     Attach(ResourceName),
     Scan(ResourceName),
@@ -40,7 +40,7 @@ impl Timers {
         self.set.insert((at, timer));
     }
 
-    /// For timers that are set for nearly every transaction and hardly ever needed.
+    /// Cancels a timer. This is worthwhile for timers that almost every transaction sets and that rarely fire.
     pub fn cancel(&mut self, at: Timestamp, timer: Timer) {
         self.set.remove(&(at, timer));
     }
@@ -55,7 +55,7 @@ impl Timers {
     }
 }
 
-/// The wait after the `failures`th failure in a row.
+/// Returns the retry delay after `failures` consecutive failures.
 pub(super) fn backoff(failures: u32) -> Duration {
     let step = usize::try_from(failures.saturating_sub(1)).unwrap_or(usize::MAX);
     BACKOFF[step.min(BACKOFF.len() - 1)]
