@@ -7,7 +7,7 @@ use handfast_protocol::{ConnectionId, Outcome, RequestId, ResourceKind, Resource
 
 use crate::{CallFailed, TransactionState};
 
-/// The phase of a transaction. The comment of each phase says who acts next.
+/// The phase of a transaction. Each variant says what the transaction is waiting for.
 ///
 /// ```text
 /// Active --commit--> Preparing --votes--> Deciding ---------------------applied--> Ending --acknowledged--> (gone)
@@ -19,34 +19,35 @@ use crate::{CallFailed, TransactionState};
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// The client.
+    /// Waiting for the client.
     Active,
-    /// The services that have not voted.
+    /// Waiting for the services to vote.
     Preparing,
-    /// The log: `Decide` is proposed.
+    /// Waiting for `Decide` to be applied.
     Deciding,
-    /// The log: `Delegate` is proposed.
+    /// Waiting for `Delegate` to be applied.
     Delegating,
-    /// The client, which was told to go.
+    /// Waiting for the report of the client, which received `go`.
     Delegated,
-    /// The last resource, which is asked for its row (P12).
+    /// Waiting for the marker query at the last resource (P12).
     InDoubt,
-    /// The log: `Conclude` is proposed.
+    /// Waiting for `Conclude` to be applied.
     Concluding { outcome: Outcome },
-    /// The branches that have not acknowledged.
+    /// Waiting for the branches to acknowledge.
     Ending { outcome: Outcome },
 }
 
 #[derive(Debug, Clone)]
 pub(super) struct LiveTransaction {
-    /// The one that began it, and leads it (P11); `None` once it is lost or has reported that it does not know the outcome, or if
-    /// an earlier leadership began the transaction.
+    /// The connection that started the transaction and leads it (P11). `None` once the client has disconnected or
+    /// reported an unknown result, or if the transaction is from an earlier leadership.
     pub connection: Option<ConnectionId>,
-    /// That connection was lost while the log or the last resource decided.
+    /// Whether the connection was lost while the decision was pending in the log or at the last resource.
     pub has_vanished: bool,
     pub began_at: Timestamp,
-    /// The end of the time for this phase. An active or preparing transaction is then rolled back (D6). For a delegated one the
-    /// last resource is asked. The client of an ending one is then told that it is not over yet.
+    /// The deadline of the current phase. When it passes, an active or preparing transaction is rolled back (D6), the
+    /// last resource of a delegated transaction is queried, and the client of an ending transaction is told that it is
+    /// unfinished.
     pub deadline: Timestamp,
     pub phase: Phase,
     pub last: Option<ResourceName>,
@@ -54,9 +55,9 @@ pub(super) struct LiveTransaction {
     pub branches: BTreeMap<ResourceName, LiveBranch>,
     /// Enlists that wait for a slot (P9).
     pub waiting: Vec<WaitingEnlist>,
-    /// Requests to commit, and reports. They are answered when the transaction has ended for its client (P19).
+    /// Commit requests and reports. They get their response when the outcome may be reported to the client (P19).
     pub committers: Vec<RequestId>,
-    /// Questions for the outcome. They are answered at the same time.
+    /// Outcome queries, which get their response together with `committers`.
     pub watchers: Vec<RequestId>,
     pub resolvers: Vec<Resolver>,
     pub fence: Fence,
@@ -66,14 +67,14 @@ pub(super) struct LiveTransaction {
 /// When the transaction reached each step, for display (G6). Steps taken under an earlier leadership have no time.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct StepTimes {
-    /// Its client asked for the commit.
+    /// When the client requested the commit.
     pub commit_requested: Option<Timestamp>,
     pub delegated: Option<Timestamp>,
     pub doubted: Option<Timestamp>,
     pub decided: Option<Timestamp>,
 }
 
-/// A place in the queue for a resource's slots.
+/// An entry in the wait list for a resource's slots.
 #[derive(Debug, Clone)]
 pub(super) struct WaitingEnlist {
     pub resource: ResourceName,
@@ -89,10 +90,10 @@ pub(super) struct Resolver {
     pub force: bool,
 }
 
-/// The question to the last resource (P12).
+/// The state of the marker query at the last resource (P12).
 #[derive(Debug, Clone, Default)]
 pub(super) struct Fence {
-    /// The call is queued or under way.
+    /// Whether the call is queued or in flight.
     pub in_flight: bool,
     pub attempts: u32,
     pub failure: Option<CallFailed>,
@@ -104,25 +105,25 @@ pub(super) struct LiveBranch {
     pub phase: BranchPhase,
     pub attempts: u32,
     pub failure: Option<CallFailed>,
-    /// It reported that it ended otherwise than decided, and the log does not know yet.
+    /// Whether the branch reported heuristic damage that is not logged yet.
     pub is_damaged: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum BranchPhase {
     Enlisted,
-    /// The call to prepare is queued or under way.
+    /// The prepare call is queued or in flight.
     Preparing,
     Prepared,
-    /// Voted read-only: over (XA_RDONLY).
+    /// The branch voted read-only and is complete (XA_RDONLY).
     ReadOnly,
-    /// Voted to roll back: over.
+    /// The branch voted to roll back and is complete.
     Refused,
     /// The phase two call is queued or in flight.
     Notifying,
     /// The phase two call failed and will be retried after a backoff.
     NotifyFailed,
-    /// It has ended; the log does not know yet.
+    /// The branch is complete, but its acknowledgment is not logged yet.
     Acknowledging,
     Acknowledged,
 }
@@ -151,12 +152,13 @@ impl LiveTransaction {
         }
     }
 
-    /// Only this connection can ask for the commit, and only its report decides (P11).
+    /// Whether this connection leads the transaction. Only that connection may request the commit, and only its report
+    /// decides (P11).
     pub fn is_led_by(&self, connection: ConnectionId) -> bool {
         self.connection == Some(connection)
     }
 
-    /// The state as MSDTC shows it.
+    /// Returns the state in MSDTC's terms.
     pub fn state(&self) -> TransactionState {
         let silent =
             self.branches.values().any(|branch| branch.failure.is_some() && branch.phase != BranchPhase::Acknowledged);
@@ -170,12 +172,12 @@ impl LiveTransaction {
         }
     }
 
-    /// Every resource it uses, each once.
+    /// Returns the transaction's resources without duplicates.
     pub fn resources(&self) -> impl Iterator<Item = &ResourceName> {
         self.branches.keys().chain(&self.last)
     }
 
-    /// Every two-phase branch has voted to commit, or is over by a read-only vote.
+    /// Whether every two-phase branch has voted to commit or voted read-only.
     pub fn is_prepared(&self) -> bool {
         self.branches.values().all(|branch| matches!(branch.phase, BranchPhase::Prepared | BranchPhase::ReadOnly))
     }
@@ -201,7 +203,7 @@ impl LiveBranch {
 }
 
 impl BranchPhase {
-    /// In phase two: has not acknowledged.
+    /// Whether the branch has yet to acknowledge phase two.
     pub fn is_open(self) -> bool {
         match self {
             BranchPhase::Notifying | BranchPhase::NotifyFailed => true,

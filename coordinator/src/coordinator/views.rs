@@ -36,7 +36,7 @@ impl Coordinator {
         self.attachments.values().all(super::Attachment::was_contacted)
     }
 
-    /// The numbers of things that it holds in memory, each with its bound (G7).
+    /// Returns gauges for the in-memory collections, each with its limit (G7).
     pub fn gauges(&self) -> [Gauge; 2] {
         let calls = "Calls to databases and services that are awaiting a response";
         [
@@ -55,7 +55,7 @@ impl Coordinator {
         limit: usize,
     ) {
         let limit = limit.min(LISTED_MAX);
-        // The transactions in doubt are the recorded ones. All others are only in memory.
+        // In-doubt transactions are those with a record. All others exist only in memory.
         let recorded = cx.state.transactions_after(after).map(|record| record.id);
         let start = after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
         let live = self.transactions.range((start, std::ops::Bound::Unbounded)).map(|(id, _)| *id);
@@ -141,7 +141,7 @@ impl Coordinator {
         view
     }
 
-    /// A resource that may not be used is named before all others.
+    /// Returns what the transaction is waiting for. A blocked resource takes precedence.
     fn waits<'a>(&'a self, live: &'a LiveTransaction) -> Waits<'a> {
         let mut open = live.branches.iter().filter(|(_, branch)| branch.phase.is_open()).map(|(name, _)| name);
         let pending = live.last.iter().filter(|_| live.phase == Phase::InDoubt);
@@ -176,7 +176,7 @@ impl Coordinator {
     }
 }
 
-/// The steps that a transaction has taken, for people.
+/// Lists the transaction's steps for display.
 fn steps(live: &LiveTransaction, outcome: Option<Outcome>) -> Vec<TransactionStep> {
     let last = live.last.as_ref().map_or("its last resource", ResourceName::as_str);
     let decided = outcome.map_or_else(|| "Decided".to_owned(), |outcome| format!("Decided: {outcome}"));
@@ -191,7 +191,7 @@ fn steps(live: &LiveTransaction, outcome: Option<Outcome>) -> Vec<TransactionSte
     steps.into_iter().filter_map(|(at, step)| Some(TransactionStep { at: at?, step })).collect()
 }
 
-/// A transaction that has ended with a heuristic outcome: it waits for the operator's `forget`.
+/// Builds the view of a finished transaction with a heuristic outcome, which awaits the operator's `forget`.
 fn forced_view(now: Timestamp, record: &state::Transaction) -> TransactionView {
     let outcome = record.outcome;
     let state = |branch: &state::RecordedBranch| match (branch.heuristic, outcome) {
@@ -219,7 +219,7 @@ fn forced_view(now: Timestamp, record: &state::Transaction) -> TransactionView {
     view
 }
 
-/// The view of a transaction that has ended. Only its outcome is remembered, and not its times.
+/// Builds the view of a finished transaction. Only its outcome is retained, so the view has no times.
 fn ended_view(id: GlobalId, outcome: Outcome) -> TransactionView {
     TransactionView {
         id,

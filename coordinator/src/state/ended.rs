@@ -10,20 +10,20 @@ use crate::limits::OUTCOMES_MARKED;
 
 const BITS: u64 = u64::BITS as u64;
 
-/// Marks of the last [`OUTCOMES_MARKED`] sequences that have an outcome. The store knows the same, so two states are equal
-/// whatever is marked.
+/// A bitmap of which of the last [`OUTCOMES_MARKED`] sequences have an outcome. It only caches the store, so it is
+/// ignored when states are compared.
 #[derive(Debug, Clone, Default)]
 pub(super) struct OutcomeMarks {
     epoch: Option<Identity>,
-    /// Up to this sequence there are no marks, and only the store knows.
+    /// Sequences up to this one are not tracked, and must be looked up in the store.
     since: u64,
     highest: u64,
-    /// A bit for each sequence, [`BITS`] of them in a word. A word that is not there has none.
+    /// One bit per sequence, [`BITS`] per word. A missing word is all zeros.
     marks: BTreeMap<u64, u64>,
 }
 
 impl OutcomeMarks {
-    /// For an epoch in which no transaction above `sequence` has an outcome yet.
+    /// Creates the filter for an epoch in which no transaction above `sequence` has an outcome yet.
     pub fn since(epoch: Identity, sequence: u64) -> OutcomeMarks {
         OutcomeMarks { epoch: Some(epoch), since: sequence, ..OutcomeMarks::default() }
     }
@@ -40,7 +40,7 @@ impl OutcomeMarks {
         }
     }
 
-    /// `false`: the transaction has no outcome. Otherwise the store knows.
+    /// Returns `false` if the transaction definitely has no outcome. Otherwise the caller must read the store.
     pub fn may_have(&self, id: GlobalId) -> bool {
         let is_marked = || self.marks.get(&(id.sequence / BITS)).is_some_and(|word| word & bit(id) != 0);
         !self.is_of_epoch(id) || self.is_forgotten(id) || is_marked()

@@ -8,7 +8,7 @@ use handfast_store::{Overlay, Store, StoreError};
 use super::{State, Transaction, entries, keys, outcomes, unreadable};
 use crate::codec;
 
-/// A fact of the state that must hold and does not.
+/// A violated invariant of the state.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invariant {number} of the coordinator is broken: {what}")]
 pub struct InvariantBroken {
@@ -21,12 +21,15 @@ fn broken(number: &'static str, what: impl Into<String>) -> Result<(), Invariant
 }
 
 impl State {
-    /// - C1: memory is what the store says.
-    /// - C2: every remembered outcome has one place in the order, every place but a superseded one has its outcome.
-    /// - C3: a kept transaction is delegated or decided, and something of it is open or heuristic.
-    /// - C4: decisions have different numbers (P19).
-    /// - C5: no resource is missing that a transaction waits for (P3).
-    /// - C6: an outcome that was remembered once is the one of the transaction's record (A3).
+    /// Checks these invariants:
+    ///
+    /// - C1: the in-memory state matches the store.
+    /// - C2: every retained outcome has one entry in the expiry order, and every entry has its outcome unless it is
+    ///   superseded.
+    /// - C3: a recorded transaction is delegated or decided, and is still open or has a heuristic outcome.
+    /// - C4: decision numbers are unique (P19).
+    /// - C5: every resource that a transaction waits for is registered (P3).
+    /// - C6: a retained outcome matches the transaction's record (A3).
     pub fn check_invariants(&self, store: &dyn Store) -> Result<Result<(), InvariantBroken>, StoreError> {
         if State::open(store)? != *self {
             return Ok(broken("C1", "the state in memory differs from the state in the store"));

@@ -13,7 +13,7 @@
 use bytes::Bytes;
 use handfast_protocol::{GlobalId, ResourceName};
 
-/// The kinds of records; the number is the first byte of their keys.
+/// The kinds of records. The discriminant is the first byte of their keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub(super) enum KeyKind {
@@ -75,12 +75,12 @@ pub(super) fn horizon() -> Bytes {
     KeyKind::Horizon.start()
 }
 
-/// The gtrid of a key of a transaction or an outcome.
+/// Extracts the gtrid from a transaction key or an outcome key.
 pub(super) fn read_id(key: &[u8]) -> Option<GlobalId> {
     GlobalId::from_bytes(key.get(1..)?)
 }
 
-/// The name of a resource's key.
+/// Extracts the name from a resource key.
 pub(super) fn read_name(key: &[u8]) -> Option<ResourceName> {
     ResourceName::new(std::str::from_utf8(key.get(1..)?).ok()?).ok()
 }

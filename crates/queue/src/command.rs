@@ -59,8 +59,8 @@ pub enum Command {
     /// one-log decision. With `hold`, its sends take their positions but stay locked until [`Command::Release`] (P10).
     /// -> [`Done::Committed`], or [`Refused::Conflict`] with nothing changed.
     Commit { xid: Xid, work: Work, hold: bool },
-    /// Makes an active branch durable and in doubt. A foreign xid that is prepared already is refused.
-    /// -> [`Done::Prepared`] or [`Refused::Conflict`]
+    /// Makes an active branch durable and in doubt. A foreign xid that is already prepared is refused. ->
+    /// [`Done::Prepared`] or [`Refused::Conflict`]
     Prepare { xid: Xid, work: Work },
     /// Commits a prepared branch. Never refused for lack of space (P18). An xid that is not prepared ->
     /// [`Refused::UnknownXid`].
@@ -75,8 +75,8 @@ pub enum Command {
     /// An active branch was rolled back: counts the failed receive of each message, and moves those that reached their
     /// queue's limit to the dead-letter queue, in one record (P22, D10). -> [`Done::Removed`]
     Return { messages: Vec<MessageKey>, blame: Blame },
-    /// Sends dead letters back to the queues they came from, in one transaction: attempts start again from zero.
-    /// -> [`Done::Committed`]; [`Refused`] if one is gone or its queue no longer exists, and then nothing changed.
+    /// Atomically returns dead letters to their source queues, or to `to`, and resets their attempts. ->
+    /// [`Done::Committed`], or [`Refused`] with nothing changed if a message or its queue no longer exists
     ReturnDeadLetters { messages: Vec<MessageKey>, to: Option<QueueId> },
     /// Moves scheduled messages that are due from `+later` to the end of their queue. Messages that no longer exist,
     /// are locked (Q13) or are not due at this entry's timestamp are skipped. -> [`Done::Committed`] with the new keys
@@ -104,7 +104,7 @@ pub struct Once {
 pub struct Work {
     pub sends: Vec<OutgoingMessage>,
     pub receives: Vec<MessageKey>,
-    /// Earlier parts, already in the log (P26); they come before `sends` in order.
+    /// Earlier parts that are already in the log (P26). They precede `sends`.
     pub stage: Option<StageId>,
 }
 
@@ -162,7 +162,7 @@ pub enum RemovalFate {
 /// The cause of a rolled-back receive, as far as it counts against the message (P22).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Blame {
-    /// The message caused it: counts in `attempts`; the text is kept with the message.
+    /// The message caused the failure. Counts in `attempts`, and the error text is stored with the message.
     Message { error: String },
     /// The consumer rejected the message, which is dead-lettered immediately.
     Reject { error: String },
@@ -174,7 +174,7 @@ pub enum Blame {
 }
 
 impl Blame {
-    /// The blame for a transaction that its consumer did not end in time.
+    /// Returns the blame for a transaction that timed out.
     pub fn timed_out() -> Blame {
         Blame::Unknown { error: "the transaction timed out before the consumer finished it".to_owned() }
     }
@@ -209,7 +209,7 @@ pub enum Done {
     /// Messages that left their queue.
     Removed(Vec<MessageKey>),
     Sent(Vec<MessageKey>),
-    /// The ids that the first send of this sequence was given (P24); nothing changed.
+    /// The ids from the first send with this sequence (P24). Nothing changed.
     Repeated(Vec<MessageId>),
     Staged,
     /// The keys assigned to the branch's sends, followed by the keys of its received messages in journals.
@@ -217,12 +217,12 @@ pub enum Done {
     Prepared,
     RolledBack(Vec<MessageKey>),
     Released(Vec<MessageKey>),
-    /// Remotes or the marks of an outgoing queue have changed.
+    /// A remote or the watermarks of an outgoing queue changed.
     Remote,
     Arrived(Arrived),
 }
 
-/// A command that changed nothing, and why.
+/// The reason why a command was refused. A refused command changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     #[error("a queue named {name} already exists")]
@@ -264,7 +264,7 @@ pub enum Refused {
          all queues, so use a unique id for each send"
     )]
     IdUsed { id: String, at: Timestamp },
-    /// Without `to`, a dead letter goes back to the queue of the name it came from.
+    /// Without `to`, a dead letter returns to the queue with its source queue's name, which does not exist.
     #[error("the dead letter's source queue {name} no longer exists; specify another queue")]
     OriginGone { name: QueueName },
     /// The staged work or body is missing, incomplete or owned by another transaction.

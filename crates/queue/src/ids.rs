@@ -59,7 +59,7 @@ impl QueueId {
     }
 }
 
-/// Stored in the ids of parts, so it never changes.
+/// Returns the part's bit. It is stored in queue ids, so it must never change.
 const fn bit(part: QueuePart) -> u32 {
     match part {
         QueuePart::Later => 1 << 31,
@@ -73,7 +73,7 @@ pub struct MessageKey {
     pub queue: QueueId,
     /// The priority level: 7 minus the priority, so that higher priorities sort first.
     pub band: u8,
-    /// Given at apply, so that order is commit order.
+    /// Assigned when the command is applied, so messages are in commit order.
     pub sequence: u64,
 }
 
@@ -91,7 +91,7 @@ impl GroupId {
     /// The overflow group, for dead letters that arrived when the limit on groups was reached.
     pub const OTHERS: GroupId = GroupId(0);
 
-    /// Reads what `Display` writes.
+    /// Parses the output of `Display`.
     pub fn of_text(text: &str) -> Option<GroupId> {
         let is_digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit());
         match u64::from_str_radix(text, 16) {

@@ -4,38 +4,40 @@ use std::time::Duration;
 
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
 
-/// Queues of one queue manager, with those that are being deleted: a hundred thousand beside the dead-letter queue. Each
-/// costs about 750 bytes of memory: 75 MB at this limit.
+/// The maximum number of queues, including those being deleted: 100,000 plus the dead-letter queue. Each takes about
+/// 750 bytes of memory, or 75 MB at this limit.
 pub const QUEUES_MAX: usize = 100_001;
 
 /// The largest body that is stored inline with its envelope. Reading a window of messages also reads their inline
 /// bodies.
 pub const INLINE_BODY_BYTES_MAX: usize = 64 << 10;
 
-/// The largest body that a prepared branch keeps inline until its commit. Copying this much once more costs less than a
-/// record of its own, its removal, and the reader's second look-up.
+/// The largest body that a prepared branch keeps inline until its commit. Copying this much again is cheaper than
+/// writing and deleting a separate record, plus the reader's second lookup.
 pub const PREPARED_INLINE_BYTES_MAX: usize = 4 << 10;
 
 /// An out-of-line body is split into parts of exactly this size, except for the last part. The body's length therefore
 /// determines the keys of its parts, and it can be deleted without being read.
 pub const BODY_PART_BYTES: usize = 256 << 10;
 
-/// Parts of one transaction's staged work (P26). Its commit is one write to the store, which is held in memory.
+/// The maximum number of parts in one transaction's staged work (P26). The commit is a single write to the store, which
+/// is built in memory.
 pub const STAGE_PARTS_MAX: u32 = 64;
 
 /// The most empty ranges tracked per queue. Each concurrent reader leaves about one. The queue's record stores all of
 /// them, so this limit bounds what every log entry writes.
 pub const EMPTY_RANGES_MAX: usize = 128;
 
-/// Recently read messages that are kept in memory for the commit of their receive. Normally fewer are locked at a time.
-/// Each takes about 200 bytes.
+/// The number of recently read messages that are cached for the commit of their receive. Normally fewer are locked at a
+/// time. Each takes about 200 bytes.
 pub const RECENT_MESSAGES_MAX: usize = 16_384;
 
-/// Messages that are read together if a commit receives one that is not among the recent ones: 4 MiB with the largest
+/// The number of messages to read ahead when a commit misses the cache of recent messages: 4 MiB with the largest
 /// inline bodies.
 pub const READ_ALONG: usize = 64;
 
-/// One step of a purge or a delete: at most so many messages, and no further message once so many bytes were read.
+/// The limits on one step of a purge or a delete. The step stops at this many messages, or once it has read the maximum
+/// number of bytes.
 pub const SWEEP_MESSAGES_MAX: u32 = 1_000;
 pub const SWEEP_BYTES_MAX: u64 = 4 << 20;
 
@@ -57,13 +59,14 @@ pub const IDEMPOTENCY_KEY_TTL: Duration = Duration::from_secs(86_400);
 /// shrink.
 pub const IDEMPOTENCY_EVICTION_BATCH: usize = 4;
 
-/// Producers that are remembered; the least recently used goes first (P24). They are mirrored in memory: 3 MB at this limit.
+/// The maximum number of tracked producers. The least recently used is evicted first (P24). They are mirrored in
+/// memory: 3 MB at this limit.
 pub const PRODUCERS_MAX: usize = 10_000;
 
 /// How many sequences have their results retained for retries: the largest window of in-flight sends (P24).
 pub const PRODUCER_WINDOW: u64 = 1_000;
 
-/// Remotes of one queue manager: a head office with its branches. They are mirrored in memory.
+/// The maximum number of remotes, enough for a head office and its branch offices. They are mirrored in memory.
 pub const REMOTES_MAX: usize = 10_000;
 
 /// How many leaderships of one source a stream remembers. Only a source that was restored to an older state refers to
@@ -77,7 +80,7 @@ pub const REFUSALS_RETAINED: usize = 1_000;
 /// How many messages of one priority level may be forwarded beyond the last confirmed message.
 pub const CLEARED_AHEAD: u64 = 10_000;
 
-/// Streams from other queue managers, mirrored in memory: about 20 MB at this limit.
+/// The maximum number of streams from other queue managers. They are mirrored in memory: about 20 MB at this limit.
 pub const STREAMS_MAX: usize = 100_000;
 
 const _: () = assert!(PREPARED_INLINE_BYTES_MAX <= INLINE_BODY_BYTES_MAX);

@@ -50,7 +50,7 @@ impl Add for Load {
     }
 }
 
-/// The loads of several queues, without those that have nothing.
+/// The loads of several queues. Queues with no load are omitted.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Loads(BTreeMap<QueueId, Load>);
 
@@ -66,7 +66,7 @@ impl Loads {
         }
     }
 
-    /// Takes a load away that was added before.
+    /// Subtracts a load that was added earlier.
     pub fn take(&mut self, queue: QueueId, load: Load) {
         let left = self.of(queue).without(load);
         assert_eq!(left + load, self.of(queue), "only what was added to {queue:?} is taken away");
@@ -85,7 +85,7 @@ impl Loads {
         self.0.is_empty()
     }
 
-    /// All queues together.
+    /// Returns the sum over all queues.
     pub fn total(&self) -> Load {
         self.0.values().fold(Load::default(), |sum, load| sum + *load)
     }

@@ -10,7 +10,7 @@ use crate::command::RemovalFate;
 use crate::remote::Departure;
 use crate::{Body, OutgoingMessage, QueueId};
 
-/// One queue with its counters; the counters count every message in it, locked ones included.
+/// A queue and its counters, which include locked messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueRecord {
     pub id: QueueId,
@@ -18,16 +18,17 @@ pub struct QueueRecord {
     /// Queues with equal settings share them.
     pub settings: Arc<SettingsInForce>,
     pub created_at: Timestamp,
-    /// The last change of its settings.
+    /// When the settings were last changed.
     pub modified_at: Timestamp,
-    /// The number of the user who created it; empty for an administrator. `handfast-access` has the present owner.
+    /// The id of the user who created the queue, or empty for an administrator. `handfast-access` records the current
+    /// owner.
     pub owner: String,
     /// The next sequence of each priority level.
     pub next_sequence: [u64; 8],
     /// The first sequence of each priority level that may still have a message. Scans start here to skip deleted keys.
     pub head: [u64; 8],
     pub messages: u64,
-    /// Bodies and properties of all its messages.
+    /// The total size of the messages' bodies and properties.
     pub bytes: u64,
     /// Set while the queue is being deleted, with what happens to its messages. Senders and receivers no longer see the
     /// queue.
@@ -42,17 +43,17 @@ impl QueueRecord {
     }
 }
 
-/// The record of a message's failed receives and of a purge that waits for it. Most messages have none.
+/// A message's failed receives and pending purge. Most messages have no status.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Status {
     pub attempts: u32,
     pub abandoned: u32,
-    /// Not received before this time: the growing delay between attempts (P22).
+    /// The message cannot be received before this time. The delay grows with each attempt (P22).
     pub not_before: Timestamp,
-    /// The last error its consumers reported.
+    /// The last error that a consumer reported.
     pub error: String,
-    /// A purge found the message locked. It is removed when the lock is rolled back (P17). `Some(true)`: to the
-    /// dead-letter queue.
+    /// Set if a purge found the message locked. The message is removed when the lock is rolled back (P17), and is
+    /// dead-lettered if this is `Some(true)`.
     pub purge: Option<bool>,
 }
 
@@ -62,11 +63,11 @@ pub struct Status {
 pub struct More {
     /// The message cannot be received before this time, which also starts its time-to-be-received (Q12).
     pub deliver_at: Option<Timestamp>,
-    /// It has failed, and waits in `+later` for its next attempt (Q11).
+    /// The time of the next attempt, for a failed message that waits in `+later` (Q11).
     pub retry_at: Option<Timestamp>,
-    /// Its place and its bundle on the way to a remote. Messages in outgoing queues have it.
+    /// The forwarding metadata of a message in an outgoing queue.
     pub departure: Option<Departure>,
-    /// In a journal: the time at which it was received, and the transaction that received it.
+    /// In a journal, when the message was received and by which transaction.
     pub received_at: Option<Timestamp>,
     pub transaction: Option<String>,
     /// The grouping rules of a dead letter. They are fixed when the message is dead-lettered, so an upgrade never moves
@@ -74,7 +75,7 @@ pub struct More {
     pub grouping: Grouping,
 }
 
-/// The parts of a dead letter's error that make no difference to its group.
+/// Which parts of a dead letter's error text are ignored for grouping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Grouping {
     #[default]
@@ -84,7 +85,7 @@ pub enum Grouping {
 }
 
 impl Grouping {
-    /// The feature level from which on new dead letters have [`Grouping::Values`].
+    /// The first feature level at which new dead letters use [`Grouping::Values`].
     pub const VALUES_LEVEL: u16 = 8;
 }
 
@@ -104,19 +105,19 @@ pub struct StoredMessage {
     pub sent_at: Timestamp,
     pub arrived_at: Timestamp,
     pub dead_letter: Option<DeadLetter>,
-    /// Attempts at the time it was dead-lettered; living messages carry theirs in [`Status`].
+    /// The number of attempts when the message was dead-lettered. Other messages keep their count in [`Status`].
     pub dead_attempts: u32,
     pub dead_abandoned: u32,
     pub more: Option<Box<More>>,
 }
 
 impl StoredMessage {
-    /// Its size in its queue's `bytes`.
+    /// Returns the size that the message adds to its queue's `bytes`.
     pub fn size(&self) -> u64 {
         self.properties.size() + self.body.len()
     }
 
-    /// The message starts again as a new arrival, with no attempts, no time of delivery and no time-to-be-received.
+    /// Resets the message to a new arrival, with no attempts, delivery time or time-to-be-received.
     pub(crate) fn reset_as_new(&mut self, now: Timestamp) {
         self.change_more(|more| {
             (more.deliver_at, more.retry_at, more.received_at, more.transaction) = (None, None, None, None);
@@ -129,7 +130,7 @@ impl StoredMessage {
         self.dead_abandoned = 0;
     }
 
-    /// The moment from which on it may no longer be received. Dead letters never expire.
+    /// Returns when the message expires. Dead letters never expire.
     pub fn expires_at(&self) -> Option<Timestamp> {
         let from = self.deliver_at().map_or(self.sent_at, |at| at.max(self.sent_at));
         let duration = self.properties.time_to_be_received.filter(|_| self.dead_letter.is_none());
@@ -144,7 +145,7 @@ impl StoredMessage {
         self.more.as_ref()?.deliver_at
     }
 
-    /// The time at which it leaves the part `+later`.
+    /// Returns when the message is due to leave `+later`.
     pub fn due_at(&self) -> Option<Timestamp> {
         let more = self.more.as_ref()?;
         more.retry_at.or(more.deliver_at)
@@ -160,7 +161,7 @@ impl StoredMessage {
         });
     }
 
-    /// Changes the rare properties, if it has any.
+    /// Modifies the optional properties, if the message has any.
     pub(crate) fn change_more(&mut self, change: impl FnOnce(&mut More)) {
         if let Some(mut more) = self.more.take() {
             change(&mut more);
@@ -170,13 +171,13 @@ impl StoredMessage {
 }
 
 impl StoredMessage {
-    /// Whether it is a dead letter from this queue, and not from an earlier one of the same name (S12). A message that was sent
-    /// before the queue was created came from another one.
+    /// Whether this is a dead letter from the queue, rather than from an earlier queue with the same name (S12). A
+    /// message that was sent before the queue was created came from another queue.
     pub fn dead_lettered_from(&self, queue: &QueueName, created_at: Timestamp) -> bool {
         self.sent_at > created_at && self.dead_letter.as_ref().is_some_and(|dead_letter| dead_letter.queue == *queue)
     }
 
-    /// The same for several queues, each with the time at which it was created.
+    /// Like `dead_lettered_from`, for several queues with their creation times.
     pub fn dead_lettered_from_any(&self, queues: &BTreeMap<QueueName, Timestamp>) -> bool {
         let origin = self.dead_letter.as_ref().and_then(|dead_letter| queues.get_key_value(&dead_letter.queue));
         origin.is_some_and(|(name, created_at)| self.dead_lettered_from(name, *created_at))
@@ -184,7 +185,7 @@ impl StoredMessage {
 }
 
 impl OutgoingMessage {
-    /// Its future size in its queue's `bytes`.
+    /// Returns the size that the message will add to its queue's `bytes`.
     pub fn size(&self) -> u64 {
         match &self.moved {
             None => self.properties.size() + self.body.len(),

@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use crate::{MessageKey, OutgoingMessage, QueueId};
 
-/// Another queue manager, as an operator has named it.
+/// Another queue manager, under the name that an operator gave it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Remote {
     pub address: String,
@@ -28,7 +28,7 @@ pub struct OutgoingQueue {
     pub(crate) floor: [u64; 8],
     /// While the queue is open, messages below this sequence may be forwarded.
     pub(crate) limit: [u64; 8],
-    /// The last places that the remote has confirmed (P42).
+    /// The last positions that the remote confirmed (P42).
     pub reached: [Option<DeliveryPlace>; 8],
 }
 
@@ -51,17 +51,17 @@ pub enum RemoteCommand {
         name: RemoteName,
         change: RemoteChange,
     },
-    /// Refused while messages wait for it.
+    /// Removes a remote. Refused while messages are waiting for it.
     Remove {
         name: RemoteName,
     },
-    /// Makes an outgoing queue. The leader has chosen its id, so that it can send there at once.
+    /// Creates an outgoing queue. The leader allocates the id, so that it can accept sends immediately.
     Open {
         queue: QueueId,
         name: QueueName,
         principal: String,
     },
-    /// Says which messages may leave (P34).
+    /// Sets which messages may be forwarded (P34).
     Clear {
         queue: QueueId,
         clear: Clear,
@@ -81,17 +81,17 @@ pub enum RemoteCommand {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RemoteChange {
     Pause(bool),
-    /// The remote was reached for the first time, and now knows this queue manager.
+    /// Records the remote's id after the first contact.
     Met(Uuid),
-    /// The next attach goes on in spite of a copy or a loss, and forgets what was confirmed.
+    /// Lets the next attach proceed despite a copied server or lost data, and discards the confirmed positions.
     Adopt,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Clear {
-    /// Messages may leave, up to these sequences.
+    /// Messages up to these sequences may be forwarded.
     Open([u64; 8]),
-    /// Nothing leaves any more. Messages from these sequences on have not left.
+    /// Stops forwarding. Messages from these sequences on have not been forwarded.
     Close([u64; 8]),
     /// The operator recalls all in-flight messages, although they may have arrived.
     TakeBack,
@@ -100,22 +100,22 @@ pub enum Clear {
 /// A batch of one stream's messages in transit: bundles of a single leadership, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Delivery {
-    /// The queue manager at which they were sent.
+    /// The id of the source queue manager.
     pub source: Uuid,
     pub queue: QueueName,
     pub band: u8,
     pub leadership: Uuid,
-    /// The place before the first message, if there ever was one (P36).
+    /// The position that precedes the first message, if there is one (P36).
     pub follows: Option<DeliveryPlace>,
     /// The source has durably recorded all responses up to this position (P37).
     pub written: Option<DeliveryPlace>,
     pub bundles: Vec<Bundle>,
 }
 
-/// All that one transaction sends to one queue with one priority (P39).
+/// The messages that one transaction sends to one queue with one priority (P39).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bundle {
-    /// The sequences with which it begins and ends.
+    /// The first and last sequence of the bundle.
     pub first: u64,
     pub last: u64,
     pub messages: Vec<OutgoingMessage>,
@@ -130,7 +130,7 @@ pub struct Refusal {
     pub text: String,
 }
 
-/// A refused bundle, by the sequence with which it begins.
+/// A refused bundle, identified by its first sequence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BundleRefused {
     pub bundle: u64,
@@ -143,13 +143,13 @@ pub struct Arrived {
     /// The last sequence of the delivery that has reached this queue manager, now or earlier.
     pub through: Option<u64>,
     pub refused: Vec<BundleRefused>,
-    /// The place before the first message is not known here, so nothing was taken.
+    /// Set if the position that precedes the first message is unknown here. No message was accepted.
     pub gap: Option<Gap>,
-    /// The places of the messages that are new here.
+    /// The keys of the newly stored messages.
     pub places: Vec<MessageKey>,
 }
 
-/// The last known place of the leadership whose place is missing.
+/// The last known position of the leadership in which the gap occurred.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Gap {
     pub reached: Option<u64>,

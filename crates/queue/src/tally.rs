@@ -4,8 +4,8 @@ use std::ops::AddAssign;
 
 use handfast_protocol::DeadLetterReason;
 
-/// Counts of what has happened to the messages of a queue, or of all queues, since the epoch began. Repetitions without
-/// an effect do not count.
+/// Message counters for one queue or for all queues, since the start of the epoch. Retries that have no effect are not
+/// counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Tally {
     pub sent: u64,

@@ -5,7 +5,7 @@ use handfast_protocol::{Caller, ConnectionId, RequestId, Timestamp};
 use super::{Answer, Request, RequestRefused};
 use crate::{Command, Done, MessageKey, Refused};
 
-/// Something that the manager has to handle.
+/// An input to the leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     Request {
@@ -24,11 +24,11 @@ pub enum Event {
     KeepAlive {
         connection: ConnectionId,
     },
-    /// Time has passed: see [`super::Manager::next_tick`].
+    /// A timer is due; see [`super::Manager::next_tick`].
     Tick,
 }
 
-/// Something that the manager's caller has to do.
+/// An output of the leader, which the caller must execute.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
     /// Append the command to the log, in this order. The result of applying it comes back as [`Event::Applied`].
@@ -42,11 +42,11 @@ pub enum Action {
     },
 }
 
-/// The number of a proposed command, by which the manager finds the work that follows it.
+/// Identifies a proposed command and its continuation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Proposal(pub u64);
 
-/// The end of a branch that a coordinator beside the manager had frozen with [`super::Manager::end`].
+/// The outcome of a branch that the local coordinator froze with [`super::Manager::end`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Resolved {
     /// Carries the keys of the branch's sends, or none while they are held (P10).
@@ -62,11 +62,11 @@ pub enum Space {
     Ample,
     /// Sends to remotes are refused, so that an unreachable remote cannot use up the space of local queues.
     Scarce,
-    /// Sends and prepares are refused; receives, commits and phase two go on.
+    /// Sends and prepares are refused. Receives, commits and phase two continue.
     Low,
 }
 
-/// The earlier of two times. `None` is never.
+/// Returns the earlier of two times, where `None` means never.
 pub(super) fn earlier(one: Option<Timestamp>, other: Option<Timestamp>) -> Option<Timestamp> {
     one.into_iter().chain(other).min()
 }

@@ -36,16 +36,16 @@ pub enum Request {
     DeleteQueue {
         name: QueueName,
         discard: bool,
-        /// Its journal may have messages, which are discarded.
+        /// Allows the delete even if the queue's journal has messages, which are discarded.
         journal: bool,
     },
-    /// Purges the messages that are in the queue now. The answer comes when every step is done (P27).
+    /// Purges the messages that are in the queue now. The response is sent when all steps are complete (P27).
     Purge {
         name: QueueName,
         to_dead_letter: bool,
     },
     ListQueues,
-    /// One page of that list.
+    /// Returns one page of the queues that match a search.
     FindQueues(QueueSearch),
     ShowQueue {
         name: QueueName,
@@ -262,7 +262,7 @@ impl NewMessage {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NewBody {
     Inline(Bytes),
-    /// Staged before on the same connection; its length is known to the manager.
+    /// A body that was staged earlier on the same connection. The leader knows its length.
     Staged(BodyId),
 }
 
@@ -270,7 +270,7 @@ pub enum NewBody {
 pub enum Answer {
     Done,
     Queues(Vec<QueueView>),
-    /// `all`: the queues that the user may look at. `found`: those that fit the search.
+    /// `all` counts the queues that the user may see, and `found` those that match the search.
     Found {
         all: usize,
         found: usize,
@@ -320,9 +320,9 @@ pub struct Received {
     /// The body is empty if it is stored out of line. Read it with [`Request::ReadBody`].
     pub message: Message,
     pub apart: Option<(BodyId, u64)>,
-    /// In a look at a queue: the transaction that holds the message.
+    /// In a peek, the transaction that holds the message.
     pub held_by: Option<Xid>,
-    /// The time at which it can be received, or could first be.
+    /// The time at which the message becomes or became receivable.
     pub deliver_at: Option<Timestamp>,
     /// In a journal: the time at which the message was received, and the transaction that received it.
     pub journaled: Option<(Timestamp, String)>,
@@ -335,15 +335,15 @@ pub struct QueueView {
     pub settings: Arc<SettingsInForce>,
     pub created_at: Timestamp,
     pub modified_at: Timestamp,
-    /// All of them, locked and held ones included.
+    /// The number of messages, including locked and held ones.
     pub messages: u64,
     pub bytes: u64,
     /// The messages in its parts `+later` and `+journal`.
     pub scheduled: u64,
     pub journaled: u64,
-    /// The number of all messages that ever came.
+    /// The total number of messages that ever entered the queue.
     pub arrived: u64,
-    /// The arrival of the oldest message; not in the list of all queues.
+    /// The arrival time of the oldest message. Omitted when all queues are listed.
     pub oldest: Option<Timestamp>,
     /// The queue has no capacity for another message.
     pub full: bool,
@@ -353,7 +353,7 @@ pub struct QueueView {
     pub in_doubt: u64,
     pub waiting_receives: u64,
     pub exclusive_reader: bool,
-    /// Since the epoch began.
+    /// Counters since the start of the epoch.
     pub tally: Tally,
 }
 
@@ -365,7 +365,7 @@ pub enum QueueLimit {
 }
 
 impl QueueLimit {
-    /// The flag that sets twice as much, or what `load` needs.
+    /// Formats the flag that would double the quota, or raise it to what `load` needs.
     fn raised(self, load: Load) -> String {
         match self {
             QueueLimit::Bytes(limit) => {
@@ -401,7 +401,7 @@ fn place(key: &MessageKey) -> String {
     format!("{}.{}", Priority::HIGHEST.get().saturating_sub(key.band), key.sequence)
 }
 
-/// A request that had no effect, and why. Each variant is final for this request.
+/// The reason why a request was refused. Each variant is final for the request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RequestRefused {
     #[error("queue {name} does not exist; create it with: handfast queue create {name}")]
@@ -435,7 +435,7 @@ pub enum RequestRefused {
     Message(#[from] handfast_protocol::MessageInvalid),
     #[error("transaction {xid} is not prepared; prepare it first, or commit it in one phase")]
     NotPrepared { xid: Xid },
-    /// XAER_PROTO: its client may still be at work.
+    /// XAER_PROTO: the branch's client may still be adding work.
     #[error("transaction {xid} has not been ended here; end the branch before committing it")]
     NotEnded { xid: Xid },
     #[error("transaction {xid} is already prepared and cannot be committed in one phase")]
@@ -557,7 +557,7 @@ pub enum RequestRefused {
     Reason { reason: DeadLetterReason },
     #[error(transparent)]
     Refused(#[from] Refused),
-    /// The leadership ended before the result was known: it may or may not have happened.
+    /// The leadership ended before the result was known. The request may have taken effect.
     #[error("the server restarted before it could say whether this was done")]
     Unknown,
 }
