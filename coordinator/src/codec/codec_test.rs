@@ -115,8 +115,8 @@ proptest! {
         prop_assert_eq!(decode_identity(&encode_identity(&identity)), Ok(identity));
     }
 
-    /// Arbitrary bytes cause no panic, and no length in them is trusted. A command that can be read is written back as the same
-    /// command.
+    /// Arbitrary bytes cause no panic, and lengths in them are not trusted. A command that decodes survives a round
+    /// trip.
     #[test]
     fn arbitrary_bytes_are_refused_or_read(mut bytes in prop::collection::vec(any::<u8>(), 0..200), valid: bool) {
         if let (true, Some(first)) = (valid, bytes.first_mut()) {
@@ -186,7 +186,7 @@ fn new_resource() -> Resource {
     Resource { foreign_keys: false, passwords_bound: true, ..resource() }
 }
 
-/// The stored forms as they were first written. A change here is a change of format: give it a new version, keep these.
+/// Fixtures of the released formats. A change of format needs a new version, and these fixtures must stay.
 #[test]
 fn fixtures_of_commands() {
     let stock = vec![Branch { resource: name("stock") }];
@@ -214,7 +214,7 @@ fn fixtures_of_commands() {
     }
 }
 
-/// As above, for the records of the store.
+/// Like `fixtures_of_commands`, for the store's records.
 #[test]
 fn fixtures_of_records() {
     let branch = RecordedBranch { resource: name("stock"), acknowledged: true, heuristic: None };

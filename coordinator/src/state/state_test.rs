@@ -124,7 +124,7 @@ fn p2_an_epoch_that_has_ended_decides_nothing() {
     assert_eq!(fixture.outcome(id), Recorded::Unknown);
 }
 
-/// The host's sends stay locked while a branch is open. The last acknowledgment ends that (P10).
+/// The local branch's sends stay locked until the last open branch acknowledges (P10).
 #[test]
 fn p10_the_last_acknowledgment_ends_the_transaction() {
     let mut fixture = Fixture::new();
@@ -141,11 +141,12 @@ fn p10_the_last_acknowledgment_ends_the_transaction() {
     fixture.check();
 }
 
-/// Every commit asks whether its transaction has an outcome already: a start that applies a long log must not look for each.
+/// Every commit checks whether its transaction already has an outcome. Replaying a long log at startup must not read
+/// the store for each commit.
 #[test]
 fn a_start_knows_which_transactions_have_no_outcome() {
     let mut fixture = Fixture::new();
-    // The highest is not the last to end.
+    // The transaction with the highest id is not the last to finish.
     for sequence in [1, 2, 70, 9, 3] {
         assert!(fixture.apply(1, decide(identity(1).id(sequence), &[])).is_ok());
     }
@@ -158,7 +159,7 @@ fn a_start_knows_which_transactions_have_no_outcome() {
     assert_eq!((known(&fixture, 1), known(&fixture, 2)), (vec![], (1..=80).collect()));
 }
 
-/// Without an answer of the database a delegated transaction has no outcome (P11).
+/// A delegated transaction has no outcome until the database responds (P11).
 #[test]
 fn p11_delegated_is_not_presumed() {
     let mut fixture = Fixture::new();
@@ -177,7 +178,7 @@ fn p11_delegated_is_not_presumed() {
     fixture.check();
 }
 
-/// A decision without the database stays until it is forgotten, and a heuristic outcome opens an ended transaction again (G6).
+/// A forced decision is retained until it is forgotten, and a heuristic outcome reopens a finished transaction (G6).
 #[test]
 fn p16_heuristic_outcomes_are_kept_until_forgotten() {
     let mut fixture = Fixture::new();
@@ -199,7 +200,7 @@ fn p16_heuristic_outcomes_are_kept_until_forgotten() {
     }
     assert_eq!(fixture.state.transactions().count(), 0);
     fixture.check();
-    // The older end of the one that ended twice is forgotten first, and takes nothing of the later one with it.
+    // For the transaction that finished twice, the older entry expires first and leaves the later outcome intact.
     assert_eq!(fixture.apply(4, Command::ForgetOutcomes { before: Timestamp(3) }), Ok(Done::Recorded));
     assert_eq!(fixture.outcome(reopened), hazard(Outcome::Committed));
     fixture.check();
@@ -268,7 +269,7 @@ fn every_key_is_of_its_kind_and_below_its_end() {
     assert_eq!(keys::read_name(&keys::resource(&name("ledger"))), Some(name("ledger")));
 }
 
-/// A corrupt record stops the start with its key (P29).
+/// A corrupt record fails startup with an error that names its key (P29).
 #[test]
 fn p29_an_unreadable_record_is_named() {
     let mut fixture = Fixture::new();

@@ -21,7 +21,7 @@ proptest! {
     }
 }
 
-/// The histories above would show nothing if the interesting things did not happen in them.
+/// Checks that the random histories exercise every interesting event. Otherwise passing them would prove nothing.
 #[test]
 fn histories_cover_all_events() {
     let mut total = crate::world::Coverage::default();

@@ -46,7 +46,8 @@ fn scenarios() -> Vec<PathBuf> {
     paths
 }
 
-/// The same text with the actions as they are now. A block is commands, `----`, actions, and an empty line.
+/// Runs a scenario and returns its text with the actual actions. Each block has commands, `----`, actions and a blank
+/// line.
 fn play(written: &str) -> String {
     let mut harness = Harness::default();
     let mut played = String::new();

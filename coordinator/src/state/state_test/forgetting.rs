@@ -3,12 +3,12 @@
 use super::*;
 use crate::limits::OUTCOMES_FORGOTTEN_AT_ONCE_MAX;
 
-/// Forgetting is bounded, goes by age, and raises the horizon to the highest id that was forgotten (P20).
+/// Outcomes expire by age in bounded steps, and the horizon rises to the highest expired id (P20).
 #[test]
 fn p20_outcomes_are_forgotten_by_age_in_bounded_steps() {
     let mut fixture = Fixture::new();
     let many = OUTCOMES_FORGOTTEN_AT_ONCE_MAX as u64 + 10;
-    // An odd one is decided, an even one leaves no record.
+    // Odd transactions are decided, and even ones leave no record.
     for sequence in 0..many {
         assert!(fixture.apply(1_000 + sequence, decide(identity(1).id(2 * sequence + 1), &[])).is_ok());
     }

@@ -12,7 +12,7 @@ pub fn action(action: &Action) -> String {
             format!("roll back local {}: {reason}", id_text(*id))
         }
         Action::Note(note) => format!("log: {note}").replace(&long("1"), "T"),
-        // Its number within its epoch.
+        // Show only the barrier's number within its epoch.
         Action::Barrier { barrier } => format!("barrier {}", barrier & 0xFF_FFFF_FFFF),
     }
 }
@@ -76,7 +76,7 @@ pub fn answer(answer: &Result<Answer, RequestRefused>) -> String {
         Ok(Answer::Resources(views)) => lines(views.iter().map(resource_text)),
         Ok(Answer::Transactions(views)) => lines(views.iter().map(transaction_text)),
         Ok(Answer::Transaction(view)) => lines(std::iter::once(transaction_text(view))),
-        // The long form of an id says nothing here.
+        // Abbreviate ids, because their long form adds nothing here.
         Err(refused) => format!("refused: {refused}").replace(&long("1"), "T").replace(&long("2"), "F"),
     }
 }

@@ -19,7 +19,7 @@ use uuid::Uuid;
 
 pub const COORDINATOR: CoordinatorId = CoordinatorId(Uuid::from_u128(0xC0));
 pub const INCARNATION: Incarnation = Incarnation(1);
-/// Another directory's: its ids begin with F.
+/// The incarnation of another data directory. Its ids start with F.
 pub const OTHER_INCARNATION: Incarnation = Incarnation(2);
 
 pub struct Harness {
@@ -167,7 +167,7 @@ impl Harness {
         result
     }
 
-    /// The host's half of the command was refused: nothing is applied.
+    /// Refuses the next command as if its local branch had failed, so nothing is applied.
     fn refuse_next(&mut self, why: &str) {
         let (proposal, command) = self.proposals.pop_front().expect("a command is proposed");
         let (Command::Delegate { id, .. } | Command::Decide { id, .. }) = command else {
@@ -181,7 +181,7 @@ impl Harness {
         self.event(Event::Applied { proposal, result: Err(refused) });
     }
 
-    /// Answers the oldest call to this resource, about this transaction if one is named, to which the answer fits.
+    /// Responds to the resource's oldest call that fits the response and, if one is given, the transaction.
     fn call_back(&mut self, resource: &str, transaction: Option<&str>, answer: &[&str]) {
         let fits = |(_, (found, ask)): &(&CallId, &(Resource, Ask))| {
             found.name.as_str() == resource
@@ -195,7 +195,7 @@ impl Harness {
         self.event(Event::Called { call, result });
     }
 
-    /// Time passes, with a tick whenever one is wanted.
+    /// Advances the clock, and delivers each tick that is due.
     fn pass(&mut self, duration: Duration) {
         let end = self.now.after(duration);
         while let Some(at) = self.coordinator.next_tick().filter(|at| *at <= end) {
@@ -226,7 +226,7 @@ impl Harness {
         self.take(out);
     }
 
-    /// Adds a resource and answers its first calls, without a word of it in the scenario.
+    /// Registers a resource and responds to its first calls, without adding output to the scenario.
     fn register(&mut self, name: &str, kind: &str, slots: Option<u32>) {
         let shown = self.shown.len();
         self.request(&format!("add {name} {kind}"), &["add", name, kind]);

@@ -52,7 +52,7 @@ fn resource_of(text: &str, kind: &str) -> Resource {
     }
 }
 
-/// Whether a call awaits such an answer.
+/// Whether the response is valid for the request.
 pub fn fits(ask: &Ask, answer: &str) -> bool {
     match ask {
         Ask::Attach { .. } => {

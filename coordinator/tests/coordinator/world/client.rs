@@ -7,16 +7,16 @@ use handfast_protocol::{ConnectionId, GlobalId, RequestId, ResourceName};
 pub struct Client {
     pub connection: ConnectionId,
     pub step: Step,
-    /// Resources that it has yet to let join.
+    /// Resources that the client has yet to enlist.
     pub to_enlist: Vec<ResourceName>,
-    /// Two-phase databases that it has yet to prepare, and those that are prepared.
+    /// Two-phase databases that the client has yet to prepare, and those already prepared.
     pub to_prepare: Vec<ResourceName>,
     pub prepared: Vec<ResourceName>,
-    /// The last resource that it works at.
+    /// The client's last resource.
     pub last: Option<ResourceName>,
     /// The last resource joins with the request to commit.
     pub joins_late: bool,
-    /// The request whose answer it waits for.
+    /// The request whose response the client is waiting for.
     pub waits_for: Option<RequestId>,
 }
 
@@ -27,12 +27,12 @@ pub enum Step {
     Enlist(GlobalId),
     Prepare(GlobalId),
     Commit(GlobalId),
-    /// It was told to go: its commit at the last resource is the decision.
+    /// The client received `go`, so its commit at the last resource decides the outcome.
     Go(GlobalId),
     ReportCommitted(GlobalId),
     ReportUncertain(GlobalId),
     Rollback(GlobalId),
-    /// It does not know how its transaction ended.
+    /// The client does not know the transaction's outcome, and queries it.
     Ask(GlobalId),
 }
 

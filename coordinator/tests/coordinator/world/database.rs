@@ -13,11 +13,11 @@ pub struct Database {
     visitor: Option<Identity>,
     rows: BTreeMap<GlobalId, Outcome>,
     prepared: BTreeSet<Xid>,
-    /// The transactions whose data is in it for good.
+    /// The transactions that are committed in this database.
     pub committed: BTreeSet<GlobalId>,
-    /// The transactions whose data can never get in: fenced, or a prepared branch rolled back.
+    /// The transactions that can never commit here, because they were fenced or their prepared branch was rolled back.
     pub rolled_back: BTreeSet<GlobalId>,
-    /// The rows that the last clearing took away.
+    /// The marker rows that the last deletion removed.
     pub cleared: Vec<GlobalId>,
 }
 
@@ -39,7 +39,7 @@ impl Database {
         }
     }
 
-    /// Whether a transaction's data is in it, and whether it can never get in.
+    /// Returns whether the transaction is committed here, and whether it can never commit.
     pub fn had(&self, id: GlobalId) -> (bool, bool) {
         (self.committed.contains(&id), self.rolled_back.contains(&id))
     }
@@ -48,7 +48,7 @@ impl Database {
         self.prepared.len()
     }
 
-    /// Each ask takes effect at once or, while it is down, not at all.
+    /// Executes a request immediately. While the database is down, the request fails without effect.
     pub fn execute(&mut self, ask: &Ask) -> Result<Told, CallFailed> {
         if !self.up {
             let resource = self.resource.name.clone();
@@ -97,7 +97,7 @@ impl Database {
         }
     }
 
-    /// A service may prepare again after it was told to roll back: its work came late.
+    /// A service may prepare a branch after its rollback, if the work arrived late.
     fn vote(&mut self, xid: &Xid) -> Told {
         if self.next_vote == PrepareVote::Commit {
             self.prepared.insert(xid.clone());
@@ -126,7 +126,7 @@ impl Database {
         possible
     }
 
-    /// A client's commit with its marker row: a row that stands there already keeps it out (P12).
+    /// Commits a client's transaction with its marker row. An existing row prevents the commit (P12).
     pub fn commit_with_row(&mut self, id: GlobalId) -> Option<Outcome> {
         if !self.up {
             return None;

@@ -116,7 +116,7 @@ impl World {
     }
 
     fn pass_barrier(&mut self) {
-        // Everything committed before it is applied here at once.
+        // All entries committed before the barrier are already applied.
         if let Some(barrier) = self.barriers.pop_front() {
             self.event(Event::BarrierPassed { barrier });
         }
@@ -129,7 +129,7 @@ impl World {
         }
     }
 
-    /// The client does the next thing, unless it waits for an answer.
+    /// Runs the client's next step, unless it is waiting for a response.
     fn advance(&mut self, index: usize, how: usize) {
         if self.clients[index].waits_for.is_some() {
             return;
@@ -205,8 +205,8 @@ impl World {
         };
     }
 
-    /// The deciding commit. The client may see its success, or miss it, or the commit may arrive late. A row that is there
-    /// already keeps it out.
+    /// Runs the deciding commit. The client may see it succeed or miss the response, or the commit may arrive late. An
+    /// existing marker row prevents it.
     fn go(&mut self, index: usize, id: GlobalId, how: usize) {
         let name = self.clients[index].last.clone().unwrap();
         if how % 5 == 4 {
@@ -266,7 +266,7 @@ impl World {
         }
     }
 
-    /// An answer reaches the client that asked, if it is still there.
+    /// Delivers a response to the requesting client, if it is still connected.
     pub(super) fn handle_response(&mut self, request: RequestId, answer: &Result<Answer, RequestRefused>) {
         if let Ok(Answer::Begun { id, .. }) = answer {
             self.local.insert(*id, Local::Active);
@@ -289,7 +289,7 @@ impl World {
             },
             (Err(RequestRefused::RolledBack { .. }), Some(id)) => self.record_outcome(id, false),
             (Err(RequestRefused::Unknown), Some(id)) => match step {
-                // It may still have its commit to do, or its report to give, to the next leadership.
+                // The client may still commit, or report to the next leadership.
                 Step::Go(_) | Step::ReportCommitted(_) | Step::ReportUncertain(_) => step,
                 _ => Step::Ask(id),
             },
@@ -377,7 +377,7 @@ impl World {
         }
     }
 
-    /// A question for the outcome is answered with the truth after all that (P20).
+    /// Checks that an outcome query returns the true outcome (P20).
     fn check_reported_outcome(&mut self, id: GlobalId, committed: bool) {
         let mut out = Vec::new();
         self.last_request += 1;

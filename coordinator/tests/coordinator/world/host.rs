@@ -5,7 +5,7 @@ use super::*;
 use handfast_coordinator::{Done, Refused};
 use handfast_protocol::Outcome;
 
-/// The host's own branch of a transaction.
+/// The local branch of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Local {
     Active,
@@ -65,7 +65,7 @@ impl World {
         assert_eq!(before, Some(Local::Active), "only what the log does not know is rolled back without it");
     }
 
-    /// The leader is lost; the log keeps the first `kept` commands in flight.
+    /// Crashes the leader. The log keeps the first `kept` in-flight commands.
     pub(super) fn crash(&mut self, kept: usize) {
         self.coverage.crashes += 1;
         for _ in 0..kept.min(self.proposals.len()) {

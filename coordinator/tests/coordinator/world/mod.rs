@@ -28,7 +28,7 @@ use host::Local;
 const IDENTITY: Identity =
     Identity { coordinator: CoordinatorId(Uuid::from_u128(0xC0)), incarnation: Incarnation(1), epoch: 1 };
 
-/// A connection that outlives everything, for registrations and questions at the end.
+/// A connection that is never lost, used for registrations and the final queries.
 const OPERATOR: ConnectionId = ConnectionId(0);
 
 pub struct World {
@@ -40,9 +40,9 @@ pub struct World {
     proposals: VecDeque<(Proposal, Command)>,
     /// Calls that are not executed yet.
     calls: Vec<(CallId, Resource, Ask)>,
-    /// Results of calls that the coordinator has not heard yet.
+    /// Call results that are not delivered to the coordinator yet.
     answers: Vec<(CallId, Result<Told, CallFailed>)>,
-    /// Calls whose caller does not listen any more. They may still be executed.
+    /// Calls that the coordinator has abandoned. They may still be executed.
     orphans: Vec<(ResourceName, Ask)>,
     barriers: VecDeque<u64>,
     databases: BTreeMap<ResourceName, Database>,
@@ -166,8 +166,8 @@ impl World {
         }
     }
 
-    /// No party has committed a transaction that another has rolled back for good. That is the part of A1 that can be checked at
-    /// any moment.
+    /// Checks that no participant has committed a transaction that another has rolled back. This part of A1 holds at
+    /// every moment.
     fn check_atomic(&self) {
         for (id, local) in &self.local {
             let committed = *local == Local::Committed || self.databases.values().any(|db| db.committed.contains(id));

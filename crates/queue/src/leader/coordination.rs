@@ -17,7 +17,7 @@ use crate::state::State;
 use crate::{Blame, MessageKey, QueueId, Work};
 
 impl Manager {
-    /// Whether the branch is known here and no commit or prepare of it is under way.
+    /// Whether the branch exists and is not being committed or prepared.
     pub fn is_active(&self, xid: &Xid) -> bool {
         self.branches.find(xid).is_some_and(|(_, branch)| branch.phase.is_undecided())
     }
@@ -32,9 +32,9 @@ impl Manager {
         self.branches.find(xid).map(|(_, branch)| branch.locked().count())
     }
 
-    /// Freezes an active branch and returns its work, for a command that the caller proposes. No operation can join the
-    /// branch any more, and its timeout is over. Its locks stay until [`Manager::resolved`] or [`Manager::rollback`].
-    /// Empty work needs no command. If the branch is gone, the error says why.
+    /// Freezes an active branch and returns its work, for a command that the caller proposes. The branch accepts no
+    /// more operations and can no longer time out. Its locks are held until [`Manager::resolved`] or
+    /// [`Manager::rollback`]. Empty work needs no command. If the branch no longer exists, the error gives the reason.
     pub fn end(
         &mut self,
         state: &State,
@@ -70,7 +70,7 @@ impl Manager {
         Ok(sent.map(drop))
     }
 
-    /// The command that carried a frozen branch's work was applied, or refused.
+    /// Completes a frozen branch after the command that carried its work was applied or refused.
     pub fn resolved(
         &mut self,
         state: &State,
@@ -94,7 +94,7 @@ impl Manager {
         self.finish_step(&mut cx)
     }
 
-    /// Rolls back a branch that is active or frozen; one that is gone already stays gone.
+    /// Rolls back an active or frozen branch. Does nothing if the branch no longer exists.
     #[allow(clippy::too_many_arguments, reason = "the step's four, and the rollback's three")]
     pub fn rollback(
         &mut self,
@@ -141,8 +141,8 @@ impl Manager {
         self.finish_step(&mut cx)
     }
 
-    /// Creates an outgoing queue before its first message, and returns the id that it will have. `None`: it exists, or the name
-    /// is not that of a remote's queue.
+    /// Creates an outgoing queue before its first message, and returns the id that it will have. Returns `None` if the
+    /// queue exists or the name does not refer to a remote's queue.
     pub fn open_ahead(
         &mut self,
         state: &State,

@@ -7,35 +7,35 @@ use handfast_protocol::limits::BODY_BYTES_MAX;
 
 use crate::limits::{INLINE_BODY_BYTES_MAX, STAGE_PARTS_MAX};
 
-/// The largest body, unless the operator sets another limit. MSMQ has the same. A larger limit needs consumers that can
-/// take such bodies.
+/// The default limit on the size of a body, the same as MSMQ's. Raising it requires consumers that can handle larger
+/// bodies.
 pub const BODY_BYTES_DEFAULT: usize = 4 << 20;
 
-/// Free disk space below which nothing new is taken (P18), unless the operator says otherwise.
+/// The default free disk space below which new data is refused (P18).
 pub const RESERVE_BYTES_DEFAULT: u64 = 512 << 20;
 
-/// Refused sends are accepted again when this much more is free than the mark at which their refusal began. With a smaller
-/// margin, the state would change with each flush of the store.
+/// Returns how far free space must rise above the threshold before sends are accepted again. With a smaller margin, the
+/// state would flap with each flush of the store.
 pub fn space_margin(reserve: u64) -> u64 {
     (reserve / 2).min(256 << 20)
 }
 
-/// The most memory for all active branches together: sends not yet staged, locks, waits (P26, G7).
+/// The memory limit for all active branches together: unstaged sends, locks and waits (P26, G7).
 pub const ACTIVE_BYTES_MAX: usize = 64 << 20;
 
 /// The charge for an empty branch: its entry, two keys and a timer.
 pub const BRANCH_BYTES: usize = 512;
 
-/// The charge for a receive: its wait, then its lock and its name in the branch.
+/// The charge for a receive: first its wait, then its lock and its entry in the branch.
 pub const RECEIVE_BYTES: usize = 256;
 
-/// The charge for a send, beside its properties and its inline body.
+/// The charge for a send, in addition to its properties and inline body.
 pub const SEND_BYTES: usize = 256;
 
-/// The most work of a branch in one log entry. If there is more, it is staged in parts of this size (P26).
+/// The maximum size of a branch's work in one log entry. Larger work is staged in parts of this size (P26).
 pub const WORK_BYTES_MAX: usize = 1 << 20;
 
-/// A received key in a log entry, with its tags.
+/// The encoded size of a received key in a log entry, including its tags.
 pub const RECEIVE_ENCODED_BYTES: usize = 16;
 
 /// The maximum size of one branch's work. Two parts are reserved, so that the commit always fits.
@@ -48,28 +48,29 @@ pub const PART_SLACK_BYTES: usize = 192 << 10;
 /// limit exists because the next leader drops all staged data in one log entry (P2, P26).
 pub const STAGED_BYTES_MAX: usize = 256 << 20;
 
-/// The least that one staged record is charged, so that the limit above bounds their number too: 262,144.
+/// The minimum charge for a staged record, so that [`STAGED_BYTES_MAX`] also limits their number to 262,144.
 pub const STAGED_RECORD_BYTES: usize = 1 << 10;
 
 /// How long a staged body waits for its next chunk or its send before it is dropped. A send may reference many large
 /// bodies, and arrives only after the last one is uploaded.
 pub const STAGED_BODY_TTL: Duration = Duration::from_secs(600);
 
-/// Messages of one send outside a transaction, and dead letters of one return: the largest window of a producer (P24).
+/// The maximum number of messages in one send outside a transaction, or in one return of dead letters. It equals a
+/// producer's largest window (P24).
 pub const REQUEST_MESSAGES_MAX: usize = 1_000;
 
 /// The total size of inline bodies in one send outside a transaction. Further bodies are stored out of line to keep the
 /// log entry small.
 pub const REQUEST_INLINE_BYTES_MAX: usize = 1 << 20;
 
-/// One send outside a transaction without its bodies.
+/// The maximum size of one send outside a transaction, excluding its bodies.
 pub const REQUEST_ENVELOPES_BYTES_MAX: usize = 2 << 20;
 
 /// The largest size of one command in the log: entries of 4 MiB always fit, and several commands may share one.
 pub const COMMAND_BYTES_MAX: usize = 3 << 20;
 
-/// The most that one transaction may send to one queue of a remote. It travels and arrives in one piece (P39), so it has to fit into
-/// one request and one command of the log.
+/// The most that one transaction may send to one queue of a remote. The messages are forwarded and stored atomically
+/// (P39), so they must fit into one request and one log command.
 pub const REMOTE_BUNDLE_MESSAGES_MAX: u64 = 2_000;
 pub const REMOTE_BUNDLE_BYTES_MAX: u64 = 2 << 20;
 
@@ -79,7 +80,7 @@ pub const DELIVERY_BYTES_MAX: usize = 6 << 20;
 /// The log entry's overhead for each message and each bundle.
 pub const DELIVERY_MESSAGE_BYTES: usize = 256;
 
-/// Keys in the ready window of one queue: one scan of the store fills it.
+/// The maximum number of keys in one queue's ready window. A single scan of the store fills the window.
 pub const READY_KEYS_MAX: usize = 256;
 
 /// Delayed messages that one queue's window tracks. If there are more, the queue waits for the first of them: after so
@@ -93,10 +94,11 @@ pub const RETRY_IN_PLACE_MAX: Duration = Duration::from_secs(60);
 /// How many windows are cached for queues without waiting receives. The least recently used window is evicted (G7).
 pub const WINDOWS_MAX: usize = 256;
 
-/// Messages with their bodies that all windows together keep; others are read again when handed out.
+/// The total size of the messages and bodies that all windows cache. Other messages are read again when they are
+/// dispatched.
 pub const READY_BYTES_MAX: usize = 16 << 20;
 
-/// The bytes that one refill reads.
+/// The maximum number of bytes that one refill reads.
 pub const REFILL_BYTES_MAX: usize = 1 << 20;
 
 /// How many messages one search may skip before it yields to other work.
@@ -106,7 +108,7 @@ pub const SEARCH_SKIPS_MAX: usize = 4_096;
 /// none of the user's by then.
 pub const OTHERS_MAX: usize = 16_384;
 
-/// Waiting receives (and waiting exclusive readers) on one queue.
+/// The maximum number of waiting receives, and of waiting exclusive readers, on one queue.
 pub const WAITING_PER_QUEUE_MAX: usize = 16_384;
 
 /// How long capacity stays reserved for a sender that waited for it: enough for one round trip and the chunks of a
@@ -120,28 +122,28 @@ pub const RESERVATION_BYTES_MAX: u64 = REQUEST_MESSAGES_MAX as u64 * (BODY_BYTES
 /// refusal.
 pub const REFUSED_PIPELINES_MAX: usize = 1_024;
 
-/// Waiting receives on all queues: about 75 MB.
+/// The maximum number of waiting receives on all queues, which take about 75 MB.
 pub const WAITING_MAX: usize = 65_536;
 
 /// The most running or queued purges per queue, and likewise deletes. Only a client stuck in a loop needs more.
 pub const REMOVALS_PER_QUEUE_MAX: usize = 64;
 
-/// Messages that one `Expire` or one step of a sweep takes away: a log entry of a few milliseconds.
+/// The number of messages that one `Expire` or one sweep step removes, so that it is applied in a few milliseconds.
 pub const REMOVE_BATCH: usize = 256;
 
 /// Messages per step of a move. Larger than [`REMOVE_BATCH`], because users wait for moves of a million messages.
 pub const MOVE_BATCH: usize = 1_000;
 
-/// Locked messages that one step of a sweep names; a step ends before it would need one more.
+/// The maximum number of locked messages that one sweep step lists. The step ends early to stay within this limit.
 pub const SWEEP_LOCKED_MAX: usize = 1_024;
 
-/// Messages that one `Return` counts.
+/// The maximum number of messages in one `Return`.
 pub const RETURN_BATCH: usize = 256;
 
-/// Bodies that one `Unstage` names.
+/// The maximum number of bodies in one `Unstage`.
 pub const UNSTAGE_BATCH: usize = 1_024;
 
-/// Timers that one tick handles; the rest is due at once again.
+/// The maximum number of timers that one tick handles. If more are due, another tick follows immediately.
 pub const TIMERS_PER_TICK: usize = 1_024;
 
 /// How long an exclusive reader keeps its queue without a heartbeat (P23).
@@ -154,20 +156,20 @@ pub const EXPIRY_RETRY: Duration = Duration::from_secs(1);
 /// meanwhile.
 pub const EXPIRY_NOTICE: Duration = Duration::from_millis(100);
 
-/// The extra time for a receive whose wait is over while its queue is still being searched.
+/// The extra time for a receive that times out while its queue is still being searched.
 pub const OVERDUE_RETRY: Duration = Duration::from_millis(10);
 
-/// Rolled-back branches whose reason is remembered for the client that asks next.
+/// The number of rolled-back branches whose reason is retained for the client's next request.
 pub const ENDED_MAX: usize = 10_000;
 
-/// A page of a peek: messages, and bytes of their bodies.
+/// The limits on one page of a peek: the number of messages, and the total size of their bodies.
 pub const PEEK_MESSAGES_MAX: usize = 1_000;
 pub const PEEK_BYTES_MAX: usize = 4 << 20;
 
 /// Messages read per batch of a reverse scan: 4 MiB with the largest inline bodies.
 pub const BACK_BATCH: usize = 64;
 
-/// A page of prepared branches.
+/// The maximum number of prepared branches in one page.
 pub const RECOVER_MAX: usize = 10_000;
 
 /// The bits of a message ordinal that count within an epoch: a million messages a second for twelve days.

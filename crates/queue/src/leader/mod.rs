@@ -118,19 +118,19 @@ pub struct Manager {
     sizes: Sizes,
     /// Queues that changed in this step. Their waiting receives and senders are served when the step ends.
     dirty_queues: BTreeSet<QueueId>,
-    /// Outgoing queues where something changed.
+    /// Outgoing queues that changed.
     departures: BTreeSet<QueueId>,
-    /// Outgoing queues that are being made, and the number of the last one.
+    /// Outgoing queues that are being created, and the number of the most recent one.
     opening: BTreeMap<QueueName, QueueId>,
     last_opened: u32,
     /// Set while the state contains changes whose results the leader has not processed yet.
     is_behind: bool,
-    /// This manager has resumed the deletes that an earlier leader began.
+    /// Whether this leader has resumed the deletes that an earlier leader started.
     resumed: bool,
 }
 
 impl Manager {
-    /// `epoch` is the number of the leadership (P2): ids drawn in one epoch are never drawn in another.
+    /// `epoch` is the number of the leadership (P2). Ids allocated in one epoch are never allocated in another.
     pub fn new(manager_id: Uuid, epoch: u64, sizes: Sizes) -> Manager {
         let sizes = sizes.within_limits();
         Manager {

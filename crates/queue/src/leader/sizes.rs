@@ -7,11 +7,12 @@ use super::limits::{
     BODY_BYTES_DEFAULT, DELAYED_KEYS_MAX, READY_BYTES_MAX, READY_KEYS_MAX, RESERVE_BYTES_DEFAULT, WORK_BYTES_MAX,
 };
 
-/// The defaults are right for service. They are also the upper limits, except for the body and the reserve. With small
-/// sizes, a short test reaches cases that otherwise take many messages.
+/// Configurable size limits. The defaults suit production, and are also the maximums except for the body size and the
+/// disk reserve. Small sizes let a short test reach cases that otherwise need many messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sizes {
-    /// The largest body that is taken; at most [`BODY_BYTES_MAX`]. Larger bodies that are stored already stay.
+    /// The largest body that is accepted, at most [`BODY_BYTES_MAX`]. Larger bodies that are already stored are
+    /// unaffected.
     pub body_bytes_max: usize,
     /// See [`READY_KEYS_MAX`]; at least 1.
     pub ready_keys_max: usize,
@@ -22,9 +23,10 @@ pub struct Sizes {
     /// See [`WORK_BYTES_MAX`]. A transaction has a bounded number of parts, so a small size also limits transactions to
     /// a small size.
     pub work_bytes_max: usize,
-    /// The most bytes of messages in all queues together. Senders are refused beyond it. `u64::MAX`: no limit.
+    /// The limit on the total size of messages in all queues, beyond which sends are refused. `u64::MAX` means no
+    /// limit.
     pub stored_bytes_max: u64,
-    /// Free disk space below which the process says [`super::Space::Low`]; refusals name it.
+    /// The free disk space below which the process reports [`super::Space::Low`]. Refusals quote this value.
     pub reserve_bytes: u64,
 }
 

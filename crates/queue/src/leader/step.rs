@@ -13,7 +13,7 @@ use super::{Action, Event, Manager, Request, Space};
 use crate::state::State;
 
 impl Manager {
-    /// Handles one event. `state` and `store` have everything that was applied so far. An error is fatal (D12).
+    /// Handles one event. `state` and `store` must include everything applied so far. An error is fatal (D12).
     pub fn step(
         &mut self,
         state: &State,
@@ -34,8 +34,8 @@ impl Manager {
         self.finish_step(&mut cx)
     }
 
-    /// The time at which the manager needs an [`Event::Tick`]. A new manager needs one at once: there may be deletes to
-    /// resume and expired messages.
+    /// Returns when the next [`Event::Tick`] is due. A new leader needs a tick immediately, to resume deletes and
+    /// expire messages.
     pub fn next_tick(&self) -> Option<Timestamp> {
         if !self.resumed {
             return Some(Timestamp::default());

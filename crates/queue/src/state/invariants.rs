@@ -24,16 +24,16 @@ pub enum Invariant {
     Counts,
     /// I2: no message is below the head of its priority level, in an empty range, or at or above the next sequence.
     Ranges,
-    /// I3: the index of times holds exactly the messages that expire, or that are due in `+later`, under their times.
+    /// I3: the time index lists exactly the messages that expire or are due in `+later`, each under its time.
     Times,
     /// I4: a status belongs to a message, and is not the default.
     Statuses,
-    /// I5: every body apart is there in full and has exactly one owner; no other parts are there.
+    /// I5: every out-of-line body is complete and has exactly one owner, and no other body parts exist.
     Bodies,
-    /// I6: the index of places holds exactly the messages with a reason and those of the parts `+later`. All messages of the
-    /// dead-letter queue have a reason.
+    /// I6: the `Place` index lists exactly the dead letters and the messages in `+later` parts. Every message in the
+    /// dead-letter queue has a dead-letter reason.
     Places,
-    /// I7: the messages that a prepared branch received are there; the queues that it sends to are open.
+    /// I7: the messages that a prepared branch received exist, and the queues that it sends to are open.
     Prepared,
     /// I8: every held message exists and has exactly one holder.
     Held,
@@ -41,8 +41,8 @@ pub enum Invariant {
     Stages,
     /// I10: the results of a producer cover its window without a gap.
     Producers,
-    /// I11: every queue has its own id and its own name; a message's queue is there; nothing is in doubt on a queue that
-    /// is being deleted. The queue of a part is there, unless the part is being deleted.
+    /// I11: queue ids and names are unique, every message's queue exists, and nothing is in doubt on a queue that is
+    /// being deleted. A part's queue exists unless the part is being deleted.
     Queues,
     /// I14: the count of each group matches its dead letters.
     Groups,
@@ -288,7 +288,7 @@ impl Contents {
             Key::IdempotencyTime(time, id) => {
                 self.idempotency_times.insert((*time, id.clone()));
             }
-            // Compared by Mirror, Producers and Groups.
+            // These records are checked by `Mirror`, `Producers` and `Groups`.
             Key::Leadership
             | Key::Remote(_)
             | Key::Outgoing(_)

@@ -76,14 +76,14 @@ pub struct State {
     outgoing: OutgoingQueues,
     arrivals: Arrivals,
     recent: Recent,
-    /// Queues that took dead letters of others since the start, beside the dead-letter queue.
+    /// Custom dead-letter queues that have received dead letters since startup.
     dead_letter_queues: Aside<BTreeSet<QueueId>>,
     /// A lower bound for the time index, so that scans skip deleted entries. `None` before the first scan.
     first_time: Aside<Cell<Option<(Timestamp, MessageKey)>>>,
 }
 
 impl State {
-    /// The state of a store: empty, or as the last written batch left it.
+    /// Loads the state from a store, which is empty or reflects the last written batch.
     pub fn open(store: &dyn Store) -> Result<State, StoreError> {
         let overlay = Overlay::new(store);
         let staging = Staging::open(&overlay)?;
@@ -109,13 +109,14 @@ impl State {
         })
     }
 
-    /// Sets the feature level in force. Entries of an earlier level give the state that they gave then (P31).
+    /// Sets the active feature level. Entries of an earlier level must produce the same state as they did originally
+    /// (P31).
     pub fn set_level(&mut self, level: u16) {
         self.level = level;
     }
 
-    /// A new leadership begins (P2). Drops the staged data that no prepared branch owns (P26). The first one creates the
-    /// dead-letter queue.
+    /// Starts a leadership (P2), and drops the staged data that no prepared branch owns (P26). The first epoch creates
+    /// the dead-letter queue.
     pub fn begin_epoch(&mut self, overlay: &mut Overlay<'_>, now: Timestamp) -> Result<(), StoreError> {
         if self.queues.get(QueueId::DEAD_LETTER).is_none() {
             let settings = Arc::new(SettingsInForce::allowing(u32::MAX, u32::MAX));
@@ -132,8 +133,8 @@ impl State {
         self.drop_staged(overlay)
     }
 
-    /// Applies one command. A refused one changes nothing, with one exception: the refusal of a producer's send can be
-    /// the result of its sequences, and is kept then (P24).
+    /// Applies one command. A refused command changes nothing, except that the refusal of a producer's send may be
+    /// recorded as the result of its sequences (P24).
     pub fn apply(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -219,7 +220,7 @@ impl State {
         })
     }
 
-    /// Ends a log entry: writes the counters of the queues that its commands changed, once each.
+    /// Finishes a log entry by writing the counters of each changed queue once.
     pub fn finish(&mut self, overlay: &mut Overlay<'_>) {
         self.queues.finish(overlay);
     }

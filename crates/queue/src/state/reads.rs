@@ -18,22 +18,22 @@ use crate::command::RemovalFate;
 use crate::{BodyId, Loads, MessageKey, QueueId, QueueRecord, Status, StoredMessage, Tally};
 
 impl State {
-    /// Finds queues that are being deleted, too.
+    /// Returns a queue by id, even if it is being deleted.
     pub fn queue(&self, id: QueueId) -> Option<&QueueRecord> {
         self.queues.get(id).map(|entry| &entry.record)
     }
 
-    /// Finds parts too. Does not find queues that are being deleted: they have no name any more.
+    /// Returns a queue or a part by name. A queue that is being deleted has no name and is not found.
     pub fn queue_named(&self, name: &QueueName) -> Option<&QueueRecord> {
         self.queue(self.queues.named(name)?)
     }
 
-    /// The queues in the order of their names, without their parts and without those that are being deleted.
+    /// Returns the queues in name order, excluding parts and queues that are being deleted.
     pub fn queues(&self) -> impl Iterator<Item = &QueueRecord> {
         self.queues.in_use()
     }
 
-    /// The names of the same queues in lowercase.
+    /// Returns the lowercase names of the queues that [`State::queues`] returns.
     pub fn names(&self) -> impl Iterator<Item = (&str, QueueId)> {
         self.queues.names()
     }
@@ -44,7 +44,7 @@ impl State {
         self.queues.all().filter_map(|entry| Some((entry.record.id, entry.record.deleting?)))
     }
 
-    /// Counts of what has happened to the messages of a queue since the epoch began.
+    /// Returns a queue's message counters since the start of the epoch.
     pub fn tally_of(&self, queue: QueueId) -> Tally {
         self.queues.get(queue).map(|entry| entry.tally.0).unwrap_or_default()
     }
@@ -78,7 +78,7 @@ impl State {
         self.branches.in_doubt_on(queue)
     }
 
-    /// All that the prepared branches send to each queue.
+    /// Returns the load that prepared branches will add to each queue.
     pub fn promised(&self) -> &Loads {
         self.branches.promised()
     }
@@ -92,7 +92,7 @@ impl State {
         self.branches.prepared().map(|(xid, _)| xid)
     }
 
-    /// The prepared branches behind `after`, in order.
+    /// Returns the prepared branches that follow `after`, in order.
     pub fn branches_after(&self, after: Option<&Xid>) -> impl Iterator<Item = &Xid> {
         self.branches.prepared_after(after)
     }
@@ -135,7 +135,7 @@ impl State {
         self.read_status(&Overlay::new(store), key)
     }
 
-    /// `None` past the last part.
+    /// Reads one part of an out-of-line body. Returns `None` past the last part.
     pub fn body_part(&self, store: &dyn Store, body: BodyId, part: u32) -> Result<Option<Bytes>, StoreError> {
         let key = Key::BodyPart(body, part);
         store.get(key.family(), &key.encode())
@@ -145,7 +145,7 @@ impl State {
         Ok(self.place_of(store, id)?.filter(|key| key.queue.part().is_none()))
     }
 
-    /// The place of a dead letter, or of a message in a part `+later`.
+    /// Looks up the key of a dead letter or of a message in `+later`.
     pub fn place_of(&self, store: &dyn Store, id: MessageId) -> Result<Option<MessageKey>, StoreError> {
         records::get(&Overlay::new(store), &Key::Place(id), |bytes| codec::decode_message_key(bytes))
     }
@@ -193,8 +193,8 @@ impl State {
         Ok(())
     }
 
-    /// At most `limit` messages whose time to be received has run out, or that are due in a part `+later`, the earliest first.
-    /// Those with a holder are left out (P17, Q13).
+    /// Returns at most `limit` messages that have expired or are due in `+later`, earliest first. Messages with a
+    /// holder are skipped (P17, Q13).
     pub fn due(&self, store: &dyn Store, now: Timestamp, limit: usize) -> Result<Vec<MessageKey>, StoreError> {
         let mut found = Vec::new();
         self.visit_expiry(store, &mut |time, key| {
@@ -242,7 +242,7 @@ impl State {
                 ControlFlow::Break(())
             }
         })?;
-        // Without any entry, the next one that comes is the first.
+        // The index is empty, so the next entry will be the first.
         let none =
             (Timestamp::MAX, MessageKey { queue: QueueId(u32::MAX), band: PRIORITY_LEVELS - 1, sequence: u64::MAX });
         self.first_time.0.set(Some(first.unwrap_or(none)));
