@@ -478,7 +478,7 @@ fn implausible_lengths_are_rejected() {
     assert_eq!(decode_staged_body(&encode_staged_body(u64::MAX)), Err(malformed()));
 }
 
-/// Reads the bytes as every kind of record there is.
+/// Decodes the bytes as every kind of record.
 fn read_all(bytes: &Bytes) {
     drop(decode_command(bytes));
     drop((decode_meta(bytes), decode_queue(QueueId(1), bytes), decode_counters(bytes), decode_status(bytes)));

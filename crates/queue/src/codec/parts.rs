@@ -87,7 +87,7 @@ impl<'a> From<&'a Xid> for XidRecord<'a> {
 }
 
 impl XidRecord<'_> {
-    /// Copies its two small parts: an xid outlives the log entry that it came in.
+    /// Copies the xid's two small parts, because an xid outlives its log entry.
     pub(super) fn into_xid(self) -> Result<Xid, Unreadable> {
         let gtrid = Gtrid::new(Bytes::copy_from_slice(self.1.0)).map_err(Unreadable::malformed)?;
         let bqual = Bqual::new(Bytes::copy_from_slice(self.2.0)).map_err(Unreadable::malformed)?;

@@ -60,7 +60,7 @@ pub(super) struct RefusedRecord<'a> {
     text: &'a str,
 }
 
-/// A variant's place is its stored number: new ones go to the end.
+/// A variant is stored by its index, so new variants go at the end.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum RemoteRecord<'a> {
     Add {

@@ -41,7 +41,7 @@ pub(crate) struct IdRun {
     pub count: u64,
 }
 
-/// A prepared branch: the work of its prepare, with the stage that comes before it.
+/// A prepared branch: the work in its prepare command, and the stage that precedes that work.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct BranchRecord {
     pub prepared_at: Timestamp,

@@ -139,7 +139,7 @@ impl Manager {
     ) {
         if let Ok(done) = result {
             self.unlock_removed(&received.key);
-            // The message has come to the journal of its queue, which may be over its quota now.
+            // The received message was added to its queue's journal, which may now exceed its quota.
             if let Done::Committed(places) = done {
                 places.iter().for_each(|key| self.arrive(cx, *key, WindowEntry::Fresh));
             }

@@ -19,9 +19,9 @@ pub(super) struct StagedBody {
     pub parts: u32,
     /// The bytes that do not fill a part yet. They are charged to the budget of active branches.
     pub tail: Bytes,
-    /// Its share of the budget of staged bytes, with the last part that is still to come.
+    /// The body's charge against the staging budget, including the last part, which is not written yet.
     pub staged_charge: usize,
-    /// The body is dropped if neither its next piece nor its send has come by then.
+    /// The body is dropped if neither its next chunk nor its send arrives by this time.
     pub until: Timestamp,
 }
 
@@ -85,8 +85,8 @@ pub(super) fn parts(body: &Bytes) -> impl Iterator<Item = Bytes> {
     starts.map(move |start| body.slice(start..body.len().min(start + BODY_PART_BYTES)))
 }
 
-/// The charge for a body that is written ahead: the same for each record, however long, and at least one record. The
-/// records take no memory, and the reserve bounds the disk space that they take (P18).
+/// Returns the charge for a staged body: a fixed amount per record, for at least one record. The records use no memory,
+/// and the disk reserve bounds their disk usage (P18).
 pub(super) fn staged_charge(length: usize) -> usize {
     length.div_ceil(BODY_PART_BYTES).max(1) * STAGED_RECORD_BYTES
 }

@@ -17,15 +17,15 @@ use crate::{Body, BodyId, Load, Loads, MessageKey, OutgoingMessage, QueueId, Sta
 pub(super) struct BranchId(pub u64);
 
 /// ```text
-/// Active --end--> Ended --resolved--> gone      (a coordinator beside the manager proposes its command)
-///   |  \--xa_end--> Idle --commit, prepare--> Deciding --applied--> gone    (the manager proposes it)
+/// Active --end--> Ended --resolved--> gone      (the local coordinator proposes the command)
+///   |  \--xa_end--> Idle --commit, prepare--> Deciding --applied--> gone    (the leader proposes the command)
 ///   |               |
-///   \---------------+--rollback, timeout--> gone; a lost connection takes an active branch along, no idle one
+///   \---------------+--rollback, timeout--> gone; a disconnect rolls back an active branch, but not an idle one
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
     Active,
-    /// Its client has ended its work. The branch belongs to its xid alone and waits for its coordinator.
+    /// The client has ended the branch's work. The branch is tied to no connection, and waits for its coordinator.
     Idle,
     Ended,
     Deciding,
@@ -40,24 +40,24 @@ pub(super) struct LiveBranch {
     pub connection: Option<ConnectionId>,
     pub deadline: Timestamp,
     pub phase: Phase,
-    /// All its locks, per queue.
+    /// The branch's locks, per queue.
     pub receives: BTreeMap<QueueId, BTreeSet<MessageKey>>,
     /// The connection that it last received through, for each of these queues.
     pub readers: BTreeMap<QueueId, ConnectionId>,
     /// The out-of-line bodies that its sends reference. They are deleted if the branch rolls back.
     pub bodies: Vec<BodyId>,
-    /// Its waiting receives.
+    /// The branch's waiting receives.
     pub waits: BTreeSet<WaitId>,
     /// The time at which the first of its sends expires.
     pub expires: Option<Timestamp>,
-    /// Its share of the budget of active branches, without staged parts in flight.
+    /// The branch's charge against the memory budget, excluding staged parts in flight.
     pub charge: usize,
-    /// Its share of the budget of staged bytes.
+    /// The branch's charge against the staging budget.
     pub staged_charge: usize,
-    /// Its sends to queues with a quota, and its receives from them.
+    /// The branch's sends to and receives from queues that have a quota.
     pub sent: Loads,
     pub taken: Loads,
-    /// Its sends to queues of remotes.
+    /// The branch's sends to the queues of remotes.
     pub outgoing_load: Loads,
     /// Received messages that the branch moves to other queues (Q9).
     pub moved: BTreeSet<MessageKey>,
@@ -83,7 +83,7 @@ pub(super) struct Part {
 }
 
 impl Phase {
-    /// No commit or prepare of the branch is under way: it may be rolled back, and it can time out (D6).
+    /// Whether no commit or prepare is in flight, so that the branch can still roll back or time out (D6).
     pub fn is_undecided(self) -> bool {
         match self {
             Phase::Active | Phase::Idle => true,
@@ -202,7 +202,7 @@ impl LiveBranch {
         self.parts as usize * (WORK_BYTES_MAX - PART_SLACK_BYTES) + self.work_bytes() + self.journaled + more
     }
 
-    /// Takes the work that is not staged yet, together with the name of the stage. The branch keeps its locks.
+    /// Takes the work that is not staged yet, together with the stage id. The branch keeps its locks.
     pub fn take_work(&mut self) -> Work {
         self.sends_bytes = 0;
         Work {
@@ -212,8 +212,8 @@ impl LiveBranch {
         }
     }
 
-    /// Takes the next part to stage: as many sends as fit one log entry (one always does). The part with the last send
-    /// has the receives too.
+    /// Takes the next part to stage: as many sends as fit into one log entry, and at least one. The part with the last
+    /// send also carries the receives.
     pub fn take_part(&mut self, work_bytes_max: usize) -> Part {
         let mut bytes = 0;
         let fits = |message: &&OutgoingMessage| {
@@ -235,7 +235,7 @@ impl LiveBranch {
     }
 }
 
-/// The bytes that a send takes in memory and, roughly, in a log entry.
+/// Returns the size of a send in memory, which approximates its size in a log entry.
 pub(super) fn send_bytes(message: &OutgoingMessage) -> usize {
     let inline = match (&message.moved, &message.body) {
         // The commit writes the whole message, unless its body is stored out of line.

@@ -52,7 +52,7 @@ impl LiveBranches {
         Some((id, &self.live[&id]))
     }
 
-    /// The branch if it may still do work. Otherwise the error says why not.
+    /// Returns the branch if it still accepts work, and otherwise the reason why not.
     pub fn active(&mut self, xid: &Xid) -> Result<(BranchId, &mut LiveBranch), RequestRefused> {
         let (id, branch) = self.undecided(xid)?;
         match branch.phase {
@@ -73,7 +73,7 @@ impl LiveBranches {
         }
     }
 
-    /// The branch if no commit or prepare of it is under way. Otherwise the error says why there is none.
+    /// Returns the branch if no commit or prepare is in flight for it, and otherwise the reason for refusal.
     pub fn undecided(&mut self, xid: &Xid) -> Result<(BranchId, &mut LiveBranch), RequestRefused> {
         let inactive = || match self.ended.get(xid) {
             Some(reason) => RequestRefused::RolledBack { xid: xid.clone(), reason: reason.clone() },

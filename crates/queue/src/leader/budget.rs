@@ -12,7 +12,7 @@ impl Budget {
         Budget { used: 0, limit }
     }
 
-    /// Takes `bytes`, or nothing and `false` when they would go beyond the limit.
+    /// Charges `bytes` to the budget. Returns `false` and charges nothing if that would exceed the limit.
     #[must_use]
     pub fn charge(&mut self, bytes: usize) -> bool {
         let fits = bytes <= self.limit - self.used;

@@ -62,8 +62,9 @@ impl Manager {
         }
     }
 
-    /// Rolls back a branch that no command in flight can still commit or prepare. Its received messages return to their
-    /// places. With `blame` they stay locked until the attempt is counted, in one record with its consequences (P22).
+    /// Rolls back a branch that no in-flight command can still commit or prepare. Its received messages return to their
+    /// positions. With `blame`, they stay locked until one record has counted the attempt and applied its consequences
+    /// (P22).
     pub(super) fn roll_back(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -125,7 +126,7 @@ impl Manager {
         self.roll_back(cx, id, RollbackReason::TimedOut, blame, RespondTo::Nobody);
     }
 
-    /// The consumer is gone, so the branch's messages count as abandoned (P22).
+    /// Rolls back the branch of a disconnected consumer, and counts its messages as abandoned (P22).
     pub(super) fn abandon(&mut self, cx: &mut StepContext<'_>, id: BranchId) {
         self.roll_back(cx, id, RollbackReason::Disconnected, Some(Blame::Vanished), RespondTo::Nobody);
     }
@@ -166,7 +167,7 @@ impl Manager {
         Ok(())
     }
 
-    /// The branches whose end is under way. No operation can join them any more.
+    /// Returns the branches that are being completed and accept no more operations.
     pub fn closing(&self) -> impl Iterator<Item = &Xid> {
         self.branches
             .iter()

@@ -15,13 +15,13 @@ use crate::{BodyId, QueueId};
 pub(super) struct Connection {
     /// Branches it started.
     pub branches: BTreeSet<BranchId>,
-    /// Its pending receives.
+    /// The connection's pending receives.
     pub waits: BTreeSet<WaitId>,
-    /// Its waits to become an exclusive reader.
+    /// The connection's pending requests to become an exclusive reader.
     pub openers: BTreeSet<(QueueId, WaitId)>,
     /// Bodies it staged and has not named in a send.
     pub bodies: BTreeSet<BodyId>,
-    /// Its waits for capacity in a full queue.
+    /// The connection's pending requests for capacity in a full queue.
     pub senders: BTreeSet<(QueueId, WaitId)>,
     /// Pipelines in which a send was refused, with the refusal (Q5). Clients number their pipelines in ascending order,
     /// so the oldest is first.

@@ -27,7 +27,7 @@ pub(super) type Reply = Result<Option<Answer>, Stop>;
 /// Why a handler stopped early.
 #[derive(Debug)]
 pub(super) enum Stop {
-    /// The caller is told; nothing changed.
+    /// The request is refused, and nothing changed.
     Refused(RequestRefused),
     /// Fatal (D12).
     Store(StoreError),

@@ -32,7 +32,7 @@ enum Found {
     Message(MessageKey, Box<Reading>),
     /// Nothing can be received before something changes.
     Nothing,
-    /// The search stopped early and goes on soon.
+    /// The search yielded early and will resume soon.
     Unfinished,
 }
 
@@ -162,7 +162,8 @@ impl Manager {
         Ok(Some(reading))
     }
 
-    /// Reads the messages behind the window's end into it. `false`: there are none, or no more fit.
+    /// Extends the window with the messages beyond its frontier. Returns `false` if there are none or the window is
+    /// full.
     fn refill(&mut self, cx: &mut StepContext<'_>, queue: QueueId, search: &mut Search) -> Result<bool, StoreError> {
         let (stop, frontier) =
             self.ready.edit(queue, |window| (window.is_complete() || window.delays_full(), window.frontier()));
@@ -205,8 +206,8 @@ impl Manager {
         Ok(true)
     }
 
-    /// Locks the message for the receive that it was found for. A branch gets it at once; a receive without a branch
-    /// gets it when its commit is applied.
+    /// Locks a message for a waiting receive. A receive in a branch gets the message immediately, and any other receive
+    /// gets it once its commit is applied.
     fn dispatch(&mut self, cx: &mut StepContext<'_>, wait: WaitId, key: MessageKey, reading: Reading) {
         let waiter = self.dequeue_waiter(wait);
         let queue = cx.state.queue(key.queue).expect("a queue with a receivable message exists");
@@ -254,7 +255,7 @@ impl Manager {
         self.in_flight.propose(cx.out, command, continuation);
     }
 
-    /// A message may have become receivable: it joins the window if that covers its place.
+    /// Adds a message that may have become receivable to the window, if the window covers its position.
     pub(super) fn arrive(&mut self, cx: &StepContext<'_>, key: MessageKey, entry: WindowEntry) {
         if is(Mutant::WakesNobody) {
             return;

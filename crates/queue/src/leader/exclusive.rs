@@ -46,7 +46,8 @@ impl ExclusiveReaders {
         alone && !self.lost.contains(&(connection, queue))
     }
 
-    /// Makes the connection the queue's reader and renews its lease. Returns the lease's old end, if there was one.
+    /// Makes the connection the queue's exclusive reader and renews its lease. Returns the lease's previous expiry, if
+    /// any.
     pub fn grant(
         &mut self,
         queue: QueueId,
@@ -91,7 +92,7 @@ impl ExclusiveReaders {
         self.lost.insert((connection, queue));
     }
 
-    /// The connection gave the queue up, or is gone.
+    /// Called when the connection releases the queue or disconnects.
     pub fn forget_lost(&mut self, connection: ConnectionId, queue: Option<QueueId>) {
         match queue {
             Some(queue) => {

@@ -17,7 +17,7 @@ pub(super) struct Expiry {
 }
 
 impl Default for Expiry {
-    /// A new leader knows nothing yet.
+    /// A new leader does not know yet when the next message expires.
     fn default() -> Expiry {
         Expiry { next: None, stale: true, busy: false, skipped_locked: 0 }
     }

@@ -31,7 +31,7 @@ pub(super) enum Continuation {
         capacity: Loads,
         name: Option<Box<SendName>>,
     },
-    /// A part of a body. The part that ends a request answers it.
+    /// A part of a body. The response is sent when the request's last part is applied.
     StageBody {
         reply: Option<(RequestId, BodyId)>,
     },
@@ -43,7 +43,7 @@ pub(super) enum Continuation {
     Unstage {
         staged_charge: usize,
     },
-    /// A receive in a transaction of its own.
+    /// A receive that is its own transaction.
     Receive {
         waiter: Waiter,
         received: Box<Received>,
@@ -66,7 +66,7 @@ pub(super) enum Continuation {
         request: RequestId,
         xid: Xid,
     },
-    /// Attempts of a rolled-back branch are counted. The last of its commands answers.
+    /// Counts the attempts of a rolled-back branch. The response is sent when its last command is applied.
     Return {
         messages: Vec<MessageKey>,
         reply: Option<RequestId>,
@@ -162,7 +162,7 @@ impl InFlight {
         out.push(Action::Propose { proposal, command });
     }
 
-    /// The oldest command was applied: takes the work that follows.
+    /// Takes the continuation of the oldest command, which has been applied.
     pub fn take(&mut self, proposal: Proposal) -> Continuation {
         let (oldest, continuation) = self.queue.pop_front().expect("what is applied was proposed");
         assert_eq!(oldest, proposal, "results come back in the order of the proposals");

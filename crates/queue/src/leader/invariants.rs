@@ -27,7 +27,7 @@ pub enum Leak {
 }
 
 impl Manager {
-    /// M1 to M4, and M6. Not cheap: it looks at everything.
+    /// Checks M1 to M4, and M6. This is expensive, because it scans all of the leader's memory.
     pub fn check_invariants(&self) -> Result<(), Leak> {
         let named: BTreeSet<(MessageKey, BranchId)> =
             self.branches.iter().flat_map(|(id, branch)| branch.locked().map(|key| (key, *id))).collect();

@@ -136,7 +136,7 @@ impl Manager {
     }
 }
 
-/// The first place of a journal. Its messages are in the order in which they were received.
+/// Returns the first position of a journal, whose messages are in the order in which they were received.
 fn first_of(record: &QueueRecord) -> MessageKey {
     let band = MessageKey::priority_level_of(handfast_protocol::Priority::default());
     MessageKey { queue: record.id, band, sequence: record.head[usize::from(band)] }

@@ -11,7 +11,7 @@ use crate::{MessageKey, QueueId};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Owner {
     Branch(BranchId),
-    /// A command in flight that takes it away or counts an attempt.
+    /// An in-flight command that removes the message or counts an attempt.
     Command,
 }
 
@@ -77,7 +77,7 @@ impl Locks {
         self.held.is_empty()
     }
 
-    /// The locks from one place to another, both included.
+    /// Returns the locks in `from..=through`.
     pub fn range(&self, from: MessageKey, through: MessageKey) -> impl Iterator<Item = (&MessageKey, &Lock)> {
         // A range that ends before it starts is empty here, not an error.
         self.held.range(from..).take_while(move |(key, _)| **key <= through)

@@ -20,7 +20,7 @@ use crate::{Body, Load, Loads, MessageKey, Moved, OutgoingMessage, QueueId, Queu
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MoveTarget {
     To(QueueName),
-    /// It becomes a dead letter with this error.
+    /// The message is dead-lettered with this error.
     Rejected(String),
 }
 

@@ -158,7 +158,7 @@ impl Manager {
             others += looked_at - found.len();
             self.show(cx, name, found, size, &mut page, &mut bytes)?;
         }
-        // An empty page would mean that there are no more.
+        // An empty page would wrongly signal the end of the list.
         if page.is_empty() && others >= OTHERS_MAX {
             return Err(RequestRefused::BehindOthers { others }.into());
         }
@@ -207,7 +207,7 @@ impl Manager {
             let status = cx.state.status(cx.store, &key)?;
             let mut shown = Received { held_by: holder, ..received(name, key, Reading { message, status }) };
             if shown.message.body.len() > body_bytes {
-                // A copy, so that a short look does not keep a long body alive.
+                // Copy the prefix, so that the response does not keep a large body in memory.
                 shown.message.body = Bytes::copy_from_slice(&shown.message.body[..body_bytes]);
             }
             *bytes += envelope_bytes(&shown.message.properties) + shown.message.body.len();
@@ -233,7 +233,7 @@ pub(super) fn has_expired(cx: &StepContext<'_>, key: &MessageKey, message: &Stor
     expiry_of(key, message).is_some_and(|at| at <= cx.now)
 }
 
-/// Checks that a queue can take the dead letters of `name`.
+/// Checks that a queue can serve as the dead-letter queue of `name`.
 fn validate_dead_letter_queue(
     cx: &StepContext<'_>,
     name: &QueueName,

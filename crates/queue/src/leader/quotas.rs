@@ -37,7 +37,7 @@ impl Manager {
         if record.settings.quota.is_some() || record.settings.quota_messages.is_some() {
             loads.add(record.id, load);
         }
-        // Journals do not count there.
+        // Journals do not count towards the limit for all queues.
         if self.has_limit_of_all() && record.id.part() != Some(QueuePart::Journal) {
             loads.add(ALL_QUEUES, load);
         }
@@ -162,7 +162,7 @@ impl Manager {
         load: Load,
         wait: Duration,
     ) -> Reply {
-        // The queue of a remote that is not there yet has no limit.
+        // An outgoing queue that does not exist yet has no quota.
         if self.opening.contains_key(name) || self.open_outgoing(cx, caller.user, name) {
             return Ok(Some(Answer::Done));
         }

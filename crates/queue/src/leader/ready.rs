@@ -31,7 +31,7 @@ impl Ready {
         Ready { sizes, windows: BTreeMap::new(), occupied: BTreeSet::new(), uses: 0, cached: 0 }
     }
 
-    /// Works on a queue's window, and makes one if there is none.
+    /// Runs `work` on a queue's window, creating the window if needed.
     pub fn edit<T>(&mut self, queue: QueueId, work: impl FnOnce(&mut Window) -> T) -> T {
         let fresh = || Held { window: Window::new(&self.sizes), rests: None };
         let window = &mut self.windows.entry(queue).or_insert_with(fresh).window;
@@ -57,7 +57,7 @@ impl Ready {
         self.touch(key.queue, |window| window.insert(key, entry));
     }
 
-    /// Bytes of messages that windows may keep beside those they have.
+    /// Returns how many more bytes of messages the windows may cache.
     pub fn free_bytes(&self) -> usize {
         self.sizes.ready_bytes_max.saturating_sub(self.cached)
     }

@@ -37,7 +37,7 @@ impl Manager {
             return Err(RequestRefused::HeldBy { name: name.clone(), key, xid: xid.clone() }.into());
         }
         let message = cx.state.message(cx.store, &key)?.filter(|message| !has_expired(cx, &key, message));
-        // A command that is under way takes it out of the queue, or counts its attempt.
+        // An in-flight command may be removing the message or counting its attempt.
         let Some(message) = message.filter(|_| self.is_free(cx, &key)) else {
             return Err(RequestRefused::NotAt { name: name.clone(), key }.into());
         };

@@ -77,7 +77,7 @@ impl Manager {
         waiter
     }
 
-    /// The receive is answered: takes it off its connection's list.
+    /// Removes a completed receive from its connection's list.
     pub(super) fn close_wait(&mut self, waiter: &Waiter) {
         self.connections.close(waiter.connection, |connection| {
             connection.waits.remove(&waiter.id);

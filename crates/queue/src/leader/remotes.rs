@@ -52,7 +52,7 @@ pub struct IncomingMessage {
 }
 
 impl Incoming {
-    /// Roughly the memory that its messages take until they are written.
+    /// Returns the approximate memory that the messages use until they are written.
     pub fn bytes(&self) -> usize {
         let bytes = |message: &IncomingMessage| {
             let inline = match &message.body {
@@ -81,8 +81,8 @@ struct ValidatedBundles {
 }
 
 impl Manager {
-    /// Makes the outgoing queue of that name, so that messages can be sent there at once. `false`: its remote is unknown, or it
-    /// is there.
+    /// Creates the named outgoing queue, which accepts sends immediately. Returns `false` if the remote is unknown or
+    /// the queue already exists.
     pub(super) fn open_outgoing(&mut self, cx: &mut StepContext<'_>, user: UserId, name: &QueueName) -> bool {
         if !cx.state.is_of_remote(name) || cx.state.queue_named(name).is_some() || self.opening.contains_key(name) {
             return false;
@@ -240,7 +240,7 @@ impl Manager {
         self.validate_capacity(cx, Some(connection), None, capacity)?;
         let mut all = before.clone();
         capacity.iter().for_each(|(queue, load)| all.add(queue, load));
-        // It would fit alone, so it has to wait for those before it.
+        // The bundle would fit on its own, so it must wait for the earlier ones.
         self.validate_capacity(cx, Some(connection), None, &all).map_err(|_| RequestRefused::BehindRefused)
     }
 
@@ -286,7 +286,7 @@ impl Manager {
         cx.answer(request, answer);
     }
 
-    /// A transaction's sends to one queue of a remote travel together, so there is a limit.
+    /// Enforces the limit on a transaction's sends to one queue of a remote, which are forwarded together.
     pub(super) fn add_outgoing_load(
         outgoing_load: &Loads,
         queues: &[(QueueId, usize)],

@@ -19,14 +19,14 @@ pub(super) enum Kind {
 #[derive(Debug, Clone)]
 pub(super) struct Removal {
     pub kind: Kind,
-    /// `None`: a delete that an earlier leader began.
+    /// `None` for a delete that an earlier leader started.
     pub request: Option<RequestId>,
     pub fate: RemovalFate,
     /// The inclusive ranges that remain to be swept. A purge or move covers the messages that existed when it was
     /// requested, one range per priority level. A delete covers the whole queue.
     pub ranges: VecDeque<(MessageKey, MessageKey)>,
     pub removed: u64,
-    /// The number of messages that it may still take.
+    /// The number of messages that may still be removed.
     pub left: u64,
     pub running: bool,
     /// The reason why it ended early.
@@ -78,7 +78,7 @@ impl Removals {
         removal
     }
 
-    /// Whether anything is under way on the queue.
+    /// Whether the queue has a pending purge, delete or move.
     pub fn has(&self, queue: QueueId) -> bool {
         self.wait_lists.contains_key(&queue)
     }

@@ -60,7 +60,7 @@ pub enum Request {
         before: Option<Timestamp>,
     },
 
-    /// Sends all of `messages` or none. Without `xid` the send is a transaction of its own.
+    /// Sends all of `messages` atomically. Without `xid`, the send is its own transaction.
     Send {
         xid: Option<Xid>,
         producer: Option<ProducerSequence>,
@@ -85,13 +85,13 @@ pub enum Request {
         load: Load,
         wait: Duration,
     },
-    /// A part of a body that is too large for one message frame. A later send of the same connection names the body
-    /// (P26). `body: None` begins a body, and the answer has its id.
+    /// Uploads part of a body that is too large for one frame. A later send on the same connection references the body
+    /// (P26). `body: None` starts a new body, whose id is in the response.
     StageBody {
         body: Option<BodyId>,
         bytes: Bytes,
     },
-    /// The next sequence that is expected of a producer, with its epoch (P24); `None` when it is not known.
+    /// Returns a producer's epoch and next expected sequence (P24), or `None` if the producer is unknown.
     ShowProducer {
         producer: ProducerName,
     },
@@ -114,15 +114,15 @@ pub enum Request {
         queue: QueueName,
         id: MessageId,
     },
-    /// A message that the branch has received moves to another queue with the branch's commit, or becomes a dead letter.
+    /// Moves a message that the branch has received to another queue, or dead-letters it, when the branch commits.
     MoveReceived {
         xid: Xid,
         id: MessageId,
         from: MessageKey,
         way: MoveTarget,
     },
-    /// Up to `limit` messages after `after`, bodies cut to `body_bytes`. Messages that transactions hold are left out, unless
-    /// `held` asks for them.
+    /// Returns up to `limit` messages that follow `after`, with bodies truncated to `body_bytes`. Messages that
+    /// transactions hold are included only with `held`.
     Peek {
         queue: QueueName,
         after: Option<MessageKey>,
@@ -141,7 +141,7 @@ pub enum Request {
     },
     /// Like `Peek`, for the dead letters that came from these queues (S12). -> [`Answer::Peeked`]
     PeekDeadLettersOf {
-        /// Each with the time at which it was created.
+        /// The source queues, each with its creation time.
         origins: BTreeMap<QueueName, Timestamp>,
         after: Option<MessageKey>,
         limit: usize,
@@ -152,8 +152,8 @@ pub enum Request {
         body: BodyId,
         part: u32,
     },
-    /// Makes the connection the queue's exclusive reader (P23). If there is one already, the request waits so long for
-    /// its end, and is then refused with SharingViolation.
+    /// Makes the connection the queue's exclusive reader (P23). If the queue already has one, the request waits up to
+    /// its timeout and is then refused with `SharingViolation`.
     OpenExclusive {
         queue: QueueName,
         wait: Duration,
@@ -167,8 +167,8 @@ pub enum Request {
         xid: Xid,
         timeout: Duration,
     },
-    /// The branch's work is done (TMSUCCESS). No operation can join it any more, and it belongs to its xid, no longer to
-    /// the connection that started it. Its timeout goes on until it is prepared.
+    /// Ends the branch's work (TMSUCCESS). The branch accepts no more operations, and is no longer tied to the
+    /// connection that started it. It can still time out until it is prepared.
     End {
         xid: Xid,
     },
@@ -185,7 +185,7 @@ pub enum Request {
         xid: Xid,
         blame: Option<Blame>,
     },
-    /// The prepared branches, after `after`, at most `limit`.
+    /// Lists at most `limit` prepared branches that follow `after`.
     Recover {
         after: Option<Xid>,
         limit: usize,
@@ -194,7 +194,7 @@ pub enum Request {
         xid: Xid,
     },
 
-    /// A dead letter by its message id -> [`Answer::Peeked`] with that one.
+    /// Looks up a dead letter by message id. -> [`Answer::Peeked`]
     ShowDeadLetter {
         id: MessageId,
     },
@@ -212,27 +212,28 @@ pub enum Request {
         group: GroupId,
     },
 
-    /// Messages from another queue manager. `denied`: it may not send to this queue. -> [`Answer::Taken`]
+    /// Delivers messages from another queue manager. `denied` is set if the source may not send to this queue. ->
+    /// [`Answer::Taken`]
     TakeIn {
         incoming: Box<Incoming>,
         denied: Option<Refusal>,
     },
 }
 
-/// A message as its sender gives it.
+/// A message as submitted by its sender.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewMessage {
     pub queue: QueueName,
     pub properties: Properties,
     pub body: NewBody,
-    /// Not receivable before. `None`: at once.
+    /// The earliest time at which the message can be received. `None` means immediately.
     pub deliver: Option<Deliver>,
 }
 
-/// The time from which on a message can be received.
+/// When a scheduled message becomes receivable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Deliver {
-    /// After the send, by the server's clock.
+    /// A delay after the send, by the server's clock.
     After(Duration),
     At(Timestamp),
 }

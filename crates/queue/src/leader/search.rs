@@ -18,11 +18,11 @@ pub struct QueueSearch {
     /// The number of queues before the page.
     pub from: usize,
     pub limit: usize,
-    /// The queues that the user may look at; `None`: all of them.
+    /// The queues that the user may see, or `None` for all queues.
     pub among: Option<BTreeSet<QueueId>>,
 }
 
-/// The greatest number comes first, and queues with the same number come in the order of their names.
+/// The sort order of a search: descending by the chosen number, and then by name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum QueueOrder {
     #[default]
@@ -30,12 +30,12 @@ pub enum QueueOrder {
     Messages,
     Readers,
     InDoubt,
-    /// By numbers that the caller has. Queues without one come last.
+    /// Sorts by numbers that the caller supplies. Queues without a number come last.
     Given(BTreeMap<QueueName, u64>),
 }
 
 impl Manager {
-    /// The queue for dead letters is left out, because it has a page of its own.
+    /// Runs a search. The dead-letter queue is excluded, because it has its own page.
     pub(super) fn find_queues(&self, cx: &StepContext<'_>, search: &QueueSearch) -> Reply {
         let is_shown = |id: QueueId| {
             let waits = || cx.state.queue(id).is_some_and(|queue| queue.messages > 0);

@@ -34,7 +34,7 @@ struct Origin {
     is_repeated: bool,
 }
 
-/// The queue of a message, and the time to be received that the message gets there if it has none of its own (Q6).
+/// A message's target queue, and the time-to-be-received that applies if the message specifies none (Q6).
 struct Target {
     queue: QueueId,
     time_to_be_received: Option<Duration>,
@@ -140,7 +140,7 @@ impl Manager {
         sent
     }
 
-    /// Keeps the messages in the branch. Nothing is durable before its commit, so the answer can leave at once.
+    /// Buffers the messages in the branch. Nothing is durable before the commit, so the response is sent immediately.
     fn add_to_branch(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -307,7 +307,8 @@ impl Manager {
             }
             let record = match found {
                 Ok(record) => record,
-                // Its queue may be gone since the first send. Apply finds the id before it looks for a queue (Q20).
+                // The queue may have been deleted since the first send. Applying checks the idempotency key before the
+                // queue (Q20).
                 Err(_) if is_repeated => return Ok(Target { queue: NO_QUEUE, time_to_be_received: None }),
                 Err(refused) => return Err(refused),
             };
@@ -411,7 +412,7 @@ impl Manager {
         Ok(outgoing)
     }
 
-    /// Takes from both budgets, or from none.
+    /// Charges both budgets, or neither.
     pub(super) fn charge(&mut self, active: usize, staged: usize) -> Result<(), RequestRefused> {
         if !self.active.charge(active) {
             return Err(RequestRefused::TooMuchActive { limit: self.active.limit() });

@@ -113,8 +113,7 @@ impl Manager {
         }
     }
 
-    /// Removes data that was written ahead and is not needed any more. The budget gets its share back when the data is
-    /// gone.
+    /// Removes staged data that is no longer needed. Its charge is released once the data is deleted.
     pub(super) fn unstage(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -137,8 +136,8 @@ impl Manager {
         self.in_flight.propose(cx.out, command, Continuation::Unstage { staged_charge });
     }
 
-    /// Drops the staged bodies of a refused request: its client stages them again for the next one. Bodies that are not
-    /// there are passed over.
+    /// Drops the staged bodies of a refused request, skipping any that do not exist. The client stages them again for a
+    /// retry.
     pub(super) fn forget_bodies(&mut self, cx: &mut StepContext<'_>, connection: ConnectionId, ids: &[BodyId]) {
         for id in ids {
             if self.bodies.get(*id, connection).is_some() {

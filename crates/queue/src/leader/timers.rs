@@ -25,7 +25,7 @@ pub(super) enum Timer {
     Sender(QueueId, WaitId),
     /// A connection's capacity reservation expires.
     Reservation(ConnectionId, QueueId),
-    /// A delayed message becomes receivable, or a search goes on.
+    /// A delayed message becomes receivable, or a search resumes.
     Queue(QueueId),
 }
 

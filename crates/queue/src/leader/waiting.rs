@@ -12,7 +12,7 @@ use crate::QueueId;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct WaitId(pub u64);
 
-/// One receive that is not answered yet.
+/// A receive that is waiting for a message.
 #[derive(Debug, Clone)]
 pub(super) struct Waiter {
     pub id: WaitId,

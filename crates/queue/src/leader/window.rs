@@ -15,9 +15,9 @@ use crate::{MessageKey, Status, StoredMessage};
 /// The window's knowledge of a message.
 #[derive(Debug, Clone)]
 pub(super) enum WindowEntry {
-    /// It has just arrived: no consumer has failed on it, so there is no status to read.
+    /// The message has just arrived and has never failed, so it has no status to read.
     Fresh,
-    /// It is to be read when its turn comes.
+    /// The message must be read when it is next in line.
     Unread,
     Read(Box<Reading>),
 }
@@ -41,7 +41,7 @@ pub(super) struct Window {
     complete: bool,
     /// Bytes of the messages that `entries` keep.
     cached: usize,
-    /// The last search stopped before it knew whether there is a message.
+    /// Whether the last search yielded before it found a message or reached the end.
     pub unfinished: bool,
     /// The timer that is set for this queue.
     pub wake: Option<Timestamp>,
@@ -125,7 +125,7 @@ impl Window {
         true
     }
 
-    /// Delayed messages whose time has come are ready again.
+    /// Makes delayed messages ready once their retry time has passed.
     pub fn promote_due_retries(&mut self, now: Timestamp) {
         while let Some((at, key)) = self.due.first().copied().filter(|(at, _)| *at <= now) {
             self.due.remove(&(at, key));
@@ -223,7 +223,7 @@ impl Reading {
     }
 }
 
-/// The last place before `key`.
+/// Returns the position just before `key`.
 fn predecessor(key: MessageKey) -> Option<MessageKey> {
     if key.sequence > 0 {
         return Some(MessageKey { sequence: key.sequence - 1, ..key });

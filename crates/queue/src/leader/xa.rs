@@ -15,7 +15,7 @@ use super::{Answer, Manager, RequestRefused, Space};
 use crate::{Blame, Command, StageId};
 
 impl Manager {
-    /// Begins a branch. If it has a connection, the loss of that connection rolls it back.
+    /// Starts a branch. If the branch has a connection, a disconnect rolls it back.
     pub fn start(
         &mut self,
         xid: Xid,
@@ -64,8 +64,8 @@ impl Manager {
         Ok(Some(Answer::Done))
     }
 
-    /// XA+ xa_prepare. A branch that did nothing votes read-only and ends. A prepared branch that is asked again votes
-    /// the same.
+    /// XA+ xa_prepare. A branch with no work votes read-only and ends. Preparing a prepared branch again returns the
+    /// same vote.
     pub(super) fn prepare(&mut self, cx: &mut StepContext<'_>, caller: &Caller, xid: &Xid) -> Reply {
         if cx.state.is_prepared(xid) {
             return Ok(Some(Answer::Voted(PrepareVote::Commit)));
@@ -143,8 +143,8 @@ impl Manager {
         }
     }
 
-    /// XA+ xa_recover: a page of the prepared branches, in the order of their xids. Those of Handfast's coordinators are left
-    /// out, because a transaction manager rolls back what it does not know (P100).
+    /// XA+ xa_recover: returns a page of the prepared branches in xid order. Branches of Handfast's coordinators are
+    /// omitted, because a transaction manager rolls back branches that it does not recognize (P100).
     pub(super) fn recover(cx: &StepContext<'_>, after: Option<&Xid>, limit: usize) -> Answer {
         let foreign = cx.state.branches_after(after).filter(|xid| xid.format_id != Xid::FORMAT_HANDFAST);
         Answer::Branches(foreign.take(limit.min(RECOVER_MAX)).cloned().collect())

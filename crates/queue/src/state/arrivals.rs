@@ -180,20 +180,21 @@ impl State {
         Ok(arrived)
     }
 
-    /// Whether the leader's refusal stands although the queue is missing. Its text does not tell whether the queue exists (S7).
+    /// Whether the leader's refusal applies even if the queue is missing. Its text does not reveal whether the queue
+    /// exists (S7).
     fn hides_target(&self, refusal: &Refusal) -> bool {
         const SINCE_LEVEL: u16 = 8;
         self.level >= SINCE_LEVEL && refusal.reason == DeadLetterReason::BadDestinationQueue
     }
 
-    /// The queue of that name, or why no message can come there.
+    /// Returns the named queue, or the reason why it cannot accept messages.
     fn target_of(&self, name: &QueueName) -> Result<QueueId, Refusal> {
         let found = self.queues.named(name).filter(|id| *id != QueueId::DEAD_LETTER && !id.is_outgoing());
         let text = || format!("there is no queue {name}; create it there with: handfast queue create {name}");
         found.ok_or_else(|| Refusal { reason: DeadLetterReason::BadDestinationQueue, text: text() })
     }
 
-    /// Large bodies have to be there whole.
+    /// Checks that the large bodies of a delivery are completely staged.
     fn validate_arriving(&self, delivery: &Delivery, stream: &Stream, has_target: bool) -> Result<(), Refused> {
         let leadership = delivery.leadership;
         let is_new = |bundle: &&Bundle| {

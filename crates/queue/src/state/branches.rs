@@ -23,7 +23,7 @@ pub struct PreparedBranch {
     /// Bodies and properties of its sends.
     pub bytes: u64,
     pub(super) stage: Option<StageId>,
-    /// Its sends to each queue. None of these queues can be deleted, so that its commit cannot fail.
+    /// The branch's sends to each queue. These queues cannot be deleted, so that the commit cannot fail.
     targets: Loads,
 }
 

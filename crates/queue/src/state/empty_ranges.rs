@@ -27,7 +27,7 @@ impl EmptyRanges {
         self.gone.iter().map(|(&(band, from), &end)| (band, from, end)).collect()
     }
 
-    /// The message at `sequence` is gone now.
+    /// Records that the message at `sequence` was removed.
     pub(super) fn remove(&mut self, heads: &mut [u64; 8], band: u8, sequence: u64) {
         let head = &mut heads[usize::from(band)];
         if sequence == *head {

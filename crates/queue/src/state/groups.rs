@@ -54,7 +54,7 @@ impl GroupId {
 }
 
 impl StoredMessage {
-    /// Its group, if it is a dead letter that is stored in this queue.
+    /// Returns the message's group, if it is a dead letter stored in this queue.
     pub(super) fn group_in(&self, queue: QueueId) -> Option<GroupId> {
         self.dead_letter.as_ref().map(|dead_letter| GroupId::of(dead_letter, self.grouping(), queue))
     }
@@ -71,7 +71,8 @@ impl StoredMessage {
     }
 }
 
-/// The start of an error text, with `#` in place of each value. All members have to compute the same (P31).
+/// Returns the start of an error text, with `#` in place of each value. All cluster members must compute the same
+/// result (P31).
 fn pattern(error: &str, grouping: Grouping) -> String {
     let error = match grouping {
         Grouping::Numbers => error,

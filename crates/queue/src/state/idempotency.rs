@@ -162,7 +162,7 @@ fn sent_at(sends: &[OutgoingMessage]) -> Timestamp {
     sends.first().map(|send| send.sent_at).unwrap_or_default()
 }
 
-/// The digest of the messages, with their bodies. All of these are there.
+/// Returns the digest of the messages including their bodies, which must all exist.
 fn digest(overlay: &Overlay<'_>, once: &Once, sends: &[OutgoingMessage]) -> Result<u64, StoreError> {
     let mut digest = Digest(once.digest);
     for send in sends {

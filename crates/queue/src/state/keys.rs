@@ -260,7 +260,7 @@ fn put_xid(bytes: &mut Vec<u8>, kind: KeyKind, xid: &Xid) {
     put_sized(bytes, xid.bqual.as_bytes());
 }
 
-/// The queue's name comes with its length, which may be more than 255 bytes.
+/// The queue name is length-prefixed, and may be longer than 255 bytes.
 fn put_stream(bytes: &mut Vec<u8>, kind: KeyKind, stream: &StreamKey) {
     put(bytes, kind, stream.source.as_bytes());
     bytes.put_u8(stream.band);

@@ -38,7 +38,8 @@ const BEFORE_NAMES: [&str; 27] = [
 /// PostgreSQL lists the values of a key or a row behind these.
 const BEFORE_ROWS: [&str; 2] = [")=(", "row contains ("];
 
-/// A quoted text of more words is taken for a message, unless it follows one of [`BEFORE_VALUES`] or PostgreSQL's `invalid input`.
+/// Quoted text with more words than this is treated as a message rather than a value, unless it follows one of
+/// [`BEFORE_VALUES`] or PostgreSQL's `invalid input`.
 const VALUE_WORDS_MAX: usize = 3;
 const BEFORE_VALUES: [&str; 2] = ["entry", "value"];
 
@@ -104,7 +105,7 @@ fn quoted_value_length(before: &str, rest: &str) -> Option<usize> {
     let mut words = before
         .rsplit(|character: char| !character.is_ascii_alphabetic() && character != '_')
         .filter(|word| !word.is_empty());
-    // An error that begins with a quoted text has no other text to tell its cause.
+    // If an error starts with quoted text, nothing else identifies its cause.
     let word = words.next()?.to_ascii_lowercase();
     // MySQL writes `for key 'name'`, and JSON `"name": 1`.
     let is_name = BEFORE_NAMES.contains(&word.as_str()) || before.ends_with("for key ") || after.starts_with(':');

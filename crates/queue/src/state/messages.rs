@@ -24,7 +24,7 @@ pub(super) struct RemovableMessage {
     timed_at: Option<Timestamp>,
     /// The body, if it is stored out of line.
     apart: Option<Body>,
-    /// Its group, if it is a dead letter.
+    /// The message's group, if it is a dead letter.
     group: Option<GroupId>,
 }
 
@@ -227,7 +227,8 @@ impl State {
                 unreachable!("the fate of one letter is told by its group before")
             }
             RemovalFate::MoveTo(queue) => {
-                // It was not received yet, so its time to be received goes on. Dead letters and messages of a journal start anew.
+                // A message that was never received keeps its time-to-be-received. Dead letters and journaled messages
+                // are reset.
                 let has_left = message.dead_letter.is_some() || key.queue.part() == Some(QueuePart::Journal);
                 let change = |message: &mut StoredMessage| match has_left {
                     true => message.reset_as_new(now),
@@ -256,8 +257,8 @@ impl State {
         Ok(true)
     }
 
-    /// The data that the commit of a receive needs. It comes from memory if the message was read lately. If not, as when
-    /// a start applies its log again, the messages behind it are read too, because their receives come next.
+    /// Returns the data that the commit of a receive needs, from the cache if possible. A cache miss, as during log
+    /// replay at startup, also reads the following messages, because they are received next.
     pub(super) fn read_removable(
         &self,
         overlay: &Overlay<'_>,
@@ -276,7 +277,7 @@ impl State {
         Ok(self.recent.get(key))
     }
 
-    /// Like [`State::message`], for the id alone. It comes from memory if the message was read lately.
+    /// Like [`State::message`], but returns only the id, from the cache if possible.
     pub fn message_id(&self, overlay: &Overlay<'_>, key: &MessageKey) -> Result<Option<MessageId>, StoreError> {
         Ok(self.read_removable(overlay, key)?.map(|message| message.id))
     }

@@ -25,7 +25,7 @@ pub(super) struct Producers {
     by_use: BTreeSet<(u64, ProducerName)>,
 }
 
-/// A producer's place in its stream (P24).
+/// A producer's position in its stream (P24).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProducerPlace {
     pub epoch: u64,
@@ -35,7 +35,7 @@ pub struct ProducerPlace {
     pub mark: u64,
 }
 
-/// The place of a send in its producer's stream.
+/// The position of a send in its producer's stream.
 #[derive(Debug, PartialEq, Eq)]
 enum ProducerSend {
     Next,
@@ -138,7 +138,7 @@ impl Producers {
         Ok(())
     }
 
-    /// The name becomes the user's own, with its place and its results, if it belonged to everybody (S11).
+    /// Transfers a shared producer name to the user, together with its position and results (S11).
     fn take_over(&mut self, overlay: &mut Overlay<'_>, name: &ProducerName) -> Result<(), StoreError> {
         let Some(before) = name.unowned().filter(|_| !self.by_name.contains_key(name)) else { return Ok(()) };
         let Some(record) = self.by_name.remove(&before) else { return Ok(()) };
@@ -209,8 +209,8 @@ impl State {
         Ok(validated.map(|()| Done::Sent(sends.into_iter().map(|send| self.place_send(overlay, now, send)).collect())))
     }
 
-    /// The first result of the sequences from `at`, even if they came in other batches then. If any of them was refused,
-    /// the answer is that refusal.
+    /// Returns the original result of the sequences from `at`, even if they were batched differently then. If any of
+    /// them was refused, returns that refusal.
     fn first_result(
         &self,
         overlay: &Overlay<'_>,

@@ -27,7 +27,7 @@ pub(super) struct Queues {
     changed: BTreeSet<QueueId>,
     /// The counts of the queues that were removed.
     tally_of_removed: Aside<Tally>,
-    /// All queues' bytes together.
+    /// The total size of all queues.
     bytes: u64,
     /// The settings of all queues, each once.
     settings: Aside<BTreeSet<Arc<SettingsInForce>>>,
@@ -36,7 +36,7 @@ pub(super) struct Queues {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct QueueEntry {
     pub record: QueueRecord,
-    /// Messages with a status record: while there is none, none is looked for.
+    /// The number of messages with a status record. While it is zero, status lookups are skipped.
     pub statuses: u64,
     pub empty: EmptyRanges,
     pub tally: Aside<Tally>,
@@ -81,7 +81,7 @@ impl Queues {
         Ok(queues)
     }
 
-    /// The one copy of these settings. Copies that no queue has any more go when there are many of them.
+    /// Returns the shared copy of these settings. Unused copies are dropped once many have accumulated.
     fn share(&mut self, settings: Arc<SettingsInForce>) -> Arc<SettingsInForce> {
         let shared = &mut self.settings.0;
         if let Some(known) = shared.get(&settings) {
@@ -162,7 +162,8 @@ impl Queues {
         id
     }
 
-    /// The part of a queue that is there, made at its first use. Its id and its name follow from the queue's (Q8).
+    /// Returns a part of an existing queue, creating it on first use. Its id and name are derived from the queue's
+    /// (Q8).
     pub(super) fn part(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -207,7 +208,7 @@ impl Queues {
         self.by_name.insert(record.name.folded().to_owned(), id);
         self.by_id.insert(id, QueueEntry::new(record));
         if id.is_outgoing() {
-            // Its counters do not begin at zero.
+            // The queue's counters do not start at zero, so they must be written.
             self.changed.insert(id);
         }
     }
@@ -223,13 +224,13 @@ impl Queues {
         records::put(overlay, &Key::Queue(id), codec::encode_queue(&entry.record));
     }
 
-    /// From here on the queue and its parts are invisible, and its name is free. Each of them goes with its own last sweep.
-    /// Messages of the journal were received already, so they do not become dead letters.
+    /// Hides the queue and its parts, and frees its name. Each is removed by its own last sweep. Journaled messages
+    /// were already received, so they are not dead-lettered.
     pub(super) fn begin_delete(&mut self, overlay: &mut Overlay<'_>, id: QueueId, fate: RemovalFate) {
         let settings = self.by_id.get(&id).map(|entry| Arc::clone(&entry.record.settings)).unwrap_or_default();
         for part in self.parts_of(id).collect::<Vec<_>>() {
             let fate = if part.part() == Some(QueuePart::Journal) { RemovalFate::Discard } else { fate };
-            // The queue may go before its part, whose dead letters have the same place (Q10).
+            // The queue may be removed before its part, which uses the same dead-letter queue (Q10).
             self.change(part).record.settings = Arc::clone(&settings);
             self.mark_deleted(overlay, part, fate);
         }
@@ -291,14 +292,14 @@ impl Queues {
         entry.record.has_journal()
     }
 
-    /// The counts of all queues, also of those that are gone.
+    /// Returns the counters of all queues, including deleted ones.
     pub(super) fn tally_of_all(&self) -> Tally {
         let mut sum = self.tally_of_removed.0;
         self.by_id.values().for_each(|entry| sum += entry.tally.0);
         sum
     }
 
-    /// An epoch begins: resets all counts, because a start applies commands again that were counted before.
+    /// Resets all counters at the start of an epoch, because log replay applies commands that were already counted.
     pub(super) fn begin_tallies(&mut self) {
         self.tally_of_removed = Aside::default();
         self.by_id.values_mut().for_each(|entry| entry.tally = Aside::default());

@@ -41,7 +41,7 @@ impl Recent {
         old.remove(key);
     }
 
-    /// All that is kept.
+    /// Returns all cached messages.
     pub fn all(&self) -> Vec<RemovableMessage> {
         let generations = self.0.borrow();
         generations.young.values().chain(generations.old.values()).cloned().collect()

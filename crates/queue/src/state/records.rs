@@ -17,7 +17,7 @@ pub(super) fn get<T>(
     decode(&value).map(Some).map_err(|cause| unreadable(key, &cause))
 }
 
-/// Reads a record that must be there, because another one refers to it.
+/// Reads a record that must exist, because another record refers to it.
 pub(super) fn must_get<T>(
     overlay: &Overlay<'_>,
     key: &Key,
@@ -42,7 +42,7 @@ pub(super) fn delete(overlay: &mut Overlay<'_>, key: &Key) {
     overlay.delete(key.family(), key.encode());
 }
 
-/// Every record of one kind. For the opening of a state, which needs all of them; there are few.
+/// Reads all records of one kind, for loading the state. There are few of them.
 pub(super) fn all(overlay: &Overlay<'_>, kind: KeyKind) -> Result<Vec<(Key, Bytes)>, StoreError> {
     let (start, end) = kind.range();
     decode_keys(Family::State, overlay.scan(Family::State, &start, &end, usize::MAX)?)

@@ -8,8 +8,8 @@ use super::{State, records};
 use crate::{MessageKey, QueueId, StoredMessage, codec};
 
 impl State {
-    /// At most `limit` messages right before `before`, locked ones included, the nearest first. The list is empty only at the
-    /// queue's begin. `before` may be a place that has no message.
+    /// Returns at most `limit` messages that precede `before`, nearest first, including locked ones. The list is empty
+    /// only at the start of the queue. `before` need not be the position of a message.
     pub fn scan_back(
         &self,
         store: &dyn Store,

@@ -8,8 +8,8 @@ use super::State;
 use crate::{Done, MessageKey, QueueId, Status, StoredMessage};
 
 impl State {
-    /// Moves messages whose time has come to the end of their queue. The leader's clock may be ahead of the entry's, so some may
-    /// not be due yet.
+    /// Moves due messages to the end of their queue. The leader's clock may be ahead of the entry's timestamp, so some
+    /// may not be due yet.
     pub(super) fn apply_due(
         &mut self,
         overlay: &mut Overlay<'_>,

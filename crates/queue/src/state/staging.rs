@@ -85,8 +85,8 @@ impl Staging {
         (0..parts).for_each(|part| records::delete(overlay, &Key::Stage(stage, part)));
     }
 
-    /// Stores the body of a send: inline up to `inline_max`, otherwise in parts of its own. A staged body changes its
-    /// owner. The message's ordinal is drawn from the same numbers as body ids, so it serves as one.
+    /// Stores the body of a send: inline up to `inline_max`, otherwise out of line. A staged body is transferred to the
+    /// message. Message ordinals and body ids share one sequence, so the ordinal serves as the body id.
     pub(super) fn settle(&mut self, overlay: &mut Overlay<'_>, id: MessageId, body: Body, inline_max: usize) -> Body {
         match body {
             Body::Inline(bytes) if bytes.len() > inline_max => {
@@ -187,7 +187,7 @@ impl State {
         Ok(Done::Staged)
     }
 
-    /// Stages and bodies that are gone, or that a prepared branch owns by now, are passed over.
+    /// Skips stages and bodies that no longer exist or that a prepared branch now owns.
     pub(super) fn apply_unstage(
         &mut self,
         overlay: &mut Overlay<'_>,

@@ -43,7 +43,7 @@ impl State {
 }
 
 impl StoredMessage {
-    /// The time at which it came to the queue where it is now.
+    /// Returns when the message entered its current queue.
     fn entered_queue_at(&self) -> Timestamp {
         let received_at = self.more.as_ref().and_then(|more| more.received_at);
         received_at.or(self.dead_letter.as_ref().map(|dead_letter| dead_letter.dead_at)).unwrap_or(self.arrived_at)

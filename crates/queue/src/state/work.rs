@@ -19,7 +19,7 @@ use crate::{Body, Done, MessageKey, OutgoingMessage, QueueId, Refused, StageId, 
 
 /// A branch's work after validation: everything that it references exists, so it can be applied.
 pub(super) struct ValidatedWork {
-    /// The parts that were written ahead, in order; they come before the rest.
+    /// The staged parts in order, which precede the remaining work.
     staged: Vec<Work>,
     /// The messages that it received and consumes.
     received: Vec<RemovableMessage>,
@@ -62,7 +62,7 @@ impl State {
         Ok(received.map(|received| ValidatedWork { staged, received }))
     }
 
-    /// Checks that every queue that is sent to takes messages.
+    /// Checks that every target queue accepts messages.
     pub(super) fn validate_targets(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
         for send in sends {
             let is_rejected = send.moved.as_ref().is_some_and(|moved| moved.rejected.is_some());
@@ -185,15 +185,15 @@ impl State {
         Ok(Ok(Done::Committed(places)))
     }
 
-    /// Whether a queue that the branch sends to is beyond its quota. Phase two must not ask for that (Q1).
+    /// Whether one of the branch's target queues exceeds its quota. Phase two must not check this (Q1).
     fn is_over_quota(&self, xid: &Xid) -> bool {
         let queues = self.branches.get(xid).into_iter().flat_map(PreparedBranch::targets);
         let mut records = queues.filter_map(|queue| self.queue(queue));
         records.any(|record| record.settings.quota_messages.is_some_and(|quota| record.messages >= quota))
     }
 
-    /// The received messages never left their places, so they need no move. A purge that waited for them ends here
-    /// (P17).
+    /// Rolls back a prepared branch. Its received messages never left their positions, so they need not be moved. A
+    /// purge that was waiting for them completes here (P17).
     pub(super) fn apply_rollback_prepared(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -244,8 +244,8 @@ impl State {
         Ok(record.work)
     }
 
-    /// Places the sends of the stage's parts first, then the rest, so that messages of one transaction to one queue stay
-    /// together, in order (G4).
+    /// Enqueues the staged sends first and then the rest, so that one transaction's messages to a queue stay together
+    /// and in order (G4).
     fn place_all(
         &mut self,
         overlay: &mut Overlay<'_>,
