@@ -33,7 +33,7 @@ impl Fixture {
         Fixture { world, requests: 0 }
     }
 
-    /// Asks, and returns the answers that came at once.
+    /// Sends a request, and returns the immediate responses.
     fn ask(&mut self, ask: Request) -> Vec<RequestResult> {
         self.requests += 1;
         let caller = Caller::administrator(RequestId(self.requests), ConnectionId(1));
@@ -76,7 +76,7 @@ impl Fixture {
         self.ask(Request::Receive { xid: Some(xid(branch)), queue: orders(), wait })
     }
 
-    /// The places of the messages that a branch receives until there is none, at most `count`.
+    /// Receives up to `count` messages in a branch, and returns their positions.
     fn drain(&mut self, branch: &str, count: usize) -> Vec<u64> {
         let mut places = Vec::new();
         while places.len() < count {
@@ -169,7 +169,7 @@ fn a_queue_with_too_many_delayed_messages_waits_for_the_first_of_them() {
     assert_eq!(fixture.drain("t2", usize::MAX).len(), DELAYED_KEYS_MAX);
 }
 
-/// A search that passes over very many held messages lets other work through, and says "no message" only when it knows.
+/// A search that skips very many held messages yields to other work, and reports "no message" only once it is complete.
 #[test]
 fn a_long_search_goes_on_in_the_next_tick() {
     let held = 2 * SEARCH_SKIPS_MAX;
@@ -247,8 +247,8 @@ fn purges_of_one_queue_are_bounded() {
     fixture.world.manager.check_idle().unwrap();
 }
 
-/// A client that begins many bodies and names none in a send is stopped, even if the bodies are empty. A body whose
-/// first piece is refused does not count.
+/// Staged bodies that no send references are limited, even if they are empty. A body whose first chunk is refused does
+/// not count.
 #[test]
 fn bodies_without_a_send_are_bounded() {
     let mut fixture = Fixture::new();
@@ -266,7 +266,7 @@ fn bodies_without_a_send_are_bounded() {
     fixture.world.manager.check_idle().unwrap();
 }
 
-/// Clients send the pieces of a body without waiting for each answer. A refused piece must not leave a hole (P26).
+/// Clients pipeline the chunks of a body. A refused chunk must not leave a hole (P26).
 #[test]
 fn a_body_that_lacks_a_piece_is_gone() {
     let mut fixture = Fixture::new();
@@ -361,7 +361,7 @@ fn active_branches_share_one_budget() {
     fixture.world.manager.check_idle().unwrap();
 }
 
-/// The coordinator may name branches that are gone. It gets an answer then, and nothing panics (P21).
+/// The coordinator may refer to branches that no longer exist. It gets an error rather than a panic (P21).
 #[test]
 fn ending_a_missing_branch_returns_the_reason() {
     let mut fixture = Fixture::new();

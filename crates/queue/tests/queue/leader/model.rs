@@ -24,7 +24,7 @@ use crate::leader::world::World;
 
 const LEASE: Duration = Duration::from_secs(10);
 
-/// A receive that is not answered.
+/// A receive that has no response yet.
 #[derive(Debug, Clone)]
 struct PendingReceive {
     connection: u64,
@@ -99,7 +99,7 @@ impl Oracle {
                 let known = self.world.manager.is_active(&xid);
                 self.ask(connection, Request::Start { xid: xid.clone(), timeout });
                 if !known && self.world.manager.is_active(&xid) {
-                    // A foreign xid may come again (P1). The new branch does not hold the messages of the last one.
+                    // A foreign xid may be reused (P1). The new branch does not hold the previous branch's messages.
                     self.held.retain(|_, holder| *holder != xid);
                 }
             }
@@ -219,7 +219,7 @@ impl Oracle {
         self.unreported.push_back((proposal, result));
     }
 
-    /// Tells the manager the results one by one: at the first, it does not know the later ones yet.
+    /// Reports the results to the leader one at a time, so it handles each without knowing the later ones.
     fn report_results(&mut self) {
         while let Some((proposal, result)) = self.unreported.pop_front() {
             self.step(Event::Applied { proposal, result });

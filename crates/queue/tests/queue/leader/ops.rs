@@ -50,7 +50,7 @@ pub enum Op {
         queue: usize,
         to_dead_letter: bool,
     },
-    /// `None`: takes the quota away.
+    /// `None` removes the quota.
     Set {
         queue: usize,
         quota: Option<u64>,

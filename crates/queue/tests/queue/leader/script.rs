@@ -110,7 +110,7 @@ impl Script {
         }
     }
 
-    /// Runs a command of the coordinator beside the manager on its own branches.
+    /// Runs a command of the local coordinator on its branches.
     fn coordinate(&mut self, words: &[&str], out: &mut Vec<String>) {
         let now = self.world.now;
         let mut said = None;
@@ -259,7 +259,7 @@ fn parse(words: &[&str]) -> Request {
     }
 }
 
-/// Moves of messages, looks at places, and groups of dead letters.
+/// Parses message moves, requests by position, and requests about dead-letter groups.
 fn parse_place_or_group(words: &[&str]) -> Request {
     let option = |word: &str| words.iter().position(|found| *found == word).map(|place| words[place + 1]);
     let number = |word: &str| option(word).map(|value| value.parse::<u64>().unwrap());

@@ -40,7 +40,7 @@ impl World {
         world
     }
 
-    /// The process ends and loses the commands that were not applied. The next one begins a new epoch.
+    /// Crashes the process, losing unapplied commands, and starts a new epoch.
     pub fn crash(&mut self) {
         self.in_flight.clear();
         self.epoch += 1;

@@ -39,7 +39,7 @@ impl ModelMessage {
         expires.filter(|_| self.dead.is_none())
     }
 
-    /// It comes to a queue where it can be received.
+    /// Updates a message that enters a queue where it can be received.
     pub fn come(&mut self, now: Timestamp) {
         self.arrived_at = now;
         self.more.deliver_at = self.more.deliver_at.map(|at| at.min(now));

@@ -64,7 +64,7 @@ impl Model {
         Ok(Done::Sent(self.place(sends)))
     }
 
-    /// Messages whose time has come go to the end of their queue.
+    /// Moves due messages to the end of their queue.
     pub fn due(&mut self, keys: &[MessageKey]) -> Done {
         let mut places = Vec::new();
         for key in keys.iter().filter(|key| key.queue.part().is_some()) {

@@ -348,12 +348,12 @@ fn pick_queue(model: &Model, number: u8) -> QueueId {
     }
 }
 
-/// Mostly a prepared branch, if there is one.
+/// Usually picks a prepared branch, if there is one.
 fn pick_xid(model: &Model, number: u8) -> Xid {
     model.branches.keys().nth(usize::from(number)).cloned().unwrap_or_else(|| xid(number))
 }
 
-/// Mostly messages that are there; now and then one that is not.
+/// Usually picks existing messages, and occasionally a missing one.
 fn pick_keys(model: &Model, at: &[Index]) -> Vec<MessageKey> {
     let mut keys = model.all_keys();
     keys.push(MessageKey { queue: QueueId(1), band: 4, sequence: 0 });

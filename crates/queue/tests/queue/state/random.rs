@@ -52,7 +52,7 @@ fn run(ops: &[Op]) -> World {
     world
 }
 
-/// The random histories do not only lead to refusals: they reach every kind of answer.
+/// The random histories must produce every kind of result, not only refusals.
 #[test]
 fn histories_cover_every_kind_of_result() {
     let mut runner = TestRunner::deterministic();

@@ -105,7 +105,7 @@ fn p17_a_purge_waits_for_locked_messages_and_a_commit_is_before_it() {
     assert_eq!(world.keys(orders), [active, prepared, returned, held_back]);
     assert!(world.state.message(&world.store, &free).unwrap().is_none());
 
-    // These messages were to be purged, but are received for good.
+    // These messages were marked for purging, but their receive commits first.
     world.apply(Command::Commit { xid: xid(3), work: receives(vec![active]), hold: false }).unwrap();
     world.apply(Command::CommitPrepared { xid: xid(1), hold: false }).unwrap();
     // These are let go and therefore purged: one by phase two, one by a failed receive, whatever its cause.
@@ -145,7 +145,7 @@ fn p17_nothing_expires_under_a_lock() {
     assert_eq!(world.ordinals(orders), [1]);
     assert_eq!(world.state.next_expiry(&world.store), Ok(None));
 
-    // The second one asked to be dropped.
+    // The second message's sender asked for it to be discarded.
     let queue = QueueName::new("orders").unwrap();
     let reason = DeadLetterReason::ReceiveTimeout;
     let dead = DeadLetter { queue, reason, error: String::new(), dead_at: Timestamp(1_100) };

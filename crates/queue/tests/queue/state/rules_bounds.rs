@@ -45,7 +45,7 @@ fn p24_a_retry_returns_the_first_result() {
     world.apply(produce(0, batch(orders, 10..13))).unwrap();
     world.apply(produce(3, batch(orders, 20..22))).unwrap();
     assert_eq!(world.apply(produce(3, batch(orders, 90..92))), Ok(Done::Repeated(ids(20..22))));
-    // A repetition may come in other batches than the first time.
+    // A retry may be batched differently from the original.
     let across: Vec<MessageId> = [11, 12, 20].map(id).to_vec();
     assert_eq!(world.apply(produce(1, batch(orders, 90..93))), Ok(Done::Repeated(across)));
     assert_eq!(world.ordinals(orders), [10, 11, 12, 20, 21]);
@@ -54,7 +54,7 @@ fn p24_a_retry_returns_the_first_result() {
         Some(ProducerPlace { epoch: 1, next: 5, mark: 50 })
     );
 
-    // It does not matter that the messages are gone.
+    // Deduplication still works after the messages are removed.
     let keys = world.keys(orders);
     world.apply(Command::Commit { xid: xid(1), work: receives(keys), hold: false }).unwrap();
     assert_eq!(world.apply(produce(0, batch(orders, 90..93))), Ok(Done::Repeated(ids(10..13))));
@@ -86,7 +86,7 @@ fn p24_a_refusal_is_a_result_and_the_stream_goes_on() {
     assert!(world.apply(produce(2, vec![small(orders, 3)])).is_ok());
     assert_eq!(world.apply(produce(0, batch(orders, 90..92))), refused, "the first result stands");
     assert_eq!(world.ordinals(orders), [3]);
-    // The mark tells a producer that goes on with the stream that not all of its sequences were sent.
+    // The mark tells a producer that resumes the stream that some of its sequences were not sent.
     let place = |world: &World| world.state.producer(&ProducerName::new("import").unwrap());
     assert_eq!(place(&world), Some(ProducerPlace { epoch: 1, next: 3, mark: MARK_OF_REFUSED }));
 
@@ -324,7 +324,7 @@ fn p27_an_empty_queue_goes_with_its_first_sweep() {
     assert_eq!(dump(&world.store).len(), before.len(), "only the next queue id is another");
 }
 
-/// A store that says which stretches of `Messages` were scanned.
+/// A store that records which ranges of `Messages` were scanned.
 struct Watched<'a> {
     store: &'a MemStore,
     scanned: RefCell<Vec<(Vec<u8>, Vec<u8>)>>,
@@ -404,7 +404,7 @@ fn a_queue_with_more_holes_than_are_remembered_loses_none_of_its_messages() {
     }
     let left: Vec<u64> = (0..holes * 3).filter(|ordinal| ordinal % 3 != 1).collect();
     assert_eq!(world.ordinals(orders), left);
-    // The rest is taken from the front, over the holes that were forgotten. Then the queue is empty and has no holes.
+    // Receive the rest from the front, across the empty ranges that were dropped. No message or empty range may remain.
     for some in world.keys(orders).chunks(50) {
         world.apply(commit(some)).unwrap();
     }

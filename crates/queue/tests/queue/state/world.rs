@@ -26,12 +26,12 @@ pub struct World {
     pub state: State,
     pub now: Timestamp,
     pub log: Vec<(Timestamp, Entry)>,
-    /// Filled only by tests that count the answers.
+    /// Filled only by tests that count the results.
     pub answers: Vec<Result<Done, Refused>>,
 }
 
 impl World {
-    /// An empty store, with its first epoch begun.
+    /// Creates an empty store and starts its first epoch.
     pub fn new() -> World {
         let store = MemStore::default();
         let state = State::open(&store).unwrap();
@@ -109,7 +109,7 @@ impl World {
     }
 }
 
-/// Takes one log entry through the codec, the check and the overlay into the store. `check` must foretell the result of
+/// Passes one log entry through the codec, the check and the overlay into the store. `check` must predict the result of
 /// `apply`.
 pub fn replay(store: &mut MemStore, state: &mut State, now: Timestamp, entry: Entry) -> Vec<Result<Done, Refused>> {
     let mut overlay = Overlay::new(store);
