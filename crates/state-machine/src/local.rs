@@ -52,7 +52,8 @@ fn name_messages(view: &mut TransactionView, context: StepContext<'_>) -> Result
     if view.state == TransactionState::Forced {
         view.suggestion += &match context.state.received_messages(context.store, view.id)? {
             Some(received) => format!(" The transaction had received message {received}."),
-            // It received none, or it finished before the damage was found, or an older version decided it.
+            // The transaction received no messages, finished before the damage was found, or was decided by an older
+            // version.
             None => " If it had received messages, the server's log may name them.".to_owned(),
         };
     }

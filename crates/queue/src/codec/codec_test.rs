@@ -66,7 +66,7 @@ fn work() -> Work {
     Work { sends, receives: vec![key(1), key(300)], stage: Some(StageId(8)) }
 }
 
-/// The form of a branch that moves a message and rejects another one.
+/// Work that moves one message and rejects another.
 fn moving() -> Work {
     let moved = |from, rejected: Option<&str>| {
         let moved = Some(Box::new(Moved { from, size: 300, rejected: rejected.map(str::to_owned) }));
@@ -79,12 +79,12 @@ fn more() -> Option<Box<More>> {
     More { deliver_at: Some(Timestamp(3_000)), ..More::default() }.boxed()
 }
 
-/// The form of messages with rare properties.
+/// Messages with optional properties.
 fn later() -> Vec<OutgoingMessage> {
     work().sends.into_iter().map(|send| OutgoingMessage { more: more(), ..send }).collect()
 }
 
-/// One of each, with something in every field.
+/// One command of each kind, with every field set.
 fn commands() -> Vec<(&'static str, Command)> {
     let settings = Arc::new(SettingsInForce::allowing(5, 20));
     let at = ProducerSequence { producer: ProducerName::new("import").unwrap(), epoch: 2, sequence: 3, mark: 4 };
@@ -157,7 +157,7 @@ fn commands() -> Vec<(&'static str, Command)> {
     ]
 }
 
-/// Settings that the first forms cannot express.
+/// Settings that the original formats cannot express.
 fn limited() -> SettingsInForce {
     SettingsInForce::default().changed(&Settings::new().max_attempts(3).quota(1 << 30)).unwrap()
 }
@@ -281,7 +281,7 @@ fn stored() -> Vec<(&'static str, Bytes)> {
     ]
 }
 
-/// Records as version 1 wrote them. Logs and stores of users hold these bytes, so a change of them needs a new version.
+/// Records as version 1 wrote them. Users' logs and stores contain these bytes, so any change needs a new version.
 const FIXTURES: &[(&str, &str)] = &[
     ("create", "0100064f7264657273051408736f6d65626f6479"),
     ("delete", "01010300"),

@@ -32,7 +32,7 @@ pub(crate) use stored::{
     presence,
 };
 
-/// A command of the log that this version cannot read.
+/// A log command that this version cannot decode.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CommandUnreadable {
@@ -42,7 +42,7 @@ pub enum CommandUnreadable {
     Malformed { cause: String },
 }
 
-/// Appends the stored form of `command`.
+/// Appends the serialized form of `command`.
 pub fn encode_command(command: &Command, into: &mut Vec<u8>) {
     append(&command::CommandRecord::from(command), into);
 }
@@ -57,10 +57,10 @@ pub fn decode_command(bytes: &Bytes) -> Result<Command, CommandUnreadable> {
     })
 }
 
-/// The version byte of every record that has one form.
+/// The version byte of every record that has only one format.
 const VERSION: u8 = 1;
 
-/// A record that cannot be read. The caller adds which one it is.
+/// A record that cannot be decoded. The caller adds the key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Unreadable {
     #[error("it has format version {version}; this version of Handfast reads up to {newest}")]
@@ -103,7 +103,7 @@ fn read<'a, R: Deserialize<'a>>(bytes: &'a [u8]) -> Result<R, Unreadable> {
     }
 }
 
-/// The version of a record, and its form in that version.
+/// Splits a record into its version and its payload.
 fn version_of(bytes: &[u8]) -> Result<(u8, &[u8]), Unreadable> {
     let split = bytes.split_first().ok_or_else(|| Unreadable::malformed("it is empty"));
     split.map(|(version, rest)| (*version, rest))

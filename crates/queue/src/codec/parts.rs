@@ -22,7 +22,7 @@ use crate::{Body, BodyId, GroupId, MessageKey, More, Moved, OutgoingMessage, Que
 pub(super) struct Octets<'a>(pub &'a [u8]);
 
 impl Octets<'_> {
-    /// The same bytes as a slice of `source`, which they were read from.
+    /// Returns the bytes as a slice of `source`, from which they were decoded.
     pub(super) fn of(self, source: &Bytes) -> Bytes {
         source.slice_ref(self.0)
     }
@@ -192,7 +192,7 @@ impl<'a> BodyRecord<'a> {
         }
     }
 
-    /// The body, with the rare properties of its message.
+    /// Returns the body and the message's optional properties.
     pub(super) fn into_body(self, source: &Bytes) -> Result<(Body, Option<Box<More>>), Unreadable> {
         match self {
             BodyRecord::Inline(octets) => Ok((Body::Inline(octets.of(source)), None)),
@@ -216,7 +216,7 @@ pub(super) fn check_length(length: u64) -> Result<(), Unreadable> {
     }
 }
 
-/// Manager, ordinal.
+/// Queue manager id and ordinal.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct IdRecord([u8; 16], u64);
 
@@ -324,7 +324,7 @@ pub(super) struct SettingsRecord {
 }
 
 impl SettingsRecord {
-    /// `None` if it cannot express the settings.
+    /// Returns `None` if this format cannot express the settings.
     pub(super) fn of(settings: &SettingsInForce) -> Option<SettingsRecord> {
         let SettingsInForce { max_attempts, max_abandoned, .. } = *settings;
         let is_plain = *settings == SettingsInForce::allowing(max_attempts, max_abandoned);
@@ -349,7 +349,7 @@ pub(super) fn settings_of(pairs: SettingPairs) -> Result<Settings, Unreadable> {
     Settings::of_pairs(pairs).map_err(Unreadable::malformed)
 }
 
-/// The settings of a queue, of which `pairs` has those that differ from the defaults.
+/// Builds a queue's settings from `pairs`, which lists those that differ from the defaults.
 pub(super) fn settings_in_force(pairs: SettingPairs) -> Result<SettingsInForce, Unreadable> {
     SettingsInForce::default().changed(&settings_of(pairs)?).map_err(Unreadable::malformed)
 }

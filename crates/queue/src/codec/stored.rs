@@ -15,7 +15,7 @@ use crate::command::RemovalFate;
 use crate::state::DeadLetterGroup;
 use crate::{MessageKey, QueueId, QueueRecord, Status, StoredMessage, Work};
 
-/// The changing part of a queue: written once per log entry that touches the queue.
+/// A queue's counters, written once per log entry that changes the queue.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct Counters {
     pub next_sequence: [u64; 8],
@@ -34,7 +34,7 @@ pub(crate) struct Run {
     pub count: u64,
 }
 
-/// Messages of one manager with consecutive ordinals.
+/// Message ids of one queue manager with consecutive ordinals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct IdRun {
     pub first: MessageId,
@@ -57,15 +57,15 @@ pub(crate) struct ProducerRecord {
     /// The first sequence of the oldest retained result. Equals `next` if no result is retained.
     pub oldest: u64,
     pub used_at: u64,
-    /// The mark of the last send, as its producer gave it, or [`handfast_protocol::MARK_OF_REFUSED`].
+    /// The mark that the producer supplied with its last send, or [`handfast_protocol::MARK_OF_REFUSED`].
     pub mark: u64,
 }
 
-/// The result of one send of a producer. Its sequences begin with the one in its key.
+/// The result of one producer send. The record's key holds the first sequence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ProducerResult {
     pub count: u64,
-    /// The mark that the producer gave; 0 if it gave none.
+    /// The mark that the producer supplied, or 0 for none.
     pub mark: u64,
     pub result: FirstResult,
 }
@@ -96,7 +96,7 @@ struct QueueForm<'a> {
     deleting: Option<FateRecord>,
 }
 
-/// A queue with any settings, which may have changed.
+/// The queue format that supports arbitrary and modified settings.
 #[derive(Serialize, Deserialize)]
 struct SetQueueForm<'a> {
     name: &'a str,
@@ -198,7 +198,7 @@ struct FirstSendForm {
     ids: Vec<IdRunForm>,
 }
 
-/// The value of a key that needs none.
+/// The value for a key that carries no data.
 pub(crate) fn presence() -> Bytes {
     Bytes::from_static(&[VERSION])
 }

@@ -50,7 +50,7 @@ impl Manager {
                     cx.answer(request, staged.map_err(RequestRefused::Refused));
                 }
             }
-            // If the part was refused, the commit that names its stage will fail.
+            // If the part was refused, the commit that references its stage will fail.
             Continuation::StageWork { charge } => self.active.release(charge),
             Continuation::Unstage { staged_charge } => self.staged.release(staged_charge),
             Continuation::Receive { waiter, received } => self.receive_applied(cx, waiter, received, &result),
@@ -61,7 +61,7 @@ impl Manager {
                 self.phase_two(cx, request, xid, result, || WindowEntry::Fresh);
             }
             Continuation::RollbackPrepared { request, xid } => {
-                // A purge may have waited for one of its messages, which may be a dead letter now.
+                // A pending purge may have dead-lettered one of the branch's messages.
                 self.arrived_by(cx.state, ANY_DEAD_LETTER);
                 self.dirty_queues.extend(self.capacity.wait_lists());
                 self.phase_two(cx, request, xid, result, || WindowEntry::Unread);
@@ -80,7 +80,7 @@ impl Manager {
             Continuation::ReturnDeadLetters { request, messages } => {
                 self.dead_letters_returned(cx, request, &messages, result);
             }
-            // If it was refused, so are the sends to it.
+            // If the command was refused, the sends to that queue are refused too.
             Continuation::OpenOutgoing { name } => {
                 self.opening.remove(&name);
             }

@@ -70,12 +70,12 @@ impl StagedBody {
     }
 }
 
-/// Cuts bytes into whole parts and what is left over: every part of a body but the last has the same size.
+/// Splits bytes into full parts and a remainder. All parts of a body except the last have the same size.
 pub(super) fn cut(tail: &Bytes, bytes: Bytes) -> (Vec<Bytes>, Bytes) {
     let joined = if tail.is_empty() { bytes } else { Bytes::from([tail.as_ref(), bytes.as_ref()].concat()) };
     let whole = joined.len() - joined.len() % BODY_PART_BYTES;
     let parts = parts(&joined.slice(..whole)).collect();
-    // A copy, so that a small rest does not keep a large frame alive.
+    // Copy the remainder, so that it does not keep a large frame in memory.
     (parts, Bytes::copy_from_slice(&joined[whole..]))
 }
 

@@ -36,19 +36,19 @@ pub(super) struct LiveBranch {
     pub xid: Xid,
     /// The user who started the branch. No other user may add work to it (S8).
     pub user: UserId,
-    /// The connection that started it: its loss rolls the branch back while it is active.
+    /// The connection that started the branch. A disconnect rolls the branch back while it is active.
     pub connection: Option<ConnectionId>,
     pub deadline: Timestamp,
     pub phase: Phase,
     /// The branch's locks, per queue.
     pub receives: BTreeMap<QueueId, BTreeSet<MessageKey>>,
-    /// The connection that it last received through, for each of these queues.
+    /// For each queue, the connection through which the branch last received.
     pub readers: BTreeMap<QueueId, ConnectionId>,
-    /// The out-of-line bodies that its sends reference. They are deleted if the branch rolls back.
+    /// The out-of-line bodies that the branch's sends reference. They are deleted on rollback.
     pub bodies: Vec<BodyId>,
     /// The branch's waiting receives.
     pub waits: BTreeSet<WaitId>,
-    /// The time at which the first of its sends expires.
+    /// The earliest expiry time among the branch's sends.
     pub expires: Option<Timestamp>,
     /// The branch's charge against the memory budget, excluding staged parts in flight.
     pub charge: usize,
@@ -63,17 +63,17 @@ pub(super) struct LiveBranch {
     pub moved: BTreeSet<MessageKey>,
     sends: Vec<OutgoingMessage>,
     sends_bytes: usize,
-    /// The bytes that its commit will write into journals.
+    /// The number of bytes that the commit will write to journals.
     journaled: usize,
     /// Receives that are not staged yet.
     received: Vec<MessageKey>,
-    /// The stage for work that is written ahead, if it outgrows one log entry (P26).
+    /// The id under which work is staged if it outgrows one log entry (P26).
     stage: StageId,
-    /// The number of parts that were written ahead.
+    /// The number of staged parts.
     parts: u32,
 }
 
-/// A part of a branch's work to write ahead. `charge` is its share of the budget of active branches until it is applied.
+/// A part of a branch's work to stage. `charge` counts against the memory budget until the part is applied.
 #[derive(Debug, Clone)]
 pub(super) struct Part {
     pub stage: StageId,
@@ -126,7 +126,7 @@ impl LiveBranch {
         }
     }
 
-    /// Neither sends nor receives: its prepare is read-only, its commit needs no command.
+    /// Whether the branch has no sends or receives. Its prepare is then read-only, and its commit needs no command.
     pub fn is_empty(&self) -> bool {
         self.sends.is_empty() && self.receives.is_empty() && self.parts == 0
     }
@@ -153,7 +153,7 @@ impl LiveBranch {
         (self.sent.of(queue) + more).without(self.taken.of(queue))
     }
 
-    /// The number of messages of the queue that it holds.
+    /// Returns the number of the queue's messages that the branch holds.
     pub fn held_on(&self, queue: QueueId) -> usize {
         self.receives.get(&queue).map_or(0, BTreeSet::len)
     }
@@ -162,7 +162,7 @@ impl LiveBranch {
         self.receives.values().flatten().copied()
     }
 
-    /// The stage, if some of its work was written ahead.
+    /// Returns the stage id, if any work was staged.
     pub fn stage(&self) -> Option<StageId> {
         (self.parts > 0).then_some(self.stage)
     }
@@ -197,7 +197,7 @@ impl LiveBranch {
         self.work_bytes() > work_bytes_max
     }
 
-    /// The size of all its work so far plus `more`, to compare with the limit of a transaction.
+    /// Returns the size of the branch's work plus `more`, for comparison with the transaction limit.
     pub fn size_with(&self, more: usize) -> usize {
         self.parts as usize * (WORK_BYTES_MAX - PART_SLACK_BYTES) + self.work_bytes() + self.journaled + more
     }
@@ -256,7 +256,7 @@ pub(super) fn envelope_bytes(properties: &handfast_protocol::Properties) -> usiz
     SEND_BYTES + properties.label.len() + properties.correlation_id.len() + response_queue_bytes + extension
 }
 
-/// The charge for a record of `bytes` that is written ahead.
+/// Returns the charge for a staged record of `bytes`.
 pub(super) fn staged_bytes(bytes: usize) -> usize {
     bytes.max(STAGED_RECORD_BYTES)
 }

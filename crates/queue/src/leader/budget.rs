@@ -1,6 +1,6 @@
 //! A shared byte budget that bounds memory use.
 
-/// Bytes in use below a limit.
+/// A count of bytes in use, with a limit.
 #[derive(Debug, Clone)]
 pub(super) struct Budget {
     used: usize,

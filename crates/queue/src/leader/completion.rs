@@ -20,14 +20,14 @@ pub(super) enum RespondTo {
 }
 
 impl Manager {
-    /// No operation joins the branch any more: its waiting receives end, its timeout is over (D6).
+    /// Closes the branch to further operations, ends its waiting receives and cancels its timeout (D6).
     pub(super) fn freeze(&mut self, cx: &mut StepContext<'_>, id: BranchId, phase: Phase) {
         let branch = self.branches.get(id).expect("only a live branch is frozen");
         self.timers.cancel(branch.deadline, Timer::Branch(id));
         self.close(cx, id, phase);
     }
 
-    /// No operation joins the branch any more: its waiting receives end.
+    /// Closes the branch to further operations, and ends its waiting receives.
     pub(super) fn close(&mut self, cx: &mut StepContext<'_>, id: BranchId, phase: Phase) {
         let branch = self.branches.get_mut(id).expect("only a live branch is closed");
         branch.phase = phase;
@@ -52,7 +52,8 @@ impl Manager {
         branch
     }
 
-    /// The branch's commit or prepare was applied. The state holds its work now, and the locks of a prepared branch.
+    /// Cleans up after the branch's commit or prepare was applied. The state now holds its work and, if it is prepared,
+    /// its locks.
     pub(super) fn branch_done(&mut self, id: BranchId) {
         let branch = self.remove_branch(id);
         self.staged.release(branch.staged_charge);
@@ -117,8 +118,8 @@ impl Manager {
         }
     }
 
-    /// An undecided branch ran out of time. That counts against its messages, unless its consumer had finished and only the
-    /// coordinator was late (P103).
+    /// Handles the timeout of an undecided branch. The timeout counts against its messages, unless the consumer had
+    /// finished and only the coordinator was late (P103).
     pub(super) fn time_out_branch(&mut self, cx: &mut StepContext<'_>, id: BranchId) {
         let phase = self.branches.get(id).map(|branch| branch.phase);
         assert!(phase.is_some_and(Phase::is_undecided), "the timer of a branch is cancelled when it ends");

@@ -13,13 +13,13 @@ use crate::{BodyId, QueueId};
 /// Everything that one connection has open.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Connection {
-    /// Branches it started.
+    /// The branches that the connection started.
     pub branches: BTreeSet<BranchId>,
     /// The connection's pending receives.
     pub waits: BTreeSet<WaitId>,
     /// The connection's pending requests to become an exclusive reader.
     pub openers: BTreeSet<(QueueId, WaitId)>,
-    /// Bodies it staged and has not named in a send.
+    /// The connection's staged bodies that no send references yet.
     pub bodies: BTreeSet<BodyId>,
     /// The connection's pending requests for capacity in a full queue.
     pub senders: BTreeSet<(QueueId, WaitId)>,

@@ -272,7 +272,7 @@ impl Queues {
         self.change(id).arrive(band, size)
     }
 
-    /// Counts a message that leaves. Returns its queue.
+    /// Updates the counters for a removed message, and returns its queue.
     pub(super) fn leave(&mut self, key: &MessageKey, size: u64) -> &mut QueueEntry {
         self.bytes -= if is_counted(key.queue) { size } else { 0 };
         let entry = self.change(key.queue);
@@ -280,7 +280,7 @@ impl Queues {
         entry
     }
 
-    /// The queue's counts, to add to them. The queue exists, as for [`Queues::change`].
+    /// Returns the queue's tally for updating. The queue must exist, as for [`Queues::change`].
     pub(super) fn tally(&mut self, id: QueueId) -> &mut Tally {
         &mut self.by_id.get_mut(&id).expect("a judged command names a queue that exists").tally.0
     }

@@ -8,11 +8,11 @@ use super::messages::RemovableMessage;
 use crate::limits::RECENT_MESSAGES_MAX;
 use crate::{MessageKey, StoredMessage};
 
-/// Everything here is in the store too, so two states are equal whatever they keep here.
+/// This is only a cache of the store, so it is ignored when states are compared.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Recent(RefCell<Generations>);
 
-/// The old half is dropped when the young one is full.
+/// The old generation is dropped when the young generation is full.
 #[derive(Debug, Clone, Default)]
 struct Generations {
     young: BTreeMap<MessageKey, RemovableMessage>,
@@ -20,7 +20,7 @@ struct Generations {
 }
 
 impl Recent {
-    /// Keeps a message that was just read from the store.
+    /// Caches a message that was just read from the store.
     pub fn note(&self, key: MessageKey, message: &StoredMessage) {
         let Generations { young, old } = &mut *self.0.borrow_mut();
         if young.len() >= RECENT_MESSAGES_MAX / 2 {
@@ -34,7 +34,7 @@ impl Recent {
         generations.young.get(key).or_else(|| generations.old.get(key)).cloned()
     }
 
-    /// Forgets a message that leaves its queue.
+    /// Evicts a message that is removed from its queue.
     pub fn forget(&mut self, key: &MessageKey) {
         let Generations { young, old } = self.0.get_mut();
         young.remove(key);

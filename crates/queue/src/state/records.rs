@@ -58,7 +58,7 @@ pub(super) fn range(
     decode_keys(from.family(), overlay.scan(from.family(), &from.encode(), &end.encode(), limit)?)
 }
 
-/// At most `limit` records of this kind from `rest` on, which are the bytes behind the first one.
+/// Reads at most `limit` records of this kind, starting at `rest`, which is the key without its prefix byte.
 pub(super) fn from(
     overlay: &Overlay<'_>,
     kind: KeyKind,

@@ -65,7 +65,7 @@ impl State {
         }
     }
 
-    /// The dead letters, each with the queue that it goes to.
+    /// Returns the dead letters, each with its target queue.
     pub(super) fn validate_return_dead_letters(
         &self,
         overlay: &Overlay<'_>,
@@ -147,7 +147,7 @@ fn blamed(status: &mut Status, now: Timestamp, settings: &SettingsInForce, blame
     }
 }
 
-/// The error text as far as it is kept, cut at a character boundary.
+/// Truncates the error text to the stored length, at a character boundary.
 fn cut(error: &str) -> &str {
     &error[..error.floor_char_boundary(ERROR_TEXT_BYTES_MAX)]
 }

@@ -22,7 +22,7 @@ impl State {
             let Some(message) = self.read_message(overlay, key)? else { continue };
             let is_due = message.due_at().is_none_or(|at| at <= now);
             if is(Mutant::DeliversCancelled) && is_due && self.branches.holder(key).is_some() {
-                // The cancel finds the message all the same, and commits.
+                // The cancellation still finds the message, and commits.
                 places.push(self.place(overlay, queue, &message));
                 continue;
             }

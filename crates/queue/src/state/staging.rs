@@ -59,7 +59,7 @@ impl Staging {
         (0..parts).map(|part| records::must_get(overlay, &Key::Stage(stage, part), codec::decode_work)).collect()
     }
 
-    /// Checks that every body that `sends` name is staged whole, and named once.
+    /// Checks that every body that `sends` reference is completely staged and referenced only once.
     pub(super) fn validate_bodies(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
         let mut named = BTreeSet::new();
         for send in sends {
@@ -72,14 +72,14 @@ impl Staging {
         Ok(())
     }
 
-    /// Ends the ownership of the `StagedBody` record. From here on, the record that names the body owns it.
+    /// Transfers a body's ownership from its `StagedBody` record to the record that references it.
     pub(super) fn claim(&mut self, overlay: &mut Overlay<'_>, body: BodyId) {
         if self.bodies.remove(&body).is_some() {
             records::delete(overlay, &Key::StagedBody(body));
         }
     }
 
-    /// Removes the parts of a stage, but not the bodies that its work names.
+    /// Removes the parts of a stage, but not the bodies that its work references.
     pub(super) fn forget_stage(&mut self, overlay: &mut Overlay<'_>, stage: StageId) {
         let parts = self.stages.remove(&stage).unwrap_or(0);
         (0..parts).for_each(|part| records::delete(overlay, &Key::Stage(stage, part)));
@@ -103,7 +103,7 @@ impl Staging {
         }
     }
 
-    /// Removes a stage and the bodies that its work names.
+    /// Removes a stage and the bodies that its work references.
     pub(super) fn drop_stage(&mut self, overlay: &mut Overlay<'_>, stage: StageId) -> Result<(), StoreError> {
         for work in self.work(overlay, stage)? {
             work.sends.iter().for_each(|send| delete_body(overlay, &send.body));

@@ -23,8 +23,8 @@ pub(super) struct Step {
     pub from: MessageKey,
     pub through: MessageKey,
     pub limit: u32,
-    /// Messages that active branches hold. If the queue is being deleted, they are removed all the same, as their
-    /// receive cannot commit.
+    /// Messages that active branches hold. If the queue is being deleted they are removed anyway, because their receive
+    /// cannot commit.
     pub locked: BTreeSet<MessageKey>,
     pub fate: RemovalFate,
 }
@@ -34,7 +34,7 @@ struct Progress {
     removed: u64,
     looked_at: u32,
     bytes: u64,
-    /// The last message that was looked at.
+    /// The last message that was examined.
     last: Option<MessageKey>,
 }
 
@@ -84,7 +84,7 @@ impl State {
         Ok(Ok(Done::Swept { removed, next: next.filter(|_| !is_empty) }))
     }
 
-    /// Returns the number of messages that left, and the start of the next step.
+    /// Returns the number of removed messages, and where the next step starts.
     fn sweep(
         &mut self,
         overlay: &mut Overlay<'_>,

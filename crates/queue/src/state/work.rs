@@ -21,7 +21,7 @@ use crate::{Body, Done, MessageKey, OutgoingMessage, QueueId, Refused, StageId, 
 pub(super) struct ValidatedWork {
     /// The staged parts in order, which precede the remaining work.
     staged: Vec<Work>,
-    /// The messages that it received and consumes.
+    /// The messages that the branch received and consumes.
     received: Vec<RemovableMessage>,
 }
 
@@ -221,7 +221,7 @@ impl State {
         Ok(Done::Released(self.finish_pending_purges(overlay, now, keys)?))
     }
 
-    /// Ends the purges that waited for these messages, and returns the messages that stay.
+    /// Completes the purges that were waiting for these messages, and returns the messages that remain.
     fn finish_pending_purges(
         &mut self,
         overlay: &mut Overlay<'_>,

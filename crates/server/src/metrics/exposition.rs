@@ -10,7 +10,7 @@ pub struct Page(String);
 
 #[derive(Debug, Clone, Copy)]
 pub enum MetricKind {
-    /// Its name ends with `_total`.
+    /// The metric's name ends with `_total`.
     Counter,
     Gauge,
 }

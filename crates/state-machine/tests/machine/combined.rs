@@ -24,7 +24,7 @@ fn with_queues() -> World {
     world
 }
 
-/// The transaction that has begun, and the body of its message.
+/// Returns the started transaction and the body of its message.
 fn begun(answer: Result<Answer, Refusal>) -> (GlobalId, String) {
     match answer {
         Ok(Answer::Begun { id, received, .. }) => (id, String::from_utf8(received.message.body.to_vec()).unwrap()),

@@ -50,7 +50,8 @@ fn p2_what_an_older_epoch_proposed_is_without_effect() {
     world.check();
 }
 
-/// A member may take the leadership again before the epoch of the first one has begun. The later one in the log serves (P2).
+/// A member may become leader again before its first epoch has started. The leadership that is later in the log serves
+/// requests (P2).
 #[test]
 fn p2_the_second_of_two_leaderships_in_a_row_serves() {
     for followed_between in [false, true] {

@@ -93,7 +93,7 @@ fn an_attach_in_flight_is_answered_when_the_leadership_ends() {
     );
 }
 
-/// It recovers them in pages, and never those of others (D9).
+/// A coordinator recovers its branches in pages, and never sees those of other coordinators (D9).
 #[test]
 fn d9_a_coordinator_recovers_its_own_branches_after_a_crash() {
     let mut world = World::new();

@@ -216,7 +216,8 @@ fn p16_a_forced_decision_names_the_message() {
     assert!(view.suggestion.contains(&received), "{}", view.suggestion);
 }
 
-/// Recovery needs no application (D9). It finds the delegated transaction and asks the database, whatever the store lost.
+/// Recovery needs no application (D9). The coordinator finds the delegated transaction and queries the database,
+/// whatever the store lost.
 #[test]
 fn d9_recovery_asks_the_database_by_itself() {
     let writes = delegated().0.node.store().unflushed();

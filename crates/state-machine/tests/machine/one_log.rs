@@ -74,7 +74,7 @@ fn a_transaction_that_ends_well_leaves_no_names() {
     assert_eq!(stored_names(&world), 0);
 }
 
-/// A transaction has received an order and is committed. Its database has not answered yet.
+/// Sets up a committed transaction that has received an order. Its database has not responded yet.
 fn decided() -> (World, GlobalId) {
     let mut world = World::new();
     world.create("orders");

@@ -123,7 +123,8 @@ fn s9_nobody_ends_a_branch_of_the_servers_own_coordinator() {
     assert_eq!(world.get_as(ann, Request::Queue(rollback)), Err(Refusal::OtherUsers));
 }
 
-/// An import goes on under its name when the first user is made, and no user takes the administrator's later one over (S11).
+/// An import continues under its producer name when the first user is created, and no user takes over a stream that the
+/// administrator starts later (S11).
 #[test]
 fn s11_an_administrators_stream_is_not_taken_over() {
     let mut world = World::new();

@@ -43,14 +43,14 @@ struct Oracle {
     openers: BTreeMap<u64, (u64, QueueId)>,
     /// Requests in flight that end a branch.
     deciding: BTreeMap<u64, Xid>,
-    /// The branch that each message was handed to last.
+    /// The branch to which each message was last dispatched.
     held: BTreeMap<MessageKey, Xid>,
     consumed: BTreeSet<MessageId>,
-    /// Handed to receives in transactions of their own.
+    /// Messages dispatched to receives outside a branch.
     delivered: BTreeSet<MessageId>,
-    /// The connections that certainly are exclusive readers, with the time at which they became it.
+    /// The connections that are known to be exclusive readers, with the time when each became one.
     readers: BTreeMap<QueueId, (u64, Timestamp)>,
-    /// Results that the manager has not heard of yet, in the order of the log.
+    /// Results that are not reported to the leader yet, in log order.
     unreported: VecDeque<(handfast_queue::leader::Proposal, Result<Done, handfast_queue::Refused>)>,
 }
 
@@ -298,7 +298,7 @@ impl Oracle {
         self.world.manager.is_active(xid) || self.world.state.is_prepared(xid) || decided
     }
 
-    /// Checks that no earlier message could have been received. Not if a purge or an untold result may hide one.
+    /// Checks that no earlier message was receivable, unless a purge or an unreported result could hide one.
     fn first_of_its_queue(&self, key: &MessageKey, to: &Xid) {
         if self.purges.values().any(|queue| *queue == key.queue) || !self.unreported.is_empty() {
             return;

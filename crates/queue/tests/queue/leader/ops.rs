@@ -60,7 +60,7 @@ pub enum Op {
         queue: usize,
         wait: u64,
     },
-    /// Sends the first so many dead letters back.
+    /// Returns the first dead letters to their queues, up to the given count.
     Return {
         count: usize,
     },
@@ -82,7 +82,7 @@ pub enum Op {
     Apply {
         count: usize,
     },
-    /// Applies commands without telling the manager yet.
+    /// Applies commands without reporting the results to the leader yet.
     ApplyAhead {
         count: usize,
     },

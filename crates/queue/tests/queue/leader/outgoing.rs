@@ -30,7 +30,7 @@ fn commit(world: &mut World, ordinal: u64, hold: bool) {
     world.apply_command(Command::Commit { xid: xid(&ordinal.to_string()), work, hold }).unwrap();
 }
 
-/// Ordinals of the messages that can leave now.
+/// Returns the ordinals of the messages that can be forwarded now.
 fn leaving(world: &World) -> Vec<u64> {
     let band = 4;
     let departing = world.state.departing(&world.store, QUEUE, band, 0, (10, 1 << 20)).unwrap();

@@ -216,7 +216,7 @@ fn show_ids(ids: &[MessageId]) -> String {
     format!("[{}]", ids.join(" "))
 }
 
-/// Xids of scripts are words; the manager's own end with an ordinal.
+/// Scripts use words as xids. The leader's internal xids end with an ordinal.
 fn show_xid(xid: &Xid) -> String {
     match std::str::from_utf8(xid.gtrid.as_bytes()) {
         Ok(word) if xid.format_id == 1 => word.to_owned(),

@@ -59,7 +59,7 @@ impl World {
         self.work(|manager, state, store, out| manager.step(state, store, now, event, out).unwrap())
     }
 
-    /// Runs any call on the manager. The commands that it proposes join the line.
+    /// Runs a call on the leader, and queues the commands that it proposes.
     pub fn work<T>(
         &mut self,
         work: impl FnOnce(&mut Manager, &State, &MemStore, &mut Vec<Action>) -> T,
@@ -79,7 +79,7 @@ impl World {
         self.in_flight.len()
     }
 
-    /// The next command as it stands in line.
+    /// Returns the oldest queued command.
     pub fn next_command(&self) -> Option<&Command> {
         self.in_flight.front().map(|(_, command)| command)
     }
@@ -88,7 +88,7 @@ impl World {
         self.in_flight.iter().map(|(_, command)| command)
     }
 
-    /// Applies the oldest command without telling the manager.
+    /// Applies the oldest command without reporting the result to the leader.
     pub fn apply(&mut self) -> Option<(Proposal, Result<Done, Refused>)> {
         let (proposal, command) = self.in_flight.pop_front()?;
         Some((proposal, self.apply_command(command)))

@@ -29,7 +29,7 @@ pub struct ModelMessage {
 }
 
 impl ModelMessage {
-    /// The time under which the index has it: it expires then, or is due in `+later`.
+    /// Returns the message's time in the time index: when it expires, or when it is due in `+later`.
     fn time(&self) -> Option<Timestamp> {
         if self.key.queue.part().is_some() {
             return self.more.retry_at.or(self.more.deliver_at);
@@ -70,7 +70,7 @@ pub struct Producer {
     pub results: Vec<Result<MessageId, Refused>>,
 }
 
-/// The first send under an id.
+/// The first send with an idempotency key.
 #[derive(Debug, Clone)]
 pub struct FirstSend {
     pub sent_at: Timestamp,

@@ -79,7 +79,7 @@ impl Model {
         Done::Committed(places)
     }
 
-    /// Failed messages wait elsewhere for their next attempt.
+    /// Moves failed messages to `+later` until their next attempt.
     pub fn set_aside(&mut self, keys: &[MessageKey]) -> Done {
         let mut left = Vec::new();
         for key in keys.iter().filter(|key| key.queue.part().is_none() && key.queue != QueueId::DEAD_LETTER) {

@@ -88,7 +88,7 @@ pub struct Draw {
     stage: Option<u8>,
 }
 
-/// Draws the fresh ordinals that log entries need.
+/// Allocates the ordinals that log entries need.
 #[derive(Debug, Default)]
 pub struct Drawer {
     ordinal: u64,

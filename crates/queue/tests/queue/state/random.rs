@@ -15,7 +15,7 @@ use crate::state::model::Model;
 use crate::state::ops::{Drawer, Op, ops};
 use crate::state::world::{Entry, World, dump, replay};
 
-/// Runs a history on both, and compares after every log entry.
+/// Runs a history on the state and the model, and compares them after every log entry.
 fn run(ops: &[Op]) -> World {
     let mut world = World::new();
     let mut model = Model { now: world.now, ..Model::default() };

@@ -17,11 +17,11 @@ struct Fixture {
     /// In orders: free; locked by the prepared branch 1.
     free: MessageKey,
     locked: MessageKey,
-    /// In going.
+    /// In the queue `going`.
     left: MessageKey,
     /// In shipments, held by branch 2.
     held: MessageKey,
-    /// In the dead-letter queue: from orders; from going.
+    /// In the dead-letter queue: one from `orders`, and one from `going`.
     dead: MessageKey,
     dead_of_going: MessageKey,
 }

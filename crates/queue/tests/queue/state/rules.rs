@@ -108,7 +108,7 @@ fn p17_a_purge_waits_for_locked_messages_and_a_commit_is_before_it() {
     // These messages were marked for purging, but their receive commits first.
     world.apply(Command::Commit { xid: xid(3), work: receives(vec![active]), hold: false }).unwrap();
     world.apply(Command::CommitPrepared { xid: xid(1), hold: false }).unwrap();
-    // These are let go and therefore purged: one by phase two, one by a failed receive, whatever its cause.
+    // These messages are unlocked and therefore purged: one by phase two, and one by a failed receive of any cause.
     assert_eq!(world.apply(Command::RollbackPrepared { xid: xid(2) }), Ok(Done::RolledBack(vec![])));
     let returned = world.apply(Command::Return { messages: vec![held_back], blame: failed("no") });
     assert_eq!(returned, Ok(Done::Removed(vec![held_back])));
@@ -190,8 +190,8 @@ fn p22_attempts_count_what_the_message_caused_and_end_in_one_record() {
     assert_eq!(stored.arrived_at, Timestamp(1_000));
     assert_eq!(world.keys(orders), []);
 
-    // The message becomes a dead letter in one record (G5): a crash before it leaves the living message, a crash after
-    // it the dead letter.
+    // Dead-lettering takes one record (G5). A crash before it leaves the original message, and a crash after it leaves
+    // the dead letter.
     let unflushed = world.store.unflushed();
     for (kept, living, dead) in [(unflushed - 1, 1, 0), (unflushed, 0, 1)] {
         let store = world.store.crashed(kept);

@@ -90,7 +90,7 @@ fn p24_a_refusal_is_a_result_and_the_stream_goes_on() {
     let place = |world: &World| world.state.producer(&ProducerName::new("import").unwrap());
     assert_eq!(place(&world), Some(ProducerPlace { epoch: 1, next: 3, mark: MARK_OF_REFUSED }));
 
-    // A staged body that a restart dropped is no fault of the message: the same sequence is sent again.
+    // A staged body lost in a restart is not the message's fault, so the same sequence is sent again.
     assert_eq!(world.apply(produce(3, vec![apart(orders, 4, 70, 5)])), Err(Refused::StageGone));
     world.apply(Command::StageBody { body: BodyId(71), part: 0, bytes: Bytes::from_static(b"whole") }).unwrap();
     assert!(matches!(world.apply(produce(3, vec![apart(orders, 5, 71, 5)])), Ok(Done::Sent(_))));
@@ -170,7 +170,7 @@ fn s11_a_stream_from_before_there_were_users_is_taken_over_once() {
     assert_eq!(world.apply(as_user(16, 0, batch(orders, 90..93))), Ok(Done::Repeated(ids(10..13))));
     world.apply(as_user(16, 3, batch(orders, 20..21))).unwrap();
     assert_eq!(world.apply(as_user(16, 2, batch(orders, 90..92))), Ok(Done::Repeated([12, 20].map(id).to_vec())));
-    // Now it belongs to that user. Others begin streams of their own.
+    // The name now belongs to that user. Other users start their own streams.
     assert_eq!(world.state.producer(&import), None);
     let unknown = Err(Refused::ProducerUnknown { producer: "import".to_owned() });
     assert_eq!(world.apply(as_user(17, 4, batch(orders, 30..31))), unknown);
