@@ -1,0 +1,68 @@
+//! Inspecting, returning and discarding dead letters.
+
+use handfast_protocol::MessageId;
+use handfast_wire::v1;
+
+use super::{QueueMoved, or_older};
+use crate::body;
+use crate::error::RequestError;
+use crate::handfast::Handfast;
+use crate::message::Received;
+use crate::receive::received;
+use crate::session::{Answer, Ask, expect_answer};
+use crate::view::DeadLetterGroups;
+
+const OLDER_THAN_GROUPS: &str = "this server is too old for dead-letter groups; upgrade the server";
+
+impl Handfast {
+    /// Returns a dead letter, including its body.
+    pub async fn dead_letter(&self, id: MessageId) -> Result<Received, RequestError> {
+        let answer = self.session.ask(Ask::ShowDeadLetter(v1::ShowDeadLetter { id: id.to_string() })).await?;
+        let (body, length, mut wire) = match answer {
+            Answer::Received(wire) => (wire.apart_body, wire.body_length, *wire),
+            answer => {
+                let peeked = expect_answer!(self.session, answer, Peeked, "show dead letter")?;
+                let wire = self.only(peeked.messages, "messages")?;
+                (wire.apart_body, wire.body_length, wire)
+            }
+        };
+        if body != 0 {
+            wire.body = body::read(&self.session, body, length).await?;
+        }
+        received(wire).map_err(|malformed| self.session.unreadable(malformed))
+    }
+
+    /// Atomically returns dead letters to their original queues, or to the queue `to` if it is given.
+    pub async fn return_dead_letters(&self, ids: &[MessageId], to: Option<&str>) -> Result<(), RequestError> {
+        let ids = ids.iter().map(MessageId::to_string).collect();
+        let ask = v1::ReturnDeadLetters { ids, to: to.map(str::to_owned) };
+        self.done(Ask::ReturnDeadLetters(ask)).await
+    }
+
+    /// Lists the dead letters, grouped by original queue, reason and error text. Numbers in the error text are ignored.
+    pub async fn dead_letter_groups(&self) -> Result<DeadLetterGroups, RequestError> {
+        let ask = Ask::ListDeadLetterGroups(v1::ListDeadLetterGroups {});
+        let answer = self.session.ask(ask).await.map_err(|error| or_older(error, OLDER_THAN_GROUPS))?;
+        let found = expect_answer!(self.session, answer, DeadLetterGroups, "list dead letter groups")?;
+        found.try_into().map_err(|malformed| self.session.unreadable(malformed))
+    }
+
+    /// Returns all dead letters of a group to their original queue, or to the queue `to` if it is given. After a
+    /// failure, call this again to return the rest of the group.
+    pub async fn return_dead_letter_group(&self, group: &str, to: Option<&str>) -> Result<QueueMoved, RequestError> {
+        self.end_group(v1::EndDeadLetterGroup { group: group.to_owned(), to: to.map(str::to_owned), discard: false })
+            .await
+    }
+
+    /// Permanently deletes all dead letters of a group.
+    pub async fn discard_dead_letter_group(&self, group: &str) -> Result<QueueMoved, RequestError> {
+        self.end_group(v1::EndDeadLetterGroup { group: group.to_owned(), to: None, discard: true }).await
+    }
+
+    async fn end_group(&self, end: v1::EndDeadLetterGroup) -> Result<QueueMoved, RequestError> {
+        let answer = self.session.ask(Ask::EndDeadLetterGroup(end)).await;
+        let answer = answer.map_err(|error| or_older(error, OLDER_THAN_GROUPS))?;
+        let v1::Moved { moved, held } = expect_answer!(self.session, answer, Moved, "end dead letter group")?;
+        Ok(QueueMoved { moved, held })
+    }
+}

@@ -1,0 +1,100 @@
+//! Creating, configuring, purging and deleting queues.
+
+use handfast_protocol::{Settings, SettingsInForce};
+use handfast_wire::v1;
+
+use super::or_older;
+use crate::error::RequestError;
+use crate::handfast::Handfast;
+use crate::session::{Ask, expect_answer};
+use crate::view::QueueView;
+
+/// The basic settings of a new queue. `None` selects the server's default.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct QueueSettings {
+    /// The number of failed attempts after which a message is dead-lettered.
+    pub max_attempts: Option<u32>,
+    /// The number of abandoned deliveries after which a message is dead-lettered.
+    pub max_abandoned: Option<u32>,
+}
+
+/// What happens to the messages of a queue that is deleted or purged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fate {
+    Discard,
+    DeadLetter,
+}
+
+/// The result of moving messages between queues.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueMoved {
+    pub moved: u64,
+    /// The number of messages that were not moved, usually because a transaction has locked them.
+    pub held: u64,
+}
+
+pub(crate) const OLDER_THAN_MOVES: &str = "this server is too old to move messages; upgrade the server";
+
+impl Handfast {
+    pub async fn create_queue(&self, name: &str, settings: QueueSettings) -> Result<(), RequestError> {
+        let settings = v1::QueueSettings { max_attempts: settings.max_attempts, max_abandoned: settings.max_abandoned };
+        self.done(Ask::CreateQueue(v1::CreateQueue { name: name.to_owned(), settings: Some(settings) })).await
+    }
+
+    /// Creates a queue. Settings that are not given take their defaults.
+    pub async fn create_queue_with(&self, name: &str, settings: Settings) -> Result<(), RequestError> {
+        if let Ok(all) = SettingsInForce::default().changed(&settings)
+            && all == SettingsInForce::allowing(all.max_attempts, all.max_abandoned)
+        {
+            // An older server can do this too.
+            let (max_attempts, max_abandoned) = (Some(all.max_attempts), Some(all.max_abandoned));
+            return self.create_queue(name, QueueSettings { max_attempts, max_abandoned }).await;
+        }
+        self.change_queue(name, &settings, true).await
+    }
+
+    /// Changes the given settings of a queue and leaves the others unchanged.
+    pub async fn set_queue(&self, name: &str, settings: Settings) -> Result<(), RequestError> {
+        self.change_queue(name, &settings, false).await
+    }
+
+    async fn change_queue(&self, name: &str, settings: &Settings, create: bool) -> Result<(), RequestError> {
+        let ask = v1::SetQueue { name: name.to_owned(), settings: v1::Setting::all(settings), create };
+        let older = "this server is too old for these settings; upgrade the server, or omit them";
+        self.done(Ask::SetQueue(ask)).await.map_err(|error| or_older(error, older))
+    }
+
+    pub async fn delete_queue(&self, name: &str, fate: Fate) -> Result<(), RequestError> {
+        self.delete_queue_and_journal(name, fate, false).await
+    }
+
+    /// Deletes a queue and, if `journal` is true, the messages in its journal. Otherwise the request fails unless the
+    /// journal is empty.
+    pub async fn delete_queue_and_journal(&self, name: &str, fate: Fate, journal: bool) -> Result<(), RequestError> {
+        let ask = v1::DeleteQueue { name: name.to_owned(), discard: fate == Fate::Discard, journal };
+        self.done(Ask::DeleteQueue(ask)).await
+    }
+
+    /// Removes the messages that are currently in the queue, and returns how many were removed.
+    pub async fn purge_queue(&self, name: &str, fate: Fate) -> Result<u64, RequestError> {
+        let ask = v1::PurgeQueue { name: name.to_owned(), to_dead_letter: fate == Fate::DeadLetter };
+        let answer = self.session.ask(Ask::PurgeQueue(ask)).await?;
+        expect_answer!(self.session, answer, Purged, "purge queue").map(|purged| purged.removed)
+    }
+
+    pub async fn queues(&self) -> Result<Vec<QueueView>, RequestError> {
+        self.queue_views(Ask::ListQueues(v1::ListQueues {})).await
+    }
+
+    pub async fn queue(&self, name: &str) -> Result<QueueView, RequestError> {
+        let views = self.queue_views(Ask::ShowQueue(v1::ShowQueue { name: name.to_owned() })).await?;
+        self.only(views, "queues")
+    }
+
+    async fn queue_views(&self, ask: Ask) -> Result<Vec<QueueView>, RequestError> {
+        let answer = self.session.ask(ask).await?;
+        let found = expect_answer!(self.session, answer, Queues, "show queues")?;
+        Ok(found.queues.into_iter().map(QueueView::from).collect())
+    }
+}

@@ -1,0 +1,57 @@
+//! Registering, testing and removing resources.
+
+use handfast_protocol::ResourceKind;
+use handfast_wire::v1;
+
+use crate::error::RequestError;
+use crate::handfast::Handfast;
+use crate::new_resource::NewResource;
+use crate::session::{Ask, expect_answer};
+use crate::view::{Finding, ResourceView};
+
+impl Handfast {
+    /// Registers a resource and creates its tables. The address must not contain a password.
+    pub async fn add_resource(&self, name: &str, kind: ResourceKind, address: &str) -> Result<(), RequestError> {
+        self.register_resource(name, kind, address).await.map(drop)
+    }
+
+    /// Like [`Self::add_resource`], but also returns human-readable notes for the resource's owner.
+    pub async fn register_resource(
+        &self,
+        name: &str,
+        kind: ResourceKind,
+        address: &str,
+    ) -> Result<Vec<String>, RequestError> {
+        self.add_resource_with(NewResource::new(name, kind, address)).await
+    }
+
+    /// Like [`Self::register_resource`], with additional settings.
+    pub async fn add_resource_with(&self, resource: NewResource) -> Result<Vec<String>, RequestError> {
+        let answer = self.session.ask(Ask::AddResource(resource.into())).await?;
+        expect_answer!(self.session, answer, Done, "add resource").map(|done| done.notes)
+    }
+
+    pub async fn remove_resource(&self, name: &str) -> Result<(), RequestError> {
+        self.done(Ask::RemoveResource(v1::RemoveResource { name: name.to_owned() })).await
+    }
+
+    pub async fn resources(&self) -> Result<Vec<ResourceView>, RequestError> {
+        let answer = self.session.ask(Ask::ListResources(v1::ListResources {})).await?;
+        let found = expect_answer!(self.session, answer, Resources, "list resources")?;
+        let views = found.resources.into_iter().map(ResourceView::try_from).collect::<Result<Vec<_>, _>>();
+        views.map_err(|malformed| self.session.unreadable(malformed))
+    }
+
+    /// Checks a resource's configuration and returns one finding per check.
+    pub async fn test_resource(&self, name: &str) -> Result<Vec<Finding>, RequestError> {
+        let answer = self.session.ask(Ask::TestResource(v1::TestResource { name: name.to_owned() })).await?;
+        let found = expect_answer!(self.session, answer, Findings, "test resource")?;
+        Ok(found.findings.into_iter().map(Finding::from).collect())
+    }
+
+    /// Confirms that no other server uses the resource under this server's identity, which allows recovery to run
+    /// there.
+    pub async fn adopt_resource(&self, name: &str) -> Result<(), RequestError> {
+        self.done(Ask::AdoptResource(v1::AdoptResource { name: name.to_owned() })).await
+    }
+}

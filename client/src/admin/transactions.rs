@@ -1,0 +1,119 @@
+//! Listing transactions and resolving them manually.
+
+use handfast_protocol::{GlobalId, Outcome, Xid};
+use handfast_wire::v1;
+
+use crate::error::RequestError;
+use crate::handfast::Handfast;
+use crate::outcome::{KnownOutcome, known};
+use crate::session::{Answer, Ask, expect_answer};
+use crate::view::{BranchView, TransactionView};
+
+/// Which transactions to list.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct TransactionFilter {
+    /// List only transactions that are waiting for a resource or an operator.
+    pub in_doubt: bool,
+    /// Start the page after this transaction.
+    pub after: Option<GlobalId>,
+    /// The maximum number of transactions to list. Zero selects the server's largest page.
+    pub limit: u32,
+}
+
+/// Whether an operator may resolve a transaction without its database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Force {
+    /// The server checks the database first, and the outcome recorded there takes precedence.
+    No,
+    /// The database is permanently lost, so the operator's decision applies. The outcome is recorded as heuristic.
+    ResourceIsGone,
+}
+
+/// The result of an operator's decision.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Resolution {
+    outcome: KnownOutcome,
+    untold: Vec<BranchView>,
+}
+
+impl Resolution {
+    pub fn outcome(&self) -> &KnownOutcome {
+        &self.outcome
+    }
+
+    /// Returns the branches that have not received the decision, because their resource is unreachable or was given up.
+    pub fn untold(&self) -> &[BranchView] {
+        &self.untold
+    }
+}
+
+impl Handfast {
+    pub async fn transactions(&self, filter: TransactionFilter) -> Result<Vec<TransactionView>, RequestError> {
+        let after = filter.after.map(|id| id.to_string()).unwrap_or_default();
+        let ask = v1::ListTransactions { in_doubt: filter.in_doubt, after, limit: filter.limit };
+        self.transaction_views(Ask::ListTransactions(ask)).await
+    }
+
+    /// Lists one page of the branches prepared on this server for other coordinators. `after` is the last branch of the
+    /// previous page.
+    pub async fn foreign_transactions(
+        &self,
+        after: Option<&Xid>,
+        limit: u32,
+    ) -> Result<Vec<TransactionView>, RequestError> {
+        let ask = v1::ListForeignBranches { after: after.map(v1::Xid::from), limit };
+        self.transaction_views(Ask::ListForeignBranches(ask)).await
+    }
+
+    pub async fn transaction(&self, id: GlobalId) -> Result<TransactionView, RequestError> {
+        let ask = Ask::ShowTransaction(v1::ShowTransaction { gtrid: id.to_string() });
+        let views = self.transaction_views(ask).await?;
+        self.only(views, "transactions")
+    }
+
+    /// Commits or rolls back a transaction manually, and returns its actual outcome.
+    pub async fn resolve_transaction(
+        &self,
+        id: GlobalId,
+        outcome: Outcome,
+        force: Force,
+    ) -> Result<KnownOutcome, RequestError> {
+        self.resolve(id, outcome, force).await.map(|resolution| resolution.outcome)
+    }
+
+    /// Like [`Self::resolve_transaction`], but also returns the branches that have not received the decision.
+    pub async fn resolve(&self, id: GlobalId, outcome: Outcome, force: Force) -> Result<Resolution, RequestError> {
+        let ask = v1::ResolveTransaction {
+            gtrid: id.to_string(),
+            commit: outcome == Outcome::Committed,
+            force: force == Force::ResourceIsGone,
+        };
+        match self.session.ask(Ask::ResolveTransaction(ask)).await? {
+            // Done as asked.
+            Answer::Done(_) => {
+                let outcome = match outcome {
+                    Outcome::Committed => KnownOutcome::Committed,
+                    Outcome::RolledBack => KnownOutcome::RolledBack { reason: String::new() },
+                };
+                Ok(Resolution { outcome, untold: Vec::new() })
+            }
+            answer => {
+                let found = expect_answer!(self.session, answer, Outcome, "resolve transaction")?;
+                let outcome = known(&found);
+                Ok(Resolution { outcome, untold: found.untold.into_iter().map(BranchView::from).collect() })
+            }
+        }
+    }
+
+    /// Acknowledges a heuristic outcome, so that the server can discard its record.
+    pub async fn forget_transaction(&self, id: GlobalId) -> Result<(), RequestError> {
+        self.done(Ask::ForgetTransaction(v1::ForgetTransaction { gtrid: id.to_string() })).await
+    }
+
+    async fn transaction_views(&self, ask: Ask) -> Result<Vec<TransactionView>, RequestError> {
+        let answer = self.session.ask(ask).await?;
+        let found = expect_answer!(self.session, answer, Transactions, "show transactions")?;
+        let views = found.transactions.into_iter().map(TransactionView::try_from).collect::<Result<Vec<_>, _>>();
+        views.map_err(|malformed| self.session.unreadable(malformed))
+    }
+}

@@ -1,0 +1,102 @@
+//! Queue statistics and peeked messages.
+
+use handfast_protocol::{Settings, SettingsInForce, Timestamp};
+use handfast_wire::{Malformed, v1};
+
+use crate::message::Received;
+use crate::position::QueuePosition;
+use crate::receive::received;
+
+/// A queue's settings and statistics.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct QueueView {
+    pub name: String,
+    /// The number of all messages, locked ones included.
+    pub messages: u64,
+    pub bytes: u64,
+    /// Messages that active transactions have locked.
+    pub locked: u64,
+    /// Messages that prepared transactions hold.
+    pub in_doubt: u64,
+    pub max_attempts: u32,
+    pub max_abandoned: u32,
+    pub created_at: Timestamp,
+    pub waiting_receives: u64,
+    pub has_exclusive_reader: bool,
+    /// The queue's settings, except any that this client version does not know.
+    pub settings: SettingsInForce,
+    /// When a setting was last changed.
+    pub modified_at: Timestamp,
+    /// The total number of messages that have ever arrived.
+    pub arrived: u64,
+    /// When the oldest message arrived. Set only by [`Handfast::queue`](crate::Handfast::queue).
+    pub oldest_at: Option<Timestamp>,
+    /// Whether the queue has no capacity for another message.
+    pub is_full: bool,
+    /// The number of scheduled messages, including retries more than a minute away. Not included in `messages`.
+    pub scheduled: u64,
+    /// The number of messages in the queue's journal. Not included in `messages`.
+    pub journaled: u64,
+}
+
+/// A setting that this version does not know changes nothing.
+fn settings(wire: &v1::Queue) -> SettingsInForce {
+    let settings = SettingsInForce::allowing(wire.max_attempts, wire.max_abandoned);
+    wire.settings.iter().fold(settings, |settings, setting| {
+        let change = Settings::new().set(&setting.name, &setting.value);
+        change.and_then(|change| settings.changed(&change)).unwrap_or(settings)
+    })
+}
+
+impl From<v1::Queue> for QueueView {
+    fn from(wire: v1::Queue) -> QueueView {
+        QueueView {
+            settings: settings(&wire),
+            // An older server changes no settings, and does not tell the time.
+            modified_at: Timestamp(wire.modified_at_ms.max(wire.created_at_ms)),
+            arrived: wire.arrived,
+            oldest_at: wire.oldest_at_ms.map(Timestamp),
+            is_full: wire.full,
+            scheduled: wire.scheduled,
+            journaled: wire.journaled,
+            name: wire.name,
+            messages: wire.messages,
+            bytes: wire.bytes,
+            locked: wire.locked,
+            in_doubt: wire.in_doubt,
+            max_attempts: wire.max_attempts,
+            max_abandoned: wire.max_abandoned,
+            created_at: Timestamp(wire.created_at_ms),
+            waiting_receives: wire.waiting_receives,
+            has_exclusive_reader: wire.exclusive_reader,
+        }
+    }
+}
+
+/// A message returned by a peek. It remains in its queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PeekedMessage {
+    pub place: QueuePosition,
+    /// The message, with its body truncated to the requested length. A separately stored body is empty here; see
+    /// [`Handfast::peeked_body`](crate::Handfast::peeked_body).
+    pub message: Received,
+    /// The length of the whole body.
+    pub body_length: u64,
+    /// The transaction that has locked the message. Locked messages are listed only with
+    /// [`PeekOptions::held`](crate::PeekOptions::held).
+    pub held_by: Option<String>,
+    pub(crate) apart_body: u64,
+}
+
+impl TryFrom<v1::Received> for PeekedMessage {
+    type Error = Malformed;
+
+    fn try_from(wire: v1::Received) -> Result<PeekedMessage, Malformed> {
+        let place = QueuePosition(wire.key.ok_or(Malformed::Missing("key"))?);
+        let (body_length, apart_body) = (wire.body_length, wire.apart_body);
+        // Inline bodies need no length of their own.
+        let body_length = body_length.max(wire.body.len() as u64);
+        let held_by = Some(wire.held_by.clone()).filter(|xid| !xid.is_empty());
+        Ok(PeekedMessage { place, message: received(wire)?, body_length, held_by, apart_body })
+    }
+}

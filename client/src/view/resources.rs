@@ -1,0 +1,39 @@
+//! Resource status and configuration checks.
+
+use handfast_protocol::Resource;
+use handfast_wire::{Malformed, v1};
+
+/// The result of one check by [`Handfast::test_resource`](crate::Handfast::test_resource).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Finding {
+    pub is_ok: bool,
+    pub what: String,
+    /// Advice on how to solve the problem; empty if there is none.
+    pub remedy: String,
+}
+
+impl From<v1::Finding> for Finding {
+    fn from(wire: v1::Finding) -> Finding {
+        Finding { is_ok: wire.ok, what: wire.what, remedy: wire.remedy }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ResourceView {
+    pub resource: Resource,
+    /// Whether recovery and commits may use the resource.
+    pub is_attached: bool,
+    /// The reason why it is not attached, with the remedy; empty if it is attached.
+    pub problem: String,
+    /// The number of transactions that are in doubt there.
+    pub in_doubt: u64,
+}
+
+impl TryFrom<v1::ResourceState> for ResourceView {
+    type Error = Malformed;
+
+    fn try_from(wire: v1::ResourceState) -> Result<ResourceView, Malformed> {
+        let resource = wire.resource.ok_or(Malformed::Missing("resource"))?.try_into()?;
+        Ok(ResourceView { resource, is_attached: wire.attached, problem: wire.problem, in_doubt: wire.in_doubt })
+    }
+}

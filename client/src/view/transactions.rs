@@ -1,0 +1,58 @@
+//! Transactions and their branches.
+
+use std::time::Duration;
+
+use handfast_protocol::{Heuristic, Timestamp, Xid};
+use handfast_wire::{Malformed, v1};
+
+/// A branch as the coordinator knows it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BranchView {
+    pub resource: String,
+    pub state: String,
+    /// The last failure to reach the resource; empty if there was none.
+    pub error: String,
+    pub heuristic: Option<Heuristic>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TransactionView {
+    pub gtrid: String,
+    pub state: String,
+    /// Empty until the transaction has an outcome.
+    pub outcome: String,
+    /// When the transaction began. Like `age`, this is `None` once it has ended, because only the outcome is retained.
+    pub began_at: Option<Timestamp>,
+    pub age: Option<Duration>,
+    pub branches: Vec<BranchView>,
+    /// Advice for the operator, with its consequences; empty if nothing needs to be done.
+    pub suggestion: String,
+    /// The xid of the local branch, if the transaction belongs to another coordinator.
+    pub foreign: Option<Xid>,
+    /// The transaction's steps in order, since the server last started.
+    pub steps: Vec<(Timestamp, String)>,
+}
+
+impl From<v1::TransactionBranch> for BranchView {
+    fn from(wire: v1::TransactionBranch) -> BranchView {
+        BranchView { heuristic: wire.heuristic().into(), resource: wire.resource, state: wire.state, error: wire.error }
+    }
+}
+
+impl TryFrom<v1::TransactionState> for TransactionView {
+    type Error = Malformed;
+
+    fn try_from(wire: v1::TransactionState) -> Result<TransactionView, Malformed> {
+        Ok(TransactionView {
+            gtrid: wire.gtrid,
+            state: wire.state,
+            outcome: wire.outcome,
+            began_at: wire.began_at_ms.map(Timestamp),
+            age: wire.age_ms.map(Duration::from_millis),
+            branches: wire.branches.into_iter().map(BranchView::from).collect(),
+            suggestion: wire.suggestion,
+            foreign: wire.foreign.map(Xid::try_from).transpose()?,
+            steps: wire.steps.into_iter().map(|step| (Timestamp(step.at_ms), step.step)).collect(),
+        })
+    }
+}
