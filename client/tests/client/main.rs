@@ -4,6 +4,7 @@
 
 mod combined;
 mod exports;
+mod peek;
 mod postgres;
 mod scripted;
 mod sender;

@@ -1,0 +1,41 @@
+//! Tests of paging backwards through a queue.
+
+use handfast_client::{Handfast, QueuePosition, RefusalCode, RequestError};
+use handfast_wire::{Malformed, v1};
+
+use crate::scripted::{Answer, Ask, ScriptedServer, received};
+
+#[tokio::test]
+async fn peek_before_returns_the_previous_page_in_delivery_order() {
+    let mut server = ScriptedServer::start().await;
+    let handfast = Handfast::connect(&server.url()).await.unwrap();
+    let mut peer = server.accept().await;
+    let script = async {
+        let (id, request) = peer.next().await;
+        let Ask::PeekBack(peek) = request else { panic!("{request:?}") };
+        assert_eq!((peek.queue.as_str(), peek.limit, peek.body_bytes, peek.held), ("orders", 2, 16, false));
+        assert_eq!(peek.before.map(|key| (key.band, key.sequence)), Some((4, 17)));
+        let messages = vec![received("orders", 15, "first"), received("orders", 16, "second")];
+        peer.answer(id, Answer::Peeked(v1::Peeked { messages })).await;
+    };
+    let position: QueuePosition = "3.17".parse().unwrap();
+    let (page, ()) = tokio::join!(handfast.peek_before("orders", position, 2, 16), script);
+    let page = page.unwrap();
+    let positions: Vec<_> = page.iter().map(|peeked| peeked.place.to_string()).collect();
+    assert_eq!(positions, ["3.15", "3.16"]);
+    assert_eq!(page[0].message.body, "first");
+}
+
+#[tokio::test]
+async fn peek_before_reports_a_server_that_is_too_old() {
+    let mut server = ScriptedServer::start().await;
+    let handfast = Handfast::connect(&server.url()).await.unwrap();
+    let mut peer = server.accept().await;
+    let script = async {
+        let (id, _) = peer.next().await;
+        peer.refuse(id, RefusalCode::Invalid, &Malformed::Missing("ask").to_string()).await;
+    };
+    let (page, ()) = tokio::join!(handfast.peek_before("orders", "3.17".parse().unwrap(), 2, 0), script);
+    let Err(RequestError::Refused(refused)) = page else { panic!("{page:?}") };
+    assert!(refused.text.contains("too old to peek backwards"), "{}", refused.text);
+}
