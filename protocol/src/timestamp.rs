@@ -4,6 +4,12 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use time::{Date, Month, OffsetDateTime};
+
+/// The Gregorian calendar repeats every 400 years, which are exactly 146,097 days.
+const CYCLE_YEARS: u64 = 400;
+const CYCLE_MILLIS: u64 = 146_097 * 86_400_000;
+
 /// Milliseconds since 1970-01-01T00:00:00Z. Time enters the cores only as a value of this type (P4).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Timestamp(pub u64);
@@ -29,11 +35,12 @@ impl Timestamp {
 /// RFC 3339 in UTC with milliseconds, the form that JSON output and logs show.
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let days = self.0 / 86_400_000;
-        let millis = self.0 % 86_400_000;
-        let (year, month, day) = civil_from_days(days);
-        let (hour, minute) = (millis / 3_600_000, millis / 60_000 % 60);
-        let (second, milli) = (millis / 1000 % 60, millis % 1000);
+        // `time` stops at the year 9999, so convert only the remainder of a calendar cycle and add the full cycles back.
+        let (cycles, rest) = (self.0 / CYCLE_MILLIS, self.0 % CYCLE_MILLIS);
+        let at = OffsetDateTime::UNIX_EPOCH + Duration::from_millis(rest);
+        let year = u64::from(at.year().unsigned_abs()) + cycles * CYCLE_YEARS;
+        let (month, day) = (u8::from(at.month()), at.day());
+        let (hour, minute, second, milli) = at.to_hms_milli();
         write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{milli:03}Z")
     }
 }
@@ -64,8 +71,11 @@ fn read(text: &str) -> Option<Timestamp> {
     let is_fraction = !fraction.is_empty() && fraction.bytes().all(|byte| byte.is_ascii_digit());
     let millis: u64 = format!("{fraction:0<3}").get(..3).filter(|_| is_fraction)?.parse().ok()?;
     let offset = offset_minutes(zone)?;
-    let days = days_from_civil(year, month, day).filter(|_| hour < 24 && minute < 60 && second < 60)?;
-    let seconds = i64::try_from(days * 86_400 + hour * 3600 + minute * 60 + second).ok()? - offset * 60;
+    let narrow = |number: u64| u8::try_from(number).ok();
+    let year = i32::try_from(year).ok().filter(|year| *year >= OffsetDateTime::UNIX_EPOCH.year())?;
+    let date = Date::from_calendar_date(year, Month::try_from(narrow(month)?).ok()?, narrow(day)?).ok()?;
+    let local = date.with_hms(narrow(hour)?, narrow(minute)?, narrow(second)?).ok()?;
+    let seconds = local.assume_utc().unix_timestamp() - offset * 60;
     Some(Timestamp(u64::try_from(seconds).ok()? * 1000 + millis))
 }
 
@@ -95,29 +105,6 @@ fn numbers<const N: usize>(text: &str, separator: char, widths: [usize; N]) -> O
     parts.next().is_none().then_some(found)
 }
 
-/// The days from 1970-01-01 to a date. `None`: there is no such date, or it lies before.
-fn days_from_civil(year: u64, month: u64, day: u64) -> Option<u64> {
-    let shifted_month = (month + 9) % 12;
-    let shifted_year = year.checked_sub(u64::from(month <= 2))?;
-    let day_of_year = (153 * shifted_month + 2) / 5 + day.checked_sub(1)?;
-    let days = 365 * shifted_year + shifted_year / 4 - shifted_year / 100 + shifted_year / 400 + day_of_year;
-    let days = days.checked_sub(719_468).filter(|_| (1..=12).contains(&month))?;
-    (civil_from_days(days) == (year, month, day)).then_some(days)
-}
-
-/// The Gregorian date of a day counted from 1970-01-01, by eras of 400 years that begin on 1 March.
-fn civil_from_days(days: u64) -> (u64, u64, u64) {
-    let shifted = days + 719_468;
-    let (era, day_of_era) = (shifted / 146_097, shifted % 146_097);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted_month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * shifted_month + 2) / 5 + 1;
-    let month = if shifted_month < 10 { shifted_month + 3 } else { shifted_month - 9 };
-    let year = year_of_era + era * 400 + u64::from(month <= 2);
-    (year, month, day)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -129,11 +116,18 @@ mod tests {
             (951_782_400_000, "2000-02-29T00:00:00.000Z"),
             (1_709_164_799_999, "2024-02-28T23:59:59.999Z"),
             (4_102_444_800_001, "2100-01-01T00:00:00.001Z"),
+            (253_402_300_799_999, "9999-12-31T23:59:59.999Z"),
         ];
         for (millis, text) in table {
             assert_eq!(Timestamp(millis).to_string(), text);
             assert_eq!(text.parse(), Ok(Timestamp(millis)));
         }
+    }
+
+    #[test]
+    fn shows_years_after_9999() {
+        assert_eq!(Timestamp(253_402_300_800_000).to_string(), "10000-01-01T00:00:00.000Z");
+        assert_eq!(Timestamp::MAX.to_string(), "584556019-04-03T14:25:51.615Z");
     }
 
     #[test]
@@ -169,6 +163,8 @@ mod tests {
             "2026-12-23T08:00 UTC+1",
             "2026-12-23T08:00U0100",
             "1969-12-31T23:59Z",
+            "1969-12-31T23:59-01:00",
+            "1970-01-01T00:00+01:00",
             "9999999-12-23T08:00Z",
             "\u{661}970-01-01T00:00Z",
         ];
