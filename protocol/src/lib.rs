@@ -35,9 +35,9 @@ pub use dead_letter::{DeadLetter, DeadLetterReason, UnknownReason};
 pub use duration::{DurationError, duration_text, parse_duration};
 pub use gauge::Gauge;
 pub use gtrid::{CoordinatorId, GlobalId, GlobalIdError, Incarnation};
-pub use message::{
-    Destination, Message, MessageId, MessageIdError, MessageInvalid, Priority, Properties, SENDER_HEADER,
-};
+#[expect(deprecated, reason = "exported for compatibility")]
+pub use message::Destination;
+pub use message::{Message, MessageId, MessageIdError, MessageInvalid, Priority, Properties, SENDER_HEADER};
 pub use outcome::{Heuristic, Outcome, PrepareVote, RollbackReason};
 pub use producer::{MARK_OF_REFUSED, ProducerName, ProducerNameError, ProducerSequence};
 pub use queue_name::{QueueName, QueueNameError, QueuePart};

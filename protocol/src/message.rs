@@ -63,8 +63,9 @@ impl Default for Priority {
     }
 }
 
-/// The destination of a message. Only queues of the same queue manager today; store and forward adds remote ones.
+/// The destination of a message. No API uses this type.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[deprecated(note = "use QueueName")]
 pub enum Destination {
     Local(QueueName),
 }
