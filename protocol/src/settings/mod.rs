@@ -92,37 +92,53 @@ macro_rules! settings {
 
 settings! {
     /// A message that has caused so many failures becomes a dead letter (P22).
-    1 max_attempts "max-attempts": Count = 5, "Failed attempts that a message itself caused, after which it is a dead letter";
+    1 max_attempts "max-attempts": Count = 5,
+        "Number of failures caused by a message before it is dead-lettered";
     /// A message becomes a dead letter when it has been abandoned so many times (P22, P103).
-    2 max_abandoned "max-abandoned": Count = 20, "Deliveries that may end with a lost consumer, a timeout or an error of unknown cause, before a message is dead-lettered";
+    2 max_abandoned "max-abandoned": Count = 20,
+        "Number of abandoned deliveries (lost consumer, timeout or unknown error) before a message is dead-lettered";
     /// The largest size of all messages of the queue together, with those that open transactions will send.
-    3 quota "quota": ByteSize = None, "Refuse messages when the queue has this size, such as 1GiB";
+    3 quota "quota": ByteSize = None,
+        "Maximum total size of the messages in the queue, such as 1GiB";
     /// The same for their number.
-    4 quota_messages "quota-messages": Amount = None, "Refuse messages when the queue has this many";
+    4 quota_messages "quota-messages": Amount = None,
+        "Maximum number of messages in the queue";
     /// The largest body that the queue takes. The server may have a smaller limit.
-    5 max_body "max-body": ByteSize = None, "Refuse messages with a larger body";
+    5 max_body "max-body": ByteSize = None,
+        "Maximum size of a message body";
     /// The delays between failed attempts (P22).
-    6 retry "retry": Delays = RetryDelays::default(), "Delays between failed attempts: 30s, 1s,10s,30s or 100ms*4..60s";
+    6 retry "retry": Delays = RetryDelays::default(),
+        "Retry delays after failed attempts: 30s, 1s,10s,30s or 100ms*4..60s";
     /// A text for people.
-    7 label "label": Text = String::new(), "A text for people";
+    7 label "label": Text = String::new(),
+        "Description of the queue";
     /// The kind of the queue's content, by which `queue list` finds it.
-    8 r#type "type": Text = String::new(), "The kind of its content, for: queue list --type";
+    8 r#type "type": Text = String::new(),
+        "Type of content in the queue, used by queue list --type";
     /// Sends are refused, receives get no message, or both.
-    9 closed "closed": Closing = Closed::None, "Refuse sends, or let receives wait: sends, receives, both or none";
+    9 closed "closed": Closing = Closed::None,
+        "Refuse sends or pause receives: sends, receives, both or none";
     /// The time to be received of messages that have none of their own and arrive from now on (Q6).
-    10 ttbr "ttbr": Span = None, "The time to be received of messages that come without one";
+    10 ttbr "ttbr": Span = None,
+        "Default time to be received, for messages that do not set their own";
     /// The queue that takes the dead letters. A letter that dies again goes to the dead-letter queue of the server (Q10).
-    11 dead_letter "dead-letter": Letters = None, "The queue that takes its dead letters; dead-letter takes those of all others";
+    11 dead_letter "dead-letter": Letters = None,
+        "Queue that receives the dead letters of this queue; dead-letter is the shared default";
     /// Received messages are kept in the journal for so long.
-    12 journal "journal": Span = None, "Keep received messages in QUEUE+journal for so long, such as 30d";
+    12 journal "journal": Span = None,
+        "How long to keep received messages in QUEUE+journal, such as 30d";
     /// The journal's largest size. The newest messages stay.
-    13 journal_quota "journal-quota": ByteSize = Some(1 << 30), "The size of the journal, above which its oldest messages go";
+    13 journal_quota "journal-quota": ByteSize = Some(1 << 30),
+        "Maximum size of the journal; the oldest messages are removed first";
     /// Added to the priority of its messages when they leave for another queue manager. The highest sum leaves first.
-    14 base_priority "base-priority": Rank = 0, "Messages for queues of a remote with a higher value leave first: -32768 to 32767";
+    14 base_priority "base-priority": Rank = 0,
+        "Forwarding priority of a remote queue, from -32768 to 32767; higher values are forwarded first";
     /// The form of another web page that may send to the queue.
-    20 form "form": PageForm = None, "The form of a web page that may send here; see: queue form";
+    20 form "form": PageForm = None,
+        "Web form that may send to this queue; see: queue form";
     /// The JSON types of the form's fields. See [`Settings::completed`] for the value that a new form gets.
-    21 form_values "form-values": FieldTypes = None, "typed: a form gives numbers, nulls and lists, as a new one does; text: only strings";
+    21 form_values "form-values": FieldTypes = None,
+        "JSON types of form fields: typed (numbers, nulls and lists; the default for new forms) or text (strings only)";
 }
 
 impl Settings {
