@@ -1,9 +1,10 @@
-//! Things that stand beside a state and are no part of it.
+//! A wrapper that excludes a field from state comparisons.
 
 use std::fmt;
 
-/// A figure for people, or something that only saves memory. It decides nothing and is not stored. States that differ in it alone are equal, and look the same
-/// when they are printed.
+/// A statistic or a memory optimization that is stored next to a state machine's state but is not part of that state.
+/// The value must not affect behavior and is not persisted. States that differ only in this value compare equal and
+/// print identically.
 #[derive(Clone, Copy, Default)]
 pub struct Aside<T>(pub T);
 

@@ -1,10 +1,10 @@
-//! Numbers of bytes as people write them: `1024`, `64KiB`, `4MiB`, `1GiB`.
+//! Parsing and formatting of byte sizes such as `1024`, `64KiB`, `4MiB` and `1GiB`.
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a number of bytes such as 65536, 64KiB, 4MiB or 1GiB")]
 pub struct ByteCountError(pub String);
 
-/// A whole number, and its unit unless it counts single bytes.
+/// Parses an integer with an optional unit. A number without a unit is in bytes.
 pub fn parse_byte_count(text: &str) -> Result<u64, ByteCountError> {
     let parse = || {
         let digits = text.bytes().take_while(u8::is_ascii_digit).count();
@@ -21,7 +21,7 @@ pub fn parse_byte_count(text: &str) -> Result<u64, ByteCountError> {
     parse().ok_or_else(|| ByteCountError(text.to_owned()))
 }
 
-/// The exact number for people, such as `1 GiB` or `1000 bytes`.
+/// Formats a size without rounding, such as `1 GiB` or `1000 bytes`.
 pub fn exact_byte_count(bytes: u64) -> String {
     let units = [(30, "GiB"), (20, "MiB"), (10, "KiB")];
     let fits = |(shift, _): &(u32, &str)| bytes > 0 && bytes.trailing_zeros() >= *shift;
@@ -32,7 +32,7 @@ pub fn exact_byte_count(bytes: u64) -> String {
     }
 }
 
-/// A number of bytes for people, such as `64.0 MiB`.
+/// Formats a rounded size, such as `64.0 MiB`.
 pub fn show_byte_count(bytes: u64) -> String {
     const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
     let (mut shown, mut unit) = (bytes as f64, 0);

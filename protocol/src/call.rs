@@ -1,10 +1,11 @@
-//! The questions of a coordinator to a resource, and the resource's answers.
+//! The requests that a coordinator sends to a resource, and the resource's responses.
 
 use uuid::Uuid;
 
 use crate::{CoordinatorId, GlobalId, Heuristic, Incarnation, Outcome, PrepareVote, ResourceName, Xid};
 
-/// The coordinator that asks. It is written into each resource and compared there (P3).
+/// Identifies a coordinator to a resource. Each resource records the identity and compares it on the next attach, which
+/// detects restored and cloned data directories.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
     pub coordinator: CoordinatorId,
@@ -13,54 +14,62 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// The id of this coordinator's transaction with this sequence, in this epoch.
+    /// Returns the global id of the transaction with this sequence number in this epoch.
     pub fn id(&self, sequence: u64) -> GlobalId {
         let Identity { coordinator, incarnation, epoch } = *self;
         GlobalId { coordinator, incarnation, epoch, sequence }
     }
 
-    /// Whether the id is of this coordinator and this incarnation, of any epoch.
+    /// Returns whether this coordinator incarnation issued `id`, in any epoch.
     pub fn made(&self, id: GlobalId) -> bool {
         id.coordinator == self.coordinator && id.incarnation == self.incarnation
     }
 }
 
-/// One question to one resource. Each may be asked again after a failure or a restart.
+/// A request to a resource. Every request is safe to retry after a failure or a restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ask {
-    /// Compares the resource's id and the coordinator that attached last, and then records this coordinator (P3). `adopt`:
-    /// the operator accepts whatever the resource has recorded. -> [`Told::Attached`], [`Told::Ahead`],
-    /// [`Told::UnknownCoordinator`]
+    /// Verifies the resource's id and the last attached coordinator, then records this coordinator. With `adopt`, the
+    /// operator accepts whichever coordinator the resource has recorded.
+    ///
+    /// The response is [`Told::Attached`], [`Told::Ahead`] or [`Told::UnknownCoordinator`].
     Attach { identity: Identity, adopt: bool },
-    /// All prepared branches that bear our coordinator id, of any incarnation and epoch (D9). -> [`Told::Scanned`]
+    /// Lists the prepared branches with this coordinator id, from any incarnation and epoch. The response is
+    /// [`Told::Scanned`].
     Scan { coordinator: CoordinatorId },
-    /// For services only, because a database is prepared by its client. -> [`Told::Voted`]
+    /// Prepares a branch at a service. Database branches are prepared by the client instead. The response is
+    /// [`Told::Voted`].
     Prepare { xid: Xid },
-    /// Phase two. -> [`Told::Done`], or [`Told::Heuristic`] if the branch is gone and no marker row says why (P7).
+    /// Commits a prepared branch. The response is [`Told::Done`], or [`Told::Heuristic`] if the branch no longer exists
+    /// and no marker row records its outcome.
     Commit { xid: Xid },
-    /// Phase two. An unknown branch counts as done, not as a hazard (P7). -> [`Told::Done`] or [`Told::Heuristic`]
+    /// Rolls back a branch. An unknown branch counts as rolled back, not as a heuristic hazard. The response is
+    /// [`Told::Done`] or [`Told::Heuristic`].
     Rollback { xid: Xid },
-    /// Reads the transaction's outcome, or fences the transaction if there is none, durably and in one statement (P12). ->
-    /// [`Told::Fenced`]
+    /// Reads the transaction's outcome or, if there is none, fences the transaction so that it can no longer commit.
+    /// Both happen in one durable statement. The response is [`Told::Fenced`].
     Fence { id: GlobalId },
-    /// Deletes `committed` marker rows with `from <= gtrid <= through` (P14). -> [`Told::Done`]
+    /// Deletes the `committed` marker rows with `from <= gtrid <= through`. The response is [`Told::Done`].
     ClearMarkers { from: GlobalId, through: GlobalId },
-    /// A service may drop what it keeps of a heuristically ended branch. -> [`Told::Done`]
+    /// Allows a service to discard its record of a heuristically completed branch. The response is [`Told::Done`].
     Forget { xid: Xid },
 }
 
-/// A resource's answer.
+/// A resource's response to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Told {
-    /// `slots`: how many branches it can hold prepared at a time (`max_prepared_transactions`); `None` without a bound.
+    /// The coordinator is attached. `slots` is the number of branches that the resource can keep prepared at once
+    /// (`max_prepared_transactions`), or `None` if there is no limit.
     Attached {
         slots: Option<u32>,
     },
-    /// A later incarnation or epoch of this coordinator has attached before, so this data directory is an old copy (P3).
+    /// A later incarnation or epoch of this coordinator has already attached, so this data directory is an outdated
+    /// copy.
     Ahead {
         found: Identity,
     },
-    /// The database is ours by id, but this coordinator never attached: a restored database or a cloned directory (P3).
+    /// The database has the expected id, but this coordinator has never attached to it. Either the database was
+    /// restored or the data directory was cloned.
     UnknownCoordinator,
     Scanned(Vec<Xid>),
     Voted(PrepareVote),
@@ -69,14 +78,14 @@ pub enum Told {
     Fenced(Outcome),
 }
 
-/// A call that gives no answer. The question may or may not have had its effect; it is asked again.
+/// A request that produced no response. The request may or may not have taken effect, and is retried.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CallFailed {
     #[error("{resource} cannot be reached: {cause}")]
     Unreachable { resource: ResourceName, cause: String },
     #[error("{resource} did not answer in time")]
     TimedOut { resource: ResourceName },
-    /// Another database stands at the address, or an empty one (P3): its branches stay in doubt.
+    /// The address leads to a different or empty database. The resource's branches remain in doubt.
     #[error("{resource} is another database: its id is {}, expected {expected}", id_text(found))]
     WrongResource { resource: ResourceName, expected: Uuid, found: Option<Uuid> },
     #[error("{resource} refused: {cause}")]

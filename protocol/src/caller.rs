@@ -1,16 +1,19 @@
-//! The caller of a request. The same value goes from the socket to the cores.
+//! Identifiers for the request, connection and user behind an operation. They pass unchanged from the network layer to
+//! the state machines.
 
 use std::fmt;
 use std::sync::Arc;
 
 use crate::limits::USER_NAME_BYTES_MAX;
 
-/// The number of a request that waits for its answer. The shell draws it, and the cores only hand it back.
+/// Identifies a pending request. The server assigns the id, and the state machines return it with the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// A client connection. The shell draws its number. If the connection is lost, the transactions that it leads are rolled back, or
-/// fenced if they are delegated (P21). Its other active branches are rolled back (P23), and its waiting receives are cancelled.
+/// Identifies a client connection. The server assigns the id.
+///
+/// When a connection is lost, the transactions that it leads are rolled back, or fenced if their decision was
+/// delegated. Its other active branches are rolled back, and its waiting receives are cancelled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnectionId(pub u64);
 
@@ -22,28 +25,28 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// A caller at a door that asks for no key (S3), and the server itself.
+    /// Returns the caller for the server's own requests and for requests on a listener without authentication.
     pub fn administrator(request: RequestId, connection: ConnectionId) -> Caller {
         Caller { request, connection, user: UserId::ADMINISTRATOR }
     }
 }
 
-/// The number of a user or of a group. It is never given again, so that old records still name the same one.
+/// Identifies a user or a group. Ids are never reused, so old records always refer to the same user or group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct UserId(pub u32);
 
 impl UserId {
-    /// The caller at a door that asks for no key. It may do everything (S20).
+    /// The user of requests on a listener without authentication. This user has every permission.
     pub const ADMINISTRATOR: UserId = UserId(0);
     /// The group of all users.
     pub const EVERYONE: UserId = UserId(1);
-    /// The group whose members may do everything.
+    /// The group whose members have every permission.
     pub const ADMINISTRATORS: UserId = UserId(2);
-    /// The first number that is given.
+    /// The first id assigned to a new user or group. Lower ids are reserved.
     pub const FIRST: UserId = UserId(16);
 }
 
-/// The name of a user or of a group: 1 to 128 bytes of UTF-8 without control characters. Copies share the text.
+/// A user or group name: 1 to 128 bytes of UTF-8 without control characters. Clones share one allocation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct UserName(Arc<str>);
 

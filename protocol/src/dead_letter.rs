@@ -1,30 +1,31 @@
-//! Why a message was dead-lettered, by MSMQ's names (design D10, G5).
+//! Dead-letter reasons and metadata. The names follow MSMQ.
 
 use std::fmt;
 use std::str::FromStr;
 
 use crate::{QueueName, Timestamp};
 
-/// The cause of a dead letter.
+/// The reason why a message was dead-lettered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DeadLetterReason {
-    /// Its time-to-be-received ran out in the queue.
+    /// The message's time to be received expired while it was in the queue.
     ReceiveTimeout,
-    /// It caused as many failures as its queue allows (P22).
+    /// The message reached its queue's limit of failed attempts.
     MaxAttempts,
-    /// As many consumers vanished, timed out or failed for an unknown cause as its queue allows (P22, P103).
+    /// The message reached its queue's limit of abandoned deliveries, in which the consumer disconnected, timed out or
+    /// failed for an unknown reason.
     MaxAbandoned,
-    /// Its queue was deleted with the message in it.
+    /// The message's queue was deleted.
     QueueDeleted,
-    /// Its queue was purged to the dead-letter queue (P27).
+    /// The message's queue was purged into the dead-letter queue.
     Purged,
-    /// A consumer rejected it for good.
+    /// A consumer permanently rejected the message.
     Rejected,
-    /// A remote has no such queue.
+    /// The destination queue does not exist on the remote.
     BadDestinationQueue,
-    /// A remote does not let this server send to the queue.
+    /// This server has no permission to send to the queue on the remote.
     AccessDenied,
-    /// A remote takes no message of this size.
+    /// The message exceeds the remote's size limit.
     BodyTooLarge,
 }
 
@@ -75,13 +76,13 @@ impl FromStr for DeadLetterReason {
     }
 }
 
-/// The data of a dead letter beside the message itself (G5).
+/// The metadata attached to a message when it is dead-lettered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeadLetter {
-    /// The queue it was taken from, where `return` sends it back to.
+    /// The original queue, which is the default destination when the message is returned.
     pub queue: QueueName,
     pub reason: DeadLetterReason,
-    /// The text of the last error its consumers reported; empty when there was none.
+    /// The last error reported by a consumer, or an empty string if there was none.
     pub error: String,
     pub dead_at: Timestamp,
 }

@@ -1,4 +1,4 @@
-//! Spans of time as people write them: `200ms`, `5s`, `2m`, `1h`, `30d`.
+//! Parsing and formatting of durations such as `200ms`, `5s`, `2m`, `1h` and `30d`.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use std::time::Duration;
 #[error("{0:?} is not a duration such as 200ms, 5s, 2m or 1h")]
 pub struct DurationError(pub String);
 
-/// The units with their milliseconds, the longest first.
+/// Each unit and its length in milliseconds, longest first.
 const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
 
-/// A whole number and its unit.
+/// Parses an integer followed by a unit.
 pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
     let parse = || {
         let digits = text.bytes().take_while(u8::is_ascii_digit).count();
@@ -20,8 +20,8 @@ pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
     parse().ok_or_else(|| DurationError(text.to_owned()))
 }
 
-/// The span as [`parse_duration`] reads it, in the longest unit that fits. One minute is `60s`. Parts of a millisecond
-/// are left out.
+/// Formats a duration for [`parse_duration`], in the largest unit that represents it exactly. One minute is written as
+/// `60s`. Fractions of a millisecond are truncated.
 pub fn duration_text(span: Duration) -> String {
     let millis = u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
     let fits =

@@ -1,14 +1,14 @@
-//! The resources that a running server uses, each beside its limit (G7).
+//! Measurements of a running server's resource usage and limits.
 
-/// One figure. Its name is a contract, because `/metrics` and `handfast status` show it.
+/// A single measurement. Its name is a stable interface, because `/metrics` and `handfast status` report it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gauge {
-    /// In lower case, with words joined by `_`. The name of a figure in bytes ends with `_bytes`.
+    /// The name in `snake_case`. Names of sizes end in `_bytes`.
     pub name: &'static str,
-    /// A description of the things that are counted.
+    /// A description of what is measured.
     pub what: &'static str,
     pub value: u64,
-    /// The bound of the value; `None` if it has none of its own.
+    /// The upper limit of the value, or `None` if the value has no limit of its own.
     pub limit: Option<u64>,
 }
 

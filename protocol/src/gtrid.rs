@@ -1,4 +1,4 @@
-//! The inside of the gtrids that our own coordinator makes (P1).
+//! The structure of the global transaction ids (gtrids) that a Handfast coordinator issues.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,18 +8,18 @@ use uuid::Uuid;
 
 use crate::{Bqual, Gtrid, Xid, text};
 
-/// The identity of a coordinator: 16 random bytes, made once with its data directory.
+/// Identifies a coordinator: 16 random bytes, generated when its data directory is created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CoordinatorId(pub Uuid);
 
-/// 64 random bits, drawn anew whenever a data directory turns out to be a restored or cloned copy (P3).
+/// A random 64-bit value that is regenerated whenever a data directory is found to be a restored or cloned copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Incarnation(pub u64);
 
-/// A global transaction id of our own: never reused (P1), because the epoch grows with every leadership (P2) and the
-/// sequence with every transaction.
+/// A global transaction id issued by a Handfast coordinator. Ids are never reused, because the epoch increases with
+/// each leadership term and the sequence with each transaction.
 ///
-/// The 40 bytes of the binary form (big-endian) sort like this struct, so that marker rows can be deleted in ranges (P14).
+/// The 40-byte big-endian encoding sorts in the same order as this struct, so marker rows can be deleted by range.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GlobalId {
     pub coordinator: CoordinatorId,
@@ -28,25 +28,25 @@ pub struct GlobalId {
     pub sequence: u64,
 }
 
-/// A gtrid that is not in our form, or a text that is no gtrid.
+/// The error returned when a string or an xid does not contain a valid [`GlobalId`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a transaction id of the form COORDINATOR-INCARNATION-EPOCH-SEQUENCE")]
 pub struct GlobalIdError(pub String);
 
 impl GlobalId {
-    /// Bytes of the binary form: 16 + 8 + 8 + 8.
+    /// The length of the binary encoding: 16 + 8 + 8 + 8 bytes.
     pub const BYTES: usize = 40;
 
     pub fn to_gtrid(self) -> Gtrid {
         Gtrid::new(Bytes::copy_from_slice(&self.to_bytes())).expect("40 bytes are below the limit of 64")
     }
 
-    /// The xid of this transaction's branch at one resource.
+    /// Returns the xid of this transaction's branch with the given qualifier.
     pub fn branch(self, bqual: Bqual) -> Xid {
         Xid { format_id: Xid::FORMAT_HANDFAST, gtrid: self.to_gtrid(), bqual }
     }
 
-    /// The transaction of this branch, if a Handfast coordinator made it, ours or another one.
+    /// Returns the branch's global id if any Handfast coordinator issued the xid.
     pub(crate) fn of(xid: &Xid) -> Option<GlobalId> {
         let is_ours = xid.format_id == Xid::FORMAT_HANDFAST;
         if is_ours { GlobalId::from_bytes(xid.gtrid.as_bytes()) } else { None }
@@ -61,7 +61,7 @@ impl GlobalId {
         bytes
     }
 
-    /// Reads the binary form; `None` for anything that is not exactly [`GlobalId::BYTES`] long.
+    /// Decodes the binary encoding. Returns `None` unless `bytes` is exactly [`GlobalId::BYTES`] long.
     pub fn from_bytes(bytes: &[u8]) -> Option<GlobalId> {
         let bytes: &[u8; Self::BYTES] = bytes.try_into().ok()?;
         let word = |at: usize| Some(u64::from_be_bytes(bytes[at..at + 8].try_into().ok()?));
@@ -74,7 +74,7 @@ impl GlobalId {
     }
 }
 
-/// Reads the inside of a gtrid that a Handfast coordinator made. A foreign one is an error.
+/// Extracts the global id. Fails if the xid was not issued by a Handfast coordinator.
 impl TryFrom<&Xid> for GlobalId {
     type Error = GlobalIdError;
 

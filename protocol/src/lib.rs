@@ -1,5 +1,13 @@
-//! The types that both ends of a Handfast connection share: transaction and branch identities, votes and outcomes, queue
-//! names, message properties. Pure values with their rules; nothing here knows a wire format, a store or a clock.
+//! Value types shared by Handfast clients and servers.
+//!
+//! - Transactions: [`GlobalId`], [`Xid`], [`PrepareVote`] and [`Outcome`].
+//! - Messages: [`Message`], [`MessageId`], [`Properties`] and [`DeadLetter`].
+//! - Queues: [`QueueName`] and [`settings`].
+//! - Databases and services that take part in transactions: [`Resource`].
+//! - Users and permissions: [`UserName`] and [`Rights`].
+//!
+//! The crate defines these types and their validation rules. It performs no I/O, never reads a clock and does not
+//! depend on a wire format. The protobuf encoding is in `handfast-wire`.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_types, clippy::disallowed_methods, clippy::disallowed_macros))]
 

@@ -1,45 +1,46 @@
-//! The limits of users' input, each with its reason.
+//! Limits on user input, with the reason for each.
 
 use std::time::Duration;
 
-/// X/Open XA 4.2: MAXGTRIDSIZE and MAXBQUALSIZE.
+/// The maximum length of a gtrid or bqual: `MAXGTRIDSIZE` and `MAXBQUALSIZE` in X/Open XA, section 4.2.
 pub const XID_PART_BYTES_MAX: usize = 64;
 
-/// MSMQ's limit on the name of a queue, in characters.
+/// The maximum length of a queue name, as in MSMQ.
 pub const QUEUE_NAME_CHARS_MAX: usize = 124;
 
-/// MSMQ's limit on the label of a queue, in characters. Its other texts have the same one.
+/// The maximum length of a queue's label, as in MSMQ, and of its other text settings.
 pub const SETTING_CHARS_MAX: usize = 124;
 
-/// The longest time until a message can be received, after its send or after a failed attempt: a year, and a month to prepare the
-/// next one.
+/// The maximum delay of a scheduled message or a retry. It allows scheduling a year ahead, with a month to spare.
 pub const DELAY_MAX: Duration = Duration::from_secs(400 * 86_400);
 
-/// Delays in one list: nobody reads more of them.
+/// The maximum number of delays in a retry list, which keeps the list readable.
 pub const RETRY_DELAYS_MAX: usize = 32;
 
-/// MSMQ's limit on a message label, in characters.
+/// The maximum length of a message label, as in MSMQ.
 pub const LABEL_CHARS_MAX: usize = 249;
 
-/// The largest body of one message. Sixteen times MSMQ's 4 MB; bodies above one chunk are sent and stored in pieces.
+/// The maximum size of a message body, sixteen times MSMQ's 4 MB. Bodies larger than [`CHUNK_BYTES_MAX`] are sent and
+/// stored in chunks.
 pub const BODY_BYTES_MAX: usize = 64 << 20;
 
-/// Extension headers of one message, names and values together: they are part of the envelope, which is read whole.
+/// The maximum total size of a message's extension headers, names included. The headers are part of the envelope, which
+/// is always read in full.
 pub const EXTENSION_BYTES_MAX: usize = 32 << 10;
 
-/// Correlation ids are opaque; 64 bytes hold a message id, an xid part or a UUID in text.
+/// The maximum length of a correlation id. It fits a message id, an xid part or a UUID in text form.
 pub const CORRELATION_BYTES_MAX: usize = 64;
 
-/// A producer's name, in bytes: it is a key that is kept for every producer.
+/// The maximum length of a producer name. The server stores the name of every producer as a key.
 pub const PRODUCER_NAME_BYTES_MAX: usize = 128;
 
-/// A user's name, in bytes: it stands in lists and errors.
+/// The maximum length of a user name, which appears in lists and error messages.
 pub const USER_NAME_BYTES_MAX: usize = 128;
 
-/// A body travels in chunks of at most this, so that a large one does not block small ones on the same stream (D11).
+/// The maximum size of a body chunk. Chunking keeps a large body from blocking small messages on the same stream.
 pub const CHUNK_BYTES_MAX: usize = 256 << 10;
 
-/// The last error text kept with a message; the rest is cut at a character boundary.
+/// The maximum length of the error text stored with a message. Longer text is truncated at a character boundary.
 pub const ERROR_TEXT_BYTES_MAX: usize = 2 << 10;
 
 const _: () = assert!(CHUNK_BYTES_MAX < BODY_BYTES_MAX);

@@ -1,4 +1,4 @@
-//! Messages and their properties, by MSMQ's names.
+//! Messages, message ids and message properties. The names follow MSMQ.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,8 +10,8 @@ use uuid::Uuid;
 use crate::limits::{BODY_BYTES_MAX, CORRELATION_BYTES_MAX, EXTENSION_BYTES_MAX, LABEL_CHARS_MAX};
 use crate::{DeadLetter, QueueName, Timestamp, text};
 
-/// The identity of a message, unique for ever: the queue manager that accepted it, and an ordinal that queue manager never
-/// gives twice. Known to the sender as soon as the send is accepted, before its transaction commits.
+/// A globally unique message id, made of the queue manager that accepted the message and an ordinal that is never
+/// reused. The sender receives the id as soon as the send is accepted, before the transaction commits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MessageId {
     pub manager: Uuid,
@@ -22,7 +22,7 @@ pub struct MessageId {
 #[error("{0:?} is not a message id of the form MANAGER-ORDINAL")]
 pub struct MessageIdError(pub String);
 
-/// 32 hexadecimal digits, a dash, the ordinal: `0198c5f2a6b77c10b3f1a2b3c4d5e6f7-1099511627777`.
+/// Formats the id as 32 hexadecimal digits, a dash and the ordinal: `0198c5f2a6b77c10b3f1a2b3c4d5e6f7-1099511627777`.
 impl fmt::Display for MessageId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.manager.simple(), self.ordinal)
@@ -41,7 +41,8 @@ impl FromStr for MessageId {
     }
 }
 
-/// 0 (lowest) to 7 (highest), 3 by default as in MSMQ. Order is kept within one priority (P25).
+/// A message priority from 0 (lowest) to 7 (highest). The default is 3, as in MSMQ. Message order is preserved within
+/// each priority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Priority(u8);
 
@@ -70,24 +71,26 @@ pub enum Destination {
     Local(QueueName),
 }
 
-/// The header in which the queue manager names the user who sent a message. A server that asks for no key writes none.
+/// The header in which the queue manager records the user who sent a message. A server without authentication does not
+/// set this header.
 pub const SENDER_HEADER: &str = "handfast-sender";
 
-/// The sender's statements about a message, beside its body.
+/// The metadata that a sender attaches to a message.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Properties {
-    /// Free text for people, up to 249 characters.
+    /// A human-readable description of up to 249 characters.
     pub label: String,
-    /// Opaque to us; by custom the id of the message this one answers. At most 64 bytes.
+    /// An opaque value of up to 64 bytes. By convention, a reply contains the id of the request message.
     pub correlation_id: Bytes,
-    /// The queue to which the receiver should answer.
+    /// The queue to which the receiver should send its reply.
     pub response_queue: Option<QueueName>,
     pub priority: Priority,
-    /// The time after the send in which the message may be received. Then it is dead-lettered, or dropped if `drop_expired`.
+    /// How long after the send the message can be received. An expired message is dead-lettered, or discarded if
+    /// `drop_expired` is set.
     pub time_to_be_received: Option<Duration>,
-    /// Expiry drops the message in place of moving it to the dead-letter queue.
+    /// Whether to discard the message when it expires, instead of dead-lettering it.
     pub drop_expired: bool,
-    /// Named headers in the sender's order; names may repeat. At most 32 KiB together.
+    /// Named headers, in the order set by the sender. Names may repeat. The total size is limited to 32 KiB.
     pub extension: Vec<(String, Bytes)>,
 }
 
@@ -104,7 +107,7 @@ pub enum MessageInvalid {
 }
 
 impl Properties {
-    /// Checks the limits; a message that passes is accepted by every queue manager.
+    /// Validates the properties against the limits that every queue manager applies.
     pub fn check(&self) -> Result<(), MessageInvalid> {
         let chars = self.label.chars().count();
         if chars > LABEL_CHARS_MAX {
@@ -122,29 +125,30 @@ impl Properties {
 }
 
 impl Properties {
-    /// The bytes that they add to the size of their message in its queue.
+    /// Returns the number of bytes that the properties add to the message's size in a queue.
     pub fn size(&self) -> u64 {
         let extension: usize = self.extension.iter().map(|(name, value)| name.len() + value.len()).sum();
         (self.label.len() + self.correlation_id.len() + extension) as u64
     }
 }
 
-/// A message as a reader sees it.
+/// A message as delivered to a consumer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
     pub id: MessageId,
-    /// Its place within its queue and priority: grows in commit order, never reused (MSMQ's LookupId).
+    /// The message's position within its queue and priority, like MSMQ's `LookupId`. Lookup ids increase in commit
+    /// order and are never reused.
     pub lookup_id: u64,
     pub properties: Properties,
     pub body: Bytes,
-    /// The number of failures that the message caused (P22).
+    /// The number of failed attempts that the message has caused.
     pub attempts: u32,
-    /// How often its consumer disconnected, timed out or failed for an unknown cause (P22, P103).
+    /// The number of deliveries in which the consumer disconnected, timed out or failed for an unknown reason.
     pub abandoned: u32,
     /// When the queue manager accepted the send.
     pub sent_at: Timestamp,
-    /// When it became part of the queue: its transaction's commit.
+    /// When the sending transaction committed and the message entered the queue.
     pub arrived_at: Timestamp,
-    /// Present on messages of the dead-letter queue.
+    /// The dead-letter metadata, if the message is a dead letter.
     pub dead_letter: Option<DeadLetter>,
 }

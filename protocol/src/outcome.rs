@@ -1,19 +1,19 @@
-//! Votes, outcomes and heuristic outcomes (XA+ 2.3.3).
+//! Votes and outcomes of two-phase commit, including heuristic outcomes (XA+, section 2.3.3).
 
 use std::fmt;
 
-/// A participant's answer to prepare.
+/// A participant's response to a prepare request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PrepareVote {
-    /// Durable, and can be committed or rolled back whatever happens.
+    /// The branch is durably prepared, and can be committed or rolled back even after a crash.
     Commit,
-    /// Nothing changed; the branch is over and takes no part in phase two (XA_RDONLY).
+    /// The branch changed nothing. It is complete and takes no part in phase two (`XA_RDONLY`).
     ReadOnly,
-    /// Cannot commit; the branch is rolled back already.
+    /// The branch cannot commit and has already been rolled back.
     Rollback,
 }
 
-/// How a transaction ended, for all its branches.
+/// The final outcome of a transaction, which applies to all its branches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
     Committed,
@@ -29,8 +29,9 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// The outcome of a branch that ended by itself, against the decision, or in an unknown way (XA_HEURCOM, HEURRB, HEURMIX,
-/// HEURHAZ). Kept until the operator says `forget` (G6).
+/// The outcome of a branch that was completed without the coordinator, contrary to its decision, or with an unknown
+/// result (`XA_HEURCOM`, `XA_HEURRB`, `XA_HEURMIX`, `XA_HEURHAZ`). The server keeps the record until an operator runs
+/// `forget`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Heuristic {
     Commit,
@@ -50,26 +51,27 @@ impl fmt::Display for Heuristic {
     }
 }
 
-/// Why a transaction was rolled back; told to the client with `RolledBack`.
+/// The reason for a rollback, which the server reports to the client with the outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RollbackReason {
-    /// The application asked for it, or dropped the transaction.
+    /// The application requested the rollback or dropped the transaction.
     Requested,
-    /// It stayed active longer than its timeout (D6).
+    /// The transaction exceeded its timeout.
     TimedOut,
-    /// A participant voted to roll back, with its own words.
+    /// A participant voted to roll back, for the given reason.
     Refused { participant: String, reason: String },
-    /// The connection that led the transaction was lost before it was decided.
+    /// The connection that led the transaction was lost before the decision.
     Disconnected,
-    /// Another leadership or a restart began before it was decided (P2).
+    /// The server restarted or the leader changed before the decision.
     EpochEnded,
-    /// The log or the store has no room (P18).
+    /// The log or the store is out of space.
     NoSpace,
-    /// A queue it sends to was deleted, or a message it received is gone (P17).
+    /// A destination queue was deleted, or a received message no longer exists.
     Conflict,
-    /// The last resource had not committed, and never will: the opposite row stands there (P12), or its client said so (P11).
+    /// The last resource did not commit and never will. Either a marker row in the database prevents the commit, or the
+    /// client reported the rollback.
     Fenced,
-    /// An operator decided it (P16).
+    /// An operator rolled the transaction back.
     Operator,
 }
 

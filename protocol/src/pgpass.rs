@@ -1,8 +1,10 @@
-//! PostgreSQL's password file, as libpq reads it: one `host:port:database:user:password` a line. Text in, password out;
-//! finding the file and checking who may read it is the caller's business.
+//! A parser for PostgreSQL's password file, compatible with libpq. Each line has the form
+//! `host:port:database:user:password`. The caller must locate the file and check its permissions.
 
-/// The password of the first line that fits. A field that is `*` alone fits everything; `\` takes the next character as it
-/// is; a line that begins with `#`, or has fewer than five fields, fits nothing.
+/// Returns the password from the first matching line.
+///
+/// A field that is exactly `*` matches any value, and `\` escapes the next character. Lines that start with `#` or have
+/// fewer than five fields are ignored.
 pub fn lookup(text: &str, host: &str, port: u16, database: &str, user: &str) -> Option<String> {
     let port = port.to_string();
     let wanted = [host, port.as_str(), database, user];
@@ -42,7 +44,7 @@ fn unescaped(field: &str) -> String {
     let mut characters = field.chars();
     let mut plain = String::with_capacity(field.len());
     while let Some(character) = characters.next() {
-        // A lone backslash at the end stands for itself.
+        // A trailing backslash is literal.
         plain.push(if character == '\\' { characters.next().unwrap_or('\\') } else { character });
     }
     plain

@@ -1,15 +1,16 @@
-//! Idempotent producers (P24): a retry after a lost answer is answered with the first result.
+//! Names and sequence numbers of idempotent producers. The server uses them to deduplicate sends: a retry after a lost
+//! response returns the original result.
 
 use std::fmt;
 
 use crate::UserId;
 use crate::limits::PRODUCER_NAME_BYTES_MAX;
 
-/// It surrounds the number of the user to whom a stored name belongs. No name from outside contains it.
+/// Delimits the owner's user id in a stored name. User-supplied names cannot contain this character.
 const OWNER: char = '\u{1}';
 
-/// The name under which a producer's sequence is remembered: 1 to 128 bytes of UTF-8 without control characters. A stored name
-/// may also have an owner.
+/// The name under which the server tracks a producer's sequence: 1 to 128 bytes of UTF-8 without control characters. A
+/// stored name may also include the user who owns it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProducerName(String);
 
@@ -27,7 +28,7 @@ impl ProducerName {
         Ok(ProducerName(name))
     }
 
-    /// A name as it is stored, with its owner or without one.
+    /// Parses the stored form of a name, with or without an owner.
     pub fn stored(name: impl Into<String>) -> Result<ProducerName, ProducerNameError> {
         let name = name.into();
         match split(&name) {
@@ -40,7 +41,7 @@ impl ProducerName {
         }
     }
 
-    /// The same name as this user's own (S11). At a door that asks for no key, names have no owner.
+    /// Scopes the name to `user`. On a listener without authentication, names have no owner.
     #[must_use]
     pub fn of(self, user: UserId) -> ProducerName {
         if user == UserId::ADMINISTRATOR {
@@ -49,48 +50,49 @@ impl ProducerName {
         ProducerName(format!("{OWNER}{}{OWNER}{}", user.0, self.0))
     }
 
-    /// The name of an administrator at a door that asks for no key, once there are users. It belongs to no user.
+    /// Scopes the name to the administrator of a listener without authentication, for a server that has users. The
+    /// result cannot collide with any user's names.
     #[must_use]
     pub fn of_administrator(self) -> ProducerName {
         ProducerName(format!("{OWNER}{}{OWNER}{}", UserId::ADMINISTRATOR.0, self.0))
     }
 
-    /// The same name without its owner; `None` if it has none.
+    /// Returns the name without its owner, or `None` if the name has no owner.
     pub fn unowned(&self) -> Option<ProducerName> {
         split(&self.0).map(|(_, own)| ProducerName(own.to_owned()))
     }
 
-    /// The stored form, with the owner.
+    /// Returns the stored form, which includes the owner.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
-/// The owner's number, and the name that follows it.
+/// Splits a stored name into the owner's id and the producer's name.
 fn split(name: &str) -> Option<(&str, &str)> {
     name.strip_prefix(OWNER)?.split_once(OWNER)
 }
 
-/// As the producer gave it.
+/// Formats the name as the producer supplied it, without the owner.
 impl fmt::Display for ProducerName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(split(&self.0).map_or(self.0.as_str(), |(_, own)| own))
     }
 }
 
-/// The mark of a stream after one of its sends was refused for good. It replaces the producer's own mark until a newer epoch
-/// begins, because the stored messages no longer match the stream's sequences (P24).
+/// The mark recorded for a stream after one of its sends was permanently refused. It replaces the producer's own mark
+/// until the next epoch, because the stored messages no longer match the stream's sequence numbers.
 pub const MARK_OF_REFUSED: u64 = u64::MAX;
 
-/// The place of one send (or one batch of sends) in a producer's stream. A newer epoch fences the older; within an epoch
-/// sequences follow each other without a gap (P24).
+/// The position of a send, or a batch of sends, in a producer's stream. A newer epoch fences all older epochs. Within
+/// an epoch, sequence numbers are consecutive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProducerSequence {
     pub producer: ProducerName,
     pub epoch: u64,
     pub sequence: u64,
-    /// The producer's mark of its stream up to the end of this send. It is opaque here. A client that continues the stream
-    /// is told the mark, so that it can check that the stream is the same.
+    /// An opaque value that the producer computes from its stream up to and including this send. A client that resumes
+    /// the stream receives the mark, and can use it to verify that it is resuming the same stream.
     pub mark: u64,
 }
 

@@ -1,33 +1,35 @@
-//! The names of queues, by MSMQ's rules.
+//! Queue names, which follow MSMQ's naming rules.
 
 use std::borrow::Cow;
 use std::fmt;
 
 use crate::limits::QUEUE_NAME_CHARS_MAX;
 
-/// 1 to 124 characters, none of `\ ; + , "` and no control characters. Names that differ only in case are the same queue.
+/// A queue name of 1 to 124 characters, without control characters or any of `\ ; + , "`. Names preserve case but
+/// compare case-insensitively.
 #[derive(Clone, Debug, Eq)]
 pub struct QueueName {
-    /// As its creator wrote it.
+    /// The name in its original case.
     shown: String,
-    /// The lowercase of `shown`, by which names are compared; `None` if it is the same.
+    /// The lowercase form used for comparisons, or `None` if it equals `shown`.
     folded: Option<Box<str>>,
     part: Option<QueuePart>,
 }
 
-/// A second queue that the server keeps for a queue, such as `orders+later`. Users read it, and only the server writes into it.
+/// A subqueue that the server maintains for a queue, such as `orders+later`. Users can read a subqueue, but only the
+/// server writes to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum QueuePart {
-    /// Messages whose time has not come.
+    /// Scheduled messages that are not yet due.
     Later,
-    /// Messages that were received.
+    /// Messages that have been received.
     Journal,
 }
 
 impl QueuePart {
     pub const ALL: [QueuePart; 2] = [QueuePart::Later, QueuePart::Journal];
 
-    /// The end of its name.
+    /// Returns the suffix that is appended to the parent queue's name.
     pub const fn suffix(self) -> &'static str {
         match self {
             QueuePart::Later => "+later",
@@ -64,7 +66,8 @@ impl QueueName {
         Ok(QueueName { folded: lowercase(&name), shown: name, part: None })
     }
 
-    /// For requests that take messages out of a queue or look at them: also the name of a part, such as `orders+later`.
+    /// Like [`QueueName::new`], but also accepts subqueue names such as `orders+later`. Use this for requests that read
+    /// or remove messages.
     pub fn to_read(name: impl Into<String>) -> Result<QueueName, QueueNameError> {
         let name = name.into();
         match split(&name) {
@@ -73,7 +76,7 @@ impl QueueName {
         }
     }
 
-    /// The name of a part of this queue.
+    /// Returns the name of one of this queue's subqueues.
     #[must_use]
     pub fn with(&self, part: QueuePart) -> QueueName {
         let whole = self.whole();
@@ -86,7 +89,7 @@ impl QueueName {
         self.part
     }
 
-    /// The name of the queue that this part belongs to, or the queue's own.
+    /// Returns the parent queue's name for a subqueue, and this name otherwise.
     pub fn whole(&self) -> Cow<'_, QueueName> {
         let Some(part) = self.part else { return Cow::Borrowed(self) };
         let cut = |name| str::strip_suffix(name, part.suffix()).unwrap_or(name);
@@ -94,23 +97,23 @@ impl QueueName {
         Cow::Owned(QueueName { shown: cut(&self.shown).to_owned(), folded, part: None })
     }
 
-    /// The one dead-letter queue of a queue manager (P27).
+    /// Returns the name of the queue manager's shared dead-letter queue.
     pub fn dead_letter() -> QueueName {
         QueueName { shown: "dead-letter".to_owned(), folded: None, part: None }
     }
 
-    /// As its creator wrote it.
+    /// Returns the name in its original case.
     pub fn as_str(&self) -> &str {
         &self.shown
     }
 
-    /// The form in which names are compared and stored as keys.
+    /// Returns the lowercase form, which is used for comparisons and storage keys.
     pub fn folded(&self) -> &str {
         self.folded.as_deref().unwrap_or(&self.shown)
     }
 }
 
-/// The lowercase of a name that has another one.
+/// Returns the lowercase form, or `None` if the name is already lowercase.
 fn lowercase(name: &str) -> Option<Box<str>> {
     if name.bytes().all(|byte| byte.is_ascii() && !byte.is_ascii_uppercase()) {
         return None;
@@ -119,7 +122,7 @@ fn lowercase(name: &str) -> Option<Box<str>> {
     (folded != name).then(|| folded.into())
 }
 
-/// The name of a part without its end.
+/// Splits a subqueue name into the parent's name and the subqueue.
 fn split(name: &str) -> Option<(&str, QueuePart)> {
     QueuePart::ALL.into_iter().find_map(|part| Some((name.strip_suffix(part.suffix())?, part)))
 }

@@ -1,4 +1,4 @@
-//! Names and places between queue managers.
+//! Types for forwarding messages between queue managers.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::QueueName;
 
-/// The name that this queue manager has for another one: 1 to 48 of `a-z 0-9 - _`.
+/// The local name of a remote queue manager: 1 to 48 characters from `a-z 0-9 - _`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RemoteName(String);
 
@@ -35,16 +35,16 @@ impl fmt::Display for RemoteName {
     }
 }
 
-/// The place of a message on its way to another queue manager (P33). The priority belongs to the stream.
+/// The position of a forwarded message in its outgoing stream. Each priority has its own stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DeliveryPlace {
-    /// The random id of the leadership in which the message got its place.
+    /// The random id of the leadership term that assigned the position.
     pub leadership: Uuid,
     pub sequence: u64,
 }
 
 impl QueueName {
-    /// The parts of `QUEUE@REMOTE`. The last `@` divides them.
+    /// Splits a name of the form `QUEUE@REMOTE` at its last `@`.
     pub fn at_remote(&self) -> Option<(QueueName, RemoteName)> {
         let (queue, remote) = self.as_str().rsplit_once('@')?;
         Some((QueueName::new(queue).ok()?, RemoteName::new(remote.to_lowercase()).ok()?))

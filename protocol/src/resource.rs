@@ -1,4 +1,4 @@
-//! Resources: the databases and services that take part in transactions beside the queues, as both ends name them.
+//! Resources: the databases and services that take part in transactions alongside the queues.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,7 +7,8 @@ use uuid::Uuid;
 
 use crate::{Bqual, GlobalId, Xid};
 
-/// The name under which a resource is registered: 1 to 48 of `a-z 0-9 - _`. It is the bqual of its branches.
+/// The registered name of a resource: 1 to 48 characters from `a-z 0-9 - _`. The name is also the branch qualifier of
+/// the resource's branches.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ResourceName(String);
 
@@ -41,18 +42,18 @@ impl fmt::Display for ResourceName {
     }
 }
 
-/// How a resource takes part (design D7).
+/// The type of a resource and the commit mode that it uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ResourceKind {
-    /// PostgreSQL as last resource: its local commit with a marker row is the decision.
+    /// PostgreSQL as the last resource. Its local commit, which includes a marker row, decides the transaction.
     PostgresMarker,
-    /// PostgreSQL with PREPARE TRANSACTION.
+    /// PostgreSQL with two-phase commit (`PREPARE TRANSACTION`).
     PostgresTwoPhase,
-    /// SQLite as last resource.
+    /// SQLite as the last resource.
     SqliteMarker,
-    /// MariaDB or MySQL as last resource.
+    /// MariaDB or MySQL as the last resource.
     MysqlMarker,
-    /// A program that implements the gRPC service ResourceManager.
+    /// An application that implements the `ResourceManager` gRPC service.
     Service,
 }
 
@@ -79,7 +80,7 @@ impl ResourceKind {
         }
     }
 
-    /// Whether its local commit is the decision (P11).
+    /// Returns whether the resource's local commit decides the transaction.
     pub fn is_last_resource(self) -> bool {
         match self {
             ResourceKind::PostgresMarker | ResourceKind::SqliteMarker | ResourceKind::MysqlMarker => true,
@@ -103,45 +104,49 @@ impl FromStr for ResourceKind {
     }
 }
 
-/// A resource as it is registered. It holds no secret.
+/// The registration of a resource. It contains no credentials.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resource {
     pub name: ResourceName,
     pub kind: ResourceKind,
-    /// A URL without a password, or the absolute path of a SQLite file on the server's host (P15).
+    /// A URL without a password, or the absolute path of a SQLite file on the server's host.
     pub address: String,
-    /// The random id that the resource keeps, drawn when it was added (P3).
+    /// A random id that is generated at registration and stored in the resource.
     pub id: Uuid,
-    /// The schema of the marker tables, quoted for SQL; empty for SQLite and services.
+    /// The schema that contains the marker tables, quoted for SQL. Empty for SQLite and services.
     pub schema: String,
-    /// SQLite: clients enforce foreign keys there. For resources of feature level 1 they always do.
+    /// Whether clients enforce foreign keys in a SQLite database. Always true for resources registered at feature level
+    /// 1.
     pub foreign_keys: bool,
-    /// A password goes only to the address that it was given for (S13). Resources of feature level 1 have no such rule.
+    /// Whether a password may be sent only to the address for which it was configured. False for resources registered
+    /// at feature level 1.
     pub passwords_bound: bool,
 }
 
 impl Resource {
-    /// A table of ours in this resource, ready for SQL.
+    /// Returns the qualified SQL name of a Handfast table in this resource.
     pub fn table(&self, name: &str) -> String {
         if self.schema.is_empty() { name.to_owned() } else { format!("{}.{name}", self.schema) }
     }
 }
 
-/// The names of the tables that a resource keeps for us, and the words in them. The tables live in the schema that is
-/// recorded with the resource.
+/// The names of the tables that Handfast creates in a database, and the values stored in them. The tables are in the
+/// resource's [`schema`](Resource::schema).
 pub mod marker {
-    /// `(gtrid, outcome, asked, decided_at)`: one row decides one transaction (P11, P12). The gtrid has its 40 bytes.
+    /// The marker rows, `(gtrid, outcome, asked, decided_at)`. Each row decides one transaction, identified by its
+    /// 40-byte gtrid.
     pub const OUTCOME_TABLE: &str = "handfast_outcome";
-    /// One row: the random id of this database, compared at every connect (P3).
+    /// A single row with the database's random id, which is verified on every connection.
     pub const RESOURCE_TABLE: &str = "handfast_resource";
-    /// `(coordinator, incarnation, epoch)`: the coordinator that attached last, compared and advanced at every start (P3).
+    /// The last attached coordinator, `(coordinator, incarnation, epoch)`, which is verified and updated at every
+    /// start.
     pub const COORDINATOR_TABLE: &str = "handfast_coordinator";
     pub const COMMITTED: &str = "committed";
     pub const ROLLED_BACK: &str = "rolled_back";
 }
 
-/// The name of a branch in PostgreSQL's `PREPARE TRANSACTION`: known before the branch is prepared (D9), below the 200 bytes
-/// that PostgreSQL allows, and readable by people who look into `pg_prepared_xacts`.
+/// The identifier of a branch in PostgreSQL's `PREPARE TRANSACTION`. It is known before the branch is prepared, fits
+/// PostgreSQL's 200-byte limit, and is readable in `pg_prepared_xacts`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PreparedName {
     pub id: GlobalId,
@@ -162,7 +167,8 @@ impl fmt::Display for PreparedName {
     }
 }
 
-/// A name in `pg_prepared_xacts` that is not one of ours: somebody else's branch, never touched (D9).
+/// The error returned for a name in `pg_prepared_xacts` that Handfast did not create. Handfast never commits or rolls
+/// back such a branch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("not the name of a branch of Handfast")]
 pub struct ForeignName;

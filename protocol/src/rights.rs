@@ -1,20 +1,20 @@
-//! The rights of users. Their names and numbers on a queue are those of MSMQ's `MessageQueueAccessRights`, so that exported lists
-//! can be taken over.
+//! User permissions. The names and bit values of queue permissions match MSMQ's `MessageQueueAccessRights`, so access
+//! control lists exported from MSMQ can be reused.
 
 use std::ops::{BitAnd, BitOr, Not};
 
-/// A set of rights on one queue, or on the queue manager. The same number means another right there.
+/// A set of permissions on a queue or on the queue manager. The meaning of each bit depends on [`RightsOn`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Rights(pub u32);
 
-/// The kind of thing that a set of rights is about.
+/// The type of object to which a set of permissions applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RightsOn {
     Queue,
     QueueManager,
 }
 
-/// The rights on a queue.
+/// Permissions on a queue.
 impl Rights {
     pub const NONE: Rights = Rights(0);
     pub const DELETE_MESSAGE: Rights = Rights(0x1);
@@ -33,16 +33,16 @@ impl Rights {
     pub const FULL_CONTROL: Rights = Rights(0xF_003F);
 }
 
-/// The rights on the queue manager.
+/// Permissions on the queue manager.
 impl Rights {
     pub const PEEK_DEAD_LETTER: Rights = Rights(0x2);
     pub const RECEIVE_DEAD_LETTER: Rights = Rights(0x3);
     pub const CREATE_QUEUE: Rights = Rights(0x4);
     pub const SET_PROPERTIES: Rights = Rights(0x10);
     pub const GET_PROPERTIES: Rights = Rights(0x20);
-    /// End what is in doubt.
+    /// Resolve in-doubt transactions.
     pub const RESOLVE: Rights = Rights(0x100);
-    /// Lead transactions from outside, and end branches that other users started.
+    /// Act as an external coordinator, and complete branches that other users started.
     pub const COORDINATE: Rights = Rights(0x200);
     pub const GET_PERMISSIONS: Rights = Rights(0x2_0000);
     pub const SET_PERMISSIONS: Rights = Rights(0x4_0000);
@@ -51,7 +51,7 @@ impl Rights {
 
 type Names = &'static [(&'static str, Rights)];
 
-/// Sets of rights come before the single ones, so that lists are short.
+/// Permission sets precede single permissions, so that formatted lists are short.
 const OF_QUEUE: Names = &[
     ("FullControl", Rights::FULL_CONTROL),
     ("ReceiveMessage", Rights::RECEIVE_MESSAGE),
@@ -90,7 +90,7 @@ impl RightsOn {
         }
     }
 
-    /// Every right that there is.
+    /// Returns all permissions for this type of object.
     pub fn all(self) -> Rights {
         match self {
             RightsOn::Queue => Rights::FULL_CONTROL,
@@ -99,7 +99,7 @@ impl RightsOn {
     }
 }
 
-/// A name that stands for no right.
+/// The error returned for an unknown permission name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{name} is not a permission on a {}; valid permissions: {}", thing(*on), names(*on))]
 pub struct UnknownRight {
@@ -119,7 +119,7 @@ fn names(on: RightsOn) -> String {
 }
 
 impl Rights {
-    /// Whether all of `asked` are among them.
+    /// Returns whether this set contains every permission in `asked`.
     #[must_use]
     pub fn include(self, asked: Rights) -> bool {
         self & asked == asked
@@ -130,13 +130,13 @@ impl Rights {
         self == Rights::NONE
     }
 
-    /// The right, or set of rights, of this name. Case does not matter.
+    /// Looks up a permission or permission set by name, ignoring case.
     pub fn named(on: RightsOn, name: &str) -> Result<Rights, UnknownRight> {
         let found = on.names().iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
         found.map(|(_, rights)| *rights).ok_or_else(|| UnknownRight { name: name.to_owned(), on })
     }
 
-    /// The names of these rights, as few as possible.
+    /// Returns the shortest list of names that describes this set.
     #[must_use]
     pub fn to_names(self, on: RightsOn) -> Vec<&'static str> {
         let mut left = self;

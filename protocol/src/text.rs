@@ -1,18 +1,19 @@
-//! Reads the parts of our ids from text. Only the printed form is accepted, so that each id has one text.
+//! Parsers for the components of ids. They accept only the canonical form, so each id has exactly one text
+//! representation.
 
 use uuid::Uuid;
 
-/// 32 hexadecimal digits.
+/// Parses 32 hexadecimal digits.
 pub fn uuid(text: &str) -> Option<Uuid> {
     if text.len() == 32 && is_hexadecimal(text) { Uuid::try_parse(text).ok() } else { None }
 }
 
-/// 16 hexadecimal digits.
+/// Parses 16 hexadecimal digits.
 pub fn hexadecimal(text: &str) -> Option<u64> {
     if text.len() == 16 && is_hexadecimal(text) { u64::from_str_radix(text, 16).ok() } else { None }
 }
 
-/// A decimal number without a sign and without leading zeros.
+/// Parses a decimal number without a sign or leading zeros.
 pub fn decimal(text: &str) -> Option<u64> {
     if text == "0" || text.starts_with(|first| matches!(first, '1'..='9')) { text.parse().ok() } else { None }
 }
@@ -28,8 +29,8 @@ mod tests {
     const MESSAGE: &str = "0198c5f2a6b77c10b3f1a2b3c4d5e6f7-1099511627777";
     const TRANSACTION: &str = "0198c5f2a6b77c10b3f1a2b3c4d5e6f7-00000000000000a5-0-18446744073709551615";
 
-    /// Inserts each piece at each place, also in place of one or two characters. If the result is read as an id, that id is
-    /// printed as the same text.
+    /// Mutates valid ids by inserting or substituting fragments at every position. Any result that still parses must
+    /// format back to the same text.
     #[test]
     fn an_id_has_one_text() {
         for text in [MESSAGE, TRANSACTION] {

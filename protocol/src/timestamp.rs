@@ -1,4 +1,4 @@
-//! Points in time as the log and the wire know them.
+//! Timestamps as stored in the log and sent on the wire, with RFC 3339 parsing and formatting.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,29 +10,30 @@ use time::{Date, Month, OffsetDateTime};
 const CYCLE_YEARS: u64 = 400;
 const CYCLE_MILLIS: u64 = 146_097 * 86_400_000;
 
-/// Milliseconds since 1970-01-01T00:00:00Z. Time enters the cores only as a value of this type (P4).
+/// Milliseconds since 1970-01-01T00:00:00Z. The state machines never read a clock, and receive the time as a value of
+/// this type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Timestamp(pub u64);
 
 impl Timestamp {
-    /// The end of time: "never".
+    /// The largest timestamp, which means "never".
     pub const MAX: Timestamp = Timestamp(u64::MAX);
 
-    /// This point in time moved on by `span`; saturates at [`Timestamp::MAX`].
+    /// Adds `span`, saturating at [`Timestamp::MAX`].
     #[must_use]
     pub fn after(self, span: Duration) -> Timestamp {
         let millis = u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         Timestamp(self.0.saturating_add(millis))
     }
 
-    /// The time since `earlier`; zero if that lies ahead.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is later than this timestamp.
     #[must_use]
     pub fn since(self, earlier: Timestamp) -> Duration {
         Duration::from_millis(self.0.saturating_sub(earlier.0))
     }
 }
 
-/// RFC 3339 in UTC with milliseconds, the form that JSON output and logs show.
+/// Formats the timestamp as RFC 3339 in UTC with milliseconds, as in JSON output and logs.
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // `time` stops at the year 9999, so convert only the remainder of a calendar cycle and add the full cycles back.
@@ -45,12 +46,13 @@ impl fmt::Display for Timestamp {
     }
 }
 
-/// A text that is no point in time.
+/// The error returned when a string is not a valid timestamp.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a time such as 2026-12-23T08:00Z or 2026-12-23T09:00:30+01:00, with Z or an offset at its end")]
 pub struct TimestampError(pub String);
 
-/// Reads RFC 3339, and the other spellings that `strftime`, `date` and databases have for the zone. The seconds may be left out.
+/// Parses RFC 3339. The seconds are optional, and the zone may also use the formats of `strftime`, `date` and SQL
+/// databases.
 impl FromStr for Timestamp {
     type Err = TimestampError;
 
@@ -79,7 +81,7 @@ fn read(text: &str) -> Option<Timestamp> {
     Some(Timestamp(u64::try_from(seconds).ok()? * 1000 + millis))
 }
 
-/// `Z`, `UTC`, `+01:00`, `+0100` or `+01`.
+/// Parses `Z`, `UTC`, `+01:00`, `+0100` or `+01`.
 fn offset_minutes(zone: &str) -> Option<i64> {
     let (sign, digits) = match zone.split_at_checked(1)? {
         ("Z" | "z", "") | ("U", "TC") => return Some(0),
@@ -94,7 +96,7 @@ fn offset_minutes(zone: &str) -> Option<i64> {
     Some(sign * i64::try_from(hours * 60 + minutes).ok()?)
 }
 
-/// Numbers of fixed widths between separators.
+/// Parses `N` fixed-width numbers separated by `separator`.
 fn numbers<const N: usize>(text: &str, separator: char, widths: [usize; N]) -> Option<[u64; N]> {
     let mut parts = text.split(separator);
     let mut found = [0; N];

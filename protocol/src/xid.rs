@@ -1,4 +1,4 @@
-//! X/Open XA transaction branch identifiers (XA+ 4.2).
+//! X/Open XA transaction branch identifiers (XA+, section 4.2).
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,16 +8,15 @@ use bytes::Bytes;
 use crate::GlobalId;
 use crate::limits::XID_PART_BYTES_MAX;
 
-/// A global transaction id: at most 64 opaque bytes (XA+ 4.2). Our coordinator reads the inside only of those that it made
-/// (P1).
+/// A global transaction id of up to 64 opaque bytes. A Handfast coordinator interprets only the ids that it issued.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Gtrid(Bytes);
 
-/// A branch qualifier: at most 64 opaque bytes (XA+ 4.2).
+/// A branch qualifier of up to 64 opaque bytes.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Bqual(Bytes);
 
-/// An xid part longer than X/Open XA allows.
+/// The error returned when a gtrid or bqual exceeds the X/Open XA length limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{part} has {length} bytes; X/Open XA allows at most {XID_PART_BYTES_MAX}")]
 pub struct IdTooLong {
@@ -41,7 +40,7 @@ macro_rules! xid_part {
             }
         }
 
-        /// Lowercase hexadecimal.
+        /// Formats the bytes as lowercase hexadecimal.
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
@@ -59,8 +58,8 @@ macro_rules! xid_part {
 xid_part!(Gtrid, "gtrid");
 xid_part!(Bqual, "bqual");
 
-/// One branch of one global transaction: the work of a single resource manager for it (D5). Every request names it; there is
-/// no "current transaction" of a connection.
+/// Identifies a branch: the work that one resource manager does for a global transaction. Requests name their branch
+/// explicitly, so a connection has no current transaction.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Xid {
     pub format_id: u32,
@@ -69,12 +68,12 @@ pub struct Xid {
 }
 
 impl Xid {
-    /// The format id of xids whose gtrid our coordinator made: "HAND" in ASCII. Any other is foreign and opaque.
+    /// The format id of xids issued by Handfast: "HAND" in ASCII. Xids with any other format id are opaque.
     pub const FORMAT_HANDFAST: u32 = u32::from_be_bytes(*b"HAND");
 }
 
-/// `format:gtrid:bqual`, with the last two in hexadecimal. An xid that a Handfast coordinator made is shown as its
-/// [`GlobalId`], by which users know the transaction.
+/// Formats the xid as `format:gtrid:bqual`, with the gtrid and bqual in hexadecimal. An xid issued by Handfast is
+/// formatted as its [`GlobalId`] instead, which is the id that users see elsewhere.
 impl fmt::Display for Xid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match GlobalId::of(self) {
@@ -84,12 +83,12 @@ impl fmt::Display for Xid {
     }
 }
 
-/// A text that is no xid.
+/// The error returned when a string is not a valid xid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not an xid of the form FORMAT:GTRID:BQUAL, the last two in hexadecimal")]
 pub struct XidInvalid(String);
 
-/// Reads `format:gtrid:bqual`.
+/// Parses `format:gtrid:bqual`.
 impl FromStr for Xid {
     type Err = XidInvalid;
 

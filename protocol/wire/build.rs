@@ -1,4 +1,4 @@
-//! Compiles the .proto files with protox: no protoc is needed.
+//! Compiles the `.proto` files with protox, so that the build does not need `protoc`.
 
 use prost::Message;
 
@@ -7,8 +7,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let descriptors = protox::compile(["handfast.proto", "resource_manager.proto"], ["proto"])?;
     let out = std::path::PathBuf::from(std::env::var_os("OUT_DIR").ok_or("cargo names a place for what is built")?);
     std::fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
-    // `received` is three times as large as any other answer. Without the box every answer would take as much room, and be
-    // moved with it.
+    // `received` is three times larger than any other response. Boxing it keeps all responses small and cheap to move.
     let build = tonic_prost_build::configure().bytes(".").boxed("Reply.answer.received");
     build.codec_path("crate::SparingCodec").compile_fds(descriptors)?;
     Ok(())

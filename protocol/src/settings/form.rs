@@ -1,11 +1,11 @@
-//! A form on another web page, whose content becomes a message.
+//! The setting that lets an HTML form on another website submit messages to a queue.
 
 use std::fmt;
 use std::str::FromStr;
 
 use crate::QueueName;
 
-/// The longest address. Browsers take longer ones, but a queue keeps its settings in memory.
+/// The maximum length of a URL. Browsers accept longer URLs, but queue settings are kept in memory.
 const ADDRESS_BYTES_MAX: usize = 500;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,12 +14,13 @@ pub struct WebForm {
     then: String,
 }
 
-/// The JSON types that the fields of a form get.
+/// How the fields of a submitted form are converted to JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FormValues {
     /// Every value is a string.
     Text,
-    /// As in CSV, a JSON number is a number and an empty field is null. A field `name[]` is always an array, under `name`.
+    /// As in CSV imports, a value that is a valid JSON number becomes a number, and an empty field becomes null. A
+    /// field called `name[]` always becomes an array called `name`.
     Typed,
 }
 
@@ -34,10 +35,11 @@ pub enum WebFormError {
 }
 
 impl WebForm {
-    /// `then`: the address that the browser goes on to.
+    /// Creates a form setting. `origin` is the site that hosts the form, and `then` is the URL to redirect to after a
+    /// submission.
     pub fn new(origin: &str, then: &str) -> Result<WebForm, WebFormError> {
         let wrong = || WebFormError::Origin(origin.to_owned());
-        // Browsers write it in lower case, and without the usual port.
+        // Browsers send the origin in lowercase and without the default port.
         let known = origin.strip_suffix('/').unwrap_or(origin).to_ascii_lowercase();
         let usual_port = if known.starts_with("https://") { ":443" } else { ":80" };
         let known = known.strip_suffix(usual_port).unwrap_or(&known);
@@ -52,23 +54,23 @@ impl WebForm {
         Ok(WebForm { origin: known.to_owned(), then: then.to_owned() })
     }
 
-    /// The name of the user as whom the forms for a queue are sent.
+    /// Returns the name of the user that sends the form submissions for `queue`.
     pub fn user(queue: &QueueName) -> String {
         format!("form:{}", queue.folded())
     }
 
-    /// The page's scheme, host and port, as browsers write them.
+    /// Returns the scheme, host and port of the page, as browsers send them.
     pub fn origin(&self) -> &str {
         &self.origin
     }
 
-    /// The address that the browser goes on to when the message is sent.
+    /// Returns the URL to which the browser is redirected after the message is sent.
     pub fn then(&self) -> &str {
         &self.then
     }
 }
 
-/// The rest of an address of a web page, with a host.
+/// Strips the scheme from a web URL. Returns `None` unless the URL has a host.
 fn behind_scheme(address: &str) -> Option<&str> {
     let rest = address.strip_prefix("https://").or_else(|| address.strip_prefix("http://"))?;
     let has_host = rest.bytes().next().is_some_and(|byte| byte.is_ascii_alphanumeric() || byte == b'[');

@@ -1,4 +1,4 @@
-//! The kinds of values that a setting can have.
+//! The value types of queue settings.
 
 use std::time::Duration;
 
@@ -6,38 +6,38 @@ use super::{FormValues, RetryDelays, SettingInvalid, WebForm};
 use crate::limits::SETTING_CHARS_MAX;
 use crate::{QueueName, duration_text, exact_byte_count, parse_byte_count, parse_duration};
 
-/// A kind of value: how people write it, how it is kept, and how it is shown.
+/// Defines how one type of setting value is parsed, stored and displayed.
 pub trait Kind {
     type Value;
-    /// The value as a Rust program gives it.
+    /// The argument type of the setting's builder method.
     type Given<'a>;
-    /// Stands for the value in the help.
+    /// The placeholder for the value in command-line help.
     const PLACE: &'static str;
-    /// The end of the setting's name in JSON, which names the unit.
+    /// The unit suffix of the setting's JSON field name.
     const UNIT: &'static str = "";
 
     fn read(text: &str) -> Result<Self::Value, SettingInvalid>;
 
-    /// Refuses a value that nobody may choose now, though older versions have stored it.
+    /// Rejects a value that is no longer allowed in new settings, although older versions may have stored it.
     fn check(_value: &Self::Value) -> Result<(), SettingInvalid> {
         Ok(())
     }
 
-    /// The one text of the value. [`Kind::read`] reads it back.
+    /// Returns the canonical text of the value, which [`Kind::read`] can parse.
     fn text(value: &Self::Value) -> String;
 
-    /// The value for people.
+    /// Formats the value for display.
     fn shown(value: &Self::Value) -> String {
         Self::text(value)
     }
 
     fn figure(value: &Self::Value) -> Figure;
 
-    /// The text of a value that a program gave. If it is out of bounds, the server refuses it.
+    /// Converts a builder argument to text. The server rejects values that are out of range.
     fn given(value: Self::Given<'_>) -> String;
 }
 
-/// A value in JSON.
+/// A setting's value as it appears in JSON.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Figure {
     Null,
@@ -46,7 +46,7 @@ pub enum Figure {
     Text(String),
 }
 
-/// Stands for a limit that does not exist.
+/// The text for "no limit".
 const NONE: &str = "none";
 
 fn invalid<T>(why: &str) -> Result<T, SettingInvalid> {
@@ -55,7 +55,7 @@ fn invalid<T>(why: &str) -> Result<T, SettingInvalid> {
 
 const NO_NUMBER: &str = "not a number from 1 on, or none";
 
-/// A limit of small numbers. The greatest number is none.
+/// A small limit, where the maximum value means unlimited.
 #[derive(Debug)]
 pub enum Count {}
 
@@ -89,7 +89,7 @@ impl Kind for Count {
     }
 }
 
-/// A limit of a number of things.
+/// An optional limit on a number of items.
 #[derive(Debug)]
 pub enum Amount {}
 
@@ -115,7 +115,7 @@ impl Kind for Amount {
     }
 }
 
-/// A number that puts things in order. It may be below 0.
+/// A signed priority.
 #[derive(Debug)]
 pub enum Rank {}
 
@@ -141,7 +141,7 @@ impl Kind for Rank {
     }
 }
 
-/// A limit of a size.
+/// An optional size limit.
 #[derive(Debug)]
 pub enum ByteSize {}
 
@@ -214,7 +214,7 @@ impl Kind for Delays {
     }
 }
 
-/// A text of limited length.
+/// A string of limited length.
 #[derive(Debug)]
 pub enum Text {}
 
@@ -247,7 +247,7 @@ impl Kind for Text {
     }
 }
 
-/// The requests that a queue does not serve.
+/// The operations for which a queue is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Closed {
     None,
@@ -269,7 +269,7 @@ impl Closed {
     }
 }
 
-/// The requests that a queue does not serve.
+/// The value type for [`Closed`].
 #[derive(Debug)]
 pub enum Closing {}
 
@@ -297,15 +297,16 @@ impl Kind for Closing {
     }
 }
 
-/// The queue that takes the dead letters of another one. `None` is the dead-letter queue of the server.
+/// The name of a queue's dead-letter queue. `None` selects the server's shared dead-letter queue.
 #[derive(Debug)]
 pub enum Letters {}
 
-/// A later version gives this word a meaning of its own.
+/// Reserved for a future version.
 const HOME: &str = "home";
 
 impl Kind for Letters {
-    /// The name as it was written. Names compare without case, and equal settings are shared.
+    /// The name in its original case. A `QueueName` would lose the case, because names compare case-insensitively and
+    /// equal settings are shared.
     type Value = Option<String>;
     type Given<'a> = &'a str;
     const PLACE: &'static str = "QUEUE";
@@ -333,7 +334,7 @@ impl Kind for Letters {
     }
 }
 
-/// A span of time.
+/// An optional duration.
 #[derive(Debug)]
 pub enum Span {}
 
@@ -364,7 +365,7 @@ impl Kind for Span {
     }
 }
 
-/// The form of another web page.
+/// An optional [`WebForm`].
 #[derive(Debug)]
 pub enum PageForm {}
 
@@ -393,7 +394,8 @@ impl Kind for PageForm {
     }
 }
 
-/// The JSON types of a form's fields. `None`: not chosen, as for forms that are older than this setting. Those give strings.
+/// The JSON conversion of a form's fields. `None` means unset, as for forms that predate this setting, and produces
+/// strings.
 #[derive(Debug)]
 pub enum FieldTypes {}
 

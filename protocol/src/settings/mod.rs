@@ -1,8 +1,10 @@
-//! The table of a queue's settings. The flags of the command line, the fields of JSON, the words on the wire, the pairs in
-//! the store and the help are all made from it. A new setting is one row here, and the code that obeys it.
+//! Queue settings.
 //!
-//! A value has one text, which the wire, the log and the store share. People may write it in other ways too: `1GiB` is
-//! `1073741824`.
+//! One table, [`SETTINGS`], defines the command-line flags, help text, JSON fields, wire names and storage tags of all
+//! settings. To add a setting, add a row to the table and the code that applies it.
+//!
+//! Each value has one canonical text, which is used on the wire, in the log and in the store. Users may enter other
+//! forms: for example, `1GiB` becomes `1073741824`.
 
 mod form;
 mod kind;
@@ -17,27 +19,27 @@ pub use retry::{RetryDelays, RetryDelaysError};
 
 use crate::QueueName;
 
-/// A text that is no value of its setting, or a name that is no setting.
+/// The error returned for an invalid setting value or an unknown setting name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct SettingInvalid(pub String);
 
-/// Changes of a queue's settings, each by its row's function or by name. A setting that is not named stays as it is; that
-/// of a new queue has its default.
+/// A set of changes to a queue's settings, built with the typed methods or with [`Settings::set`]. Settings that are
+/// not included keep their current value, or take their default in a new queue.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Settings {
-    /// By the rows' tags.
+    /// The canonical text of each new value, by tag.
     changes: BTreeMap<u32, String>,
 }
 
-/// A row of the table.
+/// The definition of one setting in [`SETTINGS`].
 #[derive(Debug)]
 pub struct SettingRow {
-    /// Its number in stores, which is never used for another setting.
+    /// The number that identifies the setting in storage. Tags are never reused.
     pub tag: u32,
-    /// Its name on the command line and on the wire.
+    /// The name on the command line and on the wire.
     pub name: &'static str,
-    /// Stands for the value in the help.
+    /// The placeholder for the value in command-line help.
     pub place: &'static str,
     pub help: &'static str,
     unit: &'static str,
@@ -50,7 +52,7 @@ pub struct SettingRow {
 
 macro_rules! settings {
     ($($(#[doc = $doc:literal])+ $tag:literal $field:ident $name:literal: $kind:ident = $default:expr, $help:literal;)+) => {
-        /// The values of all settings of a queue.
+        /// The effective values of all of a queue's settings.
         #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
         #[non_exhaustive]
         pub struct SettingsInForce {
@@ -71,7 +73,7 @@ macro_rules! settings {
             })+
         }
 
-        /// All settings, in the order of the help.
+        /// All queue settings, in the order in which the help lists them.
         pub const SETTINGS: &[SettingRow] = &[$(SettingRow {
             tag: $tag,
             name: $name,
@@ -91,52 +93,55 @@ macro_rules! settings {
 }
 
 settings! {
-    /// A message that has caused so many failures becomes a dead letter (P22).
+    /// The number of failures caused by a message before it is dead-lettered.
     1 max_attempts "max-attempts": Count = 5,
         "Number of failures caused by a message before it is dead-lettered";
-    /// A message becomes a dead letter when it has been abandoned so many times (P22, P103).
+    /// The number of abandoned deliveries before a message is dead-lettered.
     2 max_abandoned "max-abandoned": Count = 20,
         "Number of abandoned deliveries (lost consumer, timeout or unknown error) before a message is dead-lettered";
-    /// The largest size of all messages of the queue together, with those that open transactions will send.
+    /// The maximum total size of the queue's messages, including uncommitted sends.
     3 quota "quota": ByteSize = None,
         "Maximum total size of the messages in the queue, such as 1GiB";
-    /// The same for their number.
+    /// The maximum number of messages in the queue, including uncommitted sends.
     4 quota_messages "quota-messages": Amount = None,
         "Maximum number of messages in the queue";
-    /// The largest body that the queue takes. The server may have a smaller limit.
+    /// The maximum size of a message body. The server's own limit may be lower.
     5 max_body "max-body": ByteSize = None,
         "Maximum size of a message body";
-    /// The delays between failed attempts (P22).
+    /// The retry delays after failed attempts.
     6 retry "retry": Delays = RetryDelays::default(),
         "Retry delays after failed attempts: 30s, 1s,10s,30s or 100ms*4..60s";
-    /// A text for people.
+    /// A human-readable description of the queue.
     7 label "label": Text = String::new(),
         "Description of the queue";
-    /// The kind of the queue's content, by which `queue list` finds it.
+    /// The type of the queue's content, which `queue list` can filter by.
     8 r#type "type": Text = String::new(),
         "Type of content in the queue, used by queue list --type";
-    /// Sends are refused, receives get no message, or both.
+    /// Whether the queue refuses sends, withholds messages from receivers, or both.
     9 closed "closed": Closing = Closed::None,
         "Refuse sends or pause receives: sends, receives, both or none";
-    /// The time to be received of messages that have none of their own and arrive from now on (Q6).
+    /// The default time to be received, for messages that do not set their own. A change applies only to messages that
+    /// arrive afterwards.
     10 ttbr "ttbr": Span = None,
         "Default time to be received, for messages that do not set their own";
-    /// The queue that takes the dead letters. A letter that dies again goes to the dead-letter queue of the server (Q10).
+    /// The queue that receives this queue's dead letters. A dead letter that is dead-lettered again moves to the
+    /// server's shared dead-letter queue.
     11 dead_letter "dead-letter": Letters = None,
         "Queue that receives the dead letters of this queue; dead-letter is the shared default";
-    /// Received messages are kept in the journal for so long.
+    /// How long received messages are kept in the journal.
     12 journal "journal": Span = None,
         "How long to keep received messages in QUEUE+journal, such as 30d";
-    /// The journal's largest size. The newest messages stay.
+    /// The maximum size of the journal. The oldest messages are removed first.
     13 journal_quota "journal-quota": ByteSize = Some(1 << 30),
         "Maximum size of the journal; the oldest messages are removed first";
-    /// Added to the priority of its messages when they leave for another queue manager. The highest sum leaves first.
+    /// A value added to each message's priority when it is forwarded to another queue manager. Messages with the
+    /// highest sum are forwarded first.
     14 base_priority "base-priority": Rank = 0,
         "Forwarding priority of a remote queue, from -32768 to 32767; higher values are forwarded first";
-    /// The form of another web page that may send to the queue.
+    /// The web form that may send to the queue.
     20 form "form": PageForm = None,
         "Web form that may send to this queue; see: queue form";
-    /// The JSON types of the form's fields. See [`Settings::completed`] for the value that a new form gets.
+    /// How form fields are converted to JSON. See [`Settings::completed`] for the default of a new form.
     21 form_values "form-values": FieldTypes = None,
         "JSON types of form fields: typed (numbers, nulls and lists; the default for new forms) or text (strings only)";
 }
@@ -146,7 +151,7 @@ impl Settings {
         Settings::default()
     }
 
-    /// Sets one by its name on the command line, such as `max-attempts`, with the text that stands behind it there.
+    /// Sets a setting by its command-line name, such as `max-attempts`. `text` uses the command-line syntax.
     pub fn set(self, name: &str, text: &str) -> Result<Settings, SettingInvalid> {
         let row = SETTINGS.iter().find(|row| row.name == name);
         let row = row.ok_or_else(|| SettingInvalid(format!("no setting of a queue is called {name:?}")))?;
@@ -163,8 +168,11 @@ impl Settings {
         self.changes.is_empty()
     }
 
-    /// These changes together with what they imply for a queue that has the settings `before`: a new form gets typed values, unless
-    /// somebody has chosen. The server calls this before it logs the changes, so forms in older log entries and records keep their strings.
+    /// Adds the changes that these changes imply for a queue whose current settings are `before`: a new form gets typed
+    /// values unless `form_values` is already set.
+    ///
+    /// The server calls this before it logs the changes, so forms in older log entries and records still produce
+    /// strings.
     #[must_use]
     pub fn completed(self, before: &SettingsInForce) -> Settings {
         let is_undecided = |after: SettingsInForce| after.form.is_some() && after.form_values.is_none();
@@ -174,23 +182,23 @@ impl Settings {
         self
     }
 
-    /// The rows that change, each with the text of its new value.
+    /// Returns each changed setting with the text of its new value.
     pub fn changes(&self) -> impl Iterator<Item = (&'static SettingRow, &str)> {
         SETTINGS.iter().filter_map(|row| Some((row, self.changes.get(&row.tag)?.as_str())))
     }
 
-    /// The queue that is to take the dead letters, if a change names one.
+    /// Returns the new dead-letter queue, if the changes select one other than the shared dead-letter queue.
     pub fn dead_letter_queue(&self) -> Option<QueueName> {
         let text = self.changes().find(|(row, _)| row.name == "dead-letter").map(|(_, text)| text);
         text.and_then(|text| QueueName::new(text).ok()).filter(|name| *name != QueueName::dead_letter())
     }
 
-    /// The tags of the rows that change, each with the text of its new value.
+    /// Returns the tag of each changed setting with the text of its new value.
     pub fn pairs(&self) -> impl Iterator<Item = (u32, &str)> {
         self.changes.iter().map(|(tag, text)| (*tag, text.as_str()))
     }
 
-    /// Reads what [`Settings::pairs`] returns.
+    /// Decodes the output of [`Settings::pairs`].
     pub fn of_pairs(pairs: impl IntoIterator<Item = (u32, String)>) -> Result<Settings, SettingInvalid> {
         let mut settings = Settings::default();
         for (tag, text) in pairs {
@@ -205,7 +213,7 @@ impl Settings {
 }
 
 impl SettingsInForce {
-    /// The defaults, with other limits of failures.
+    /// Returns the default settings with the given failure limits.
     pub fn allowing(max_attempts: u32, max_abandoned: u32) -> SettingsInForce {
         SettingsInForce { max_attempts, max_abandoned, ..SettingsInForce::default() }
     }
@@ -216,7 +224,7 @@ impl SettingsInForce {
         Ok(settings)
     }
 
-    /// The settings that differ from the defaults.
+    /// Returns the settings that differ from their defaults.
     pub fn differences(&self) -> Settings {
         let default = SettingsInForce::default();
         let differing = SETTINGS.iter().map(|row| (row.tag, row.text(self), row.text(&default)));
@@ -224,24 +232,24 @@ impl SettingsInForce {
         Settings { changes: changes.collect() }
     }
 
-    /// The queue that takes the dead letters, if it is not the dead-letter queue of the server.
+    /// Returns the queue's own dead-letter queue, or `None` if it uses the shared dead-letter queue.
     pub fn dead_letter_queue(&self) -> Option<QueueName> {
         self.dead_letter.as_ref().and_then(|name| QueueName::new(name.as_str()).ok())
     }
 
-    /// Whether any send to the queue could be refused because of a setting.
+    /// Returns whether any of these settings could cause a send to be refused.
     pub fn may_refuse_sends(&self) -> bool {
         self.quota.is_some() || self.quota_messages.is_some() || self.max_body.is_some() || self.closed != Closed::None
     }
 }
 
 impl SettingRow {
-    /// The name of its field in JSON.
+    /// Returns the setting's JSON field name.
     pub fn field(&self) -> String {
         format!("{}{}", self.name.replace('-', "_"), self.unit)
     }
 
-    /// The one text of the value that `text` names.
+    /// Validates `text` and returns the canonical text of its value.
     pub fn canonical(&self, text: &str) -> Result<String, SettingInvalid> {
         (self.canonical)(text)
     }
@@ -250,12 +258,12 @@ impl SettingRow {
         (self.text)(settings)
     }
 
-    /// The value for people.
+    /// Formats the setting's value for display.
     pub fn shown(&self, settings: &SettingsInForce) -> String {
         (self.shown)(settings)
     }
 
-    /// The value in JSON.
+    /// Returns the setting's value for JSON output.
     pub fn figure(&self, settings: &SettingsInForce) -> Figure {
         (self.figure)(settings)
     }
@@ -332,7 +340,7 @@ mod tests {
         }
     }
 
-    /// Else a server could not read its own store any more.
+    /// Otherwise an upgraded server could not read its own store.
     #[test]
     fn a_limit_of_0_from_an_older_version_reads_back() {
         let older = SettingsInForce { label: "x".to_owned(), ..SettingsInForce::allowing(0, 0) };

@@ -1,4 +1,4 @@
-//! The delays of a message between its failed attempts (P22).
+//! Retry delays: how long a message waits after a failed attempt before redelivery.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,14 +7,17 @@ use std::time::Duration;
 use crate::limits::{DELAY_MAX, RETRY_DELAYS_MAX};
 use crate::{duration_text, parse_duration};
 
-/// `30s` is the same delay after each failure. `1s,10s,30s` is a list, and its last delay repeats. `100ms*4..60s` begins with
-/// 100 ms and multiplies by 4 up to 60 s.
+/// A retry schedule, in one of three forms:
+///
+/// - `30s`: the same delay after every failure.
+/// - `1s,10s,30s`: a list of delays, of which the last repeats.
+/// - `100ms*4..60s`: exponential backoff that starts at 100 ms and multiplies by 4, up to 60 s.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RetryDelays(Form);
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Form {
-    /// At least one.
+    /// Never empty.
     Listed(Vec<Duration>),
     Growing {
         first: Duration,
@@ -39,7 +42,7 @@ impl Default for RetryDelays {
 }
 
 impl RetryDelays {
-    /// The delay after so many failed attempts.
+    /// Returns the delay after `attempts` failed attempts.
     pub fn after(&self, attempts: u32) -> Duration {
         let before = attempts.saturating_sub(1);
         match &self.0 {

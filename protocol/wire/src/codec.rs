@@ -1,6 +1,7 @@
-//! Encodes the messages of a gRPC stream as prost writes them, and reserves exactly the room that they need. tonic's own
-//! codec keeps 8 KiB for each direction of a stream that may be silent for days, and grows the buffer of a large message by
-//! doubling.
+//! A prost codec for gRPC streams that allocates only the space that each message needs.
+//!
+//! The default tonic codec keeps 8 KiB per direction even for a stream that is idle for days, and grows the buffer for
+//! a large message by repeated doubling.
 
 use std::marker::PhantomData;
 
@@ -9,13 +10,13 @@ use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, EncodeBuf, Encoder};
 use tonic_prost::ProstDecoder;
 
-/// The size of a stream's buffer before its first use.
+/// The initial size of a stream's buffer.
 const BUFFER_BYTES: usize = 512;
 
-/// Messages are gathered up to this size before they are sent, as in tonic.
+/// Messages are batched up to this size before they are sent, as in tonic.
 const LEAVES_AT_BYTES: usize = 32 << 10;
 
-/// Writes `T` and reads `U`.
+/// A codec that encodes `T` and decodes `U`.
 #[derive(Debug, Clone)]
 pub struct SparingCodec<T, U>(PhantomData<(T, U)>);
 

@@ -1,5 +1,5 @@
-//! Converts between the wire's messages and the types of `handfast-protocol`. Input from outside is checked here and nowhere
-//! else.
+//! Conversions between protobuf messages and the types of `handfast-protocol`. This is the single place where those
+//! types are validated on their way in from the network.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use uuid::Uuid;
 
 use crate::v1;
 
-/// A message with a missing or invalid part.
+/// The error returned for a protobuf message with a missing or invalid field.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Malformed {
@@ -92,7 +92,7 @@ impl TryFrom<v1::Resource> for Resource {
             address: wire.address,
             id: Uuid::from_slice(&wire.resource_id).map_err(|_| Malformed::ResourceId(wire.resource_id.len()))?,
             schema: wire.schema,
-            // Programs of feature level 1 do not send this field, and their clients enforce foreign keys.
+            // Peers at feature level 1 omit this field, and their clients always enforce foreign keys.
             foreign_keys: wire.foreign_keys.unwrap_or(true),
             passwords_bound: wire.passwords_bound,
         })
@@ -106,7 +106,7 @@ impl v1::Setting {
         settings.changes().map(setting).collect()
     }
 
-    /// Reads what [`v1::Setting::all`] returns. A setting that is unknown here is refused.
+    /// Decodes the output of [`v1::Setting::all`]. Unknown settings are rejected.
     pub fn read(settings: &[v1::Setting]) -> Result<Settings, Malformed> {
         let read = |all: Settings, setting: &v1::Setting| all.set(&setting.name, &setting.value);
         Ok(settings.iter().try_fold(Settings::new(), read)?)
@@ -114,7 +114,7 @@ impl v1::Setting {
 }
 
 impl v1::Blame {
-    /// A failure of unknown cause (P103). A server below version 7 reads it as no blame.
+    /// Reports a failure of unknown cause. Servers older than protocol version 7 treat it as no blame.
     pub fn unknown(error: String) -> v1::Blame {
         v1::Blame { kind: v1::blame::Kind::Unknown.into(), error: cut(error) }
     }
@@ -131,7 +131,7 @@ impl From<Blame> for v1::Blame {
     }
 }
 
-/// Cuts the text at a character boundary to the length that is kept with a message.
+/// Truncates an error text to the length stored with a message, at a character boundary.
 fn cut(mut error: String) -> String {
     error.truncate(error.floor_char_boundary(ERROR_TEXT_BYTES_MAX));
     error
@@ -151,8 +151,7 @@ impl TryFrom<v1::Xid> for Xid {
     type Error = Malformed;
 
     fn try_from(xid: v1::Xid) -> Result<Xid, Malformed> {
-        // The parts are copied, because a branch outlives the message that it came in. Slices would keep the whole message
-        // in memory.
+        // Copy the bytes, because a branch outlives its request and a slice would keep the whole request in memory.
         let own = |part: &Bytes| Bytes::copy_from_slice(part);
         Ok(Xid { format_id: xid.format_id, gtrid: Gtrid::new(own(&xid.gtrid))?, bqual: Bqual::new(own(&xid.bqual))? })
     }
@@ -234,7 +233,7 @@ impl TryFrom<v1::DeadLetter> for DeadLetter {
     }
 }
 
-/// A received message as the client's users see it; `body` is empty if the body is stored apart.
+/// Decodes a received message. `body` is empty if the body is stored separately.
 impl TryFrom<v1::Received> for Message {
     type Error = Malformed;
 

@@ -1,6 +1,7 @@
-//! Sessions on a connection of their own. The connection begins as an HTTP request that is upgraded. Then it carries only
-//! the messages of the session, each after its length, which is the "delimited" form of the protobuf libraries. A message
-//! without frames is a heartbeat.
+//! Framing for sessions that use a dedicated connection instead of gRPC.
+//!
+//! The connection starts as an HTTP upgrade request. After the upgrade it carries only session messages, each prefixed
+//! with its length, in protobuf's length-delimited format. A message without frames is a heartbeat.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,36 +13,36 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tonic::metadata::MetadataValue;
 use tonic::{Request, Status};
 
-/// The path of the request, and the protocol to which it is upgraded.
+/// The path of the upgrade request.
 pub const SESSION_PATH: &str = "/session";
 pub const SESSION_PROTOCOL: &str = "handfast";
 
-/// Our own clients send this header with gRPC. Browsers let no page set a header that begins with `sec-`, so the request comes from no
-/// page (S2).
+/// A header that Handfast's own clients send with gRPC requests. Browsers do not let scripts set headers that start
+/// with `sec-`, so the header proves that the request did not come from a web page.
 pub const NO_PAGE_HEADER: &str = "sec-handfast";
 
-/// The request with [`NO_PAGE_HEADER`].
+/// Adds [`NO_PAGE_HEADER`] to a request.
 pub fn from_no_page<T>(mut request: Request<T>) -> Request<T> {
     request.metadata_mut().insert(NO_PAGE_HEADER, MetadataValue::from_static("1"));
     request
 }
 
-/// The name of the Unix socket at which programs on the same host find the server that listens on `address`. It is not the
-/// name of a file, which only Linux allows.
+/// Returns the name of the Unix socket on which local clients can reach the server that listens on `address`. The name
+/// is in the abstract namespace, which only Linux supports.
 pub fn local_name(address: SocketAddr) -> String {
     format!("\0{SESSION_PROTOCOL} {address}")
 }
 
-/// The interval of a server's heartbeats.
+/// The interval between a server's heartbeats.
 pub const HEARTBEAT: Duration = Duration::from_secs(10);
 
-/// The size of a read while the length of the next message is not known. A silent connection keeps a buffer of this size.
+/// The read size while the next message's length is unknown. An idle connection keeps a buffer of this size.
 const READ_BYTES: usize = 8 << 10;
 
-/// A length is a number of 64 bits at most, in groups of 7.
+/// The maximum length of a 64-bit varint, which has 7 bits per byte.
 const LENGTH_BYTES_MAX: usize = 10;
 
-/// The bytes that were read from a connection and not yet taken as messages.
+/// A read buffer that splits a byte stream into length-delimited messages.
 #[derive(Debug)]
 pub struct Delimited {
     read: BytesMut,
@@ -53,11 +54,11 @@ impl Delimited {
         Delimited { read: BytesMut::with_capacity(READ_BYTES), message_bytes_max }
     }
 
-    /// The next message; `None` if the stream ends between two messages. Nothing is lost if the call is cancelled.
+    /// Reads the next message, or returns `None` if the stream ends at a message boundary. This method is cancel safe.
     ///
     /// # Errors
     ///
-    /// Those of [`Self::read`] and [`Self::take`].
+    /// See [`Self::read`] and [`Self::take`].
     pub async fn next<M: Message + Default>(
         &mut self,
         stream: &mut (impl AsyncRead + Unpin),
@@ -72,12 +73,12 @@ impl Delimited {
         }
     }
 
-    /// Waits until bytes arrive, and reads them. Returns false if the stream ends between two messages. Nothing is lost if
-    /// the call is cancelled.
+    /// Waits for data and appends it to the buffer. Returns `false` if the stream ends at a message boundary. This
+    /// method is cancel safe.
     ///
     /// # Errors
     ///
-    /// The connection is lost, or ended in the middle of a message.
+    /// Fails if the connection is lost or ends in the middle of a message.
     pub async fn read(&mut self, stream: &mut (impl AsyncRead + Unpin)) -> Result<bool, Status> {
         match stream.read_buf(&mut self.read).await? {
             0 if self.read.is_empty() => Ok(false),
@@ -86,18 +87,18 @@ impl Delimited {
         }
     }
 
-    /// The buffer, for a caller that reads the connection itself. It has room for the rest of a message whose length is
-    /// known.
+    /// Returns the buffer, for callers that read from the connection themselves. If the next message's length is known,
+    /// the buffer has capacity for the rest of that message.
     pub fn buffer(&mut self) -> &mut BytesMut {
         &mut self.read
     }
 
-    /// The next message, if all of it was read.
+    /// Removes and returns the next message if it is completely buffered.
     ///
     /// # Errors
     ///
-    /// The message is too long or malformed. The connection is of no more use then, because nobody knows where the next
-    /// message begins.
+    /// Fails if the message is too long or malformed. The connection is then unusable, because the next message
+    /// boundary is unknown.
     pub fn take<M: Message + Default>(&mut self) -> Result<Option<M>, Status> {
         let Some(end) = self.read.iter().take(LENGTH_BYTES_MAX).position(|byte| *byte < 0x80) else {
             let is_length = self.read.len() < LENGTH_BYTES_MAX;
@@ -110,15 +111,15 @@ impl Delimited {
             return Err(Status::out_of_range(text));
         }
         if self.read.len() < behind + length {
-            // The buffer gets more room than the message needs. If a read leaves some of it, no more bytes are waiting. A
-            // read that fills the buffer would need another one to find that out.
+            // Reserve more than the message needs. A read that leaves spare capacity shows that no more data is
+            // waiting, which saves another read.
             self.read.reserve(behind + length - self.read.len() + READ_BYTES);
             return Ok(None);
         }
         self.read.advance(behind);
         let message = self.read.split_to(length).freeze();
         if self.read.is_empty() {
-            // The message keeps the whole buffer, whatever its size. The next read gets a new one.
+            // The message keeps the whole buffer alive, so allocate a new buffer for the next read.
             self.read = BytesMut::with_capacity(READ_BYTES);
         }
         M::decode(message).map(Some).map_err(malformed)

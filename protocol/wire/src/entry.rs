@@ -1,37 +1,37 @@
-//! The proof of a user in the head of a request: `Authorization: Bearer KEY`, or `Basic NAME:KEY` for tools that know nothing
-//! else.
+//! API keys and the `Authorization` header that carries them: `Bearer KEY`, or `Basic NAME:KEY` for tools that support
+//! only basic authentication.
 
 use std::fmt;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-/// A server makes its keys in this form: the prefix, and 32 random bytes in hexadecimal. Scanners for leaked secrets find the
-/// prefix.
+/// A key consists of this prefix and 32 random bytes in hexadecimal. The prefix lets secret scanners detect leaked
+/// keys.
 const PREFIX: &str = "hfk_";
 const DIGITS: usize = 64;
 
-/// Whether the text has the form of a key (S5).
+/// Returns whether `text` has the format of an API key.
 pub fn is_key(text: &str) -> bool {
     let digits = text.strip_prefix(PREFIX);
     digits.is_some_and(|digits| digits.len() == DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
 }
 
-/// The key with these random bytes.
+/// Formats random bytes as an API key.
 pub fn key_of(bytes: [u8; DIGITS / 2]) -> String {
     bytes.iter().fold(PREFIX.to_owned(), |key, byte| key + &format!("{byte:02x}"))
 }
 
-/// A key as somebody has shown it. It may have any form.
+/// The credentials that a client presented. Their format has not been validated.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ShownKey {
-    /// The user whose key it should be, if the client says so.
+    /// The user name, if the client supplied one.
     pub name: Option<String>,
     pub key: String,
 }
 
 impl ShownKey {
-    /// Reads the value of the header `Authorization`.
+    /// Parses the value of an `Authorization` header.
     pub fn read(header: &[u8]) -> Option<ShownKey> {
         let (scheme, proof) = std::str::from_utf8(header).ok()?.trim().split_once(' ')?;
         let proof = proof.trim_start();
@@ -47,7 +47,7 @@ impl ShownKey {
     }
 }
 
-/// The key itself is never printed.
+/// Omits the key, so that it cannot leak into logs.
 impl fmt::Debug for ShownKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ShownKey").field("name", &self.name).finish_non_exhaustive()

@@ -1,12 +1,14 @@
-//! The .proto files, the code that is generated from them, and the conversions to and from the types of `handfast-protocol`
-//! that clients and servers share.
+//! The Handfast wire protocol, shared by clients and servers.
+//!
+//! [`v1`] contains the protobuf messages and gRPC services generated from the `.proto` files, with conversions to and
+//! from the types of `handfast-protocol`. Applications should normally use `handfast-client` instead.
 
 #[allow(missing_debug_implementations, unreachable_pub, clippy::all, clippy::pedantic)]
 pub mod v1 {
     tonic::include_proto!("handfast.v1");
 }
 
-/// The compiled .proto files. Servers show them to tools by gRPC reflection.
+/// The encoded descriptors of the `.proto` files, which servers publish through gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
 mod codec;
@@ -15,7 +17,8 @@ mod delimited;
 mod entry;
 mod sent;
 
-/// The version of the protocol that is spoken here. A client says its own in `Hello`; the server answers with the lower one of both.
+/// The highest protocol version that this crate supports. A client sends its version in `Hello`, and the server
+/// responds with the lower of the two versions.
 pub const VERSION: u32 = 7;
 
 pub use codec::{SparingCodec, SparingEncoder};

@@ -1,4 +1,5 @@
-//! The ids of sent messages. Those of one send follow each other, so the wire carries the first one and their number.
+//! Run-length encoding of the message ids in a send response. The ids of one send are consecutive, so the response
+//! carries only the first id and a count.
 
 use handfast_protocol::MessageId;
 
@@ -17,7 +18,7 @@ impl v1::Sent {
         v1::Sent { ids: runs.into_iter().map(run).collect(), repeated_send }
     }
 
-    /// The ids one by one. More than `count`, the number of messages in the send, are an error.
+    /// Expands the runs into individual ids. Fails if there are more than `count`, the number of messages sent.
     pub fn message_ids(&self, count: usize) -> Result<Vec<MessageId>, Malformed> {
         let mut ids = Vec::with_capacity(count);
         for run in &self.ids {
@@ -33,7 +34,7 @@ impl v1::Sent {
     }
 }
 
-/// The id that is `n` behind `first`.
+/// Returns the `n`th id after `first`.
 fn nth(first: MessageId, n: u64) -> Option<MessageId> {
     Some(MessageId { ordinal: first.ordinal.checked_add(n)?, ..first })
 }
@@ -42,7 +43,7 @@ fn nth(first: MessageId, n: u64) -> Option<MessageId> {
 mod tests {
     use super::*;
 
-    /// First and number.
+    /// The first ordinal and the count.
     type Run = (u64, u64);
 
     fn id(ordinal: u64) -> MessageId {
