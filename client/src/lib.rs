@@ -1,5 +1,9 @@
-//! The client library of Handfast. In one transaction an application receives messages, changes databases and sends messages.
-//! When it commits, all of that takes effect, or none of it.
+//! The Rust client for Handfast, a transactional message queue and two-phase commit coordinator.
+//!
+//! A single transaction can receive messages, update databases and send messages. The commit is atomic: either all of
+//! these changes take effect or none of them do.
+//!
+//! # Example
 //!
 //! ```no_run
 //! use handfast_client::{CommitOutcome, Handfast, Message};
@@ -14,15 +18,28 @@
 //! match tx.commit().await {
 //!     CommitOutcome::Committed => {}
 //!     CommitOutcome::RolledBack { why } => eprintln!("rolled back: {why}"),
-//!     CommitOutcome::Heuristic { heuristic, .. } => eprintln!("an operator has to look: {heuristic}"),
-//!     CommitOutcome::Unknown(transaction) => eprintln!("not known yet: {:?}", transaction.ask_again().await?),
+//!     CommitOutcome::Heuristic { heuristic, .. } => eprintln!("heuristic outcome: {heuristic}"),
+//!     CommitOutcome::Unknown(transaction) => eprintln!("outcome after asking again: {:?}", transaction.ask_again().await?),
 //! }
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! This crate keeps no log and does not decide how a transaction ends. The coordinator decides, or the last resource does: a
-//! database whose own commit is the decision. This crate carries out that commit.
+//! # Where to start
+//!
+//! - [`Handfast`] is the client for one server. It begins transactions, and also provides non-transactional sends,
+//!   receives and administration. Clones share one session.
+//! - [`Transaction`] groups queue operations with work in PostgreSQL, MariaDB, MySQL or SQLite.
+//! - [`CommitOutcome`] is the result of a commit. Handle every variant: after a connection failure, the outcome can be
+//!   unknown until the client queries it again.
+//! - [`Sender`] pipelines and batches sends for throughput.
+//! - [`Producer`] numbers its sends, so that the server can deduplicate retries.
+//!
+//! # How a commit is decided
+//!
+//! The client keeps no log and never decides the outcome of a transaction. Either the coordinator decides, or the *last
+//! resource* does: a database whose local commit is the decision. In that case, the client executes the database
+//! commit.
 
 mod admin;
 mod body;

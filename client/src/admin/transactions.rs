@@ -89,7 +89,7 @@ impl Handfast {
             force: force == Force::ResourceIsGone,
         };
         match self.session.ask(Ask::ResolveTransaction(ask)).await? {
-            // Done as asked.
+            // The transaction ended with the requested outcome.
             Answer::Done(_) => {
                 let outcome = match outcome {
                     Outcome::Committed => KnownOutcome::Committed,

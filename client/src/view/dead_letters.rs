@@ -18,13 +18,16 @@ pub struct DeadLetterGroups {
 pub struct DeadLetterGroup {
     /// The group's id, for [`Handfast::return_dead_letter_group`](crate::Handfast::return_dead_letter_group).
     pub group: String,
+    /// The queue from which the messages were dead-lettered.
     pub queue: QueueName,
     pub reason: DeadLetterReason,
     /// The start of the error text, with each number replaced by `#`.
     pub error: String,
+    /// The number of messages in the group.
     pub messages: u64,
     /// When the group's first message was dead-lettered.
     pub first_at: Timestamp,
+    /// When the group's most recent message was dead-lettered.
     pub last_at: Timestamp,
     /// The queue that stores the group: `dead-letter`, or the original queue's own dead-letter queue.
     pub rests_in: QueueName,

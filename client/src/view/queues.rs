@@ -11,17 +11,22 @@ use crate::receive::received;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueView {
     pub name: String,
-    /// The number of all messages, locked ones included.
+    /// The number of messages in the queue, including locked messages.
     pub messages: u64,
+    /// The total size of the queue's messages.
     pub bytes: u64,
-    /// Messages that active transactions have locked.
+    /// The number of messages locked by active transactions.
     pub locked: u64,
-    /// Messages that prepared transactions hold.
+    /// The number of messages locked by prepared transactions.
     pub in_doubt: u64,
+    /// The number of failed attempts after which a message is dead-lettered.
     pub max_attempts: u32,
+    /// The number of abandoned deliveries after which a message is dead-lettered.
     pub max_abandoned: u32,
     pub created_at: Timestamp,
+    /// The number of receive requests that are waiting for a message.
     pub waiting_receives: u64,
+    /// Whether an [`ExclusiveReader`](crate::ExclusiveReader) has the queue open.
     pub has_exclusive_reader: bool,
     /// The queue's settings, except any that this client version does not know.
     pub settings: SettingsInForce,
@@ -39,7 +44,7 @@ pub struct QueueView {
     pub journaled: u64,
 }
 
-/// A setting that this version does not know changes nothing.
+/// Decodes a queue's settings, ignoring any that this client version does not know.
 fn settings(wire: &v1::Queue) -> SettingsInForce {
     let settings = SettingsInForce::allowing(wire.max_attempts, wire.max_abandoned);
     wire.settings.iter().fold(settings, |settings, setting| {
@@ -52,7 +57,7 @@ impl From<v1::Queue> for QueueView {
     fn from(wire: v1::Queue) -> QueueView {
         QueueView {
             settings: settings(&wire),
-            // An older server changes no settings, and does not tell the time.
+            // Older servers cannot change settings and omit this field.
             modified_at: Timestamp(wire.modified_at_ms.max(wire.created_at_ms)),
             arrived: wire.arrived,
             oldest_at: wire.oldest_at_ms.map(Timestamp),
@@ -76,6 +81,7 @@ impl From<v1::Queue> for QueueView {
 /// A message returned by a peek. It remains in its queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeekedMessage {
+    /// The message's position, which can be used as the cursor for the next page.
     pub place: QueuePosition,
     /// The message, with its body truncated to the requested length. A separately stored body is empty here; see
     /// [`Handfast::peeked_body`](crate::Handfast::peeked_body).
@@ -94,7 +100,7 @@ impl TryFrom<v1::Received> for PeekedMessage {
     fn try_from(wire: v1::Received) -> Result<PeekedMessage, Malformed> {
         let place = QueuePosition(wire.key.ok_or(Malformed::Missing("key"))?);
         let (body_length, apart_body) = (wire.body_length, wire.apart_body);
-        // Inline bodies need no length of their own.
+        // The server may omit the length of an inline body.
         let body_length = body_length.max(wire.body.len() as u64);
         let held_by = Some(wire.held_by.clone()).filter(|xid| !xid.is_empty());
         Ok(PeekedMessage { place, message: received(wire)?, body_length, held_by, apart_body })

@@ -6,7 +6,9 @@ use handfast_wire::{Malformed, v1};
 /// The result of one check by [`Handfast::test_resource`](crate::Handfast::test_resource).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
+    /// Whether the check passed.
     pub is_ok: bool,
+    /// A description of the result.
     pub what: String,
     /// Advice on how to solve the problem; empty if there is none.
     pub remedy: String,
@@ -18,14 +20,15 @@ impl From<v1::Finding> for Finding {
     }
 }
 
+/// A registered resource and its current status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResourceView {
     pub resource: Resource,
     /// Whether recovery and commits may use the resource.
     pub is_attached: bool,
-    /// The reason why it is not attached, with the remedy; empty if it is attached.
+    /// Why the resource is not attached and how to fix the problem; empty if it is attached.
     pub problem: String,
-    /// The number of transactions that are in doubt there.
+    /// The number of transactions that are in doubt at this resource.
     pub in_doubt: u64,
 }
 

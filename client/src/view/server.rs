@@ -9,10 +9,12 @@ use uuid::Uuid;
 /// The identity of a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerView {
+    /// The server's permanent random id.
     pub manager_id: Uuid,
     /// The data directory. The server reveals it and the process id only to clients that appear to be on the same host,
     /// which includes clients behind a tunnel.
     pub data_directory: Option<PathBuf>,
+    /// The server's process id. Like `data_directory`, it is available only on the same host.
     pub process_id: Option<u32>,
 }
 
@@ -32,6 +34,7 @@ impl TryFrom<v1::Server> for ServerView {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BackupView {
+    /// The size of the backup.
     pub bytes: u64,
     /// The backup contains everything that the server acknowledged before this time.
     pub up_to: Timestamp,

@@ -5,16 +5,19 @@ use std::time::Duration;
 use handfast_protocol::{Heuristic, Timestamp, Xid};
 use handfast_wire::{Malformed, v1};
 
-/// A branch as the coordinator knows it.
+/// The coordinator's record of one branch of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BranchView {
+    /// The name of the resource to which the branch belongs.
     pub resource: String,
     pub state: String,
-    /// The last failure to reach the resource; empty if there was none.
+    /// The last error from contacting the resource; empty if there was none.
     pub error: String,
+    /// The branch's heuristic outcome, if it has one.
     pub heuristic: Option<Heuristic>,
 }
 
+/// A transaction's state, branches and history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionView {
     pub gtrid: String,

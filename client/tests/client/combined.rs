@@ -1,4 +1,4 @@
-//! Two requests in one: a transaction that begins with its first message, and sends that go out with the commit.
+//! Tests of combined requests: a receive that begins a transaction, and sends that are attached to the commit.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 

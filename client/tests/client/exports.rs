@@ -1,4 +1,4 @@
-//! A program that names this crate alone can name all that its functions take and give.
+//! Checks that the crate re-exports every type in its public API, so that applications need no other Handfast crate.
 
 use handfast_client::{
     Bytes, GlobalId, Handfast, Message, MessageId, Priority, QueueName, RequestError, ResourceKind, rusqlite,

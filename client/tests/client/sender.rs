@@ -1,4 +1,4 @@
-//! Many messages on their way at a time. They gather, keep their order, and fail together.
+//! Tests of pipelined sends: batching, ordering and failure propagation.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 

@@ -1,4 +1,4 @@
-//! The session with a server (D11): frames, ids, batches, windows, losses.
+//! Tests of the session (D11): framing, request ids, batching, flow control and connection loss.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 

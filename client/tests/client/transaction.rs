@@ -1,4 +1,5 @@
-//! The life of a transaction over queues alone: what reaches the coordinator, and what the application is told (D5, P21).
+//! Tests of queue-only transactions: the requests that the coordinator receives and the outcomes that the application
+//! sees (D5, P21).
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 

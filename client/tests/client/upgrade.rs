@@ -1,5 +1,4 @@
-//! Sessions on connections of their own (D11), with a server that the test scripts. `session.rs` tests the same client with a
-//! server that speaks only gRPC.
+//! Tests of sessions on upgraded connections (D11), against a scripted server. `session.rs` covers the gRPC transport.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Which databases and connections may join (P3).
+//! Tests of which databases and connections may be enlisted (P3).
 
 use std::sync::Arc;
 

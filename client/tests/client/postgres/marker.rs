@@ -1,4 +1,4 @@
-//! The marker row as the deciding commit (P11-P13, P21).
+//! Tests of last-resource commits with a marker row (P11-P13, P21).
 
 use handfast_client::{CommitOutcome, Handfast, RollbackCause};
 use handfast_protocol::ResourceName;

@@ -1,4 +1,4 @@
-//! Transactions with a real PostgreSQL, against a coordinator whose answers are scripted.
+//! Tests of transactions with a real PostgreSQL server and a scripted coordinator.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 

@@ -1,4 +1,4 @@
-//! The effect of failing statements, and the blame for them (P6, P22).
+//! Tests of statement failures and whether they count against the received messages (P6, P22).
 
 use handfast_client::limits::DATABASE_HEARD_WITHIN;
 use handfast_client::{CommitOutcome, PostgresStatementError, RollbackCause, Transaction};

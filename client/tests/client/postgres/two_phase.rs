@@ -1,4 +1,4 @@
-//! PREPARE TRANSACTION under the branch's name (P6, P7, P9).
+//! Tests of two-phase commit with `PREPARE TRANSACTION` (P6, P7, P9).
 
 use handfast_client::{CommitOutcome, RollbackCause};
 use handfast_protocol::{GlobalId, PreparedName, ResourceName};

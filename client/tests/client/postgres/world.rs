@@ -1,4 +1,4 @@
-//! A database, a scripted coordinator, and a client between them.
+//! The test fixture: a PostgreSQL database, a scripted coordinator and a client.
 
 use handfast_client::{Handfast, Transaction};
 use handfast_protocol::GlobalId;

@@ -1,4 +1,5 @@
-//! A server whose answers a test scripts. It accepts sessions, says Welcome, and hands the frames to the test.
+//! A mock server. It accepts sessions, sends `Welcome` and passes each request to the test, which supplies the
+//! response.
 
 #![allow(dead_code, reason = "each test program uses its own part")]
 

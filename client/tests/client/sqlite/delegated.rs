@@ -1,4 +1,4 @@
-//! The request to commit goes out ahead of the work at the database that decides (P11, P22).
+//! Tests of delegated transactions, in which the commit request precedes the database work (P11, P22).
 
 use std::time::Duration;
 

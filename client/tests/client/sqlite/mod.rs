@@ -1,4 +1,4 @@
-//! Transactions with a SQLite file, against a coordinator whose answers are scripted (P3, P6, P11-P13, P15, P21, P22).
+//! Tests of transactions with a SQLite file and a scripted coordinator (P3, P6, P11-P13, P15, P21, P22).
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 

@@ -1,4 +1,4 @@
-//! The work of a transaction at the file, and its end.
+//! Tests of statements, commits and rollbacks in a SQLite branch.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A file, a client, and the coordinator's end of its session.
+//! The test fixture: a SQLite file, a client and the scripted coordinator side of its session.
 
 use std::path::PathBuf;
 
