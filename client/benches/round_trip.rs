@@ -1,8 +1,9 @@
-//! Measures sends without a queue. A server receives messages, forces them to disk in one write, and answers: once over plain
-//! TCP, once in a session of this client. There is no log, no Raft and no queue. `handfast bench send` takes longer by the time
-//! of those.
+//! Measures the baseline cost of a durable send. A minimal server receives messages, fsyncs them in one write and
+//! responds, first over plain TCP and then over a client session. The benchmark excludes the log, Raft and the queue,
+//! which account for the additional time in `handfast bench send`.
 //!
-//! `cargo bench -p handfast-client` (in a temporary directory; `HANDFAST_BENCH_DIR` for another file system).
+//! Run with `cargo bench -p handfast-client`. The benchmark writes to a temporary directory; set `HANDFAST_BENCH_DIR`
+//! to measure another file system.
 
 use std::env;
 use std::fs::File;
