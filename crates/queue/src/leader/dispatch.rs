@@ -19,9 +19,9 @@ use crate::{Command, Load, MessageKey, QueueId, Status, Work};
 /// One search for receivable messages of a queue.
 #[derive(Default)]
 struct Search {
-    /// Messages looked at that could not be handed out.
+    /// The number of examined messages that could not be dispatched.
     skipped: usize,
-    /// Messages whose time ran out, locked for the command that removes them.
+    /// Expired messages, locked for the command that removes them.
     expired: Vec<MessageKey>,
     /// Failed messages with a long retry delay, locked for the command that moves them to `+later`.
     deferred: Vec<MessageKey>,
@@ -30,7 +30,7 @@ struct Search {
 /// The result of a search.
 enum Found {
     Message(MessageKey, Box<Reading>),
-    /// Nothing can be received before something changes.
+    /// No message is receivable until the queue changes.
     Nothing,
     /// The search yielded early and will resume soon.
     Unfinished,
@@ -51,7 +51,7 @@ impl Manager {
                 }
             }
         }
-        // If messages leave, the result of their removal continues the search, so no timer is needed.
+        // If messages are being removed, the result of that command resumes the search, so no timer is needed.
         let wake_at_once = unfinished && search.expired.is_empty() && search.deferred.is_empty();
         self.expire(cx, search.expired, false);
         self.defer_retries(cx, search.deferred);
@@ -298,8 +298,8 @@ impl Manager {
             None => window.next_due(),
         };
         let wake = if at_once { Some(now) } else { next };
-        // A time in the past has caused this search already. If something else still blocks the message, its end starts
-        // the next search.
+        // A past time has already triggered this search. If something else still blocks the message, its release
+        // triggers the next search.
         let wake = wake.filter(|at| self.waiting.count(queue) > 0 && (at_once || *at > now));
         if wake == window.wake {
             return;

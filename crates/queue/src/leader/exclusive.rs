@@ -64,7 +64,7 @@ impl ExclusiveReaders {
         renewed
     }
 
-    /// Renews the connection's lease, if it has one, and returns its old end.
+    /// Renews the connection's lease, if it has one, and returns its previous expiry.
     pub fn renew(&mut self, connection: ConnectionId, until: Timestamp) -> Option<Timestamp> {
         let lease = self.leases.get_mut(&connection)?;
         Some(std::mem::replace(&mut lease.until, until))
@@ -83,7 +83,7 @@ impl ExclusiveReaders {
         Some((connection, over))
     }
 
-    /// The queues that the connection reads alone.
+    /// Returns the queues for which the connection is the exclusive reader.
     pub fn queues_of(&self, connection: ConnectionId) -> Vec<QueueId> {
         self.leases.get(&connection).map_or_else(Vec::new, |lease| lease.queues.iter().copied().collect())
     }
@@ -135,7 +135,7 @@ impl ExclusiveReaders {
         opener
     }
 
-    /// The readers whose user may not read their queue any more.
+    /// Returns the readers whose user no longer has permission to read their queue.
     pub fn unauthorized_readers(&self, may: &dyn Fn(UserId, QueueId) -> bool) -> Vec<(QueueId, ConnectionId)> {
         let is_barred = |(queue, connection): &(&QueueId, &ConnectionId)| {
             self.leases.get(connection).is_some_and(|lease| !may(lease.user, **queue))

@@ -11,7 +11,7 @@ use super::{Action, Proposal, Received};
 use crate::command::RemovalFate;
 use crate::{BodyId, Command, Loads, MessageKey, QueueId};
 
-/// The work that follows when a command was applied.
+/// What the leader does once a command is applied.
 #[derive(Debug, Clone)]
 pub(super) enum Continuation {
     Create {
@@ -35,11 +35,11 @@ pub(super) enum Continuation {
     StageBody {
         reply: Option<(RequestId, BodyId)>,
     },
-    /// A part of a branch's work leaves the manager's memory.
+    /// A part of a branch's work is staged, which frees its memory.
     StageWork {
         charge: usize,
     },
-    /// Data that was written ahead is removed.
+    /// Staged data is removed.
     Unstage {
         staged_charge: usize,
     },
@@ -98,7 +98,7 @@ pub(super) enum Continuation {
         request: RequestId,
         messages: Vec<MessageKey>,
     },
-    /// An outgoing queue is made for a send.
+    /// An outgoing queue is created for a send.
     OpenOutgoing {
         name: QueueName,
     },
@@ -173,7 +173,7 @@ impl InFlight {
         self.queue.is_empty()
     }
 
-    /// The share of commands in flight in the budget of active branches.
+    /// Returns the charge of in-flight commands against the memory budget.
     pub fn active_charge(&self) -> usize {
         let charge = |continuation: &Continuation| match continuation {
             Continuation::StageWork { charge } => *charge,

@@ -8,7 +8,7 @@ use super::limits::RECEIVE_BYTES;
 use super::locks::Owner;
 use crate::{Load, Loads, MessageKey, QueueId};
 
-/// Something that the manager holds and should not, or the reverse.
+/// An inconsistency in the leader's memory: something is leaked or missing.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Leak {

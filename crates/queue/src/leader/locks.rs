@@ -26,7 +26,7 @@ pub(super) struct Lock {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Locks {
     held: BTreeMap<MessageKey, Lock>,
-    /// Only queues with locks.
+    /// Contains only queues with locks.
     by_queue: BTreeMap<QueueId, usize>,
 }
 

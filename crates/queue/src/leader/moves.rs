@@ -124,7 +124,7 @@ impl Manager {
         let places: u64 = ranges.iter().map(|(from, through)| through.sequence - from.sequence + 1).sum();
         let messages = count.unwrap_or(u64::MAX).min(record.messages).min(places);
         if self.has_limits(target) && messages > 0 {
-            // The messages that are not read yet count with their average size.
+            // Estimate the size of the unread messages from the queue's average.
             let share = u128::from(record.bytes) * u128::from(messages) / u128::from(record.messages);
             let load = Load { messages, bytes: u64::try_from(share).unwrap_or(u64::MAX) };
             self.find_capacity(cx, target.id, load)?;

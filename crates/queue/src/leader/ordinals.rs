@@ -16,8 +16,9 @@ pub(super) struct Ordinals {
 }
 
 impl Ordinals {
-    /// The format id of the transactions in which the manager itself receives for a caller that named none: "HRCV" in
-    /// ASCII. Their gtrid is the queue manager's identity and an ordinal; they are never prepared, so never in doubt.
+    /// The format id, "HRCV" in ASCII, of the internal transactions that the leader uses for receives outside a
+    /// transaction. Their gtrid is the queue manager's id and an ordinal. They are never prepared, so they are never in
+    /// doubt.
     pub const FORMAT_RECEIVE: u32 = u32::from_be_bytes(*b"HRCV");
 
     pub fn new(manager: Uuid, epoch: u64) -> Ordinals {
@@ -38,7 +39,7 @@ impl Ordinals {
         Ok(MessageId { manager: self.manager, ordinal: self.allocate()? })
     }
 
-    /// A transaction of the manager's own.
+    /// Allocates the xid of an internal transaction.
     pub fn allocate_xid(&mut self) -> Result<Xid, RequestRefused> {
         let ordinal = self.allocate()?;
         let gtrid = [self.manager.as_bytes().as_slice(), &ordinal.to_be_bytes()].concat();

@@ -161,7 +161,7 @@ impl Manager {
             self.finish_removal(cx, queue, answer);
             return;
         };
-        // No receive from a queue that is being deleted can commit, so its sweeps pass over no message.
+        // No receive from a queue that is being deleted can commit, so its sweeps skip no message.
         let mut locked: Vec<MessageKey> = match kind {
             Kind::Purge | Kind::Move => {
                 let locks = self.locks.range(from, through).take(SWEEP_LOCKED_MAX + 1);
@@ -191,7 +191,7 @@ impl Manager {
     ) -> Result<(), StoreError> {
         let first = self.removals.first_mut(queue).expect("the removal that stepped is first in line");
         let (fate, first_is_move) = (first.fate, first.kind == Kind::Move);
-        // With a limit, a step ends before its range does. It has not passed over the messages behind its end.
+        // A limited step may stop before the end of its range. It has not skipped the messages beyond that point.
         let mut end = None;
         match result {
             Ok(Done::Swept { removed, next }) => {
@@ -220,7 +220,7 @@ impl Manager {
             if let Some(lock) = self.locks.get_mut(key) {
                 lock.purge = Some(fate);
             } else if cx.state.holder(key).is_none() && cx.state.status(cx.store, key)?.purge.is_some() {
-                // The message was given back between the step's proposal and now.
+                // The message was unlocked after the step was proposed.
                 self.sweep_freed(cx, *key, fate);
             }
         }
@@ -240,7 +240,7 @@ impl Manager {
         let done = self.removals.pop(queue);
         self.dirty_queues.insert(queue);
         if done.kind == Kind::Move || done.left == 0 {
-            // The search for messages passed over those that it left.
+            // Searches skipped the messages that the sweep has now left in place.
             self.ready.drop_window(queue);
         }
         let gone = done.kind == Kind::Delete && answer.is_ok();

@@ -22,9 +22,9 @@ use crate::{Body, BodyId, Command, MessageKey, QueueId, QueueRecord, SettingsInF
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PageSize {
     pub limit: usize,
-    /// Bodies are cut to this.
+    /// Bodies are truncated to this length.
     pub body_bytes: usize,
-    /// Messages that transactions hold are shown, too.
+    /// Whether to include messages that transactions hold.
     pub held: bool,
 }
 
@@ -80,7 +80,7 @@ impl Manager {
     }
 
     pub(super) fn list_queues(&self, cx: &StepContext<'_>) -> Answer {
-        // An outgoing queue stays as long as its remote, and is shown while it has messages.
+        // An outgoing queue exists as long as its remote, but is listed only while it has messages.
         let is_shown = |record: &&QueueRecord| !record.id.is_outgoing() || record.messages > 0;
         Answer::Queues(cx.state.queues().filter(is_shown).map(|record| self.view(cx, record)).collect())
     }
@@ -88,7 +88,7 @@ impl Manager {
     pub(super) fn show_queue(&self, cx: &StepContext<'_>, name: &QueueName) -> Reply {
         let record = match named(cx, name) {
             Ok(record) => record,
-            // Nothing was ever in it.
+            // The part has never held a message.
             Err(RequestRefused::PartUnused { .. }) => return Ok(Some(unused(cx, name))),
             Err(_) if cx.state.is_of_remote(name) => return Ok(Some(unused(cx, name))),
             Err(refused) => return Err(refused.into()),
@@ -186,7 +186,7 @@ impl Manager {
         Ok(Some(Answer::Peeked(page)))
     }
 
-    /// Adds those of the messages to the page that can be received now, and perhaps those that transactions hold.
+    /// Adds the currently receivable messages to the page, and optionally those that transactions hold.
     fn show(
         &self,
         cx: &StepContext<'_>,

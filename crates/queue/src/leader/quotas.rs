@@ -32,7 +32,7 @@ impl Manager {
         self.sizes.stored_bytes_max != u64::MAX
     }
 
-    /// Adds a message to the loads of those limits that count it.
+    /// Adds a message to the load of each limit that applies to it.
     pub(super) fn count_in(&self, record: &QueueRecord, load: Load, loads: &mut Loads) {
         if record.settings.quota.is_some() || record.settings.quota_messages.is_some() {
             loads.add(record.id, load);
@@ -57,7 +57,7 @@ impl Manager {
             if more.is_nothing() {
                 continue;
             }
-            // A number that does not grow may stay beyond its limit.
+            // A measure that does not grow may remain above its limit.
             let limit = self.limit(cx, queue).for_growth_of(more);
             let whole = branch.map_or(load, |branch| branch.net_with(queue, load));
             if let Some(reached) = beyond(whole, limit).filter(|_| queue != ALL_QUEUES) {
@@ -244,7 +244,7 @@ impl Manager {
         if self.capacity.waiting() == 0 {
             return;
         }
-        // Messages that wait in a part count in its queue.
+        // Messages that wait in a part count towards its queue.
         let queue = queue.whole();
         // A message that leaves any queue frees capacity under the server-wide limit.
         let wait_lists = if self.has_limit_of_all() { self.capacity.wait_lists().collect() } else { vec![queue] };
@@ -301,7 +301,7 @@ impl Manager {
     }
 }
 
-/// The part of the limit that the load goes beyond.
+/// Returns the quota that the load exceeds, if any.
 fn beyond(load: Load, limit: Load) -> Option<QueueLimit> {
     if load.bytes > limit.bytes {
         return Some(QueueLimit::Bytes(limit.bytes));

@@ -43,8 +43,8 @@ impl Manager {
         Ok(None)
     }
 
-    /// From now on the receives of other connections are refused, also those that wait already. Messages that other
-    /// branches hold stay theirs.
+    /// Grants exclusive access. Receives of other connections are refused from now on, including those already waiting.
+    /// Other branches keep the messages that they hold.
     fn grant_exclusive(&mut self, cx: &mut StepContext<'_>, queue: QueueId, connection: ConnectionId, user: UserId) {
         let until = cx.now.after(LEASE);
         let before = self.exclusive.grant(queue, connection, user, until);
@@ -114,8 +114,8 @@ impl Manager {
     }
 
     /// Rolls back the active branches that last received from the queue through this connection, even if another
-    /// connection started them: they received under an exclusive right that is lost. A branch whose work was ended no
-    /// longer belongs to its reader and stays.
+    /// connection started them, because they relied on exclusive access that is now lost. Ended branches no longer
+    /// depend on their reader and are unaffected.
     pub(super) fn abandon_read(&mut self, cx: &mut StepContext<'_>, queue: QueueId, connection: ConnectionId) {
         for id in self.undecided_on(queue) {
             let read =

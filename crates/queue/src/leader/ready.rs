@@ -15,7 +15,7 @@ pub(super) struct Ready {
     /// Windows without waiting receives, least recently used first.
     occupied: BTreeSet<(u64, QueueId)>,
     uses: u64,
-    /// Bytes of messages that all windows keep.
+    /// The total size of the messages that all windows cache.
     cached: usize,
 }
 
@@ -41,7 +41,7 @@ impl Ready {
         done
     }
 
-    /// Works on a queue's window if it has one.
+    /// Runs `work` on a queue's window, if it has one.
     pub fn touch(&mut self, queue: QueueId, work: impl FnOnce(&mut Window)) {
         if self.windows.contains_key(&queue) {
             self.edit(queue, work);
@@ -52,7 +52,7 @@ impl Ready {
         self.windows.get(&queue).map(|held| &held.window)
     }
 
-    /// Adds a message that became free.
+    /// Adds a message that was unlocked.
     pub fn insert(&mut self, key: MessageKey, entry: WindowEntry) {
         self.touch(key.queue, |window| window.insert(key, entry));
     }
@@ -84,7 +84,7 @@ impl Ready {
         }
     }
 
-    /// Forgets what is known of the queue; the next search starts at its head.
+    /// Drops the queue's window, so that the next search starts at the head.
     pub fn drop_window(&mut self, queue: QueueId) {
         let Some(held) = self.windows.remove(&queue) else { return };
         self.cached -= held.window.cached();

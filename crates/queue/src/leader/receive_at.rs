@@ -59,7 +59,7 @@ impl Manager {
         Ok(Some(Answer::Received(Box::new(received))))
     }
 
-    /// The transaction that holds the message: it has received it, or its send waits for a database.
+    /// Returns the transaction that holds the message, either as its receiver or as a sender that awaits a database.
     pub(super) fn holder<'a>(&'a self, cx: &StepContext<'a>, key: &MessageKey) -> Option<&'a Xid> {
         match self.locks.get(key).map(|lock| lock.owner) {
             Some(Owner::Branch(id)) => self.branches.get(id).map(|branch| &branch.xid),

@@ -19,7 +19,7 @@ use crate::remote::{Arrived, Bundle, Delivery, Refusal, RemoteCommand};
 use crate::state::State;
 use crate::{Body, BodyId, Command, Done, Load, Loads, More, OutgoingMessage, QueueId, Refused};
 
-/// A delivery as its source sends it.
+/// A delivery as received from its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Incoming {
     pub source: Uuid,
@@ -43,7 +43,7 @@ pub struct IncomingMessage {
     pub id: handfast_protocol::MessageId,
     pub properties: Properties,
     pub body: NewBody,
-    /// The time since it was sent. The clock of its source does not count (P44).
+    /// The time since the message was sent, so that the source's clock does not matter (P44).
     pub age: Duration,
     /// The remaining delay of a scheduled message.
     pub deliver_in: Option<Duration>,
@@ -111,7 +111,8 @@ impl Manager {
         }
     }
 
-    /// Messages from another queue manager. `denied`: why their source may not send to the queue.
+    /// Accepts a delivery from another queue manager. `denied` is the reason why the source may not send to the queue,
+    /// if any.
     pub(super) fn accept_delivery(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -141,7 +142,7 @@ impl Manager {
         Ok(None)
     }
 
-    /// Large bodies have been written ahead on the same connection.
+    /// Checks that large bodies were staged on the same connection.
     fn check_bodies(&self, connection: ConnectionId, bundles: &[IncomingBundle]) -> Result<(), RequestRefused> {
         let mut named = BTreeSet::new();
         for message in bundles.iter().flat_map(|bundle| &bundle.messages) {
@@ -179,7 +180,7 @@ impl Manager {
                 None if is_known => Ok(()),
                 None if self.space == Space::Low => Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }),
                 None if is_crowded => Err(RequestRefused::BehindRefused),
-                // The state and the limits of a queue are not for a source that may not send to it (S7).
+                // Do not reveal a queue's state or limits to a source that may not send to it (S7).
                 None if denied.is_some() => Ok(()),
                 None => {
                     self.validate_bundle(cx, connection, &delivery.queue, &messages, &validated.capacity, &mut capacity)
@@ -227,7 +228,7 @@ impl Manager {
                 return Err(RequestRefused::BodyTooLarge { bytes, limit: self.sizes.body_bytes_max });
             }
             if message.too_large > 0 {
-                // The limit has been raised meanwhile. The next attempt brings the body.
+                // The limit was raised meanwhile, so the next attempt will include the body.
                 return Err(RequestRefused::BehindRefused);
             }
             if let Some(record) = record.filter(|record| self.has_limits(record)) {
@@ -244,7 +245,7 @@ impl Manager {
         self.validate_capacity(cx, Some(connection), None, &all).map_err(|_| RequestRefused::BehindRefused)
     }
 
-    /// A large body was written ahead here, so it has an id of this server.
+    /// Converts an incoming message. A large body was staged here, so it has an id of this server.
     fn arriving(&mut self, cx: &mut StepContext<'_>, message: IncomingMessage) -> OutgoingMessage {
         let IncomingMessage { id, properties, body, age, deliver_in, too_large: _ } = message;
         let more = More { deliver_at: deliver_in.map(|duration| cx.now.after(duration)), ..More::default() }.boxed();
@@ -258,7 +259,7 @@ impl Manager {
                 body
             }
         };
-        // Apply finds the queue by its name.
+        // Applying the command looks the queue up by name.
         OutgoingMessage { queue: QueueId::DEAD_LETTER, id, properties, body, sent_at, moved: None, more }
     }
 

@@ -29,7 +29,7 @@ pub(super) struct Removal {
     /// The number of messages that may still be removed.
     pub left: u64,
     pub running: bool,
-    /// The reason why it ended early.
+    /// Why the removal ended early.
     pub refused: Option<Refused>,
 }
 
@@ -55,7 +55,7 @@ pub(super) struct Removals {
 }
 
 impl Removals {
-    /// Whether one more of this kind on `queue` would be too many.
+    /// Whether `queue` has reached its limit on removals of this kind.
     pub fn is_full(&self, queue: QueueId, kind: Kind) -> bool {
         let same = self.wait_lists.get(&queue).into_iter().flatten().filter(|removal| removal.kind == kind);
         same.count() >= REMOVALS_PER_QUEUE_MAX
@@ -85,7 +85,7 @@ impl Removals {
 
     /// Whether a running sweep is about to remove this message, which makes it unavailable to other operations.
     pub fn sweeps_over(&self, key: &MessageKey) -> bool {
-        // The purge of a queue sweeps over its part `+later` too.
+        // A purge also sweeps the queue's `+later` part.
         let first = |queue| self.wait_lists.get(&queue).and_then(VecDeque::front);
         let of_whole = (key.queue.part().is_some()).then(|| first(key.queue.whole())).flatten();
         first(key.queue).into_iter().chain(of_whole).any(|removal| {

@@ -12,7 +12,7 @@ use crate::QueueId;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct QueueSearch {
-    /// A part of the names, in lowercase.
+    /// The substring to search for, in lowercase.
     pub wanted: String,
     pub order: QueueOrder,
     /// The number of queues before the page.

@@ -86,7 +86,7 @@ impl Manager {
         sent
     }
 
-    /// A send outside a transaction. One that is refused leaves no body behind.
+    /// Handles a send outside a transaction. If it is refused, its staged bodies are dropped.
     fn send_outside(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -222,7 +222,7 @@ impl Manager {
             None => Command::Send { producer: None, sends },
             Some(SendName::Producer(at)) => Command::Send { producer: Some(at), sends },
             Some(SendName::Idempotent(id)) => {
-                // Up to feature level 7 no digest had a time.
+                // Up to feature level 7, digests did not include delivery times.
                 let untimed = Once { id, digest: digests.untimed };
                 let digest = match digests.timed {
                     Some(_) if is_repeated && cx.state.repeats_with_time(cx.store, &untimed, &sends)? => untimed.digest,
@@ -250,7 +250,7 @@ impl Manager {
         }
     }
 
-    /// The load that the branch sends to remotes, with these messages; `None` if that is nothing.
+    /// Returns the branch's load on remotes including these messages, or `None` if it is zero.
     fn validate_outgoing_load(
         &self,
         id: BranchId,
@@ -385,7 +385,7 @@ impl Manager {
 
         let sends = Vec::with_capacity(messages.len());
         let mut outgoing = Outgoing { messages: sends, bodies: Vec::new(), staged_charge: charge, expires: None };
-        // A message is large, so it is not copied into pairs with the rest.
+        // Messages are large, so they are not copied into the zipped pairs.
         let mut rest = targets.into_iter().zip(places);
         for NewMessage { queue: _, mut properties, body, deliver } in messages {
             let (target, (id, is_out_of_line)) = rest.next().expect("both lists have an entry for each message");
@@ -442,11 +442,12 @@ fn is_known(cx: &StepContext<'_>, name: &SendName) -> Result<bool, StoreError> {
     }
 }
 
-/// The digests of messages without their bodies, which apply adds. Stores have them, so they never change.
+/// The digests of messages without their bodies, which are added when the command is applied. Digests are persisted, so
+/// their computation must never change.
 #[derive(Default)]
 struct Digests {
     untimed: u64,
-    /// With the points in time of their delivery, if they name any.
+    /// The digest including absolute delivery times, if the messages have any.
     timed: Option<u64>,
 }
 
@@ -476,7 +477,7 @@ fn digests(messages: &[NewMessage]) -> Digests {
     Digests { untimed, timed }
 }
 
-/// The staged bodies that the messages name.
+/// Returns the staged bodies that the messages reference.
 pub(super) fn staged_bodies(messages: &[NewMessage]) -> Vec<BodyId> {
     let staged = messages.iter().filter_map(|message| match message.body {
         NewBody::Staged(body) => Some(body),

@@ -103,7 +103,7 @@ impl Manager {
         Body::Apart { body: id, length: bytes.len() as u64 }
     }
 
-    /// A branch that outgrew one log entry is written ahead, part by part, until the rest fits one.
+    /// Stages the work of a branch that outgrew one log entry, part by part, until the rest fits.
     pub(super) fn stage_excess_work(&mut self, cx: &mut StepContext<'_>, id: BranchId) {
         let branch = self.branches.get_mut(id).expect("only a live branch grows");
         while branch.outgrows(self.sizes.work_bytes_max) {
@@ -146,7 +146,7 @@ impl Manager {
         }
     }
 
-    /// Drops a body that no send will name any more.
+    /// Drops a staged body that no send will reference.
     pub(super) fn forget_body(&mut self, cx: &mut StepContext<'_>, id: BodyId) {
         let connection = self.bodies.connection(id).expect("a body is forgotten once");
         self.connections.close(connection, |connection| {
@@ -155,7 +155,7 @@ impl Manager {
         self.drop_bodies(cx, &[id]);
     }
 
-    /// Drops bodies that are off their connection's list already.
+    /// Drops bodies that were already removed from their connection's list.
     pub(super) fn drop_bodies(&mut self, cx: &mut StepContext<'_>, ids: &[BodyId]) {
         let mut charge = 0;
         let mut written = Vec::new();

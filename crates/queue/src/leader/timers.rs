@@ -13,13 +13,13 @@ use crate::{BodyId, QueueId};
 pub(super) enum Timer {
     /// An active branch reaches its timeout (D6).
     Branch(BranchId),
-    /// A waiting receive has waited long enough.
+    /// A waiting receive times out.
     Receive(WaitId),
-    /// A waiting exclusive reader has waited long enough.
+    /// A request to become the exclusive reader times out.
     Opener(QueueId, WaitId),
     /// A connection's lease expires (P23).
     Lease(ConnectionId),
-    /// A staged body has waited too long for its next piece or its send.
+    /// A staged body expires before its next chunk or its send arrives.
     Body(BodyId),
     /// A sender's wait for capacity times out.
     Sender(QueueId, WaitId),
@@ -29,7 +29,7 @@ pub(super) enum Timer {
     Queue(QueueId),
 }
 
-/// The timers that are set. The code that sets a timer also cancels it, so that no dead ones pile up.
+/// The pending timers. The code that sets a timer also cancels it, so that stale timers do not accumulate.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Timers {
     due: BTreeSet<(Timestamp, Timer)>,

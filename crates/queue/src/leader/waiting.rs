@@ -39,7 +39,7 @@ impl Waiting {
         WaitId(self.next)
     }
 
-    /// The limit that one more wait on `queue` would break.
+    /// Returns the limit that another wait on `queue` would exceed.
     pub fn limit_reached(&self, queue: QueueId) -> Option<usize> {
         if self.count(queue) >= WAITING_PER_QUEUE_MAX {
             return Some(WAITING_PER_QUEUE_MAX);

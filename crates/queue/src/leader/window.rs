@@ -12,7 +12,7 @@ use handfast_protocol::Timestamp;
 use super::Sizes;
 use crate::{MessageKey, Status, StoredMessage};
 
-/// The window's knowledge of a message.
+/// What the window knows about a message.
 #[derive(Debug, Clone)]
 pub(super) enum WindowEntry {
     /// The message has just arrived and has never failed, so it has no status to read.
@@ -35,11 +35,11 @@ pub(super) struct Window {
     entries: BTreeMap<MessageKey, WindowEntry>,
     delayed: BTreeMap<MessageKey, Timestamp>,
     due: BTreeSet<(Timestamp, MessageKey)>,
-    /// The window covers the queue up to here; `None`: nothing yet.
+    /// The last key that the window covers, or `None` if it covers nothing yet.
     frontier: Option<MessageKey>,
     /// The frontier is the end of the queue, so new messages are covered too.
     complete: bool,
-    /// Bytes of the messages that `entries` keep.
+    /// The total size of the messages cached in `entries`.
     cached: usize,
     /// Whether the last search yielded before it found a message or reached the end.
     pub unfinished: bool,
@@ -75,7 +75,7 @@ impl Window {
         self.complete || self.frontier.is_some_and(|frontier| *key <= frontier)
     }
 
-    /// Adds a message that became free. One beyond the frontier is left to the next refill.
+    /// Adds a message that was unlocked. A message beyond the frontier is left for the next refill.
     pub fn insert(&mut self, key: MessageKey, entry: WindowEntry) {
         if !self.covers(&key) {
             return;
@@ -97,17 +97,17 @@ impl Window {
         self.pass(key);
     }
 
-    /// The refill went past a message that is not free.
+    /// Records that the refill skipped an unavailable message.
     pub fn pass(&mut self, key: MessageKey) {
         self.frontier = self.frontier.max(Some(key));
     }
 
-    /// The refill found nothing more.
+    /// Records that the refill reached the end of the queue.
     pub fn reach_end(&mut self) {
         self.complete = true;
     }
 
-    /// Messages may have arrived at the end whose keys are not known here.
+    /// Records that messages with unknown keys may have arrived at the end of the queue.
     pub fn reopen(&mut self) {
         self.complete = false;
     }
@@ -202,7 +202,7 @@ impl Window {
 }
 
 impl WindowEntry {
-    /// The memory for the message itself, if the entry keeps it.
+    /// Returns the memory used by the cached message, if any.
     pub fn bytes(&self) -> usize {
         match self {
             WindowEntry::Fresh | WindowEntry::Unread => 0,

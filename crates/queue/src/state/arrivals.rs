@@ -28,7 +28,7 @@ pub(crate) struct StreamKey {
 pub(super) struct Stream {
     /// The last sequence received from each leadership, most recently active last.
     reached: Vec<(Uuid, u64)>,
-    /// By their numbers, which count up.
+    /// The refusals in ascending order of their numbers.
     refusals: VecDeque<(u64, StoredRefusal)>,
 }
 

@@ -18,9 +18,9 @@ pub struct PreparedBranch {
     pub prepared_at: Timestamp,
     /// Locked until phase two.
     pub receives: Vec<MessageKey>,
-    /// The number of messages that it sends.
+    /// The number of messages that the branch sends.
     pub sends: u64,
-    /// Bodies and properties of its sends.
+    /// The total size of the bodies and properties of the branch's sends.
     pub bytes: u64,
     pub(super) stage: Option<StageId>,
     /// The branch's sends to each queue. These queues cannot be deleted, so that the commit cannot fail.
@@ -34,7 +34,7 @@ pub(super) struct PreparedBranches {
     locks: BTreeMap<MessageKey, Xid>,
     /// Invariant: for each queue, exactly the prepared branches that send to it.
     senders: BTreeMap<QueueId, BTreeSet<Xid>>,
-    /// Invariant: for each queue, all that the prepared branches send to it (Q2).
+    /// Invariant: for each queue, the total load that prepared branches send to it (Q2).
     promised: Loads,
     /// Invariant: exactly the stages of all prepared branches.
     stages: BTreeSet<StageId>,
@@ -47,7 +47,7 @@ pub(super) struct PreparedBranches {
 }
 
 impl PreparedBranch {
-    /// Sums up a branch from its work: the parts of its stage first, then the work of its prepare.
+    /// Summarizes a branch's work: first its staged parts, then the work in its prepare command.
     pub(super) fn new(prepared_at: Timestamp, stage: Option<StageId>, work: &[Work]) -> PreparedBranch {
         let mut targets = Loads::default();
         for send in work.iter().flat_map(|part| &part.sends) {
@@ -201,7 +201,7 @@ impl PreparedBranches {
         self.holders.entry(xid.clone()).or_default().extend(runs);
     }
 
-    /// The held messages of `xid`, in the order of their keys; they are held no longer.
+    /// Releases the held messages of `xid`, and returns their keys in order.
     pub(super) fn release(&mut self, overlay: &mut Overlay<'_>, xid: &Xid) -> Vec<MessageKey> {
         let Some(runs) = self.holders.remove(xid) else {
             return Vec::new();

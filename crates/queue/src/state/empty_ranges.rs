@@ -46,7 +46,7 @@ impl EmptyRanges {
         }
     }
 
-    /// Nothing at all is left in the queue.
+    /// Resets the ranges when the queue is empty.
     pub(super) fn clear(&mut self) {
         self.gone.clear();
     }

@@ -205,7 +205,7 @@ mod tests {
         of(QueueId::DEAD_LETTER)
     }
 
-    /// The ids are in stores, so they never change.
+    /// Group ids are persisted, so they must never change.
     #[test]
     fn numbers_make_no_difference() {
         let duplicate = id("orders", "duplicate key (id)=(17) already exists");

@@ -81,7 +81,8 @@ impl State {
         Ok(first_send(&Overlay::new(store), id, now)?.is_some())
     }
 
-    /// Whether these messages were sent under the id, and the first one is scheduled for the same time or is due in both sends.
+    /// Whether these messages were already sent with this idempotency key, and the first message is either scheduled
+    /// for the same time or due in both sends.
     pub fn repeats_with_time(
         &self,
         store: &dyn Store,

@@ -268,7 +268,7 @@ fn put_stream(bytes: &mut Vec<u8>, kind: KeyKind, stream: &StreamKey) {
     bytes.put_slice(stream.queue.as_bytes());
 }
 
-/// Names and xid parts are checked to be at most 128 bytes where they are made, so one byte holds the length.
+/// Names and xid parts are validated to be at most 128 bytes, so the length fits into one byte.
 fn put_sized(bytes: &mut Vec<u8>, part: &[u8]) {
     bytes.put_u8(u8::try_from(part.len()).expect("names and xid parts are at most 128 bytes"));
     bytes.put_slice(part);

@@ -4,7 +4,7 @@
 //! Stored group ids are derived from the result, so these rules must never change: different rules need a new
 //! [`crate::Grouping`] (P31). The rules avoid Unicode tables, which differ between compiler versions.
 
-/// A quoted text behind one of these words is a name or a message.
+/// Quoted text that follows one of these words is a name or a message.
 const BEFORE_NAMES: [&str; 27] = [
     "attribute",
     "code",
@@ -35,7 +35,7 @@ const BEFORE_NAMES: [&str; 27] = [
     "view",
 ];
 
-/// PostgreSQL lists the values of a key or a row behind these.
+/// PostgreSQL lists the values of a key or a row after these strings.
 const BEFORE_ROWS: [&str; 2] = [")=(", "row contains ("];
 
 /// Quoted text with more words than this is treated as a message rather than a value, unless it follows one of
@@ -77,7 +77,7 @@ fn is_in_word(character: char) -> bool {
     character.is_ascii_alphanumeric() || !character.is_ascii()
 }
 
-/// The length up to the parenthesis that closes a row. A text that was cut has none.
+/// Returns the length up to the parenthesis that closes a row. Truncated text may lack that parenthesis.
 fn row_length(rest: &str) -> usize {
     let mut depth = 1_usize;
     let closes = |character| {
@@ -91,10 +91,10 @@ fn row_length(rest: &str) -> usize {
     rest.find(closes).unwrap_or(rest.len())
 }
 
-/// The length of a value in quotation marks, with both marks. An apostrophe inside a word is no such mark.
+/// Returns the length of a quoted value, including both quotes. An apostrophe inside a word is not a quote.
 fn quoted_value_length(before: &str, rest: &str) -> Option<usize> {
     let mark = rest.chars().next().filter(|mark| matches!(mark, '"' | '\''))?;
-    // A mark behind anything else ends a name that was kept.
+    // A quote after any other character closes a name that was kept.
     if !before.is_empty() && !before.ends_with([' ', '\n', '\t', '(', '[', '{', '=', ':', ',']) {
         return None;
     }
@@ -123,7 +123,7 @@ fn uuid_length(rest: &str) -> Option<usize> {
     rest.as_bytes().get(..LENGTH)?.iter().enumerate().all(fits).then_some(LENGTH)
 }
 
-/// The length of an e-mail address. `QUEUE@REMOTE` is none, because the name of a remote has no dot.
+/// Returns the length of an e-mail address. `QUEUE@REMOTE` is not one, because a remote's name has no dot.
 fn address_length(before: &str, rest: &str) -> Option<usize> {
     let is_in_user = |character| is_in_word(character) || "._+-%".contains(character);
     if before.ends_with(is_in_user) {

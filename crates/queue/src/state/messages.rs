@@ -69,7 +69,7 @@ impl State {
         self.place(overlay, queue, &message)
     }
 
-    /// Moves a message that its transaction has received: to another queue, or to the dead letters if it was rejected.
+    /// Moves a message that its transaction received to another queue, or dead-letters it if it was rejected.
     pub(super) fn place_moved(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -239,8 +239,8 @@ impl State {
         }
     }
 
-    /// Ends a purge that found the message locked, now that its holder has let it go (P17). Returns whether the message
-    /// left.
+    /// Completes a purge that found the message locked, now that the lock is released (P17). Returns whether the
+    /// message was removed.
     pub(super) fn end_purge(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -290,7 +290,8 @@ impl State {
         records::get(overlay, &Key::Message(*key), codec::decode_message)
     }
 
-    /// The default if the message has no status record. Most queues never have any; then none is looked for.
+    /// Returns the message's status, or the default if it has none. The lookup is skipped for queues without status
+    /// records, which is most of them.
     pub(super) fn read_status(&self, overlay: &Overlay<'_>, key: &MessageKey) -> Result<Status, StoreError> {
         if self.queues.get(key.queue).is_none_or(|entry| entry.statuses == 0) {
             return Ok(Status::default());
@@ -364,12 +365,12 @@ fn priority_level_in(queue: QueueId, message: &StoredMessage) -> u8 {
     MessageKey::priority_level_of(if is_plain { message.properties.priority } else { Priority::default() })
 }
 
-/// Whether the store has an index of such messages by their ids.
+/// Whether such messages are indexed by id.
 pub(super) fn is_found_by_id(queue: QueueId, is_dead: bool) -> bool {
     is_dead || queue.part() == Some(QueuePart::Later)
 }
 
-/// The time under which the index has the message: it expires then, or it is due in `+later`.
+/// Returns the message's time in the time index: when it expires, or when it is due in `+later`.
 pub(super) fn time_of(key: &MessageKey, message: &StoredMessage) -> Option<Timestamp> {
     match key.queue.part() {
         Some(QueuePart::Later) => message.due_at(),
@@ -378,7 +379,7 @@ pub(super) fn time_of(key: &MessageKey, message: &StoredMessage) -> Option<Times
     }
 }
 
-/// Messages expire only where they can be received: neither dead letters do, nor those in the parts of a queue.
+/// Returns when the message expires. Dead letters and messages in a queue's parts never expire.
 pub(crate) fn expiry_of(key: &MessageKey, message: &StoredMessage) -> Option<Timestamp> {
     time_of(key, message).filter(|_| key.queue.part().is_none())
 }

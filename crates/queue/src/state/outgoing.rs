@@ -23,11 +23,11 @@ use crate::{Done, MessageKey, QueueId, Refused, Status, StoredMessage};
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct OutgoingQueues {
     leadership: Uuid,
-    /// The number of the last outgoing queue that was made.
+    /// The number of the most recently created outgoing queue.
     last: u32,
     remotes: BTreeMap<RemoteName, Remote>,
     queues: BTreeMap<QueueId, OutgoingQueue>,
-    /// While a transaction's sends are placed: the first sequence of each of its bundles.
+    /// The first sequence of each bundle, while a transaction's sends are being enqueued.
     bundles: Option<BTreeMap<(QueueId, u8), u64>>,
 }
 
@@ -35,7 +35,7 @@ pub(super) struct OutgoingQueues {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Departing {
     pub messages: Vec<(u64, StoredMessage)>,
-    /// The next message is not cleared yet, and waits for that alone.
+    /// Set if the next message is blocked only because it is not cleared for sending yet.
     pub uncleared: Option<u64>,
 }
 
@@ -68,7 +68,7 @@ impl OutgoingQueues {
         records::put(overlay, &Key::Leadership, codec::encode_leadership(self.leadership, self.last));
     }
 
-    /// The bundle of the message that is being placed.
+    /// Returns the bundle of the message that is being enqueued.
     pub(super) fn depart(&mut self, key: &MessageKey) -> Departure {
         let bundle = match &mut self.bundles {
             Some(bundles) => *bundles.entry((key.queue, key.band)).or_insert(key.sequence),
@@ -77,7 +77,7 @@ impl OutgoingQueues {
         Departure { leadership: self.leadership, bundle }
     }
 
-    /// From here to [`OutgoingQueues::end_bundles`], all messages that are placed belong to one transaction (P39).
+    /// All messages that are enqueued until [`OutgoingQueues::end_bundles`] belong to one transaction (P39).
     pub(super) fn begin_bundles(&mut self) {
         self.bundles = (!is(Mutant::SplitsBundles)).then(BTreeMap::new);
     }
@@ -124,7 +124,7 @@ impl State {
         self.outgoing.queues.iter().map(|(id, queue)| (*id, queue))
     }
 
-    /// The number of the last outgoing queue that was made.
+    /// The number of the most recently created outgoing queue.
     pub fn last_outgoing(&self) -> u32 {
         self.outgoing.last
     }
@@ -235,7 +235,7 @@ impl State {
         self.outgoing.queues.iter().filter(|(_, queue)| queue.remote == *remote).map(|(id, _)| *id).collect()
     }
 
-    /// The remote goes with its outgoing queues, which have to be empty.
+    /// Removes a remote and its outgoing queues, which must be empty.
     pub(super) fn apply_remove_remote(&mut self, overlay: &mut Overlay<'_>, name: RemoteName) -> Result<Done, Refused> {
         if !self.outgoing.remotes.contains_key(&name) {
             return Err(Refused::NoRemote { name });
@@ -267,7 +267,7 @@ impl State {
     ) -> Result<Done, Refused> {
         let there = name.at_remote().filter(|(_, remote)| self.outgoing.remotes.contains_key(remote));
         let Some((queue, remote)) = there else { return Err(Refused::QueueGone { queue: id }) };
-        // The leader has drawn the next number. If an earlier queue was refused, its number stays free.
+        // The leader allocated the next number. If an earlier queue was refused, its number stays unused.
         let Some(number) = id.outgoing_number().filter(|number| *number > self.outgoing.last) else {
             return Err(Refused::QueueExists { name });
         };
@@ -301,7 +301,7 @@ impl State {
                 queue.open = true;
                 queue.limit = std::array::from_fn(|band| queue.limit[band].max(limit[band]));
             }
-            // The floor stays, because messages below it may have left over an earlier connection.
+            // The floor is kept, because messages below it may have been forwarded over an earlier connection.
             Clear::Close(left) => {
                 queue.open = false;
                 queue.floor = std::array::from_fn(|band| queue.floor[band].max(left[band].min(cleared[band])));
@@ -349,7 +349,7 @@ impl State {
         Ok(Ok(Done::Removed(dead)))
     }
 
-    /// Their data is in memory, because they were read to be sent.
+    /// The messages are cached, because they were read for forwarding.
     fn take_reached(
         &mut self,
         overlay: &mut Overlay<'_>,

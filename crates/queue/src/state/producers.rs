@@ -252,7 +252,7 @@ fn are_marks_of_different_streams(given: u64, stored: u64) -> bool {
     given != 0 && stored != 0 && given != stored && !is(Mutant::TakesAnyStream)
 }
 
-/// `None`: a retry may end otherwise, so this is no result.
+/// Returns the result to record, or `None` if a retry could end differently.
 fn result_of(validated: &Result<(), Refused>, sends: &[OutgoingMessage]) -> Option<FirstResult> {
     match validated {
         Ok(()) => Some(FirstResult::Sent(id_runs(sends))),
@@ -262,7 +262,7 @@ fn result_of(validated: &Result<(), Refused>, sends: &[OutgoingMessage]) -> Opti
     }
 }
 
-/// The leader draws the ordinals of one send one after the other, so one run describes them all.
+/// The leader allocates consecutive ordinals to one send, so a single run describes them all.
 pub(super) fn id_runs(sends: &[OutgoingMessage]) -> Vec<IdRun> {
     let mut runs: Vec<IdRun> = Vec::new();
     for send in sends {
@@ -310,7 +310,8 @@ fn forget_results(overlay: &mut Overlay<'_>, name: &ProducerName, record: &Produ
     Ok(())
 }
 
-/// Forgets the results that lie wholly below the window. The last result always stays, however many sequences it covers.
+/// Evicts the results that are entirely below the window. The last result is always kept, however many sequences it
+/// covers.
 fn forget_old_results(
     overlay: &mut Overlay<'_>,
     name: &ProducerName,

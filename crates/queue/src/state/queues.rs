@@ -16,7 +16,7 @@ use crate::{MessageKey, QueueId, QueueRecord, Tally};
 /// Invariant: after [`Queues::finish`] it equals the result of [`Queues::open`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Queues {
-    /// Ids are never given again (the dead-letter queue has the first).
+    /// Ids are never reused. The dead-letter queue has the first.
     next_id: u32,
     by_id: BTreeMap<QueueId, QueueEntry>,
     /// The number of entries in `by_id` that are parts of queues.
@@ -29,7 +29,7 @@ pub(super) struct Queues {
     tally_of_removed: Aside<Tally>,
     /// The total size of all queues.
     bytes: u64,
-    /// The settings of all queues, each once.
+    /// The distinct settings of all queues.
     settings: Aside<BTreeSet<Arc<SettingsInForce>>>,
 }
 
