@@ -23,7 +23,7 @@ case ${1:-} in
 import json, sys
 targets = (target for package in json.load(sys.stdin)["packages"] for target in package["targets"])
 print(*sorted({target["name"] for target in targets if target["kind"] == ["test"]} - set(sys.argv[1:])))' $cpu_bound)
-        RUST_TEST_THREADS=$(($(nproc) * 2)) $test --workspace --lib $(printf -- '--test %s ' $others)
+        RUST_TEST_THREADS=$(($(nproc) * 2)) $test --workspace --lib --bins $(printf -- '--test %s ' $others)
         ;;
     mutants)
         $test -p handfast-simulation --features mutants --test simulation -- mutants:: delivery:: times:: impostors::

@@ -13,11 +13,11 @@ if sys.version_info >= (3, 11):
 else:
     import tomli as tomllib
 
-DATABASES = Path(__file__).parents[3] / "databases"
+CRATES = Path(__file__).parents[3] / "crates"
 
 
 def vectors(name: str) -> dict[str, Any]:
-    return tomllib.loads((DATABASES / name / "vectors.toml").read_text("utf-8"))
+    return tomllib.loads((CRATES / f"db-{name}" / "vectors.toml").read_text("utf-8"))
 
 
 def test_postgres() -> None:
@@ -53,4 +53,4 @@ def test_the_packed_recipes_are_those_of_the_repository() -> None:
 
     packed = Path(handfast.__file__).parent / "recipes"
     for name in ("postgres", "sqlite", "mysql"):
-        assert (packed / f"{name}.toml").read_bytes() == (DATABASES / name / "recipe.toml").read_bytes()
+        assert (packed / f"{name}.toml").read_bytes() == (CRATES / f"db-{name}" / "recipe.toml").read_bytes()

@@ -2,7 +2,7 @@
 
 use crate::ledger::Order;
 use crate::work::Work;
-use crate::{BaselineWorkload, BenchError, Display, Fixture, Ledger, Load, PostgresBaseline, SqliteBaseline};
+use crate::{BenchError, Display, Fixture, Ledger, Load, PostgresBaseline, SqliteBaseline};
 
 #[deprecated(note = "renamed to `Fixture`")]
 pub type Ground = Fixture;
@@ -10,8 +10,9 @@ pub type Ground = Fixture;
 #[deprecated(note = "renamed to `PostgresBaseline`")]
 pub type Rival = PostgresBaseline;
 
-#[deprecated(note = "renamed to `BaselineWorkload`")]
-pub type Rivalry = BaselineWorkload;
+// A re-export, because the variants of an enum cannot be imported through a type alias.
+#[doc(hidden)]
+pub use crate::BaselineWorkload as Rivalry;
 
 #[deprecated(note = "renamed to `SqliteBaseline`")]
 pub type SqliteRival = SqliteBaseline;
