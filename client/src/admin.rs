@@ -14,7 +14,7 @@ use handfast_wire::Malformed;
 
 use crate::error::{Refused, RequestError};
 use crate::handfast::Handfast;
-use crate::session::{Ask, expect_answer};
+use crate::session::{Ask, expect_response};
 
 /// Replaces the error text if the server is too old for the request. Such a server decodes the request as empty.
 pub(crate) fn or_older(error: RequestError, older: &str) -> RequestError {
@@ -28,8 +28,8 @@ pub(crate) fn or_older(error: RequestError, older: &str) -> RequestError {
 
 impl Handfast {
     pub(crate) async fn done(&self, ask: Ask) -> Result<(), RequestError> {
-        let answer = self.session.ask(ask).await?;
-        expect_answer!(self.session, answer, Done, "the request").map(drop)
+        let answer = self.session.send_request(ask).await?;
+        expect_response!(self.session, answer, Done, "the request").map(drop)
     }
 
     /// Extracts the single item of a response.

@@ -10,7 +10,7 @@ use handfast_wire::v1;
 
 use crate::error::{Cause, RequestError, Unreadable};
 use crate::limits::READ_WINDOW;
-use crate::session::{Answer, Ask, Connection, Pending, Session, expect_answer};
+use crate::session::{Answer, Ask, Connection, Pending, Session, expect_response};
 
 /// Uploads a body in chunks, with at most the server's staging window in flight. Returns the body's id, which is valid
 /// only for a send on the same connection.
@@ -62,7 +62,7 @@ async fn start(session: &Session, connection: &Connection, body: u64, bytes: Byt
 }
 
 fn staged(session: &Session, answer: Result<Answer, RequestError>) -> Result<u64, RequestError> {
-    expect_answer!(session, answer?, Staged, "stage body").map(|staged| staged.body)
+    expect_response!(session, answer?, Staged, "stage body").map(|staged| staged.body)
 }
 
 /// Downloads a separately stored body, prefetching several chunks. The length announced by the server is checked
@@ -82,7 +82,7 @@ pub async fn read(session: &Session, body: u64, length: u64) -> Result<Bytes, Re
             next += 1;
         }
         let Some(part) = asked.pop_front() else { break };
-        let part = expect_answer!(session, part.await?, BodyPart, "read body")?;
+        let part = expect_response!(session, part.await?, BodyPart, "read body")?;
         if whole.len() + part.bytes.len() > announced {
             return Err(body_length(session, length, whole.len() + part.bytes.len()));
         }

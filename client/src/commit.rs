@@ -12,7 +12,7 @@
 //! 4. The client reports the result and receives the outcome. If the client is unsure of the result, the coordinator
 //! queries the database (P12).
 
-mod judgement;
+mod classify;
 mod ready;
 pub(crate) mod request;
 
@@ -149,14 +149,14 @@ impl Ending {
         self.settle_request().await;
         let is_fair = blame == Blame::None || self.elsewhere().await.is_none();
         let blame = if is_fair { blame } else { Blame::None };
-        self.tell_rollback(blame.clone().into()).await.map(|()| blame)
+        self.send_rollback(blame.clone().into()).await.map(|()| blame)
     }
 
     /// Rolls back after a failure of unknown cause (P103).
     pub async fn abandon(mut self, blame: v1::Blame) -> Result<(), RequestError> {
         roll_back_branches(std::mem::take(&mut self.branches), blame.clone()).await;
         self.settle_request().await;
-        self.tell_rollback(blame).await
+        self.send_rollback(blame).await
     }
 
     /// If the request to commit went out ahead, waits for its answer before the coordinator hears anything else. After a `go`,
@@ -195,9 +195,9 @@ impl Ending {
         Some(RollbackCause::Enlist { resource, error })
     }
 
-    async fn tell_rollback(&self, blame: v1::Blame) -> Result<(), RequestError> {
+    async fn send_rollback(&self, blame: v1::Blame) -> Result<(), RequestError> {
         let ask = v1::Rollback { gtrid: self.id.to_string(), blame: Some(blame) };
-        match self.session.ask(Ask::Rollback(ask)).await {
+        match self.session.send_request(Ask::Rollback(ask)).await {
             Ok(_) => Ok(()),
             // The transaction has ended already, without a commit.
             Err(error) if matches!(error.code(), Some(RefusalCode::TransactionNotActive | RefusalCode::RolledBack)) => {
@@ -209,7 +209,7 @@ impl Ending {
 
     async fn fail(mut self, failure: BranchFailure) -> CommitOutcome {
         roll_back_databases(&mut self.branches).await;
-        let mut failure = self.judge(failure).await;
+        let mut failure = self.classify_failure(failure).await;
         roll_back_branches(std::mem::take(&mut self.branches), failure.blame.clone().into()).await;
         self.settle_request().await;
         if failure.blame != Blame::None
@@ -217,7 +217,7 @@ impl Ending {
         {
             failure = BranchFailure::blameless(cause);
         }
-        match timeout(OUTCOME_ASKED_FOR, self.tell_rollback(failure.blame.into())).await {
+        match timeout(OUTCOME_ASKED_FOR, self.send_rollback(failure.blame.into())).await {
             Ok(Ok(())) => {}
             // The server rolls it back when it learns that this client is gone, or when its time is up.
             Ok(Err(error)) => tracing::debug!(id = %self.id, %error, "rollback not acknowledged"),

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use crate::body;
 use crate::error::{ConnectError, RequestError};
-use crate::session::{Ask, Connection, EntryKey, Session, expect_answer};
+use crate::session::{Ask, Connection, EntryKey, Session, expect_response};
 
 /// A forwarding session bound to one connection. If the connection is lost, create and attach a new session.
 #[derive(Debug, Clone)]
@@ -35,7 +35,7 @@ impl DeliverySession {
 
     pub async fn attach(&self, attach: v1::AttachSource) -> Result<AttachResult, RequestError> {
         let answer = self.session.start_ask(Ask::AttachSource(attach), Some(self.connection.generation)).await?.await?;
-        Ok(expect_answer!(self.session, answer, SourceAttached, "attach")?.result())
+        Ok(expect_response!(self.session, answer, SourceAttached, "attach")?.result())
     }
 
     /// Uploads a large body, and returns the id by which a delivery on this connection refers to it.
@@ -50,7 +50,7 @@ impl DeliverySession {
     ) -> Result<impl Future<Output = Result<v1::Delivered, RequestError>> + Send + use<>, RequestError> {
         let answer = self.session.start_ask(Ask::Deliver(deliver), Some(self.connection.generation)).await?;
         let session = self.session.clone();
-        Ok(async move { expect_answer!(session, answer.await?, Delivered, "deliver") })
+        Ok(async move { expect_response!(session, answer.await?, Delivered, "deliver") })
     }
 
     /// Resolves when the connection is lost.

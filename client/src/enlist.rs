@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use crate::error::{ConnectError, RequestError};
 use crate::limits::BRANCHES_MAX;
-use crate::session::{Ask, Session, expect_answer};
+use crate::session::{Ask, Session, expect_response};
 
 /// The coordinator's response: the resource and the xid of its branch.
 pub(crate) struct Enlisted {
@@ -22,8 +22,8 @@ pub(crate) struct Enlisted {
 impl Enlisted {
     pub async fn ask(session: &Session, id: GlobalId, name: &ResourceName) -> Result<Enlisted, RequestError> {
         let ask = v1::Enlist { gtrid: id.to_string(), resource: name.as_str().to_owned() };
-        let answer = session.ask(Ask::Enlist(ask)).await?;
-        let wire = expect_answer!(session, answer, Enlisted, "enlist")?;
+        let answer = session.send_request(Ask::Enlist(ask)).await?;
+        let wire = expect_response!(session, answer, Enlisted, "enlist")?;
         Enlisted::try_from(wire).map_err(|malformed| session.unreadable(malformed))
     }
 }

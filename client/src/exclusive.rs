@@ -7,7 +7,7 @@ use handfast_wire::v1;
 
 use crate::error::{Cause, RequestError};
 use crate::receive::millis;
-use crate::session::{Ask, Session, expect_answer};
+use crate::session::{Ask, Session, expect_response};
 
 /// A lease that prevents other clients from receiving from a queue. Dropping the reader releases the lease.
 ///
@@ -30,7 +30,7 @@ impl ExclusiveReader {
         let reader = ExclusiveReader { session, queue: queue.to_owned(), generation };
         let ask = Ask::OpenExclusive(v1::OpenExclusive { queue: queue.to_owned(), wait_ms: millis(wait) });
         let answer = reader.session.start_ask(ask, Some(generation)).await?.await?;
-        expect_answer!(reader.session, answer, Done, "open exclusive")?;
+        expect_response!(reader.session, answer, Done, "open exclusive")?;
         Ok(reader)
     }
 

@@ -6,7 +6,7 @@ use handfast_wire::v1;
 use crate::admin::{OLDER_THAN_MOVES, QueueMoved, or_older};
 use crate::error::RequestError;
 use crate::handfast::Handfast;
-use crate::session::{Ask, expect_answer};
+use crate::session::{Ask, expect_response};
 
 /// Selects the messages to move. The default selects all messages.
 #[derive(Debug, Clone, Copy, Default)]
@@ -56,8 +56,8 @@ impl Handfast {
             (None, None) => Ask::MoveQueue(moves),
             (Some(_), _) | (_, Some(_)) => Ask::MoveSpan(moves),
         };
-        let answer = self.session.ask(ask).await.map_err(|error| or_older(error, OLDER_THAN_MOVES))?;
-        let v1::Moved { moved, held } = expect_answer!(self.session, answer, Moved, "move queue")?;
+        let answer = self.session.send_request(ask).await.map_err(|error| or_older(error, OLDER_THAN_MOVES))?;
+        let v1::Moved { moved, held } = expect_response!(self.session, answer, Moved, "move queue")?;
         Ok(QueueMoved { moved, held })
     }
 

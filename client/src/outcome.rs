@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::error::RequestError;
 use crate::limits::{OUTCOME_WAIT, RECONNECT_PAUSE_MIN};
 use crate::receive::millis;
-use crate::session::{Ask, Session, expect_answer};
+use crate::session::{Ask, Session, expect_response};
 
 /// The result of a commit.
 #[derive(Debug)]
@@ -87,8 +87,8 @@ impl InDoubt {
     /// Queries the coordinator once, waiting up to five seconds for a decision.
     pub async fn ask_again(&self) -> Result<KnownOutcome, RequestError> {
         let ask = v1::AskOutcome { gtrid: self.id.to_string(), wait_ms: millis(OUTCOME_WAIT) };
-        let answer = self.session.ask(Ask::AskOutcome(ask)).await?;
-        let outcome = expect_answer!(self.session, answer, Outcome, "ask outcome")?;
+        let answer = self.session.send_request(Ask::AskOutcome(ask)).await?;
+        let outcome = expect_response!(self.session, answer, Outcome, "ask outcome")?;
         Ok(known(&outcome))
     }
 

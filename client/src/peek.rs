@@ -8,7 +8,7 @@ use crate::body;
 use crate::error::RequestError;
 use crate::handfast::Handfast;
 use crate::position::QueuePosition;
-use crate::session::{Ask, expect_answer};
+use crate::session::{Ask, expect_response};
 use crate::view::PeekedMessage;
 
 /// The default page size.
@@ -71,14 +71,14 @@ impl Handfast {
         let PeekOptions { after, before, limit, body_bytes, held } = options;
         let (queue, after) = (queue.to_owned(), after.map(|place| place.0));
         let answer = match before {
-            None => self.session.ask(Ask::Peek(v1::Peek { queue, after, limit, body_bytes, held })).await?,
+            None => self.session.send_request(Ask::Peek(v1::Peek { queue, after, limit, body_bytes, held })).await?,
             Some(before) => {
                 let ask = v1::PeekBack { queue, before: Some(before.0), limit, body_bytes, held };
                 let older = "this server is too old to peek backwards; upgrade the server";
-                self.session.ask(Ask::PeekBack(ask)).await.map_err(|error| or_older(error, older))?
+                self.session.send_request(Ask::PeekBack(ask)).await.map_err(|error| or_older(error, older))?
             }
         };
-        let peeked = expect_answer!(self.session, answer, Peeked, "peek")?;
+        let peeked = expect_response!(self.session, answer, Peeked, "peek")?;
         let messages = peeked.messages.into_iter().map(PeekedMessage::try_from).collect::<Result<Vec<_>, _>>();
         messages.map_err(|malformed| self.session.unreadable(malformed))
     }
@@ -118,7 +118,8 @@ impl Handfast {
         if peeked.apart_body == 0 {
             return Ok(peeked.message.body.clone());
         }
-        let answer = self.session.ask(Ask::ReadBody(v1::ReadBody { body: peeked.apart_body, part: 0 })).await?;
-        expect_answer!(self.session, answer, BodyPart, "read body").map(|part| part.bytes)
+        let answer =
+            self.session.send_request(Ask::ReadBody(v1::ReadBody { body: peeked.apart_body, part: 0 })).await?;
+        expect_response!(self.session, answer, BodyPart, "read body").map(|part| part.bytes)
     }
 }

@@ -25,21 +25,21 @@ pub struct Pool {
 #[derive(Debug, Default)]
 struct PooledResource {
     /// The connection pool and its database type. The name may later be registered with another type.
-    site: Option<(&'static str, Arc<dyn ConnectionPool>)>,
+    connection_pool: Option<(&'static str, Arc<dyn ConnectionPool>)>,
     /// The resource as the coordinator last described it. A last resource that is known joins with the request to commit.
     known: Option<Arc<Resource>>,
 }
 
 impl Pool {
-    pub fn site(&self, database: &dyn Database, name: &ResourceName) -> Arc<dyn ConnectionPool> {
+    pub fn connection_pool(&self, database: &dyn Database, name: &ResourceName) -> Arc<dyn ConnectionPool> {
         let mut resources = self.resources();
         let Some(pooled) = pooled(&mut resources, name) else { return database.new_pool() };
-        match &pooled.site {
-            Some((kind, site)) if *kind == database.name() => Arc::clone(site),
+        match &pooled.connection_pool {
+            Some((kind, connection_pool)) if *kind == database.name() => Arc::clone(connection_pool),
             _ => {
-                let site = database.new_pool();
-                pooled.site = Some((database.name(), Arc::clone(&site)));
-                site
+                let connection_pool = database.new_pool();
+                pooled.connection_pool = Some((database.name(), Arc::clone(&connection_pool)));
+                connection_pool
             }
         }
     }

@@ -11,7 +11,7 @@ use crate::limits::{PRODUCER_PAUSE_MAX, PRODUCER_PAUSE_MIN};
 use crate::message::Message;
 use crate::send::{self, Envelope, Outgoing, Schedule, SendError, Sent};
 use crate::send_options::SendOptions;
-use crate::session::{Ask, Session, expect_answer};
+use crate::session::{Ask, Session, expect_response};
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -37,8 +37,8 @@ impl Producer {
     /// Goes on with the sequence number that the server expects next, in the epoch that it knows.
     pub(crate) async fn resume(session: Session, name: ProducerName) -> Result<Producer, ProducerError> {
         let ask = v1::ShowProducer { producer: name.as_str().to_owned() };
-        let answer = session.ask(Ask::ShowProducer(ask)).await?;
-        let known = expect_answer!(session, answer, Producer, "show producer")?;
+        let answer = session.send_request(Ask::ShowProducer(ask)).await?;
+        let known = expect_response!(session, answer, Producer, "show producer")?;
         let v1::Producer { known, epoch, next, mark } = known;
         let (epoch, next, mark) = if known { (epoch, next, mark) } else { (0, 0, 0) };
         Ok(Producer { session, name, epoch, next, mark })

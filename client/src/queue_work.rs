@@ -16,7 +16,7 @@ use crate::position::QueuePosition;
 use crate::receive::{self, ReceiveError};
 use crate::send::{self, Envelope, Outgoing, SendError, Sent};
 use crate::send_options::OLDER_THAN_TIMES;
-use crate::session::{Ask, Session, expect_answer};
+use crate::session::{Ask, Session, expect_response};
 
 #[derive(Debug)]
 pub(crate) struct QueueWork {
@@ -121,8 +121,8 @@ impl QueueWork {
     /// Sends a request whose response is `Done`. `older` is the error text for a server that does not support it.
     async fn ask_done(&mut self, call: &'static str, ask: Ask, older: &str) -> Result<(), SendError> {
         self.enter(call).map_err(SendError::RollbackOnly)?;
-        let result = match self.session.ask(ask).await {
-            Ok(answer) => expect_answer!(self.session, answer, Done, "work in a transaction").map(drop),
+        let result = match self.session.send_request(ask).await {
+            Ok(answer) => expect_response!(self.session, answer, Done, "work in a transaction").map(drop),
             Err(error) => Err(or_older(error, older)),
         };
         self.leave();

@@ -20,7 +20,7 @@ use crate::queue_work::QueueWork;
 use crate::receive::{ReceiveError, millis};
 use crate::send::{self, Outgoing, SendError};
 use crate::send_options::SendOptions;
-use crate::session::{Ask, EntryKey, Session, expect_answer};
+use crate::session::{Ask, EntryKey, Session, expect_response};
 
 /// A transaction's branch at another registered queue manager.
 #[derive(Debug)]
@@ -63,7 +63,7 @@ impl QueuesBranch {
         let start = Ask::BranchStart(v1::BranchStart { xid: Some(xid.clone()), timeout_ms });
         // The branch starts on the connection that was checked. Later requests over another connection do not find it.
         let answer = session.start_ask(start, Some(connection.generation)).await?.await?;
-        expect_answer!(session, answer, Done, "branch start")?;
+        expect_response!(session, answer, Done, "branch start")?;
         let transaction = v1::Transaction { name: Some(v1::transaction::Name::Xid(xid.clone())) };
         Ok(QueuesBranch { work: QueueWork::new(session, transaction, deadline), xid })
     }
@@ -138,7 +138,7 @@ impl QueuesBranch {
     /// Ends the work (`xa_end`). From now on the branch waits for its coordinator, even if this client is lost.
     pub(crate) async fn end(self) -> Result<QueuesBranch, BranchFailure> {
         let ask = Ask::BranchEnd(v1::BranchEnd { xid: Some(self.xid.clone()) });
-        match self.work.session.ask(ask).await {
+        match self.work.session.send_request(ask).await {
             Ok(_) => Ok(self),
             Err(error) => Err(BranchFailure::blameless(RollbackCause::Server { reason: error.to_string() })),
         }
@@ -146,7 +146,7 @@ impl QueuesBranch {
 
     /// Rolls the branch back with its blame. The coordinator rolls it back as well, but without a blame.
     pub(crate) async fn roll_back(self, blame: v1::Blame) {
-        if let Err(error) = self.work.session.ask(self.rollback_of(blame)).await {
+        if let Err(error) = self.work.session.send_request(self.rollback_of(blame)).await {
             tracing::debug!(server = %self.work.session.server(), %error, "rollback not acknowledged");
         }
     }

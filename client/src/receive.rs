@@ -11,7 +11,7 @@ use crate::body;
 use crate::error::RequestError;
 use crate::message::{Journaled, Received};
 use crate::position::QueuePosition;
-use crate::session::{Answer, Ask, Session, expect_answer};
+use crate::session::{Answer, Ask, Session, expect_response};
 
 /// An error from receiving a message.
 #[derive(Debug, thiserror::Error)]
@@ -61,15 +61,15 @@ pub async fn receive_at(
 ) -> Result<Received, RequestError> {
     let ask = v1::ReceiveAt { transaction: Some(transaction), queue: queue.to_owned(), place: Some(place.0) };
     let older = "this server is too old to receive by position; upgrade the server";
-    let answer = session.ask(Ask::ReceiveAt(ask)).await.map_err(|error| or_older(error, older))?;
-    whole(session, expect_answer!(session, answer, Received, "receive at")?).await
+    let answer = session.send_request(Ask::ReceiveAt(ask)).await.map_err(|error| or_older(error, older))?;
+    whole(session, expect_response!(session, answer, Received, "receive at")?).await
 }
 
 /// Receives a message; `None` if none came. A body that the server keeps apart is still missing.
 pub async fn ask_for(session: &Session, ask: v1::Receive) -> Result<Option<Box<v1::Received>>, RequestError> {
-    match session.ask(Ask::Receive(ask)).await? {
+    match session.send_request(Ask::Receive(ask)).await? {
         Answer::NoMessage(_) => Ok(None),
-        answer => expect_answer!(session, answer, Received, "receive").map(Some),
+        answer => expect_response!(session, answer, Received, "receive").map(Some),
     }
 }
 

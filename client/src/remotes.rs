@@ -8,7 +8,7 @@ use handfast_wire::v1;
 use crate::admin::{Fate, or_older};
 use crate::error::RequestError;
 use crate::handfast::Handfast;
-use crate::session::{Ask, expect_answer};
+use crate::session::{Ask, expect_response};
 
 const OLDER: &str = "this server is too old for remotes; upgrade the server";
 
@@ -79,12 +79,13 @@ impl RemoteView {
 impl Handfast {
     /// Registers a remote, so that messages can be sent to `QUEUE@NAME`. If the remote exists, updates its address.
     pub async fn add_remote(&self, name: &str, url: &str) -> Result<(), RequestError> {
-        self.tell_remote(Ask::AddRemote(v1::AddRemote { name: name.to_owned(), address: url.to_owned() })).await
+        self.request_remote_change(Ask::AddRemote(v1::AddRemote { name: name.to_owned(), address: url.to_owned() }))
+            .await
     }
 
     /// Removes a remote. Fails while messages are waiting to be forwarded to it.
     pub async fn remove_remote(&self, name: &str) -> Result<(), RequestError> {
-        self.tell_remote(Ask::RemoveRemote(v1::RemoveRemote { name: name.to_owned() })).await
+        self.request_remote_change(Ask::RemoveRemote(v1::RemoveRemote { name: name.to_owned() })).await
     }
 
     pub async fn change_remote(&self, name: &str, change: RemoteChange) -> Result<(), RequestError> {
@@ -96,27 +97,28 @@ impl Handfast {
             RemoteChange::Adopt => Change::Adopt,
             RemoteChange::TakeBack => Change::TakeBack,
         };
-        self.tell_remote(Ask::ChangeRemote(v1::ChangeRemote { name: name.to_owned(), change: change.into() })).await
+        self.request_remote_change(Ask::ChangeRemote(v1::ChangeRemote { name: name.to_owned(), change: change.into() }))
+            .await
     }
 
     pub async fn remotes(&self) -> Result<Vec<RemoteView>, RequestError> {
-        let answer = self.session.ask(Ask::ListRemotes(v1::ListRemotes {})).await;
+        let answer = self.session.send_request(Ask::ListRemotes(v1::ListRemotes {})).await;
         let answer = answer.map_err(|error| or_older(error, OLDER))?;
-        let found = expect_answer!(self.session, answer, Remotes, "list remotes")?;
+        let found = expect_response!(self.session, answer, Remotes, "list remotes")?;
         Ok(found.remotes.into_iter().map(view).collect())
     }
 
     /// Like [`Self::purge_queue`], but also reports how many messages are in flight to a remote.
     pub async fn purge(&self, name: &str, fate: Fate) -> Result<QueuePurge, RequestError> {
         let ask = v1::PurgeQueue { name: name.to_owned(), to_dead_letter: fate == Fate::DeadLetter };
-        let answer = self.session.ask(Ask::PurgeQueue(ask)).await?;
-        let v1::Purged { removed, on_their_way } = expect_answer!(self.session, answer, Purged, "purge queue")?;
+        let answer = self.session.send_request(Ask::PurgeQueue(ask)).await?;
+        let v1::Purged { removed, on_their_way } = expect_response!(self.session, answer, Purged, "purge queue")?;
         Ok(QueuePurge { removed, on_their_way })
     }
 
-    async fn tell_remote(&self, ask: Ask) -> Result<(), RequestError> {
-        let answer = self.session.ask(ask).await.map_err(|error| or_older(error, OLDER))?;
-        expect_answer!(self.session, answer, Done, "change remote").map(drop)
+    async fn request_remote_change(&self, ask: Ask) -> Result<(), RequestError> {
+        let answer = self.session.send_request(ask).await.map_err(|error| or_older(error, OLDER))?;
+        expect_response!(self.session, answer, Done, "change remote").map(drop)
     }
 }
 

@@ -13,7 +13,7 @@ use crate::body;
 use crate::error::{Cause, RequestError};
 use crate::limits::SEND_BYTES_MAX;
 use crate::message::Message;
-use crate::session::{Ask, Pending, Session, expect_answer, message_weight};
+use crate::session::{Ask, Pending, Session, expect_response, message_weight};
 
 /// An error from sending messages.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -201,7 +201,7 @@ impl Started {
             }
             error => error,
         })?;
-        let sent = expect_answer!(session, answer, Sent, "send")?;
+        let sent = expect_response!(session, answer, Sent, "send")?;
         let ids = sent.message_ids(self.count).map_err(|malformed| session.unreadable(malformed))?;
         Ok(Sent { ids, repeated: sent.repeated_send })
     }

@@ -15,7 +15,7 @@ use crate::outcome::NotCommitted;
 use crate::queue_work::QueueWork;
 use crate::receive::millis;
 use crate::send::{self, Envelope, Outgoing, Schedule, SendError, Sent};
-use crate::session::{Ask, Session, expect_answer};
+use crate::session::{Ask, Session, expect_response};
 
 /// Options for [`Handfast::send_with`] and related methods.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -109,7 +109,7 @@ impl Handfast {
 
     /// Like [`Handfast::send_batch_with`], but also reports whether the send was deduplicated.
     pub async fn send_all(&self, queue: &str, messages: Vec<Message>, options: SendOptions) -> Result<Sent, SendError> {
-        options.judge(&self.session).await?;
+        options.validate(&self.session).await?;
         let send = || async {
             let copies = Outgoing::of(messages.iter().map(|message| (queue, message.clone())))?;
             let envelope = Envelope { once: options.once.clone(), ..Envelope::default() };
@@ -140,7 +140,7 @@ fn not_cancelled(error: &NotCommitted) -> RequestError {
 
 impl SendOptions {
     /// Fails if the server would ignore an option.
-    pub(crate) async fn judge(&self, session: &Session) -> Result<(), RequestError> {
+    pub(crate) async fn validate(&self, session: &Session) -> Result<(), RequestError> {
         let is_plain = self.deliver == Schedule::Now && self.once.is_empty();
         if is_plain || session.connection().await?.version >= TIMES_SINCE {
             return Ok(());
@@ -154,7 +154,7 @@ impl SendOptions {
 
     /// Returns the schedule. Fails if an idempotency key is set, since `who` already sends exactly once.
     pub(crate) async fn without_id(&self, who: &str, session: &Session) -> Result<&Schedule, RequestError> {
-        self.judge(session).await?;
+        self.validate(session).await?;
         if self.once.is_empty() {
             return Ok(&self.deliver);
         }
@@ -214,6 +214,6 @@ async fn wait_for_room(
     let bytes = messages.iter().map(|message| message.properties.size() + message.body.len() as u64).sum();
     let messages = messages.len() as u64;
     let ask = v1::AskRoom { queue: queue.to_owned(), messages, bytes, wait_ms: millis(wait) };
-    let answer = session.ask(Ask::AskRoom(ask)).await?;
-    expect_answer!(session, answer, Done, "ask for room").map(drop)
+    let answer = session.send_request(Ask::AskRoom(ask)).await?;
+    expect_response!(session, answer, Done, "ask for room").map(drop)
 }

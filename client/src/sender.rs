@@ -17,7 +17,7 @@ use crate::message::Message;
 use crate::send::{self, Envelope, Outgoing, SendError, Started};
 use crate::session::Session;
 
-type Told = Result<MessageId, SendError>;
+type SendResult = Result<MessageId, SendError>;
 
 /// Sends messages to one queue in call order, without waiting for each response. Clones share the same order. Like
 /// [`Handfast::send`](crate::Handfast::send), it sends each message at most once.
@@ -35,14 +35,14 @@ pub struct Sender {
 #[derive(Debug)]
 struct Placed {
     message: Message,
-    told: oneshot::Sender<Told>,
+    told: oneshot::Sender<SendResult>,
 }
 
 /// A future that resolves to the message's id once the message is durable. Dropping it does not cancel the send.
 #[derive(Debug)]
 #[must_use = "the message is sent when this says so"]
 pub struct Receipt {
-    told: oneshot::Receiver<Told>,
+    told: oneshot::Receiver<SendResult>,
     session: Session,
 }
 
@@ -65,9 +65,9 @@ impl Sender {
 }
 
 impl Future for Receipt {
-    type Output = Told;
+    type Output = SendResult;
 
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Told> {
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<SendResult> {
         // The task ended: its runtime is shutting down.
         Pin::new(&mut self.told).poll(context).map(|told| told.unwrap_or_else(|_| Err(ended(&self.session).into())))
     }
@@ -106,7 +106,7 @@ async fn run(session: Session, queue: String, mut taken: mpsc::Receiver<Placed>)
             match started {
                 Ok(started) => under_way.push(end(&session, started, told)),
                 Err(error) => {
-                    tell_all(told, &error);
+                    notify_all(told, &error);
                     failed = Some(error);
                 }
             }
@@ -132,7 +132,7 @@ async fn start(
 }
 
 /// Takes as many of the first messages as fit into one request, but at least one.
-fn first_of(waiting: &mut Vec<Placed>) -> (Vec<Message>, Vec<oneshot::Sender<Told>>) {
+fn first_of(waiting: &mut Vec<Placed>) -> (Vec<Message>, Vec<oneshot::Sender<SendResult>>) {
     let mut bytes = 0;
     let fits = waiting.iter().take_while(|placed| {
         bytes += placed.message.weight();
@@ -146,7 +146,7 @@ fn with_queue(messages: Vec<Message>, queue: &str) -> Result<Outgoing, SendError
     Outgoing::of(messages.into_iter().map(|message| (queue, message)))
 }
 
-async fn end(session: &Session, started: Started, told: Vec<oneshot::Sender<Told>>) -> Result<(), SendError> {
+async fn end(session: &Session, started: Started, told: Vec<oneshot::Sender<SendResult>>) -> Result<(), SendError> {
     let error = match started.sent(session).await {
         Ok(sent) if sent.ids.len() == told.len() => {
             told.into_iter().zip(sent.ids).for_each(|(told, id)| tell(told, Ok(id)));
@@ -155,15 +155,15 @@ async fn end(session: &Session, started: Started, told: Vec<oneshot::Sender<Told
         Ok(_) => session.unreadable(Malformed::Missing("ids")).into(),
         Err(error) => error,
     };
-    tell_all(told, &error);
+    notify_all(told, &error);
     Err(error)
 }
 
-fn tell_all(told: Vec<oneshot::Sender<Told>>, error: &SendError) {
+fn notify_all(told: Vec<oneshot::Sender<SendResult>>, error: &SendError) {
     told.into_iter().for_each(|told| tell(told, Err(error.clone())));
 }
 
 /// Tells the caller, which may be gone.
-fn tell(told: oneshot::Sender<Told>, result: Told) {
+fn tell(told: oneshot::Sender<SendResult>, result: SendResult) {
     told.send(result).ok();
 }

@@ -124,7 +124,7 @@ impl Session {
     }
 
     /// Sends a request and waits for the response. Cancellation has an effect only until the request is sent.
-    pub async fn ask(&self, ask: Ask) -> Result<Answer, RequestError> {
+    pub async fn send_request(&self, ask: Ask) -> Result<Answer, RequestError> {
         self.start_ask(ask, None).await?.await
     }
 
@@ -239,7 +239,7 @@ fn unheard(answer: &Answer) -> Option<Ask> {
 }
 
 /// Extracts the expected response variant, or returns an error.
-macro_rules! expect_answer {
+macro_rules! expect_response {
     ($session:expr, $answer:expr, $kind:ident, $asked:literal) => {
         match $answer {
             $crate::session::Answer::$kind(answer) => Ok(answer),
@@ -247,4 +247,4 @@ macro_rules! expect_answer {
         }
     };
 }
-pub(crate) use expect_answer;
+pub(crate) use expect_response;

@@ -35,7 +35,7 @@ use crate::queues::QueuesBranch;
 use crate::receive::{self, ReceiveError, millis};
 use crate::send::{self, Outgoing, SendError};
 use crate::send_options::SendOptions;
-use crate::session::{Ask, Session, expect_answer};
+use crate::session::{Ask, Session, expect_response};
 
 /// A transaction that spans queues and databases. End it with [`Transaction::commit`] or [`Transaction::rollback`].
 ///
@@ -69,7 +69,7 @@ impl Transaction {
     ) -> Result<Transaction, RequestError> {
         let deadline = Instant::now() + timeout;
         let pending = session.start_ask(Ask::Begin(v1::Begin { timeout_ms: millis(timeout) }), None).await?;
-        let begun = expect_answer!(session, pending.await?, Begun, "begin")?;
+        let begun = expect_response!(session, pending.await?, Begun, "begin")?;
         Transaction::begun(session, pool, &begun, deadline)
     }
 

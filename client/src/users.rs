@@ -8,7 +8,7 @@ use handfast_wire::v1::change_access::Change;
 
 use crate::error::RequestError;
 use crate::handfast::Handfast;
-use crate::session::{Ask, expect_answer};
+use crate::session::{Ask, expect_response};
 
 /// The parameters of a new API key.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -123,8 +123,8 @@ impl Handfast {
 
     /// Lists all users and groups.
     pub async fn users(&self) -> Result<Vec<UserView>, RequestError> {
-        let answer = self.session.ask(Ask::ListUsers(v1::ListUsers {})).await?;
-        let found = expect_answer!(self.session, answer, Users, "list users")?;
+        let answer = self.session.send_request(Ask::ListUsers(v1::ListUsers {})).await?;
+        let found = expect_response!(self.session, answer, Users, "list users")?;
         Ok(found.users.into_iter().map(UserView::from).collect())
     }
 
@@ -136,8 +136,9 @@ impl Handfast {
 
     /// Lists the permissions on a queue or, if `queue` is `None`, on the queue manager. The owner is listed first.
     pub async fn rights(&self, queue: Option<&str>) -> Result<Vec<RightsView>, RequestError> {
-        let answer = self.session.ask(Ask::ShowRights(v1::ShowRights { queue: queue.map(str::to_owned) })).await?;
-        let found = expect_answer!(self.session, answer, Rights, "show rights")?;
+        let answer =
+            self.session.send_request(Ask::ShowRights(v1::ShowRights { queue: queue.map(str::to_owned) })).await?;
+        let found = expect_response!(self.session, answer, Rights, "show rights")?;
         let view =
             |line: v1::RightsLine| RightsView { name: line.name, rights: Rights(line.rights), is_owner: line.is_owner };
         Ok(found.lines.into_iter().map(view).collect())
@@ -152,8 +153,8 @@ impl Handfast {
     }
 
     async fn make_key(&self, change: Change) -> Result<MadeKey, RequestError> {
-        let answer = self.session.ask(Ask::ChangeAccess(v1::ChangeAccess { change: Some(change) })).await?;
-        let v1::KeyMade { key, server, notes } = expect_answer!(self.session, answer, KeyMade, "make a key")?;
+        let answer = self.session.send_request(Ask::ChangeAccess(v1::ChangeAccess { change: Some(change) })).await?;
+        let v1::KeyMade { key, server, notes } = expect_response!(self.session, answer, KeyMade, "make a key")?;
         Ok(MadeKey { key, server, notes })
     }
 }

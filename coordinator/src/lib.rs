@@ -18,9 +18,9 @@ pub mod state;
 pub use codec::{CommandUnreadable, decode_command, encode_command};
 pub use command::{Branch, Command, Done, Refused};
 pub use coordinator::{Action, Coordinator, Ended, Event, Note, Proposal};
-pub use handfast_protocol::{Ask, CallFailed, Identity, Resource, Told};
+pub use handfast_protocol::{CallFailed, Identity, Resource, ResourceRequest, ResourceResponse};
 pub use request::{
-    Answer, BranchView, Enlisted, KnownOutcome, Report, Request, RequestRefused, ResourceView, TransactionState,
+    BranchView, Enlisted, KnownOutcome, Report, Request, RequestRefused, ResourceView, Response, TransactionState,
     TransactionStep, TransactionView, Votes,
 };
 pub use resource::{CallId, Remembered};

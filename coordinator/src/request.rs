@@ -8,31 +8,31 @@ use crate::{CallFailed, Identity, Refused, Remembered, Resource};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    /// Zero selects the default timeout. -> [`Answer::Begun`]
+    /// Zero selects the default timeout. -> [`Response::Begun`]
     Begin {
         timeout: Duration,
     },
     /// Enlists a resource in the transaction, waiting while the resource has no free slot (P9). A second last resource
-    /// is refused (P11). -> [`Answer::Enlisted`]
+    /// is refused (P11). -> [`Response::Enlisted`]
     Enlist {
         id: GlobalId,
         resource: ResourceName,
     },
     /// Requests the commit once the client's databases are ready. Only the session that started the transaction may
-    /// send this (P11). The coordinator prepares the services. -> with a last resource, [`Answer::Go`] once the
-    /// delegation is durable; otherwise [`Answer::Outcome`]
+    /// send this (P11). The coordinator prepares the services. -> with a last resource, [`Response::Go`] once the
+    /// delegation is durable; otherwise [`Response::Outcome`]
     Commit {
         id: GlobalId,
         votes: Votes,
     },
     /// Reports the result of the client's commit at the last resource. If the result is uncertain, the coordinator
     /// queries the database (P12). A report from a session that did not start the transaction only waits for the
-    /// outcome (P11). -> [`Answer::Outcome`] once the outcome is logged
+    /// outcome (P11). -> [`Response::Outcome`] once the outcome is logged
     Report {
         id: GlobalId,
         report: Report,
     },
-    /// Refused once the commit has started. -> [`Answer::Outcome`]
+    /// Refused once the commit has started. -> [`Response::Outcome`]
     Rollback {
         id: GlobalId,
     },
@@ -66,8 +66,8 @@ pub enum Request {
         id: GlobalId,
     },
     /// Resolves a transaction manually (P16). The database is queried first, and its outcome takes precedence. With
-    /// `force`, the operator's decision applies if the database is unreachable. -> [`Answer::Done`], or
-    /// [`Answer::Untold`]
+    /// `force`, the operator's decision applies if the database is unreachable. -> [`Response::Done`], or
+    /// [`Response::Unnotified`]
     Resolve {
         id: GlobalId,
         outcome: Outcome,
@@ -98,7 +98,7 @@ pub enum Report {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum Response {
     Done,
     Begun {
         id: GlobalId,
@@ -109,7 +109,7 @@ pub enum Answer {
     Go,
     Outcome(KnownOutcome),
     /// The operator's decision was recorded, but these branches have not been notified yet.
-    Untold {
+    Unnotified {
         outcome: Outcome,
         branches: Vec<BranchView>,
     },

@@ -28,36 +28,38 @@ impl Identity {
 
 /// A request to a resource. Every request is safe to retry after a failure or a restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Ask {
+pub enum ResourceRequest {
     /// Verifies the resource's id and the last attached coordinator, then records this coordinator. With `adopt`, the
     /// operator accepts whichever coordinator the resource has recorded.
     ///
-    /// The response is [`Told::Attached`], [`Told::Ahead`] or [`Told::UnknownCoordinator`].
+    /// The response is [`ResourceResponse::Attached`], [`ResourceResponse::Ahead`] or
+    /// [`ResourceResponse::UnknownCoordinator`].
     Attach { identity: Identity, adopt: bool },
     /// Lists the prepared branches with this coordinator id, from any incarnation and epoch. The response is
-    /// [`Told::Scanned`].
+    /// [`ResourceResponse::Scanned`].
     Scan { coordinator: CoordinatorId },
     /// Prepares a branch at a service. Database branches are prepared by the client instead. The response is
-    /// [`Told::Voted`].
+    /// [`ResourceResponse::Voted`].
     Prepare { xid: Xid },
-    /// Commits a prepared branch. The response is [`Told::Done`], or [`Told::Heuristic`] if the branch no longer exists
-    /// and no marker row records its outcome.
+    /// Commits a prepared branch. The response is [`ResourceResponse::Done`], or [`ResourceResponse::Heuristic`] if the
+    /// branch no longer exists and no marker row records its outcome.
     Commit { xid: Xid },
     /// Rolls back a branch. An unknown branch counts as rolled back, not as a heuristic hazard. The response is
-    /// [`Told::Done`] or [`Told::Heuristic`].
+    /// [`ResourceResponse::Done`] or [`ResourceResponse::Heuristic`].
     Rollback { xid: Xid },
     /// Reads the transaction's outcome or, if there is none, fences the transaction so that it can no longer commit.
-    /// Both happen in one durable statement. The response is [`Told::Fenced`].
+    /// Both happen in one durable statement. The response is [`ResourceResponse::Fenced`].
     Fence { id: GlobalId },
-    /// Deletes the `committed` marker rows with `from <= gtrid <= through`. The response is [`Told::Done`].
+    /// Deletes the `committed` marker rows with `from <= gtrid <= through`. The response is [`ResourceResponse::Done`].
     ClearMarkers { from: GlobalId, through: GlobalId },
-    /// Allows a service to discard its record of a heuristically completed branch. The response is [`Told::Done`].
+    /// Allows a service to discard its record of a heuristically completed branch. The response is
+    /// [`ResourceResponse::Done`].
     Forget { xid: Xid },
 }
 
 /// A resource's response to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Told {
+pub enum ResourceResponse {
     /// The coordinator is attached. `slots` is the number of branches that the resource can keep prepared at once
     /// (`max_prepared_transactions`), or `None` if there is no limit.
     Attached {
@@ -95,3 +97,11 @@ pub enum CallFailed {
 fn id_text(found: &Option<Uuid>) -> String {
     found.map_or_else(|| "missing".to_owned(), |id| id.to_string())
 }
+
+/// The former name of [`ResourceRequest`].
+#[deprecated(note = "renamed to `ResourceRequest`")]
+pub type Ask = ResourceRequest;
+
+/// The former name of [`ResourceResponse`].
+#[deprecated(note = "renamed to `ResourceResponse`")]
+pub type Told = ResourceResponse;

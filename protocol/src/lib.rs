@@ -37,7 +37,9 @@ mod xid;
 pub use aside::Aside;
 pub use blame::Blame;
 pub use byte_count::{ByteCountError, exact_byte_count, parse_byte_count, show_byte_count};
-pub use call::{Ask, CallFailed, Identity, Told};
+#[allow(deprecated)]
+pub use call::{Ask, Told};
+pub use call::{CallFailed, Identity, ResourceRequest, ResourceResponse};
 pub use caller::{Caller, ConnectionId, RequestId, UserId, UserName, UserNameError};
 pub use dead_letter::{DeadLetter, DeadLetterReason, UnknownReason};
 pub use duration::{DurationError, duration_text, parse_duration};

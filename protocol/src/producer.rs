@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn s11_two_users_have_two_names_and_each_is_told_its_own() {
+    fn s11_two_users_have_two_names_and_each_sees_its_own() {
         let name = ProducerName::new("import").unwrap();
         let (ann, bob) = (name.clone().of(UserId(16)), name.clone().of(UserId(17)));
         assert!(ann != bob && ann != name && name.clone().of(UserId::ADMINISTRATOR) == name);

@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_name_is_answered_with_the_names() {
+    fn the_error_for_a_misspelt_name_lists_the_names() {
         let refused = Rights::named(RightsOn::Queue, "Recieve").unwrap_err().to_string();
         assert!(
             refused.starts_with(

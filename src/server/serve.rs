@@ -220,7 +220,7 @@ impl Server {
         let administrators = UserName::new("administrators").map_err(|error| failed(error.to_string()))?;
         let new = Some(keys::stored(&key, "first".to_owned(), None));
         let add = Access::Add { name: name.clone(), kind: Kind::User, groups: vec![administrators], key: new };
-        match self.core.ask(Request::Access(add)).await {
+        match self.core.send_request(Request::Access(add)).await {
             Ok(Ok(_)) => Ok(Some(key).filter(|_| file.is_none())),
             Ok(Err(refusal)) => {
                 // The server can run without this user, and the local administrator can still add keys.
@@ -285,7 +285,7 @@ impl Server {
     /// Waits for the registered resources, so that even the first transaction can use them.
     async fn await_resources(&self) {
         let heard = async {
-            while let Ok(false) = self.core.has_heard_resources().await {
+            while let Ok(false) = self.core.has_contacted_resources().await {
                 tokio::time::sleep(EPOCH_LOOK).await;
             }
         };

@@ -9,7 +9,7 @@ use crate::error::RequestError;
 use crate::handfast::Handfast;
 use crate::message::Received;
 use crate::receive::received;
-use crate::session::{Answer, Ask, expect_answer};
+use crate::session::{Answer, Ask, expect_response};
 use crate::view::DeadLetterGroups;
 
 const OLDER_THAN_GROUPS: &str = "this server is too old for dead-letter groups; upgrade the server";
@@ -17,11 +17,11 @@ const OLDER_THAN_GROUPS: &str = "this server is too old for dead-letter groups; 
 impl Handfast {
     /// Returns a dead letter, including its body.
     pub async fn dead_letter(&self, id: MessageId) -> Result<Received, RequestError> {
-        let answer = self.session.ask(Ask::ShowDeadLetter(v1::ShowDeadLetter { id: id.to_string() })).await?;
+        let answer = self.session.send_request(Ask::ShowDeadLetter(v1::ShowDeadLetter { id: id.to_string() })).await?;
         let (body, length, mut wire) = match answer {
             Answer::Received(wire) => (wire.apart_body, wire.body_length, *wire),
             answer => {
-                let peeked = expect_answer!(self.session, answer, Peeked, "show dead letter")?;
+                let peeked = expect_response!(self.session, answer, Peeked, "show dead letter")?;
                 let wire = self.only(peeked.messages, "messages")?;
                 (wire.apart_body, wire.body_length, wire)
             }
@@ -42,8 +42,8 @@ impl Handfast {
     /// Lists the dead letters, grouped by original queue, reason and error text. Numbers in the error text are ignored.
     pub async fn dead_letter_groups(&self) -> Result<DeadLetterGroups, RequestError> {
         let ask = Ask::ListDeadLetterGroups(v1::ListDeadLetterGroups {});
-        let answer = self.session.ask(ask).await.map_err(|error| or_older(error, OLDER_THAN_GROUPS))?;
-        let found = expect_answer!(self.session, answer, DeadLetterGroups, "list dead letter groups")?;
+        let answer = self.session.send_request(ask).await.map_err(|error| or_older(error, OLDER_THAN_GROUPS))?;
+        let found = expect_response!(self.session, answer, DeadLetterGroups, "list dead letter groups")?;
         found.try_into().map_err(|malformed| self.session.unreadable(malformed))
     }
 
@@ -60,9 +60,9 @@ impl Handfast {
     }
 
     async fn end_group(&self, end: v1::EndDeadLetterGroup) -> Result<QueueMoved, RequestError> {
-        let answer = self.session.ask(Ask::EndDeadLetterGroup(end)).await;
+        let answer = self.session.send_request(Ask::EndDeadLetterGroup(end)).await;
         let answer = answer.map_err(|error| or_older(error, OLDER_THAN_GROUPS))?;
-        let v1::Moved { moved, held } = expect_answer!(self.session, answer, Moved, "end dead letter group")?;
+        let v1::Moved { moved, held } = expect_response!(self.session, answer, Moved, "end dead letter group")?;
         Ok(QueueMoved { moved, held })
     }
 }

@@ -6,7 +6,7 @@ use handfast_wire::v1;
 use super::or_older;
 use crate::error::RequestError;
 use crate::handfast::Handfast;
-use crate::session::{Ask, expect_answer};
+use crate::session::{Ask, expect_response};
 use crate::view::QueueView;
 
 /// The basic settings of a new queue. `None` selects the server's default.
@@ -79,8 +79,8 @@ impl Handfast {
     /// Removes the messages that are currently in the queue, and returns how many were removed.
     pub async fn purge_queue(&self, name: &str, fate: Fate) -> Result<u64, RequestError> {
         let ask = v1::PurgeQueue { name: name.to_owned(), to_dead_letter: fate == Fate::DeadLetter };
-        let answer = self.session.ask(Ask::PurgeQueue(ask)).await?;
-        expect_answer!(self.session, answer, Purged, "purge queue").map(|purged| purged.removed)
+        let answer = self.session.send_request(Ask::PurgeQueue(ask)).await?;
+        expect_response!(self.session, answer, Purged, "purge queue").map(|purged| purged.removed)
     }
 
     pub async fn queues(&self) -> Result<Vec<QueueView>, RequestError> {
@@ -93,8 +93,8 @@ impl Handfast {
     }
 
     async fn queue_views(&self, ask: Ask) -> Result<Vec<QueueView>, RequestError> {
-        let answer = self.session.ask(ask).await?;
-        let found = expect_answer!(self.session, answer, Queues, "show queues")?;
+        let answer = self.session.send_request(ask).await?;
+        let found = expect_response!(self.session, answer, Queues, "show queues")?;
         Ok(found.queues.into_iter().map(QueueView::from).collect())
     }
 }

@@ -6,7 +6,7 @@ use handfast_wire::v1;
 use crate::error::RequestError;
 use crate::handfast::Handfast;
 use crate::new_resource::NewResource;
-use crate::session::{Ask, expect_answer};
+use crate::session::{Ask, expect_response};
 use crate::view::{Finding, ResourceView};
 
 impl Handfast {
@@ -27,8 +27,8 @@ impl Handfast {
 
     /// Like [`Self::register_resource`], with additional settings.
     pub async fn add_resource_with(&self, resource: NewResource) -> Result<Vec<String>, RequestError> {
-        let answer = self.session.ask(Ask::AddResource(resource.into())).await?;
-        expect_answer!(self.session, answer, Done, "add resource").map(|done| done.notes)
+        let answer = self.session.send_request(Ask::AddResource(resource.into())).await?;
+        expect_response!(self.session, answer, Done, "add resource").map(|done| done.notes)
     }
 
     pub async fn remove_resource(&self, name: &str) -> Result<(), RequestError> {
@@ -36,16 +36,16 @@ impl Handfast {
     }
 
     pub async fn resources(&self) -> Result<Vec<ResourceView>, RequestError> {
-        let answer = self.session.ask(Ask::ListResources(v1::ListResources {})).await?;
-        let found = expect_answer!(self.session, answer, Resources, "list resources")?;
+        let answer = self.session.send_request(Ask::ListResources(v1::ListResources {})).await?;
+        let found = expect_response!(self.session, answer, Resources, "list resources")?;
         let views = found.resources.into_iter().map(ResourceView::try_from).collect::<Result<Vec<_>, _>>();
         views.map_err(|malformed| self.session.unreadable(malformed))
     }
 
     /// Checks a resource's configuration and returns one finding per check.
     pub async fn test_resource(&self, name: &str) -> Result<Vec<Finding>, RequestError> {
-        let answer = self.session.ask(Ask::TestResource(v1::TestResource { name: name.to_owned() })).await?;
-        let found = expect_answer!(self.session, answer, Findings, "test resource")?;
+        let answer = self.session.send_request(Ask::TestResource(v1::TestResource { name: name.to_owned() })).await?;
+        let found = expect_response!(self.session, answer, Findings, "test resource")?;
         Ok(found.findings.into_iter().map(Finding::from).collect())
     }
 

@@ -6,21 +6,21 @@ use handfast_wire::v1;
 use super::or_older;
 use crate::error::RequestError;
 use crate::handfast::Handfast;
-use crate::session::{Ask, expect_answer};
+use crate::session::{Ask, expect_response};
 use crate::view::{BackupView, GaugeView, ServerView};
 
 impl Handfast {
     /// Returns the server's id and, to a client on the same host, its data directory and process id.
     pub async fn server(&self) -> Result<ServerView, RequestError> {
-        let answer = self.session.ask(Ask::ShowServer(v1::ShowServer {})).await?;
-        let server = expect_answer!(self.session, answer, Server, "show server")?;
+        let answer = self.session.send_request(Ask::ShowServer(v1::ShowServer {})).await?;
+        let server = expect_response!(self.session, answer, Server, "show server")?;
         ServerView::try_from(server).map_err(|malformed| self.session.unreadable(malformed))
     }
 
     /// Returns the server's memory and disk usage with the limits, and statistics of its recovery at startup.
     pub async fn status(&self) -> Result<Vec<GaugeView>, RequestError> {
-        let answer = self.session.ask(Ask::ShowStatus(v1::ShowStatus {})).await?;
-        let status = expect_answer!(self.session, answer, Status, "show status")?;
+        let answer = self.session.send_request(Ask::ShowStatus(v1::ShowStatus {})).await?;
+        let status = expect_response!(self.session, answer, Status, "show status")?;
         Ok(status.gauges.into_iter().map(GaugeView::from).collect())
     }
 
@@ -28,17 +28,17 @@ impl Handfast {
     pub async fn back_up(&self, directory: &str) -> Result<BackupView, RequestError> {
         let older =
             "this server is too old for online backups; stop it and copy its data directory, or upgrade the server";
-        let answer = self.session.ask(Ask::BackUp(v1::BackUp { directory: directory.to_owned() })).await;
+        let answer = self.session.send_request(Ask::BackUp(v1::BackUp { directory: directory.to_owned() })).await;
         let answer = answer.map_err(|error| or_older(error, older))?;
-        let v1::BackedUp { bytes, up_to_ms } = expect_answer!(self.session, answer, BackedUp, "back up")?;
+        let v1::BackedUp { bytes, up_to_ms } = expect_response!(self.session, answer, BackedUp, "back up")?;
         Ok(BackupView { bytes, up_to: Timestamp(up_to_ms) })
     }
 
     /// Returns a login URL for the web console as this client's user. The URL works once and expires after ten minutes.
     pub async fn console(&self) -> Result<String, RequestError> {
         let older = "this server is too old for the console; upgrade the server";
-        let answer = self.session.ask(Ask::OpenConsole(v1::OpenConsole {})).await;
+        let answer = self.session.send_request(Ask::OpenConsole(v1::OpenConsole {})).await;
         let answer = answer.map_err(|error| or_older(error, older))?;
-        expect_answer!(self.session, answer, ConsoleOpened, "open the console").map(|opened| opened.url)
+        expect_response!(self.session, answer, ConsoleOpened, "open the console").map(|opened| opened.url)
     }
 }

@@ -6,7 +6,7 @@ use handfast_wire::v1;
 use crate::error::RequestError;
 use crate::handfast::Handfast;
 use crate::outcome::{KnownOutcome, known};
-use crate::session::{Answer, Ask, expect_answer};
+use crate::session::{Answer, Ask, expect_response};
 use crate::view::{BranchView, TransactionView};
 
 /// Which transactions to list.
@@ -88,7 +88,7 @@ impl Handfast {
             commit: outcome == Outcome::Committed,
             force: force == Force::ResourceIsGone,
         };
-        match self.session.ask(Ask::ResolveTransaction(ask)).await? {
+        match self.session.send_request(Ask::ResolveTransaction(ask)).await? {
             // The transaction ended with the requested outcome.
             Answer::Done(_) => {
                 let outcome = match outcome {
@@ -98,7 +98,7 @@ impl Handfast {
                 Ok(Resolution { outcome, untold: Vec::new() })
             }
             answer => {
-                let found = expect_answer!(self.session, answer, Outcome, "resolve transaction")?;
+                let found = expect_response!(self.session, answer, Outcome, "resolve transaction")?;
                 let outcome = known(&found);
                 Ok(Resolution { outcome, untold: found.untold.into_iter().map(BranchView::from).collect() })
             }
@@ -111,8 +111,8 @@ impl Handfast {
     }
 
     async fn transaction_views(&self, ask: Ask) -> Result<Vec<TransactionView>, RequestError> {
-        let answer = self.session.ask(ask).await?;
-        let found = expect_answer!(self.session, answer, Transactions, "show transactions")?;
+        let answer = self.session.send_request(ask).await?;
+        let found = expect_response!(self.session, answer, Transactions, "show transactions")?;
         let views = found.transactions.into_iter().map(TransactionView::try_from).collect::<Result<Vec<_>, _>>();
         views.map_err(|malformed| self.session.unreadable(malformed))
     }

@@ -112,14 +112,14 @@ impl Link {
                 return self.finish().await;
             }
             let room = FRAMES_PER_MESSAGE_MAX.saturating_sub(self.pending.len());
-            let has_room = room > 0 && self.open.len() < REQUESTS_OPEN_MAX && !closed;
+            let has_capacity = room > 0 && self.open.len() < REQUESTS_OPEN_MAX && !closed;
             // New requests come last. So not even a flood of them holds up the pending requests and the answers.
             tokio::select! {
                 biased;
                 _ = self.keep_alive.tick(), if shared.reads_exclusively() => {
                     self.pending.push_back(Order::Tell { ask: Ask::KeepAlive(v1::KeepAlive {}) });
                 }
-                has_transport = has_room_for_one(&self.outbound), if !self.pending.is_empty() => {
+                has_transport = has_capacity_for_one(&self.outbound), if !self.pending.is_empty() => {
                     if !has_transport {
                         return self.lose_with_reason(shared).await;
                     }
@@ -130,7 +130,7 @@ impl Link {
                     Ok(None) => return self.lose(Cause::Ended, shared),
                     Err(status) => return self.lose(Cause::Status(Arc::new(status)), shared),
                 },
-                count = orders.recv_many(&mut taken, room), if has_room => closed = count == 0,
+                count = orders.recv_many(&mut taken, room), if has_capacity => closed = count == 0,
             }
         }
     }
@@ -246,7 +246,7 @@ async fn next(inbound: &mut ServerFrames) -> Result<Option<v1::ServerFrames>, St
 }
 
 /// Waits for room. False if the transport is gone.
-async fn has_room_for_one(outbound: &mpsc::Sender<v1::ClientFrames>) -> bool {
+async fn has_capacity_for_one(outbound: &mpsc::Sender<v1::ClientFrames>) -> bool {
     outbound.reserve().await.is_ok()
 }
 
@@ -299,7 +299,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_flood_of_requests_keeps_neither_answers_nor_signs_of_life_waiting() {
+    async fn a_flood_of_requests_delays_neither_responses_nor_keepalives() {
         let tell = || Order::Tell { ask: Ask::Begin(v1::Begin::default()) };
         let (flood, mut orders) = mpsc::channel(2 * FRAMES_PER_MESSAGE_MAX);
         (0..2 * FRAMES_PER_MESSAGE_MAX).for_each(|_| flood.try_send(tell()).unwrap());

@@ -45,7 +45,7 @@ pub async fn upgrade(remote: &Remote) -> Result<Upgraded, Box<dyn Error + Send +
         if let Some(tls) = &remote.tls {
             let stream = TcpStream::connect(place).await?;
             stream.set_nodelay(true)?;
-            let stream = tls.connect(host, stream).await.map_err(judge)?;
+            let stream = tls.connect(host, stream).await.map_err(classify_error)?;
             return ask(stream, &address, key).await;
         }
         #[cfg(target_os = "linux")]
@@ -61,7 +61,7 @@ pub async fn upgrade(remote: &Remote) -> Result<Upgraded, Box<dyn Error + Send +
 }
 
 /// Turns a certificate error into a final refusal. Other errors are transient: the server may be starting.
-fn judge(error: io::Error) -> Box<dyn Error + Send + Sync> {
+fn classify_error(error: io::Error) -> Box<dyn Error + Send + Sync> {
     if error.kind() == io::ErrorKind::InvalidData { denied(&error.to_string()).into() } else { error.into() }
 }
 

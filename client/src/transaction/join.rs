@@ -76,8 +76,8 @@ impl Transaction {
             return Err(other(asked));
         }
         let (until, runtime) = (Instant::now() + self.own.patience(), self.own.session.runtime());
-        let site = self.pool.site(database, &resource.name);
-        let joined = site.join(Joining { resource, lent, until, runtime }).await;
+        let connection_pool = self.pool.connection_pool(database, &resource.name);
+        let joined = connection_pool.join(Joining { resource, lent, until, runtime }).await;
         joined.map_err(|error| EnlistError::at(resource, error))
     }
 

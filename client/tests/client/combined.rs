@@ -73,7 +73,7 @@ async fn without_a_message_there_is_no_transaction() {
 
 /// No caller knows of the transaction, so the session rolls it back.
 #[tokio::test]
-async fn an_answer_that_nobody_waits_for_is_rolled_back() {
+async fn a_response_that_no_caller_awaits_is_rolled_back() {
     let (_server, handfast, mut peer) = connected().await;
     let waiting = {
         let handfast = handfast.clone();

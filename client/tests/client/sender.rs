@@ -103,7 +103,7 @@ async fn a_large_body_is_not_overtaken_while_it_is_staged() {
 }
 
 #[tokio::test]
-async fn a_refusal_ends_the_sender_but_not_what_is_under_way() {
+async fn a_refusal_stops_the_sender_but_not_the_sends_in_flight() {
     let (_server, mut peer, handfast) = connect().await;
     let sender = handfast.sender("q");
     let mut receipts = Vec::new();

@@ -23,7 +23,7 @@ fn body_of(ask: &Ask) -> Bytes {
 }
 
 #[tokio::test]
-async fn answers_find_their_requests_in_whatever_order_they_come() {
+async fn responses_match_their_requests_in_any_order() {
     let mut server = ScriptedServer::start().await;
     let handfast = Handfast::connect(&server.url()).await.unwrap();
     let mut peer = server.accept().await;
@@ -55,7 +55,7 @@ async fn answers_find_their_requests_in_whatever_order_they_come() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_told_as_it_is() {
+async fn a_refusal_is_reported_unchanged() {
     let mut server = ScriptedServer::start().await;
     let handfast = Handfast::connect(&server.url()).await.unwrap();
     let mut peer = server.accept().await;
@@ -81,7 +81,7 @@ async fn a_refusal_is_told_as_it_is() {
 }
 
 #[tokio::test]
-async fn a_send_whose_answer_is_lost_is_not_retryable() {
+async fn a_send_whose_response_is_lost_is_not_retryable() {
     let mut server = ScriptedServer::start().await;
     let handfast = Handfast::connect(&server.url()).await.unwrap();
     let mut peer = server.accept().await;
@@ -95,7 +95,7 @@ async fn a_send_whose_answer_is_lost_is_not_retryable() {
 }
 
 #[tokio::test]
-async fn a_loss_is_told_to_those_in_flight_and_the_next_request_makes_a_new_connection() {
+async fn a_lost_connection_fails_requests_in_flight_and_the_next_request_reconnects() {
     let mut server = ScriptedServer::start().await;
     let handfast = Handfast::connect(&server.url()).await.unwrap();
     let mut peer = server.accept().await;
@@ -340,7 +340,7 @@ async fn p23_a_lost_connection_loses_the_exclusive_reader() {
 }
 
 #[tokio::test]
-async fn p24_a_producer_tries_with_the_same_sequence_until_the_answer_is_definite() {
+async fn p24_a_producer_retries_with_the_same_sequence_until_the_response_is_definite() {
     let mut server = ScriptedServer::start().await;
     let handfast = Handfast::connect(&server.url()).await.unwrap();
     let mut peer = server.accept().await;
@@ -420,7 +420,7 @@ async fn messages_that_are_too_large_together_are_refused_with_the_remedy() {
 }
 
 #[tokio::test]
-async fn an_outcome_is_asked_for_by_its_id() {
+async fn an_outcome_is_queried_by_its_id() {
     use handfast_client::KnownOutcome;
     use v1::transaction_outcome::Kind;
     let mut server = ScriptedServer::start().await;

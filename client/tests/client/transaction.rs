@@ -25,7 +25,7 @@ fn in_transaction(gtrid: handfast_protocol::GlobalId) -> Option<v1::Transaction>
 }
 
 #[tokio::test]
-async fn d5_every_request_names_its_transaction_and_the_outcome_is_told() {
+async fn d5_every_request_names_its_transaction_and_the_outcome_is_reported() {
     let (_server, _handfast, mut peer, mut tx) = begun().await;
     let script = async {
         let (id, ask) = peer.next().await;
@@ -56,7 +56,7 @@ async fn d5_every_request_names_its_transaction_and_the_outcome_is_told() {
 }
 
 #[tokio::test]
-async fn commit_tells_what_the_coordinator_says() {
+async fn commit_returns_the_outcome_from_the_coordinator() {
     let (_server, handfast, mut peer, mut tx) = begun().await;
     let table = [
         (outcome(Kind::Committed, ""), "Committed"),
@@ -88,7 +88,7 @@ async fn commit_tells_what_the_coordinator_says() {
 }
 
 #[tokio::test]
-async fn a_commit_that_was_refused_rolled_back_and_one_that_may_have_happened_is_asked_for() {
+async fn a_refused_commit_rolled_back_and_an_uncertain_commit_is_queried() {
     let (_server, handfast, mut peer, mut tx) = begun().await;
     for code in
         [RefusalCode::TransactionNotActive, RefusalCode::RolledBack, RefusalCode::Stopping, RefusalCode::NoSpace]
@@ -136,7 +136,7 @@ async fn p21_a_connection_lost_in_commit_is_followed_by_a_question_on_the_next()
 }
 
 #[tokio::test]
-async fn p21_a_server_that_stays_away_leaves_it_unknown_with_a_way_to_ask_again() {
+async fn p21_an_unreachable_server_leaves_the_outcome_unknown_and_queryable() {
     let (server, _handfast, mut peer, tx) = begun().await;
     let address = server.address;
     let script = async {
@@ -208,7 +208,7 @@ async fn a_call_that_was_cancelled_leaves_rollback_only() {
 }
 
 #[tokio::test]
-async fn a_receive_whose_answer_is_lost_leaves_rollback_only() {
+async fn a_receive_whose_response_is_lost_leaves_rollback_only() {
     let (_server, _handfast, mut peer, mut tx) = begun().await;
     let script = async {
         let (id, _) = peer.next().await;

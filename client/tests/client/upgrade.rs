@@ -92,7 +92,7 @@ async fn a_server_that_falls_silent_is_given_up() {
 }
 
 #[tokio::test]
-async fn an_answer_that_is_cut_short_is_a_loss() {
+async fn a_truncated_response_is_a_lost_connection() {
     let (handfast, mut peer) = connected().await;
     let asking = tokio::spawn(async move { handfast.queues().await });
     let id = peer.next().await;
@@ -131,7 +131,7 @@ async fn a_server_on_the_same_host_is_spoken_to_without_tcp() {
 /// This holds even if the client notices only by a failed write that the server has gone.
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn the_last_answer_of_a_server_is_heard() {
+async fn the_last_response_of_a_server_is_received() {
     for _ in 0..20 {
         let (handfast, mut peer) = connected_locally().await;
         let ask = || {

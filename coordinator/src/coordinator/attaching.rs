@@ -8,7 +8,7 @@ use super::attachment::{AttachState, is_unreachable};
 use super::calls::ResourceCall;
 use super::timer::{Timer, backoff};
 use super::{Context, Coordinator};
-use crate::{Answer, CallFailed, RequestRefused, Resource, Told};
+use crate::{CallFailed, RequestRefused, Resource, ResourceResponse, Response};
 
 impl Coordinator {
     /// Handles an operator's assertion that no other coordinator uses this database, regardless of its coordinator row
@@ -16,7 +16,7 @@ impl Coordinator {
     pub(super) fn adopt(&mut self, cx: &mut Context<'_>, request: RequestId, name: &ResourceName) {
         match self.may_adopt(name) {
             Ok(()) => self.call(cx.out, name, ResourceCall::Attach { adopt: Some(request) }),
-            Err(refused) => self.answer(cx, request, Err(refused)),
+            Err(refused) => self.respond(cx, request, Err(refused)),
         }
     }
 
@@ -68,13 +68,13 @@ impl Coordinator {
         cx: &mut Context<'_>,
         name: &ResourceName,
         adopt: Option<RequestId>,
-        result: Result<Told, CallFailed>,
+        result: Result<ResourceResponse, CallFailed>,
     ) {
         let attachment = self.attachments.get_mut(name).expect("the caller found it");
         let was_attached = attachment.attach_state == AttachState::Attached;
         let blocked = |found| RequestRefused::Ahead { name: name.clone(), found };
-        let answer = match result {
-            Ok(Told::Attached { slots }) => {
+        let response = match result {
+            Ok(ResourceResponse::Attached { slots }) => {
                 attachment.slots = slots;
                 attachment.attach_state = AttachState::Attached;
                 attachment.adopted |= adopt.is_some();
@@ -83,17 +83,17 @@ impl Coordinator {
                 attachment.last_up = Some(cx.now);
                 // Transactions that finished before this epoch may have left marker rows.
                 attachment.markers.due = true;
-                Ok(Answer::Done)
+                Ok(Response::Done)
             }
             // This is a late response to an attach call that preceded the operator's request.
-            Ok(_) if was_attached && adopt.is_none() => Ok(Answer::Done),
+            Ok(_) if was_attached && adopt.is_none() => Ok(Response::Done),
             Ok(_) if is(Mutant::AdoptsWithoutOperator) => {
                 attachment.attach_state = AttachState::Attached;
                 attachment.adopted = true;
-                Ok(Answer::Done)
+                Ok(Response::Done)
             }
             Ok(reply) => {
-                let found = if let Told::Ahead { found } = reply { Some(found) } else { None };
+                let found = if let ResourceResponse::Ahead { found } = reply { Some(found) } else { None };
                 attachment.attach_state = AttachState::Blocked { found };
                 Err(blocked(found))
             }
@@ -107,7 +107,7 @@ impl Coordinator {
             }
         };
         if let Some(request) = adopt {
-            self.answer(cx, request, answer);
+            self.respond(cx, request, response);
         }
         let attached =
             self.attachments.get(name).is_some_and(|attachment| attachment.attach_state == AttachState::Attached);

@@ -11,7 +11,7 @@ use super::timer::Timer;
 use super::transaction::{BranchPhase, LiveBranch, LiveTransaction, Phase, WaitingEnlist};
 use super::{Context, Coordinator};
 use crate::limits::{BRANCHES_MAX, OPEN_TRANSACTIONS_MAX, TIMEOUT_DEFAULT, TIMEOUT_MAX, WAITING_ENLISTS_MAX};
-use crate::{Answer, CallFailed, Enlisted, Remembered, RequestRefused};
+use crate::{CallFailed, Enlisted, Remembered, RequestRefused, Response};
 
 impl Coordinator {
     pub(super) fn own_id(&self, sequence: u64) -> GlobalId {
@@ -64,11 +64,11 @@ impl Coordinator {
     ) -> Result<(), StoreError> {
         if !self.is_active(id) {
             let refused = self.not_active(cx, id)?;
-            self.answer(cx, request, Err(refused));
+            self.respond(cx, request, Err(refused));
             return Ok(());
         }
         match self.may_join(id, name) {
-            Err(refused) => self.answer(cx, request, Err(refused)),
+            Err(refused) => self.respond(cx, request, Err(refused)),
             Ok(Joining::Now) => {
                 self.join(id, name);
                 self.respond_enlisted(cx, request, id, name);
@@ -144,7 +144,7 @@ impl Coordinator {
 
     fn respond_enlisted(&mut self, cx: &mut Context<'_>, request: RequestId, id: GlobalId, name: &ResourceName) {
         let resource = self.attachments[name].resource.clone();
-        self.answer(cx, request, Ok(Answer::Enlisted(Enlisted { xid: id.branch(name.bqual()), resource })));
+        self.respond(cx, request, Ok(Response::Enlisted(Enlisted { xid: id.branch(name.bqual()), resource })));
     }
 
     fn wait_for_slot(&mut self, request: RequestId, id: GlobalId, name: &ResourceName) {

@@ -9,7 +9,7 @@ use super::attachment::AttachState;
 use super::transaction::{BranchPhase, Phase};
 use super::{Action, Context, Coordinator};
 use crate::limits::CALLS_MAX;
-use crate::{Ask, CallFailed, CallId, Told};
+use crate::{CallFailed, CallId, ResourceRequest, ResourceResponse};
 
 /// The purpose of a call to a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,27 +87,27 @@ impl Coordinator {
         let attachment = self.attachments.get_mut(name).expect("only attached resources are called");
         let xid = |id: GlobalId| id.branch(name.bqual());
         let identity = self.identity;
-        let ask = match &purpose {
-            ResourceCall::Attach { adopt } => Ask::Attach { identity, adopt: adopt.is_some() },
-            ResourceCall::Scan => Ask::Scan { coordinator: identity.coordinator },
-            ResourceCall::Prepare { id } => Ask::Prepare { xid: xid(*id) },
+        let request = match &purpose {
+            ResourceCall::Attach { adopt } => ResourceRequest::Attach { identity, adopt: adopt.is_some() },
+            ResourceCall::Scan => ResourceRequest::Scan { coordinator: identity.coordinator },
+            ResourceCall::Prepare { id } => ResourceRequest::Prepare { xid: xid(*id) },
             ResourceCall::Notify { id } => match self.transactions.get(id).map(|transaction| transaction.phase) {
-                Some(Phase::Ending { outcome: Outcome::Committed }) => Ask::Commit { xid: xid(*id) },
-                _ => Ask::Rollback { xid: xid(*id) },
+                Some(Phase::Ending { outcome: Outcome::Committed }) => ResourceRequest::Commit { xid: xid(*id) },
+                _ => ResourceRequest::Rollback { xid: xid(*id) },
             },
             ResourceCall::Fence { id } => {
                 attachment.fencing.insert(*id);
-                Ask::Fence { id: *id }
+                ResourceRequest::Fence { id: *id }
             }
-            ResourceCall::Undo { id } => Ask::Rollback { xid: xid(*id) },
-            ResourceCall::Sweep { xid, outcome: Outcome::Committed } => Ask::Commit { xid: xid.clone() },
-            ResourceCall::Sweep { xid, outcome: Outcome::RolledBack } => Ask::Rollback { xid: xid.clone() },
-            ResourceCall::Clear { from, through } => Ask::ClearMarkers { from: *from, through: *through },
-            ResourceCall::Forget { xid } => Ask::Forget { xid: xid.clone() },
+            ResourceCall::Undo { id } => ResourceRequest::Rollback { xid: xid(*id) },
+            ResourceCall::Sweep { xid, outcome: Outcome::Committed } => ResourceRequest::Commit { xid: xid.clone() },
+            ResourceCall::Sweep { xid, outcome: Outcome::RolledBack } => ResourceRequest::Rollback { xid: xid.clone() },
+            ResourceCall::Clear { from, through } => ResourceRequest::ClearMarkers { from: *from, through: *through },
+            ResourceCall::Forget { xid } => ResourceRequest::Forget { xid: xid.clone() },
         };
         self.last_call += 1;
         let call = CallId(self.last_call);
-        out.push(Action::Call { call, resource: attachment.resource.clone(), ask });
+        out.push(Action::Call { call, resource: attachment.resource.clone(), request });
         self.calls.insert(call, (name.clone(), purpose));
     }
 
@@ -138,7 +138,7 @@ impl Coordinator {
         &mut self,
         cx: &mut Context<'_>,
         call: CallId,
-        result: Result<Told, CallFailed>,
+        result: Result<ResourceResponse, CallFailed>,
     ) -> Result<(), StoreError> {
         // An unknown call belongs to a registration that has since been removed.
         let Some((name, purpose)) = self.calls.remove(&call) else {
@@ -183,18 +183,27 @@ impl Coordinator {
 }
 
 /// Treats a response that does not match the request as a failure, because the service violates the protocol.
-fn check_response_type(name: &ResourceName, purpose: &ResourceCall, reply: Told) -> Result<Told, CallFailed> {
+fn check_response_type(
+    name: &ResourceName,
+    purpose: &ResourceCall,
+    reply: ResourceResponse,
+) -> Result<ResourceResponse, CallFailed> {
     let fits = match purpose {
         ResourceCall::Attach { .. } => {
-            matches!(reply, Told::Attached { .. } | Told::Ahead { .. } | Told::UnknownCoordinator)
+            matches!(
+                reply,
+                ResourceResponse::Attached { .. }
+                    | ResourceResponse::Ahead { .. }
+                    | ResourceResponse::UnknownCoordinator
+            )
         }
-        ResourceCall::Scan => matches!(reply, Told::Scanned(_)),
-        ResourceCall::Prepare { .. } => matches!(reply, Told::Voted(_)),
+        ResourceCall::Scan => matches!(reply, ResourceResponse::Scanned(_)),
+        ResourceCall::Prepare { .. } => matches!(reply, ResourceResponse::Voted(_)),
         ResourceCall::Notify { .. } | ResourceCall::Undo { .. } | ResourceCall::Sweep { .. } => {
-            matches!(reply, Told::Done | Told::Heuristic(_))
+            matches!(reply, ResourceResponse::Done | ResourceResponse::Heuristic(_))
         }
-        ResourceCall::Fence { .. } => matches!(reply, Told::Fenced(_)),
-        ResourceCall::Clear { .. } | ResourceCall::Forget { .. } => matches!(reply, Told::Done),
+        ResourceCall::Fence { .. } => matches!(reply, ResourceResponse::Fenced(_)),
+        ResourceCall::Clear { .. } | ResourceCall::Forget { .. } => matches!(reply, ResourceResponse::Done),
     };
     if fits {
         return Ok(reply);

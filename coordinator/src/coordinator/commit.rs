@@ -13,7 +13,9 @@ use super::proposals::Pending;
 use super::timer::Timer;
 use super::transaction::{BranchPhase, Phase};
 use super::{Context, Coordinator};
-use crate::{Answer, Branch, CallFailed, Command, Done, KnownOutcome, Refused, RequestRefused, Told, Votes};
+use crate::{
+    Branch, CallFailed, Command, Done, KnownOutcome, Refused, RequestRefused, ResourceResponse, Response, Votes,
+};
 
 impl Coordinator {
     /// Handles a commit request, which never starts a transaction (P5). Only the session that started the transaction
@@ -26,19 +28,19 @@ impl Coordinator {
         votes: Votes,
     ) -> Result<(), StoreError> {
         if !self.is_active(id) {
-            let answer = self.committed_before(cx, id)?;
-            self.answer(cx, caller.request, answer);
+            let response = self.committed_before(cx, id)?;
+            self.respond(cx, caller.request, response);
             return Ok(());
         }
         if let Err(refused) = self.may_commit(id, caller.connection, &votes) {
-            self.answer(cx, caller.request, Err(refused));
+            self.respond(cx, caller.request, Err(refused));
             return Ok(());
         }
         if let Some(last) = votes.joining.filter(|_| !is(Mutant::CommitsUnjoined)) {
             self.join(id, &last.resource.name);
         }
         for waiting in self.leave_queues(id) {
-            self.answer(cx, waiting, Err(RequestRefused::CommitInProgress { id }));
+            self.respond(cx, waiting, Err(RequestRefused::CommitInProgress { id }));
         }
         let transaction = self.transactions.get_mut(&id).expect("it is active");
         transaction.phase = Phase::Preparing;
@@ -61,13 +63,13 @@ impl Coordinator {
     }
 
     /// Handles a commit request for a finished transaction. The client may be retrying after a lost response.
-    fn committed_before(&self, cx: &Context<'_>, id: GlobalId) -> Result<Result<Answer, RequestRefused>, StoreError> {
+    fn committed_before(&self, cx: &Context<'_>, id: GlobalId) -> Result<Result<Response, RequestRefused>, StoreError> {
         if self.transactions.contains_key(&id) {
             return Ok(Err(RequestRefused::CommitInProgress { id }));
         }
         Ok(match self.known(cx, id)? {
             Ok(KnownOutcome::RolledBack(reason)) => Err(RequestRefused::RolledBack { id, reason }),
-            Ok(known) => Ok(Answer::Outcome(known)),
+            Ok(known) => Ok(Response::Outcome(known)),
             Err(refused) => Err(refused),
         })
     }
@@ -113,12 +115,12 @@ impl Coordinator {
         cx: &mut Context<'_>,
         id: GlobalId,
         name: &ResourceName,
-        result: Result<Told, CallFailed>,
+        result: Result<ResourceResponse, CallFailed>,
     ) -> Result<(), StoreError> {
         let preparing = self.transactions.get_mut(&id).filter(|found| found.phase == Phase::Preparing);
         let Some(transaction) = preparing else {
             match result {
-                Ok(Told::Voted(PrepareVote::ReadOnly | PrepareVote::Rollback)) => self.leave(cx, id, name),
+                Ok(ResourceResponse::Voted(PrepareVote::ReadOnly | PrepareVote::Rollback)) => self.leave(cx, id, name),
                 // The branch is or may be prepared.
                 _ => self.enqueue(cx, name, ResourceCall::Undo { id }),
             }
@@ -127,11 +129,11 @@ impl Coordinator {
         let branch = transaction.branches.get_mut(name).expect("only branches of the transaction are prepared");
         let participant = name.to_string();
         match result {
-            Ok(Told::Voted(PrepareVote::Commit)) => branch.phase = BranchPhase::Prepared,
-            Ok(Told::Voted(PrepareVote::Rollback)) if is(Mutant::TakesRefusalForVote) => {
+            Ok(ResourceResponse::Voted(PrepareVote::Commit)) => branch.phase = BranchPhase::Prepared,
+            Ok(ResourceResponse::Voted(PrepareVote::Rollback)) if is(Mutant::TakesRefusalForVote) => {
                 branch.phase = BranchPhase::Prepared
             }
-            Ok(Told::Voted(PrepareVote::ReadOnly)) => {
+            Ok(ResourceResponse::Voted(PrepareVote::ReadOnly)) => {
                 branch.phase = BranchPhase::ReadOnly;
                 self.leave(cx, id, name);
             }
@@ -169,7 +171,7 @@ impl Coordinator {
                 transaction.phase = Phase::Delegating;
                 if is(Mutant::GoesBeforeDelegated) {
                     let committers = std::mem::take(&mut transaction.committers);
-                    self.respond_all(cx, committers, &Ok(Answer::Go));
+                    self.respond_all(cx, committers, &Ok(Response::Go));
                 }
                 Command::Delegate { id, resource, branches }
             }

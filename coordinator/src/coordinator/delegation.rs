@@ -12,7 +12,7 @@ use super::transaction::Phase;
 use super::{Context, Coordinator};
 use crate::limits::{SILENCE_MAX, WAITING_FOR_ONE_MAX};
 use crate::state::Recorded;
-use crate::{Answer, CallFailed, Command, Done, Refused, Report, RequestRefused, Told};
+use crate::{CallFailed, Command, Done, Refused, Report, RequestRefused, ResourceResponse, Response};
 
 impl Coordinator {
     /// Handles a delegation that is now durable. From here on, only a durable marker row decides the transaction.
@@ -28,7 +28,7 @@ impl Coordinator {
         let committers = std::mem::take(&mut transaction.committers);
         transaction.deadline = cx.now.after(SILENCE_MAX);
         self.timers.set(transaction.deadline, Timer::Silence(id));
-        self.respond_all(cx, committers, &Ok(Answer::Go));
+        self.respond_all(cx, committers, &Ok(Response::Go));
     }
 
     /// Handles the client's report of its commit. Only a report from the session that started the transaction can
@@ -47,7 +47,7 @@ impl Coordinator {
         let leads = transaction.is_led_by(caller.connection) || is(Mutant::BelievesAnybody);
         match transaction.phase {
             Phase::Active | Phase::Preparing | Phase::Deciding | Phase::Delegating => {
-                self.answer(cx, caller.request, Err(RequestRefused::NotDelegated { id }));
+                self.respond(cx, caller.request, Err(RequestRefused::NotDelegated { id }));
             }
             // This report is authoritative, so it is accepted even if too many other requests are waiting.
             Phase::Delegated | Phase::InDoubt if leads => {
@@ -73,7 +73,7 @@ impl Coordinator {
             }
             Phase::Delegated | Phase::InDoubt => transaction.committers.push(caller.request),
             Phase::Concluding { outcome } | Phase::Ending { outcome } => match (&transaction.last, report) {
-                (None, _) => self.answer(cx, caller.request, Err(RequestRefused::NotDelegated { id })),
+                (None, _) => self.respond(cx, caller.request, Err(RequestRefused::NotDelegated { id })),
                 (Some(last), Report::Committed) if outcome == Outcome::RolledBack && leads => {
                     let last = last.clone();
                     self.contradict(cx, id, last, Some(caller.request));
@@ -105,7 +105,7 @@ impl Coordinator {
             // A report never makes a transaction live, nor decides one that was never delegated (P5).
             Some((_, None)) | None => {
                 let refused = self.not_active(cx, id)?;
-                self.answer(cx, request, Err(refused));
+                self.respond(cx, request, Err(refused));
                 Ok(())
             }
         }
@@ -153,20 +153,20 @@ impl Coordinator {
         cx: &mut Context<'_>,
         id: GlobalId,
         name: &ResourceName,
-        result: Result<Told, CallFailed>,
+        result: Result<ResourceResponse, CallFailed>,
     ) -> Result<(), StoreError> {
         if let Some(attachment) = self.attachments.get_mut(name) {
             attachment.fencing.remove(&id);
         }
         let phase = self.transactions.get(&id).map(|transaction| transaction.phase);
         match (result, phase) {
-            (Ok(Told::Fenced(outcome)), Some(Phase::InDoubt)) => self.conclude(cx, id, outcome, false),
-            (Ok(Told::Fenced(reply)), Some(Phase::Concluding { outcome } | Phase::Ending { outcome })) => {
+            (Ok(ResourceResponse::Fenced(outcome)), Some(Phase::InDoubt)) => self.conclude(cx, id, outcome, false),
+            (Ok(ResourceResponse::Fenced(reply)), Some(Phase::Concluding { outcome } | Phase::Ending { outcome })) => {
                 if reply != outcome {
                     self.contradict(cx, id, name.clone(), None);
                 }
             }
-            (Ok(Told::Fenced(reply)), None) => {
+            (Ok(ResourceResponse::Fenced(reply)), None) => {
                 let recorded = cx.state.outcome(cx.store, id)?;
                 if matches!(recorded, Recorded::Decided { outcome, heuristic: None } if outcome != reply) {
                     self.contradict(cx, id, name.clone(), None);

@@ -3,7 +3,10 @@
 use handfast_protocol::{Caller, ConnectionId, GlobalId, RequestId, RollbackReason};
 
 use super::note::Note;
-use crate::{Answer, Ask, CallFailed, CallId, Command, Done, Refused, Request, RequestRefused, Resource, Told};
+use crate::{
+    CallFailed, CallId, Command, Done, Refused, Request, RequestRefused, Resource, ResourceRequest, ResourceResponse,
+    Response,
+};
 
 /// Identifies a proposed command. Its result is delivered once, unless the leadership ends first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -13,7 +16,7 @@ pub struct Proposal(pub u64);
 pub enum Event {
     Request {
         caller: Caller,
-        ask: Request,
+        request: Request,
     },
     /// The command was applied. The state passed with this event includes its effects.
     Applied {
@@ -22,7 +25,7 @@ pub enum Event {
     },
     Called {
         call: CallId,
-        result: Result<Told, CallFailed>,
+        result: Result<ResourceResponse, CallFailed>,
     },
     /// The result of the host's periodic health check. It affects the resource's view and whether timeouts count
     /// (P103), but never a decision.
@@ -46,14 +49,14 @@ pub enum Action {
         proposal: Proposal,
         command: Command,
     },
-    Answer {
+    Response {
         request: RequestId,
-        answer: Result<Answer, RequestRefused>,
+        response: Result<Response, RequestRefused>,
     },
     Call {
         call: CallId,
         resource: Resource,
-        ask: Ask,
+        request: ResourceRequest,
     },
     /// The host must roll back the local branch of this unlogged transaction. This action also follows a refused
     /// command for which the host froze the branch.

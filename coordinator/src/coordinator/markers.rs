@@ -13,7 +13,7 @@ use super::proposals::Pending;
 use super::timer::Timer;
 use super::{Context, Coordinator};
 use crate::limits::MARKERS_PERIOD;
-use crate::{CallFailed, Command, Told};
+use crate::{CallFailed, Command, ResourceResponse};
 
 impl Coordinator {
     pub(super) fn clear_markers(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
@@ -81,7 +81,7 @@ impl Coordinator {
         cx: &mut Context<'_>,
         name: &ResourceName,
         through: GlobalId,
-        result: &Result<Told, CallFailed>,
+        result: &Result<ResourceResponse, CallFailed>,
     ) {
         let resource = name.clone();
         match result {

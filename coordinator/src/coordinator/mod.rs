@@ -35,7 +35,7 @@ use handfast_protocol::{
 use handfast_store::{Store, StoreError};
 
 use crate::state::State;
-use crate::{Answer, CallId, Identity, Request, RequestRefused, Votes};
+use crate::{CallId, Identity, Request, RequestRefused, Response, Votes};
 use attachment::Attachment;
 use calls::ResourceCall;
 use proposals::Pending;
@@ -158,7 +158,7 @@ impl Coordinator {
     ) -> Result<(), StoreError> {
         let mut cx = Context { state, store, now, out };
         match event {
-            Event::Request { caller, ask } => self.request(&mut cx, &caller, ask),
+            Event::Request { caller, request: req } => self.request(&mut cx, &caller, req),
             Event::Applied { proposal, result } => self.applied(&mut cx, proposal, result),
             Event::Called { call, result } => self.called(&mut cx, call, result),
             Event::Probed { resource, failure } => {
@@ -205,17 +205,17 @@ impl Coordinator {
     /// Responds to all pending requests when the leadership ends or the process stops. Their outcomes are unknown.
     pub fn settle(&mut self, out: &mut Vec<Action>) {
         for request in std::mem::take(&mut self.open) {
-            out.push(Action::Answer { request, answer: Err(RequestRefused::Unknown) });
+            out.push(Action::Response { request, response: Err(RequestRefused::Unknown) });
         }
     }
 
-    fn request(&mut self, cx: &mut Context<'_>, caller: &Caller, ask: Request) -> Result<(), StoreError> {
+    fn request(&mut self, cx: &mut Context<'_>, caller: &Caller, req: Request) -> Result<(), StoreError> {
         let request = caller.request;
         assert!(self.open.insert(request), "a request id is drawn once");
-        match ask {
+        match req {
             Request::Begin { timeout } => {
                 let begun = self.begin(cx.now, caller.connection, timeout);
-                self.answer(cx, request, begun.map(|(id, deadline)| Answer::Begun { id, deadline }));
+                self.respond(cx, request, begun.map(|(id, deadline)| Response::Begun { id, deadline }));
             }
             Request::Enlist { id, resource } => self.enlist(cx, request, id, &resource)?,
             Request::Commit { id, votes } => self.commit(cx, caller, id, votes)?,
@@ -256,14 +256,19 @@ impl Coordinator {
     }
 
     /// Responds to a request. Each request gets exactly one response.
-    fn answer(&mut self, cx: &mut Context<'_>, request: RequestId, answer: Result<Answer, RequestRefused>) {
+    fn respond(&mut self, cx: &mut Context<'_>, request: RequestId, response: Result<Response, RequestRefused>) {
         assert!(self.open.remove(&request), "every request is answered once");
-        cx.out.push(Action::Answer { request, answer });
+        cx.out.push(Action::Response { request, response });
     }
 
-    fn respond_all(&mut self, cx: &mut Context<'_>, requests: Vec<RequestId>, answer: &Result<Answer, RequestRefused>) {
+    fn respond_all(
+        &mut self,
+        cx: &mut Context<'_>,
+        requests: Vec<RequestId>,
+        response: &Result<Response, RequestRefused>,
+    ) {
         for request in requests {
-            self.answer(cx, request, answer.clone());
+            self.respond(cx, request, response.clone());
         }
     }
 }

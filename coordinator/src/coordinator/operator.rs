@@ -11,7 +11,7 @@ use super::proposals::Pending;
 use super::transaction::{BranchPhase, Phase, Resolver};
 use super::{Action, Context, Coordinator};
 use crate::limits::WAITING_FOR_ONE_MAX;
-use crate::{Answer, CallFailed, Command, Done, KnownOutcome, Refused, RequestRefused};
+use crate::{CallFailed, Command, Done, KnownOutcome, Refused, RequestRefused, Response};
 
 impl Coordinator {
     pub(super) fn resolve(
@@ -23,28 +23,28 @@ impl Coordinator {
         force: bool,
     ) -> Result<(), StoreError> {
         let Some(transaction) = self.transactions.get_mut(&id) else {
-            let answer = self.resolved_already(cx, id, outcome)?;
-            self.answer(cx, request, answer);
+            let response = self.resolved_already(cx, id, outcome)?;
+            self.respond(cx, request, response);
             return Ok(());
         };
         match transaction.phase {
             Phase::Active | Phase::Preparing if outcome == Outcome::RolledBack => {
                 self.rollback(cx, id, RollbackReason::Operator);
-                self.answer(cx, request, Ok(Answer::Done));
+                self.respond(cx, request, Ok(Response::Done));
             }
-            Phase::Active | Phase::Preparing => self.answer(cx, request, Err(RequestRefused::NotInDoubt { id })),
+            Phase::Active | Phase::Preparing => self.respond(cx, request, Err(RequestRefused::NotInDoubt { id })),
             Phase::Deciding | Phase::Delegating => {
-                self.answer(cx, request, Err(RequestRefused::CommitInProgress { id }));
+                self.respond(cx, request, Err(RequestRefused::CommitInProgress { id }));
             }
             Phase::Delegated | Phase::InDoubt | Phase::Concluding { .. } => {
                 self.resolve_via_database(cx, id, Resolver { request, outcome, force });
             }
             Phase::Ending { outcome: decided } if decided != outcome => {
-                self.answer(cx, request, Err(Refused::OtherwiseDecided { id, outcome: decided }.into()));
+                self.respond(cx, request, Err(Refused::OtherwiseDecided { id, outcome: decided }.into()));
             }
             Phase::Ending { .. } if force => self.give_up(cx, request, id),
             Phase::Ending { .. } if transaction.resolvers.len() >= WAITING_FOR_ONE_MAX => {
-                self.answer(cx, request, Err(RequestRefused::CommitInProgress { id }));
+                self.respond(cx, request, Err(RequestRefused::CommitInProgress { id }));
             }
             Phase::Ending { .. } => {
                 transaction.resolvers.push(Resolver { request, outcome, force });
@@ -60,7 +60,7 @@ impl Coordinator {
         cx: &Context<'_>,
         id: GlobalId,
         outcome: Outcome,
-    ) -> Result<Result<Answer, RequestRefused>, StoreError> {
+    ) -> Result<Result<Response, RequestRefused>, StoreError> {
         let record = cx.state.transaction(id).and_then(|record| record.outcome);
         let decided = match (record, self.known(cx, id)?) {
             (Some(decided), _) => decided,
@@ -80,7 +80,7 @@ impl Coordinator {
     fn resolve_via_database(&mut self, cx: &mut Context<'_>, id: GlobalId, resolver: Resolver) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         if transaction.resolvers.len() >= WAITING_FOR_ONE_MAX {
-            return self.answer(cx, resolver.request, Err(RequestRefused::CommitInProgress { id }));
+            return self.respond(cx, resolver.request, Err(RequestRefused::CommitInProgress { id }));
         }
         transaction.resolvers.push(resolver);
         // A committing client is not interrupted: wait until it reports, disconnects or times out (P11). If the outcome
@@ -104,7 +104,7 @@ impl Coordinator {
             AttachState::Blocked { found } => {
                 for resolver in std::mem::take(&mut transaction.resolvers) {
                     let refused = RequestRefused::Ahead { name: name.clone(), found };
-                    self.answer(cx, resolver.request, Err(refused));
+                    self.respond(cx, resolver.request, Err(refused));
                 }
             }
         }
@@ -121,7 +121,7 @@ impl Coordinator {
                 self.transactions.get_mut(&id).expect("it was there above").resolvers.push(resolver);
             } else {
                 let refused = RequestRefused::DatabaseUnavailable { id, cause: failure.clone() };
-                self.answer(cx, resolver.request, Err(refused));
+                self.respond(cx, resolver.request, Err(refused));
             }
         }
         if let Some(outcome) = forced {
@@ -155,11 +155,11 @@ impl Coordinator {
         });
         let (gone, silent): (Vec<_>, Vec<_>) = failures.partition(|(_, failure)| is_unreachable(failure));
         let Some((last, others)) = gone.split_last() else {
-            let answer = match silent.into_iter().next() {
+            let response = match silent.into_iter().next() {
                 Some((_, cause)) => Err(RequestRefused::DatabaseUnavailable { id, cause }),
                 None => Ok(self.resolved(cx, id, outcome)),
             };
-            return self.answer(cx, request, answer);
+            return self.respond(cx, request, response);
         };
         for (name, _) in &gone {
             self.unorder(cx, id, name);
@@ -201,6 +201,6 @@ impl Coordinator {
                 self.enqueue(cx, &name, ResourceCall::Forget { xid });
             }
         }
-        self.answer(cx, request, result.map(|_| Answer::Done).map_err(RequestRefused::from));
+        self.respond(cx, request, result.map(|_| Response::Done).map_err(RequestRefused::from));
     }
 }

@@ -11,7 +11,7 @@ use super::transaction::Phase;
 use super::{Context, Coordinator};
 use crate::limits::{FORGETTING_PERIOD, OUTCOME_WAIT_MAX, WAITING_FOR_ONE_MAX};
 use crate::state::{Recorded, State};
-use crate::{Answer, Command, KnownOutcome, RequestRefused};
+use crate::{Command, KnownOutcome, RequestRefused, Response};
 
 /// The outcome of a decided transaction, with what the state knows of its branches.
 pub(super) fn ended_as(state: &State, id: GlobalId, outcome: Outcome) -> KnownOutcome {
@@ -41,7 +41,7 @@ impl Coordinator {
             self.timers.set(cx.now.after(wait.min(OUTCOME_WAIT_MAX)), Timer::Watch(id, request));
             return Ok(());
         }
-        self.answer(cx, request, known.map(Answer::Outcome));
+        self.respond(cx, request, known.map(Response::Outcome));
         Ok(())
     }
 
@@ -53,7 +53,7 @@ impl Coordinator {
         let before = transaction.watchers.len();
         transaction.watchers.retain(|watcher| *watcher != request);
         if transaction.watchers.len() < before {
-            self.answer(cx, request, Ok(Answer::Outcome(KnownOutcome::Undecided(state))));
+            self.respond(cx, request, Ok(Response::Outcome(KnownOutcome::Undecided(state))));
         }
     }
 

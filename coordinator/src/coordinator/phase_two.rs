@@ -9,7 +9,7 @@ use super::timer::{Timer, backoff};
 use super::transaction::{BranchPhase, LiveBranch, LiveTransaction, Phase};
 use super::{Context, Coordinator};
 use crate::limits::PHASE_TWO_ANSWER_MAX;
-use crate::{Answer, CallFailed, Command, Done, KnownOutcome, Refused, RequestRefused, Told, state};
+use crate::{CallFailed, Command, Done, KnownOutcome, Refused, RequestRefused, ResourceResponse, Response, state};
 
 /// Whether a branch's heuristic outcome matches the decision, in which case there is no damage (XA+ 2.3.3).
 pub(super) fn agrees(outcome: Outcome, heuristic: Heuristic) -> bool {
@@ -89,7 +89,7 @@ impl Coordinator {
         cx: &mut Context<'_>,
         id: GlobalId,
         name: &ResourceName,
-        result: Result<Told, CallFailed>,
+        result: Result<ResourceResponse, CallFailed>,
     ) {
         if !matches!(
             result,
@@ -114,7 +114,7 @@ impl Coordinator {
                 self.timers.set(again, Timer::Notify(id, name.clone()));
                 return self.respond_to_resolvers(cx, id);
             }
-            Ok(Told::Heuristic(heuristic)) => Some(heuristic),
+            Ok(ResourceResponse::Heuristic(heuristic)) => Some(heuristic),
             Ok(_) => None,
         };
         branch.phase = BranchPhase::Acknowledging;
@@ -155,9 +155,9 @@ impl Coordinator {
     ) {
         if let Some(request) = request {
             let outcome = cx.state.transaction(id).and_then(|record| record.outcome);
-            let reply = |_| outcome.map_or(Answer::Done, |outcome| self.resolved(cx, id, outcome));
-            let answer = result.clone().map(reply).map_err(RequestRefused::from);
-            self.answer(cx, request, answer);
+            let reply = |_| outcome.map_or(Response::Done, |outcome| self.resolved(cx, id, outcome));
+            let response = result.clone().map(reply).map_err(RequestRefused::from);
+            self.respond(cx, request, response);
         }
         let Some(Phase::Ending { outcome }) = self.transactions.get(&id).map(|found| found.phase) else {
             return;
@@ -185,8 +185,8 @@ impl Coordinator {
         if !transaction.waits_for_services() {
             let mut pending = std::mem::take(&mut transaction.committers);
             pending.append(&mut transaction.watchers);
-            let answer = Ok(Answer::Outcome(super::outcomes::ended_as(cx.state, id, outcome)));
-            self.respond_all(cx, pending, &answer);
+            let response = Ok(Response::Outcome(super::outcomes::ended_as(cx.state, id, outcome)));
+            self.respond_all(cx, pending, &response);
         }
     }
 
@@ -196,15 +196,15 @@ impl Coordinator {
         let Some(transaction) = self.transactions.get_mut(&id) else {
             return;
         };
-        let answer = Ok(Answer::Outcome(KnownOutcome::Undecided(transaction.state())));
+        let response = Ok(Response::Outcome(KnownOutcome::Undecided(transaction.state())));
         let committers = std::mem::take(&mut transaction.committers);
-        self.respond_all(cx, committers, &answer);
+        self.respond_all(cx, committers, &response);
     }
 
     /// Retires a transaction whose branches have all completed. Only its outcome is retained, or its heuristic outcome
     /// for the operator.
     fn retire(&mut self, cx: &mut Context<'_>, id: GlobalId, outcome: Outcome) {
-        let answer = Ok(Answer::Outcome(super::outcomes::ended_as(cx.state, id, outcome)));
+        let response = Ok(Response::Outcome(super::outcomes::ended_as(cx.state, id, outcome)));
         let transaction = self.take(id);
         if !transaction.resolvers.is_empty() {
             let resolvers = transaction.resolvers.iter().map(|resolver| resolver.request).collect();
@@ -217,8 +217,8 @@ impl Coordinator {
             }
             self.leave(cx, id, name);
         }
-        self.respond_all(cx, transaction.committers, &answer);
-        self.respond_all(cx, transaction.watchers, &answer);
+        self.respond_all(cx, transaction.committers, &response);
+        self.respond_all(cx, transaction.watchers, &response);
     }
 
     /// Removes a commit from a service's ordered list of pending notifications.

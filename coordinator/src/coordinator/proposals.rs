@@ -4,7 +4,7 @@ use handfast_protocol::{GlobalId, Heuristic, Outcome, RequestId, ResourceName, X
 use handfast_store::StoreError;
 
 use super::{Action, Context, Coordinator, Proposal};
-use crate::{Answer, Command, Done, KnownOutcome, Refused};
+use crate::{Command, Done, KnownOutcome, Refused, Response};
 
 #[derive(Debug, Clone)]
 pub(super) enum Pending {
@@ -85,10 +85,10 @@ impl Coordinator {
     ) {
         let Some(request) = request else { return };
         let recorded = cx.state.transaction(id).and_then(crate::state::Transaction::heuristic);
-        let answer = match result {
-            Ok(_) => Ok(Answer::Outcome(KnownOutcome::Heuristic(recorded.unwrap_or(Heuristic::Hazard)))),
+        let response = match result {
+            Ok(_) => Ok(Response::Outcome(KnownOutcome::Heuristic(recorded.unwrap_or(Heuristic::Hazard)))),
             Err(refused) => Err(refused.into()),
         };
-        self.answer(cx, request, answer);
+        self.respond(cx, request, response);
     }
 }

@@ -10,16 +10,16 @@ use super::proposals::Pending;
 use super::{Context, Coordinator};
 use crate::limits::TEXT_BYTES_MAX;
 use crate::resource::in_place_of;
-use crate::{Answer, Command, Done, Refused, RequestRefused, Resource};
+use crate::{Command, Done, Refused, RequestRefused, Resource, Response};
 
 impl Coordinator {
     pub(super) fn add_resource(&mut self, cx: &mut Context<'_>, request: RequestId, resource: Resource) {
         let name = resource.name.clone();
         if resource.address.len() > TEXT_BYTES_MAX || resource.schema.len() > TEXT_BYTES_MAX {
-            return self.answer(cx, request, Err(RequestRefused::TextTooLong { name, limit: TEXT_BYTES_MAX }));
+            return self.respond(cx, request, Err(RequestRefused::TextTooLong { name, limit: TEXT_BYTES_MAX }));
         }
         match self.may_change(&name) {
-            Err(refused) => self.answer(cx, request, Err(refused)),
+            Err(refused) => self.respond(cx, request, Err(refused)),
             Ok(()) => {
                 let resource = match cx.state.resource(&name) {
                     Some(registered) => in_place_of(resource, registered),
@@ -33,7 +33,7 @@ impl Coordinator {
 
     pub(super) fn remove_resource(&mut self, cx: &mut Context<'_>, request: RequestId, name: ResourceName) {
         match self.may_change(&name) {
-            Err(refused) => self.answer(cx, request, Err(refused)),
+            Err(refused) => self.respond(cx, request, Err(refused)),
             Ok(()) => {
                 self.changing.insert(name.clone());
                 let command = Command::RemoveResource { name: name.clone() };
@@ -67,14 +67,14 @@ impl Coordinator {
     ) {
         self.changing.remove(name);
         if let Err(refused) = result {
-            return self.answer(cx, request, Err(refused.into()));
+            return self.respond(cx, request, Err(refused.into()));
         }
         self.detach(cx, name);
         if let Some(resource) = cx.state.resource(name) {
             self.attachments.insert(name.clone(), Attachment::new(resource.clone()));
             self.call(cx.out, name, ResourceCall::Attach { adopt: None });
         }
-        self.answer(cx, request, Ok(Answer::Done));
+        self.respond(cx, request, Ok(Response::Done));
     }
 
     pub(super) fn resource_removed(
@@ -88,7 +88,7 @@ impl Coordinator {
         if result.is_ok() {
             self.detach(cx, name);
         }
-        self.answer(cx, request, result.map(|_| Answer::Done).map_err(RequestRefused::from));
+        self.respond(cx, request, result.map(|_| Response::Done).map_err(RequestRefused::from));
     }
 
     /// Drops the old registration. Responses to its in-flight calls are ignored.
@@ -97,7 +97,7 @@ impl Coordinator {
         let pending: Vec<_> = self.calls.iter().filter(|(_, (of, _))| of == name).map(|(call, _)| *call).collect();
         for call in pending {
             if let Some((_, ResourceCall::Attach { adopt: Some(request) })) = self.calls.remove(&call) {
-                self.answer(cx, request, Err(RequestRefused::UnknownResource { name: name.clone() }));
+                self.respond(cx, request, Err(RequestRefused::UnknownResource { name: name.clone() }));
             }
         }
         self.barriers.retain(|_, (of, _)| of != name);

@@ -8,7 +8,7 @@ use super::timer::Timer;
 use super::transaction::{BranchPhase, Phase};
 use super::{Context, Coordinator};
 use crate::limits::PHASE_TWO_ANSWER_MAX;
-use crate::{Answer, BranchView};
+use crate::{BranchView, Response};
 
 impl Coordinator {
     /// Makes the operator's request wait for one attempt to notify the branches, if an attempt is possible.
@@ -32,15 +32,15 @@ impl Coordinator {
         let Some(Phase::Ending { outcome }) = self.transactions.get(&id).map(|found| found.phase) else {
             return;
         };
-        let answer = self.resolved(cx, id, outcome);
+        let response = self.resolved(cx, id, outcome);
         let transaction = self.transactions.get_mut(&id).expect("its phase was read above");
         let requests = std::mem::take(&mut transaction.resolvers).into_iter().map(|resolver| resolver.request);
-        self.respond_all(cx, requests.collect(), &Ok(answer));
+        self.respond_all(cx, requests.collect(), &Ok(response));
     }
 
     /// Builds the response for a transaction that has ended, or is ending, with the outcome that the operator
     /// requested.
-    pub(super) fn resolved(&self, cx: &Context<'_>, id: GlobalId, outcome: Outcome) -> Answer {
+    pub(super) fn resolved(&self, cx: &Context<'_>, id: GlobalId, outcome: Outcome) -> Response {
         let live = |name: &ResourceName| self.transactions.get(&id)?.branches.get(name);
         // The branch has acknowledged, but the acknowledgment is not logged yet.
         let has_acknowledged =
@@ -63,6 +63,6 @@ impl Coordinator {
             }
         };
         let untold: Vec<BranchView> = untold.map(view).collect();
-        if untold.is_empty() { Answer::Done } else { Answer::Untold { outcome, branches: untold } }
+        if untold.is_empty() { Response::Done } else { Response::Unnotified { outcome, branches: untold } }
     }
 }

@@ -10,7 +10,7 @@ use super::timer::Timer;
 use super::transaction::{BranchPhase, Phase};
 use super::{Action, Context, Coordinator};
 use crate::limits::OUTAGE_GRACE_PERIOD;
-use crate::{Answer, CallFailed, KnownOutcome, RequestRefused, Told};
+use crate::{CallFailed, KnownOutcome, RequestRefused, ResourceResponse, Response};
 
 impl Coordinator {
     pub(super) fn rollback_requested(
@@ -31,15 +31,15 @@ impl Coordinator {
         if self.is_active(id) {
             self.rollback(cx, id, RollbackReason::Requested);
             let outcome = KnownOutcome::RolledBack(RollbackReason::Requested);
-            self.answer(cx, caller.request, Ok(Answer::Outcome(outcome)));
+            self.respond(cx, caller.request, Ok(Response::Outcome(outcome)));
             return Ok(());
         }
-        let answer = match self.not_active(cx, id)? {
+        let response = match self.not_active(cx, id)? {
             // The request was repeated, or the transaction has rolled back by itself.
-            RequestRefused::RolledBack { reason, .. } => Ok(Answer::Outcome(KnownOutcome::RolledBack(reason))),
+            RequestRefused::RolledBack { reason, .. } => Ok(Response::Outcome(KnownOutcome::RolledBack(reason))),
             refused => Err(refused),
         };
-        self.answer(cx, caller.request, answer);
+        self.respond(cx, caller.request, response);
         Ok(())
     }
 
@@ -98,10 +98,10 @@ impl Coordinator {
         let is_client_late = reason == RollbackReason::TimedOut && self.is_active(id) && !self.has_outage(cx.now, id);
         cx.out.push(Action::RollbackLocal { id, reason: reason.clone(), is_client_late });
         for waiting in self.leave_queues(id) {
-            self.answer(cx, waiting, Err(RequestRefused::RolledBack { id, reason: reason.clone() }));
+            self.respond(cx, waiting, Err(RequestRefused::RolledBack { id, reason: reason.clone() }));
         }
         let transaction = self.take(id);
-        let outcome = Ok(Answer::Outcome(KnownOutcome::RolledBack(reason.clone())));
+        let outcome = Ok(Response::Outcome(KnownOutcome::RolledBack(reason.clone())));
         self.respond_all(cx, transaction.committers, &outcome);
         self.respond_all(cx, transaction.watchers, &outcome);
         self.reasons.remember(id, reason);
@@ -158,9 +158,9 @@ impl Coordinator {
         cx: &mut Context<'_>,
         id: GlobalId,
         name: &ResourceName,
-        result: &Result<Told, CallFailed>,
+        result: &Result<ResourceResponse, CallFailed>,
     ) {
-        if let Ok(Told::Heuristic(heuristic)) = result {
+        if let Ok(ResourceResponse::Heuristic(heuristic)) = result {
             self.ended_heuristically(cx, id, name, Outcome::RolledBack, *heuristic);
         }
         self.leave(cx, id, name);

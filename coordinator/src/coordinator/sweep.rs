@@ -15,7 +15,7 @@ use super::timer::Timer;
 use super::{Action, Context, Coordinator};
 use crate::limits::{SCAN_PERIOD, SCANNED_BRANCHES_MAX, SWEEP_AGE};
 use crate::state::Recorded;
-use crate::{CallFailed, Told};
+use crate::{CallFailed, ResourceResponse};
 
 /// The owner of a prepared branch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,14 +47,19 @@ impl Coordinator {
         }
     }
 
-    pub(super) fn scanned(&mut self, cx: &mut Context<'_>, name: &ResourceName, result: Result<Told, CallFailed>) {
+    pub(super) fn scanned(
+        &mut self,
+        cx: &mut Context<'_>,
+        name: &ResourceName,
+        result: Result<ResourceResponse, CallFailed>,
+    ) {
         let sweep = &mut self.attachments.get_mut(name).expect("the caller found it").sweep;
         let started_at = sweep.scanning_since.take().unwrap_or(cx.now);
-        let found_nothing = matches!(&result, Ok(Told::Scanned(xids)) if xids.is_empty());
+        let found_nothing = matches!(&result, Ok(ResourceResponse::Scanned(xids)) if xids.is_empty());
         if !(found_nothing && is(Mutant::SweepsOnce)) {
             self.timers.set(cx.now.after(SCAN_PERIOD), Timer::Scan(name.clone()));
         }
-        let Ok(Told::Scanned(xids)) = result else {
+        let Ok(ResourceResponse::Scanned(xids)) = result else {
             return;
         };
         let mut seen = BTreeMap::new();
@@ -138,7 +143,7 @@ impl Coordinator {
         name: &ResourceName,
         xid: &Xid,
         outcome: Outcome,
-        result: &Result<Told, CallFailed>,
+        result: &Result<ResourceResponse, CallFailed>,
     ) {
         let sweep = &mut self.attachments.get_mut(name).expect("the caller found it").sweep;
         sweep.ending.remove(xid);
@@ -147,10 +152,10 @@ impl Coordinator {
         sweep.seen.remove(xid);
         let id = GlobalId::try_from(xid).expect("only branches of our own are swept");
         match reply {
-            Told::Heuristic(heuristic) if !is_given_up(cx, id, name) => {
+            ResourceResponse::Heuristic(heuristic) if !is_given_up(cx, id, name) => {
                 self.ended_heuristically(cx, id, name, outcome, *heuristic);
             }
-            Told::Done if is_given_up(cx, id, name) => {
+            ResourceResponse::Done if is_given_up(cx, id, name) => {
                 cx.out.push(Action::Note(Note::EndedLate { id, outcome, resource: name.clone() }));
             }
             _ => {}

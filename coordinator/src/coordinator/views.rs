@@ -9,7 +9,7 @@ use super::transaction::{BranchPhase, LiveBranch, LiveTransaction, Phase};
 use super::{Context, Coordinator, Ended};
 use crate::limits::{CALLS_MAX, LISTED_MAX, OPEN_TRANSACTIONS_MAX};
 use crate::state::{self, Recorded};
-use crate::{Answer, BranchView, ResourceView, TransactionState, TransactionStep, TransactionView};
+use crate::{BranchView, ResourceView, Response, TransactionState, TransactionStep, TransactionView};
 
 impl Coordinator {
     pub(super) fn list_resources(&mut self, cx: &mut Context<'_>, request: RequestId) {
@@ -24,7 +24,7 @@ impl Coordinator {
             }
         };
         let views = cx.state.resources().map(view).collect();
-        self.answer(cx, request, Ok(Answer::Resources(views)));
+        self.respond(cx, request, Ok(Response::Resources(views)));
     }
 
     pub fn ended(&self) -> Ended {
@@ -32,7 +32,7 @@ impl Coordinator {
     }
 
     /// Whether every resource has either responded or failed to attach in this epoch.
-    pub fn has_heard_resources(&self) -> bool {
+    pub fn has_contacted_resources(&self) -> bool {
         self.attachments.values().all(super::Attachment::was_contacted)
     }
 
@@ -67,7 +67,7 @@ impl Coordinator {
             ids.truncate(limit);
         }
         let views = ids.into_iter().filter_map(|id| self.view(cx, id)).collect();
-        self.answer(cx, request, Ok(Answer::Transactions(views)));
+        self.respond(cx, request, Ok(Response::Transactions(views)));
     }
 
     pub(super) fn show_transaction(
@@ -76,14 +76,14 @@ impl Coordinator {
         request: RequestId,
         id: GlobalId,
     ) -> Result<(), StoreError> {
-        let answer = match self.view(cx, id) {
-            Some(view) => Ok(Answer::Transaction(view)),
+        let response = match self.view(cx, id) {
+            Some(view) => Ok(Response::Transaction(view)),
             None => match cx.state.outcome(cx.store, id)? {
-                Recorded::Decided { outcome, .. } => Ok(Answer::Transaction(ended_view(id, outcome))),
+                Recorded::Decided { outcome, .. } => Ok(Response::Transaction(ended_view(id, outcome))),
                 Recorded::Unknown | Recorded::Delegated | Recorded::Forgotten => Err(self.not_active(cx, id)?),
             },
         };
-        self.answer(cx, request, answer);
+        self.respond(cx, request, response);
         Ok(())
     }
 

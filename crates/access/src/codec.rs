@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::command::Command;
-use crate::record::{Key, KeyHash, Kind, Line, Member, NewKey, On};
+use crate::record::{Grant, Key, KeyHash, Kind, Member, NewKey, On};
 
 const VERSION: u8 = 1;
 
@@ -180,13 +180,13 @@ pub(crate) fn decode_key(bytes: &[u8]) -> Result<Key, Unreadable> {
     Ok(Key { user: UserId(user), label, ends: ends.map(Timestamp) })
 }
 
-pub(crate) fn encode_grant(line: Line) -> Bytes {
+pub(crate) fn encode_grant(line: Grant) -> Bytes {
     write(&GrantForm { rights: line.rights.0, owns: line.owns })
 }
 
-pub(crate) fn decode_grant(bytes: &[u8]) -> Result<Line, Unreadable> {
+pub(crate) fn decode_grant(bytes: &[u8]) -> Result<Grant, Unreadable> {
     let GrantForm { rights, owns } = read(bytes)?;
-    Ok(Line { rights: Rights(rights), owns })
+    Ok(Grant { rights: Rights(rights), owns })
 }
 
 /// Encodes a single user id: the next free id, or the user of a certificate or a coordinator.

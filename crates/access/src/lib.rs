@@ -15,6 +15,6 @@ mod state;
 
 pub use codec::{Unreadable, decode_command, encode_command};
 pub use command::{Command, Done, Refused};
-pub use record::{Key, KeyHash, Kind, Line, Member, NewKey, On};
-pub use request::{Answer, KeyView, MemberView, Request, RightsView};
+pub use record::{Grant, Key, KeyHash, Kind, Member, NewKey, On};
+pub use request::{KeyView, MemberView, Request, Response, RightsView};
 pub use state::State;

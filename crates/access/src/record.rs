@@ -64,13 +64,13 @@ pub struct Key {
 
 /// The permissions of one user or group on one queue, or on the queue manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Line {
+pub struct Grant {
     pub rights: Rights,
     /// The owner can always read and change the permissions on the queue.
     pub owns: bool,
 }
 
-impl Line {
+impl Grant {
     pub(crate) fn effective(self) -> Rights {
         let of_owner = Rights::GET_QUEUE_PERMISSIONS | Rights::CHANGE_QUEUE_PERMISSIONS;
         if self.owns { self.rights | of_owner } else { self.rights }

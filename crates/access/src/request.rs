@@ -48,9 +48,9 @@ pub enum Request {
         queue: QueueName,
         owner: UserName,
     },
-    /// -> [`Answer::Members`]
+    /// -> [`Response::Members`]
     ListMembers,
-    /// -> [`Answer::Rights`]
+    /// -> [`Response::Rights`]
     ShowRights {
         on: Option<QueueName>,
     },
@@ -63,7 +63,7 @@ pub enum Request {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum Response {
     Done,
     Members(Vec<MemberView>),
     Rights(Vec<RightsView>),

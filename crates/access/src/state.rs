@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use handfast_protocol::{Aside, CoordinatorId, Rights, Timestamp, UserId, UserName};
 
-use crate::record::{Key, KeyHash, Kind, Line, Member, On};
+use crate::record::{Grant, Key, KeyHash, Kind, Member, On};
 
 /// An in-memory mirror of the store's records. The same commands produce the same state on every cluster member.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub struct State {
     by_name: BTreeMap<UserName, UserId>,
     keys: BTreeMap<KeyHash, Key>,
     certificates: BTreeMap<String, UserId>,
-    lines: BTreeMap<(On, UserId), Line>,
+    lines: BTreeMap<(On, UserId), Grant>,
     coordinators: BTreeMap<CoordinatorId, UserId>,
     /// The number of changes since this process started.
     revision: Aside<u64>,
@@ -116,7 +116,7 @@ impl State {
     }
 
     /// Returns all grants on one object, ordered by member id.
-    pub fn lines(&self, on: On) -> impl Iterator<Item = (UserId, Line)> {
+    pub fn lines(&self, on: On) -> impl Iterator<Item = (UserId, Grant)> {
         let all = (on, UserId::ADMINISTRATOR)..=(on, UserId(u32::MAX));
         self.lines.range(all).map(|((_, member), line)| (*member, *line))
     }

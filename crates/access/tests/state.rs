@@ -3,7 +3,9 @@
 #![allow(clippy::unwrap_used, clippy::needless_pass_by_value, reason = "in a test")]
 
 use bytes::Bytes;
-use handfast_access::{Command, Done, KeyHash, Kind, Line, NewKey, On, Refused, State, decode_command, encode_command};
+use handfast_access::{
+    Command, Done, Grant, KeyHash, Kind, NewKey, On, Refused, State, decode_command, encode_command,
+};
 use handfast_protocol::{Rights, Timestamp, UserId, UserName};
 use handfast_store::{MemStore, Overlay, Store};
 
@@ -94,7 +96,7 @@ fn a_queue_belongs_to_its_creator_and_then_to_its_heir() {
     let owns = Refused::OwnsQueues { name: name("ann"), count: 1 };
     assert_eq!(world.apply(Command::Remove { member: ann, heir: None }), Err(owns));
     world.apply(Command::Remove { member: ann, heir: Some(bob) }).unwrap();
-    let whole = Line { rights: Rights::FULL_CONTROL, owns: true };
+    let whole = Grant { rights: Rights::FULL_CONTROL, owns: true };
     assert_eq!(world.state.lines(ORDERS).collect::<Vec<_>>(), [(bob, whole)]);
     assert_eq!(world.state.rights(ann, ORDERS), Rights::NONE, "nothing is left to a user who is gone");
     // The id still resolves to the name, and the name can be reused.

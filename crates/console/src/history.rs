@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use handfast_protocol::QueueName;
-use handfast_queue::leader::{Answer as Queued, QueueView, Request as AskQueues};
-use handfast_state_machine::{Answer, Request};
+use handfast_queue::leader::{QueueView, Request as QueueRequest, Response as QueueResponse};
+use handfast_state_machine::{Request, Response};
 
 use super::chart::Chart;
 use super::format::approximate;
@@ -199,8 +199,8 @@ pub async fn keep(history: Arc<History>, sessions: Sessions, role: Role) {
         let began = Instant::now();
         match role {
             Role::QueueManager => {
-                let query = sessions.core.ask(Request::Queue(AskQueues::ListQueues)).await;
-                if let Ok(Ok(Answer::Queue(Queued::Queues(queues)))) = query {
+                let query = sessions.core.send_request(Request::Queue(QueueRequest::ListQueues)).await;
+                if let Ok(Ok(Response::Queue(QueueResponse::Queues(queues)))) = query {
                     history.lock().take_queues(queues, began);
                 }
             }

@@ -4,8 +4,8 @@ use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
 use handfast_protocol::{QueueName, Timestamp};
-use handfast_queue::leader::{Answer as Queued, QueueSearch, QueueView, Request as AskQueues};
-use handfast_state_machine::{Answer, Request};
+use handfast_queue::leader::{QueueSearch, QueueView, Request as QueueRequest, Response as QueueResponse};
+use handfast_state_machine::{Request, Response as CoreResponse};
 
 use super::alerts::{Alert, Observed, Remedy, alerts};
 use super::chart::Chart;
@@ -70,8 +70,8 @@ impl Console {
         }
         // Query the core directly: its response includes the counters, and with very many queues it is twice as fast as
         // the client.
-        match self.sessions.core.ask_for(user.user, Request::Queue(AskQueues::ListQueues), None).await {
-            Ok(Ok(Answer::Queue(Queued::Queues(queues)))) => Ok(queues),
+        match self.sessions.core.send_request_as(user.user, Request::Queue(QueueRequest::ListQueues), None).await {
+            Ok(Ok(CoreResponse::Queue(QueueResponse::Queues(queues)))) => Ok(queues),
             _ => Err(PageError::stopping()),
         }
     }
@@ -81,8 +81,13 @@ impl Console {
         if self.role == Role::Coordinator {
             return Ok(Found::default());
         }
-        match self.sessions.core.ask_for(user.user, Request::Queue(AskQueues::FindQueues(search)), None).await {
-            Ok(Ok(Answer::Queue(Queued::Found { all, found, page }))) => Ok(Found { all, found, page }),
+        match self
+            .sessions
+            .core
+            .send_request_as(user.user, Request::Queue(QueueRequest::FindQueues(search)), None)
+            .await
+        {
+            Ok(Ok(CoreResponse::Queue(QueueResponse::Found { all, found, page }))) => Ok(Found { all, found, page }),
             _ => Err(PageError::stopping()),
         }
     }

@@ -57,8 +57,8 @@ impl AdminConnection for PostgresAdmin {
 
     async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, AdminError> {
         let mut rows = Vec::new();
-        for answer in self.client.simple_query(sql).await.map_err(failed)? {
-            if let SimpleQueryMessage::Row(row) = answer {
+        for response in self.client.simple_query(sql).await.map_err(failed)? {
+            if let SimpleQueryMessage::Row(row) = response {
                 rows.push((0..row.len()).map(|index| row.get(index).map(str::to_owned)).collect());
             }
         }

@@ -1,6 +1,6 @@
 //! Decides whether a coordinator may use a database (P3). The rule is the same for every kind of database.
 
-use handfast_protocol::{Identity, Incarnation, Told};
+use handfast_protocol::{Identity, Incarnation, ResourceResponse};
 
 /// The row that a coordinator wrote to a database when it last attached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,11 +38,11 @@ impl AttachVerdict {
         }
     }
 
-    pub fn response(self, slots: Option<u32>) -> Told {
+    pub fn response(self, slots: Option<u32>) -> ResourceResponse {
         match self {
-            AttachVerdict::Advance => Told::Attached { slots },
-            AttachVerdict::Ahead(found) => Told::Ahead { found },
-            AttachVerdict::Unknown => Told::UnknownCoordinator,
+            AttachVerdict::Advance => ResourceResponse::Attached { slots },
+            AttachVerdict::Ahead(found) => ResourceResponse::Ahead { found },
+            AttachVerdict::Unknown => ResourceResponse::UnknownCoordinator,
         }
     }
 }

@@ -8,7 +8,7 @@
 mod cases;
 
 use async_trait::async_trait;
-use handfast_protocol::{Ask, CallFailed, GlobalId, Outcome, Told, Xid};
+use handfast_protocol::{CallFailed, GlobalId, Outcome, ResourceRequest, ResourceResponse, Xid};
 
 use crate::driver::Driver;
 pub use cases::{marker, two_phase};
@@ -86,16 +86,16 @@ pub struct Case {
 #[derive(Debug, Clone)]
 pub enum Step {
     /// The coordinator sends the request twice.
-    Request(Ask, Told),
+    Request(ResourceRequest, ResourceResponse),
     /// The coordinator sends the request while a client's transaction is open. The response must arrive once the client
     /// ends the transaction.
     ConcurrentRequest {
-        request: Ask,
+        request: ResourceRequest,
         client: Outcome,
-        response: Told,
+        response: ResourceResponse,
     },
     /// The driver refuses a request that this kind of resource does not support. The error text is not compared.
-    Refused(Ask),
+    Refused(ResourceRequest),
     Write(GlobalId, Written),
     Mark(GlobalId, Written),
     Fail,
@@ -114,8 +114,8 @@ pub enum Step {
     /// The database is killed and restarted, and then gets the request `then`, which is retried once if the database is
     /// unreachable.
     Restart {
-        then: Ask,
-        response: Told,
+        then: ResourceRequest,
+        response: ResourceResponse,
     },
 }
 

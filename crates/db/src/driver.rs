@@ -5,7 +5,7 @@ use std::error::Error;
 
 use async_trait::async_trait;
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
-use handfast_protocol::{Ask, CallFailed, Resource, Told};
+use handfast_protocol::{CallFailed, Resource, ResourceRequest, ResourceResponse};
 use uuid::Uuid;
 
 /// The coordinator's interface to one resource. A driver holds only connections: it makes no decisions, keeps no
@@ -14,7 +14,7 @@ use uuid::Uuid;
 pub trait Driver: Send + Sync {
     /// Sends one request and returns within [`crate::limits::CALL_TIMEOUT`]. If the call fails or the future is
     /// dropped, the request may or may not have taken effect, and is safe to repeat.
-    async fn call(&self, request: Ask) -> Result<Told, CallFailed>;
+    async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed>;
 }
 
 /// The classes of failed calls that the coordinator distinguishes.

@@ -4,7 +4,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
-use handfast_protocol::{CallFailed, Resource, Told};
+use handfast_protocol::{CallFailed, Resource, ResourceResponse};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
@@ -92,9 +92,9 @@ impl<S: Session> Sessions<S> {
     /// Those of the call. If the server was lost or replaced, the idle sessions are closed too.
     pub async fn within_time(
         &self,
-        answer: impl Future<Output = Result<Told, S::Failure>>,
-    ) -> Result<Told, CallFailed> {
-        match timeout(CALL_TIMEOUT, answer).await {
+        reply: impl Future<Output = Result<ResourceResponse, S::Failure>>,
+    ) -> Result<ResourceResponse, CallFailed> {
+        match timeout(CALL_TIMEOUT, reply).await {
             Ok(Ok(response)) => Ok(response),
             Ok(Err(failure)) => {
                 if failure.is_loss_of_connection() {

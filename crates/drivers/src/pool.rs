@@ -7,7 +7,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use handfast_db::{
     BranchStatus, CallError, Driver, Finding, InstallError, Installed, Registration, Secrets, Target, catch_panic,
 };
-use handfast_protocol::{Ask, CallFailed, GlobalId, Identity, Resource, ResourceKind, ResourceName, Told};
+use handfast_protocol::{
+    CallFailed, GlobalId, Identity, Resource, ResourceKind, ResourceName, ResourceRequest, ResourceResponse,
+};
 use tokio::time::Instant;
 
 use super::driver;
@@ -35,7 +37,7 @@ impl Drivers {
     }
 
     /// Sends one request to a resource, and returns within [`handfast_db::limits::CALL_TIMEOUT`].
-    pub async fn call(&self, resource: &Resource, request: Ask) -> Result<Told, CallFailed> {
+    pub async fn call(&self, resource: &Resource, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
         // The driver is kept after a panic, because it may hold the lock that excludes copies of this server (P3).
         let called = catch_panic(async { self.ready(resource).call(request).await }).await;
         called.unwrap_or_else(|panic| Err(panic.at(resource)))
@@ -81,7 +83,7 @@ impl Drivers {
     /// that could replace the one of a newer registration.
     pub async fn probe(&self, resource: &Resource, identity: Identity) -> Option<Result<(), CallFailed>> {
         let driver = Arc::clone(&self.lock().get(&resource.name).filter(|ready| ready.resource == *resource)?.driver);
-        let called = catch_panic(driver.call(Ask::Scan { coordinator: identity.coordinator })).await;
+        let called = catch_panic(driver.call(ResourceRequest::Scan { coordinator: identity.coordinator })).await;
         Some(called.unwrap_or_else(|panic| Err(panic.at(resource))).map(drop))
     }
 
@@ -129,10 +131,10 @@ mod tests {
 
     #[async_trait]
     impl Driver for Panics {
-        async fn call(&self, request: Ask) -> Result<Told, CallFailed> {
+        async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
             tokio::task::yield_now().await;
-            assert!(matches!(request, Ask::Scan { .. }), "out of bounds");
-            Ok(Told::Scanned(Vec::new()))
+            assert!(matches!(request, ResourceRequest::Scan { .. }), "out of bounds");
+            Ok(ResourceResponse::Scanned(Vec::new()))
         }
     }
 
@@ -152,9 +154,12 @@ mod tests {
         let ready = Ready { resource: resource.clone(), driver: Arc::new(Panics), called_at: Instant::now() };
         drivers.lock().insert(name.clone(), ready);
         let (coordinator, incarnation) = (CoordinatorId(Uuid::nil()), Incarnation(1));
-        let fence = Ask::Fence { id: GlobalId { coordinator, incarnation, epoch: 1, sequence: 1 } };
+        let fence = ResourceRequest::Fence { id: GlobalId { coordinator, incarnation, epoch: 1, sequence: 1 } };
         let cause = "the driver panicked: out of bounds".to_owned();
         assert_eq!(drivers.call(&resource, fence).await, Err(CallFailed::Refused { resource: name, cause }));
-        assert_eq!(drivers.call(&resource, Ask::Scan { coordinator }).await, Ok(Told::Scanned(Vec::new())));
+        assert_eq!(
+            drivers.call(&resource, ResourceRequest::Scan { coordinator }).await,
+            Ok(ResourceResponse::Scanned(Vec::new()))
+        );
     }
 }

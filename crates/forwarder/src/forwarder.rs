@@ -118,8 +118,9 @@ impl Forwarder {
         outgoing.rank = rank;
         if outgoing.phase == StreamPhase::Open {
             let next = outgoing.left();
-            let bands = (0..8).filter(|band| next[usize::from(*band)] < ends[usize::from(*band)]);
-            bands.for_each(|band| remote.get_ready(StreamId { queue, band }));
+            let priority_levels =
+                (0..8).filter(|priority_level| next[usize::from(*priority_level)] < ends[usize::from(*priority_level)]);
+            priority_levels.for_each(|priority_level| remote.get_ready(StreamId { queue, priority_level }));
         }
         false
     }
@@ -144,14 +145,14 @@ impl Forwarder {
     /// Whether the stream has no deliveries in flight.
     pub fn is_answered(&self, name: &RemoteName, stream: StreamId) -> bool {
         let outgoing = self.remotes.get(name).and_then(|remote| remote.queues.get(&stream.queue));
-        outgoing.is_some_and(|outgoing| outgoing.streams[usize::from(stream.band)].open == 0)
+        outgoing.is_some_and(|outgoing| outgoing.streams[usize::from(stream.priority_level)].open == 0)
     }
 
     /// Selects the next delivery to send.
     pub fn next_delivery(&mut self) -> Option<NextDelivery> {
         for (name, remote) in &mut self.remotes {
             if let Some(stream) = remote.pop_ready() {
-                let found = remote.queues[&stream.queue].streams[usize::from(stream.band)];
+                let found = remote.queues[&stream.queue].streams[usize::from(stream.priority_level)];
                 return Some(NextDelivery {
                     remote: name.clone(),
                     link: remote.link,
@@ -173,8 +174,8 @@ impl Forwarder {
         }
     }
 
-    pub fn answered(&mut self, now: Timestamp, name: &RemoteName, answer: DeliveryResponse) -> DeliveryOutcome {
-        self.remotes.get_mut(name).map(|remote| remote.answered(now, answer)).unwrap_or_default()
+    pub fn answered(&mut self, now: Timestamp, name: &RemoteName, response: DeliveryResponse) -> DeliveryOutcome {
+        self.remotes.get_mut(name).map(|remote| remote.answered(now, response)).unwrap_or_default()
     }
 
     /// Records why the remote is applying backpressure. Call this before [`Forwarder::answered`].

@@ -49,7 +49,7 @@ fn send(forwarder: &mut Forwarder, count: u64) -> Option<NextDelivery> {
 }
 
 #[test]
-fn deliveries_follow_each_other_and_their_answers_settle_them() {
+fn deliveries_follow_each_other_and_their_responses_settle_them() {
     let mut forwarder = connected(&[(1, 0)]);
     let first = send(&mut forwarder, 10).unwrap();
     let second = send(&mut forwarder, 5).unwrap();
@@ -100,7 +100,7 @@ fn p38_a_queue_that_takes_nothing_for_now_waits_and_the_others_go_on() {
 }
 
 #[test]
-fn p42_a_remote_that_lost_what_it_had_confirmed_is_told_from_one_that_waits() {
+fn p42_a_remote_that_lost_confirmed_messages_is_distinguished_from_one_that_waits() {
     let mut forwarder = connected(&[]);
     let link = forwarder.links().next().unwrap().1;
     forwarder.queue_changed(&berlin(), 1, 0, ENDS);
@@ -109,7 +109,7 @@ fn p42_a_remote_that_lost_what_it_had_confirmed_is_told_from_one_that_waits() {
     assert_eq!(send(&mut forwarder, 1).unwrap().follows, Some(place(40)));
     let outcome =
         forwarder.answered(Timestamp(2), &berlin(), DeliveryResponse { through: None, gap: true, waits: false });
-    assert_eq!(outcome.lost, Some(StreamId { queue: 1, band: 4 }));
+    assert_eq!(outcome.lost, Some(StreamId { queue: 1, priority_level: 4 }));
 }
 
 #[test]

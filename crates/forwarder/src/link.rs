@@ -148,11 +148,11 @@ impl Link {
         else {
             return;
         };
-        let stream = &mut outgoing.streams[usize::from(id.band)];
+        let stream = &mut outgoing.streams[usize::from(id.priority_level)];
         if stream.turn.is_none() {
             self.turns += 1;
             stream.turn = Some(self.turns);
-            self.ready.insert((Reverse(outgoing.rank - i32::from(id.band)), self.turns, id));
+            self.ready.insert((Reverse(outgoing.rank - i32::from(id.priority_level)), self.turns, id));
         }
     }
 
@@ -164,7 +164,7 @@ impl Link {
         }
         while let Some((_, _, id)) = self.ready.pop_first() {
             if let Some(outgoing) = self.queues.get_mut(&id.queue) {
-                outgoing.streams[usize::from(id.band)].turn = None;
+                outgoing.streams[usize::from(id.priority_level)].turn = None;
                 if outgoing.phase == StreamPhase::Open {
                     return Some(id);
                 }
@@ -175,7 +175,7 @@ impl Link {
 
     pub fn sent(&mut self, id: StreamId, sent: SentDelivery) {
         let outgoing = self.queues.get_mut(&id.queue).expect("only an open lane hands out");
-        let stream = &mut outgoing.streams[usize::from(id.band)];
+        let stream = &mut outgoing.streams[usize::from(id.priority_level)];
         let is_first = stream.next == stream.settled;
         (stream.next, stream.open) = (sent.last + 1, stream.open + 1);
         stream.last = Some(DeliveryPlace { leadership: sent.leadership, sequence: sent.last });
@@ -194,26 +194,26 @@ impl Link {
         }
     }
 
-    pub fn answered(&mut self, now: Timestamp, answer: DeliveryResponse) -> DeliveryOutcome {
+    pub fn answered(&mut self, now: Timestamp, response: DeliveryResponse) -> DeliveryOutcome {
         let mut outcome = DeliveryOutcome::default();
         let Some((id, sent, is_first)) = self.in_flight.pop_front() else { return outcome };
         self.messages -= sent.messages;
         self.bytes -= sent.bytes;
         self.last_answer = Some(now);
         let outgoing = self.queues.get_mut(&id.queue).expect("a lane stays as long as its connection");
-        let stream = &mut outgoing.streams[usize::from(id.band)];
+        let stream = &mut outgoing.streams[usize::from(id.priority_level)];
         stream.open -= 1;
-        if let Some(through) = answer.through {
+        if let Some(through) = response.through {
             let place = DeliveryPlace { leadership: sent.leadership, sequence: through };
             (stream.settled, stream.confirmed) = (through + 1, Some(place));
             outcome.settled = Some((id, place));
             outgoing.refusals = 0;
         }
-        if answer.gap && is_first {
+        if response.gap && is_first {
             outcome.lost = Some(id);
             return outcome;
         }
-        if answer.gap || answer.waits {
+        if response.gap || response.waits {
             outgoing.phase = StreamPhase::Halted;
         } else if outgoing.phase != StreamPhase::Halted {
             outgoing.backpressure = None;

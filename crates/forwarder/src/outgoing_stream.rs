@@ -7,7 +7,7 @@ use uuid::Uuid;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StreamId {
     pub queue: u32,
-    pub band: u8,
+    pub priority_level: u8,
 }
 
 /// Messages that were sent to a remote with one request.

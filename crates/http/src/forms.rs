@@ -18,8 +18,8 @@ use handfast_client::{Message, RefusalCode};
 use handfast_import::SubmittedForm;
 use handfast_protocol::QueueName;
 use handfast_protocol::settings::{FormValues, WebForm};
-use handfast_queue::leader::{Answer as Queued, Request as AskQueues};
-use handfast_state_machine::{Answer, Request as Ask};
+use handfast_queue::leader::{Request as QueueRequest, Response as QueueResponse};
+use handfast_state_machine::{Request as CoreRequest, Response as CoreResponse};
 
 use super::accepted::Accepted;
 use super::body::{Content, has_content_type};
@@ -130,8 +130,9 @@ fn forbidden(detail: String) -> Problem {
 }
 
 async fn form_of(gateway: &Gateway, queue: &QueueName) -> Result<Option<(WebForm, FormValues)>, Problem> {
-    match gateway.sessions.core.ask(Ask::Queue(AskQueues::ShowQueue { name: queue.clone() })).await {
-        Ok(Ok(Answer::Queue(Queued::Queue(view)))) => {
+    match gateway.sessions.core.send_request(CoreRequest::Queue(QueueRequest::ShowQueue { name: queue.clone() })).await
+    {
+        Ok(Ok(CoreResponse::Queue(QueueResponse::Queue(view)))) => {
             let values = view.settings.form_values.unwrap_or(FormValues::Text);
             Ok(view.settings.form.clone().map(|form| (form, values)))
         }

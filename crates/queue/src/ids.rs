@@ -72,7 +72,7 @@ const fn bit(part: QueuePart) -> u32 {
 pub struct MessageKey {
     pub queue: QueueId,
     /// The priority level: 7 minus the priority, so that higher priorities sort first.
-    pub band: u8,
+    pub priority_level: u8,
     /// Assigned when the command is applied, so messages are in commit order.
     pub sequence: u64,
 }

@@ -70,7 +70,7 @@ pub enum RemoteCommand {
     /// and refused messages are dead-lettered. Never refused for lack of space (P18).
     Confirm {
         queue: QueueId,
-        band: u8,
+        priority_level: u8,
         through: DeliveryPlace,
         refused: Vec<BundleRefused>,
     },
@@ -103,7 +103,7 @@ pub struct Delivery {
     /// The id of the source queue manager.
     pub source: Uuid,
     pub queue: QueueName,
-    pub band: u8,
+    pub priority_level: u8,
     pub leadership: Uuid,
     /// The position that precedes the first message, if there is one (P36).
     pub follows: Option<DeliveryPlace>,

@@ -161,12 +161,12 @@ fn encode_command(command: &Command, bytes: &mut Vec<u8>) {
             part(bytes, |bytes| handfast_queue::encode_command(queue, bytes));
             part(bytes, |bytes| handfast_coordinator::encode_command(coordinator, bytes));
         }
-        Command::Attach { visitor, approach } => {
+        Command::Attach { coordinator_identity, approach } => {
             bytes.push(ATTACH);
             let record = AttachV1 {
-                coordinator: *visitor.coordinator.0.as_bytes(),
-                incarnation: visitor.incarnation.0,
-                epoch: visitor.epoch,
+                coordinator: *coordinator_identity.coordinator.0.as_bytes(),
+                incarnation: coordinator_identity.incarnation.0,
+                epoch: coordinator_identity.epoch,
                 approach: match approach {
                     Approach::First => ApproachV1::First,
                     Approach::Again => ApproachV1::Again,
@@ -266,7 +266,7 @@ fn decode_command(rest: &mut Bytes) -> Result<Command, BatchUnreadable> {
         }
         ATTACH => {
             let (record, _) = take::<AttachV1>(&next_part(rest)?)?;
-            let visitor = handfast_coordinator::Identity {
+            let coordinator_identity = handfast_coordinator::Identity {
                 coordinator: CoordinatorId(Uuid::from_bytes(record.coordinator)),
                 incarnation: Incarnation(record.incarnation),
                 epoch: record.epoch,
@@ -276,7 +276,7 @@ fn decode_command(rest: &mut Bytes) -> Result<Command, BatchUnreadable> {
                 ApproachV1::Again => Approach::Again,
                 ApproachV1::Adopt => Approach::Adopt,
             };
-            Ok(Command::Attach { visitor, approach })
+            Ok(Command::Attach { coordinator_identity, approach })
         }
         ACCESS => Ok(Command::Access(handfast_access::decode_command(&next_part(rest)?)?)),
         other => Err(BatchUnreadable::Kind(other)),

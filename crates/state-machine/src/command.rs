@@ -39,7 +39,7 @@ pub enum Command {
     },
     /// Another coordinator attaches to this queue manager as its resource (P3).
     Attach {
-        visitor: coordinator::Identity,
+        coordinator_identity: coordinator::Identity,
         approach: Approach,
     },
     /// A change to users or permissions.

@@ -7,7 +7,7 @@ use handfast_queue::leader::Space;
 use uuid::Uuid;
 
 use crate::remotes::{LinkAction, LinkEvent};
-use crate::request::{Answer, Refusal, Request};
+use crate::request::{Refusal, Request, Response};
 
 /// A committed log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub struct Entry {
 pub enum Event {
     Request {
         caller: Caller,
-        ask: Request,
+        request: Request,
     },
     KeepAlive {
         connection: ConnectionId,
@@ -35,7 +35,7 @@ pub enum Event {
     /// A driver has completed an [`Action::Call`].
     Called {
         call: coordinator::CallId,
-        result: Result<coordinator::Told, coordinator::CallFailed>,
+        result: Result<coordinator::ResourceResponse, coordinator::CallFailed>,
     },
     /// The result of a resource's health check.
     Probed {
@@ -73,15 +73,15 @@ pub enum Event {
 pub enum Action {
     /// Append this entry to the log, preserving the order of proposals. It returns as [`Event::Committed`].
     Propose(Bytes),
-    Answer {
+    Response {
         request: RequestId,
-        answer: Result<Answer, Refusal>,
+        response: Result<Response, Refusal>,
     },
     /// Send a request to a resource. The result returns as [`Event::Called`].
     Call {
         call: coordinator::CallId,
         resource: coordinator::Resource,
-        ask: coordinator::Ask,
+        request: coordinator::ResourceRequest,
     },
     /// Act on the connection `link` to a remote.
     Remote {

@@ -23,8 +23,8 @@ impl State {
     /// Returns the xid if the XA request must be refused (P100). Only the local coordinator completes its own branches.
     /// Branches of other Handfast coordinators are prepared and completed through `ResourceManager`; their clients may
     /// only start them, end their work, and roll them back before the prepare.
-    pub(crate) fn reserved_xid<'a>(&self, ask: &'a Request, via: Via) -> Option<&'a Xid> {
-        let (xid, decides) = match ask {
+    pub(crate) fn reserved_xid<'a>(&self, req: &'a Request, via: Via) -> Option<&'a Xid> {
+        let (xid, decides) = match req {
             Request::Start { xid, .. } | Request::End { xid } => (xid, false),
             Request::Rollback { xid, .. } => (xid, self.queue.is_prepared(xid)),
             Request::Prepare { xid } | Request::Commit { xid, .. } | Request::Forget { xid } => (xid, true),

@@ -22,7 +22,7 @@ use crate::limits::ID_START_MAX;
 use crate::local;
 use crate::readable_bodies::ReadableBodies;
 use crate::remotes::LinkAction;
-use crate::request::{Answer, Refusal, Request};
+use crate::request::{Refusal, Request, Response};
 use crate::sizes::Sizes;
 use crate::step_context::StepContext;
 use continuation::{Continuation, RemoteContinuation};
@@ -117,8 +117,8 @@ impl Leader {
         self.coordinator.ended()
     }
 
-    pub fn has_heard_resources(&self) -> bool {
-        self.coordinator.has_heard_resources()
+    pub fn has_contacted_resources(&self) -> bool {
+        self.coordinator.has_contacted_resources()
     }
 
     /// Returns the sizes of in-memory structures with their limits (G7).
@@ -133,14 +133,14 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        ask: Request,
+        req: Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        match ask {
-            Request::Queue(ask) => self.handle_queue(context, caller, ask, Via::Session, out),
-            Request::Participant(ask) => self.handle_queue(context, caller, ask, Via::ResourceManager, out),
-            Request::Coordinator(ask) => self.handle_coordinator(context, caller, ask, out),
-            Request::Access(ask) => self.handle_access(context, caller, ask, out),
+        match req {
+            Request::Queue(req) => self.handle_queue(context, caller, req, Via::Session, out),
+            Request::Participant(req) => self.handle_queue(context, caller, req, Via::ResourceManager, out),
+            Request::Coordinator(req) => self.handle_coordinator(context, caller, req, out),
+            Request::Access(req) => self.handle_access(context, caller, req, out),
             Request::BeginReceive { timeout, queue, wait } => {
                 self.begin_receive(context, caller, timeout, queue, wait, out)
             }
@@ -149,33 +149,33 @@ impl Leader {
             }
             Request::ReportAhead { id } => {
                 self.lingers = true;
-                let ask = coordinator::Request::Report { id, report: coordinator::Report::Committed };
-                let result = self.handle_coordinator(context, caller, ask, out);
+                let req = coordinator::Request::Report { id, report: coordinator::Report::Committed };
+                let result = self.handle_coordinator(context, caller, req, out);
                 self.lingers = false;
                 result
             }
             Request::Rollback { id, blame } => {
                 self.blame = self.unless_outage(context.now, id, blame);
-                let ask = coordinator::Request::Rollback { id };
-                let result = self.handle_coordinator(context, caller, ask, out);
+                let req = coordinator::Request::Rollback { id };
+                let result = self.handle_coordinator(context, caller, req, out);
                 self.blame = None;
                 result
             }
-            Request::Attach { visitor, approach } => {
-                self.attach(context, caller.request, visitor, approach, out);
+            Request::Attach { coordinator_identity, approach } => {
+                self.attach(context, caller.request, coordinator_identity, approach, out);
                 Ok(())
             }
             Request::Recover { coordinator, after, limit } => {
-                let answer = Ok(Answer::Recovered(context.state.recover(coordinator, after, limit)));
-                out.push(Action::Answer { request: caller.request, answer });
+                let response = Ok(Response::Recovered(context.state.recover(coordinator, after, limit)));
+                out.push(Action::Response { request: caller.request, response });
                 Ok(())
             }
             Request::ListForeign { after, limit } => {
                 let found = context.state.foreign_branches(context.now, after.as_ref(), limit);
-                out.push(Action::Answer { request: caller.request, answer: Ok(Answer::Foreign(found)) });
+                out.push(Action::Response { request: caller.request, response: Ok(Response::Foreign(found)) });
                 Ok(())
             }
-            Request::Remote(ask) => self.handle_remote(context, caller, ask, out),
+            Request::Remote(req) => self.handle_remote(context, caller, req, out),
         }
     }
 
@@ -184,20 +184,20 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         request: RequestId,
-        visitor: coordinator::Identity,
+        coordinator_identity: coordinator::Identity,
         approach: Approach,
         out: &mut Vec<Action>,
     ) {
         let attachments = &context.state.attachments;
-        let answer = match attachments.check(visitor, approach) {
-            _ if Some(visitor.coordinator.0) == context.state.manager_id() => Err(Refusal::OwnCoordinator),
-            Attached::Recorded if !attachments.knows(visitor) => {
+        let response = match attachments.check(coordinator_identity, approach) {
+            _ if Some(coordinator_identity.coordinator.0) == context.state.manager_id() => Err(Refusal::OwnCoordinator),
+            Attached::Recorded if !attachments.knows(coordinator_identity) => {
                 let continuation = Continuation::Attach { request };
-                return self.propose(context, Command::Attach { visitor, approach }, continuation, out);
+                return self.propose(context, Command::Attach { coordinator_identity, approach }, continuation, out);
             }
-            checked => Ok(Answer::Attached(checked)),
+            checked => Ok(Response::Attached(checked)),
         };
-        out.push(Action::Answer { request, answer });
+        out.push(Action::Response { request, response });
     }
 
     /// Passes a request to the queues, unless it is an XA request for a branch that the caller may not complete (P100).
@@ -205,39 +205,39 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        ask: leader::Request,
+        req: leader::Request,
         via: Via,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        if let Some(xid) = context.state.reserved_xid(&ask, via) {
-            out.push(Action::Answer {
+        if let Some(xid) = context.state.reserved_xid(&req, via) {
+            out.push(Action::Response {
                 request: caller.request,
-                answer: Err(Refusal::ReservedXid { xid: xid.clone() }),
+                response: Err(Refusal::ReservedXid { xid: xid.clone() }),
             });
             return Ok(());
         }
-        self.submit_to_queues(context, caller, ask, out)
+        self.submit_to_queues(context, caller, req, out)
     }
 
     fn submit_to_queues(
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        ask: leader::Request,
+        req: leader::Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        self.step_manager(context, leader::Event::Request { caller, ask }, out)
+        self.step_manager(context, leader::Event::Request { caller, request: req }, out)
     }
 
     fn handle_coordinator(
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        ask: coordinator::Request,
+        req: coordinator::Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         self.user = caller.user;
-        self.step_coordinator(context, coordinator::Event::Request { caller, ask }, out)
+        self.step_coordinator(context, coordinator::Event::Request { caller, request: req }, out)
     }
 
     /// Rolls back the transactions of a lost connection. Their received messages count as abandoned (P22).
@@ -355,7 +355,7 @@ impl Leader {
                 self.step_coordinator(context, coordinator::Event::Applied { proposal, result }, out)
             }
             (Continuation::Attach { request }, Applied::Attach(attached)) => {
-                out.push(Action::Answer { request, answer: Ok(Answer::Attached(attached)) });
+                out.push(Action::Response { request, response: Ok(Response::Attached(attached)) });
                 Ok(())
             }
             (Continuation::Access { request }, Applied::Access(result)) => {
@@ -392,8 +392,8 @@ impl Leader {
                 leader::Action::Propose { proposal, command } => {
                     self.propose(context, Command::Queue(command), Continuation::Queue(proposal), out);
                 }
-                leader::Action::Answer { request, answer } => {
-                    unbegun.extend(self.queue_answered(context, request, answer, out));
+                leader::Action::Response { request, response } => {
+                    unbegun.extend(self.queue_answered(context, request, response, out));
                 }
             }
         }
@@ -424,14 +424,16 @@ impl Leader {
                 coordinator::Action::Propose { proposal, command } => {
                     self.propose_decision(context, proposal, command, out)?;
                 }
-                coordinator::Action::Answer { request, answer } => {
-                    let answer = match answer {
-                        Ok(answer) => self.answer_of_coordinator(context, answer, out)?,
+                coordinator::Action::Response { request, response } => {
+                    let response = match response {
+                        Ok(response) => self.answer_of_coordinator(context, response, out)?,
                         Err(refused) => Err(refused.into()),
                     };
-                    out.push(Action::Answer { request, answer });
+                    out.push(Action::Response { request, response });
                 }
-                coordinator::Action::Call { call, resource, ask } => out.push(Action::Call { call, resource, ask }),
+                coordinator::Action::Call { call, resource, request: req } => {
+                    out.push(Action::Call { call, resource, request: req })
+                }
                 coordinator::Action::Barrier { barrier } => out.push(Action::Barrier { barrier }),
                 coordinator::Action::Note(note) => Leader::note(context, note, out)?,
                 coordinator::Action::RollbackLocal { id, reason, is_client_late } => {
@@ -460,16 +462,16 @@ impl Leader {
     fn answer_of_coordinator(
         &mut self,
         context: StepContext<'_>,
-        mut answer: coordinator::Answer,
+        mut response: coordinator::Response,
         out: &mut Vec<Action>,
-    ) -> Result<Result<Answer, Refusal>, StoreError> {
-        if let coordinator::Answer::Begun { id, .. } = &answer
+    ) -> Result<Result<Response, Refusal>, StoreError> {
+        if let coordinator::Response::Begun { id, .. } = &response
             && let Err(refused) = self.start_local(context, self.user, *id, out)?
         {
             return Ok(Err(refused));
         }
-        local::complete(&mut answer, context, &self.manager)?;
-        Ok(Ok(Answer::Coordinator(answer)))
+        local::complete(&mut response, context, &self.manager)?;
+        Ok(Ok(Response::Coordinator(response)))
     }
 
     /// Discards a transaction whose id no client knows.
@@ -520,31 +522,31 @@ impl Leader {
         out.extend(self.forwarder.links().map(leave));
         let mut actions = Vec::new();
         self.manager.settle(&mut actions);
-        let mut answers = Vec::new();
-        self.coordinator.settle(&mut answers);
+        let mut responses = Vec::new();
+        self.coordinator.settle(&mut responses);
         for continuation in self.entries.into_continuations() {
             // An attach is idempotent, so the client can retry it at the next leader.
             match continuation {
                 Continuation::Attach { request } => {
-                    out.push(Action::Answer { request, answer: Err(Refusal::NotLeader) });
+                    out.push(Action::Response { request, response: Err(Refusal::NotLeader) });
                 }
                 Continuation::Access { request: Some(request) }
                 | Continuation::Remote(RemoteContinuation::Changed { request: Some(request), .. }) => {
-                    out.push(Action::Answer { request, answer: Err(Refusal::Unknown) });
+                    out.push(Action::Response { request, response: Err(Refusal::Unknown) });
                 }
                 _ => {}
             }
         }
         for action in actions {
-            if let leader::Action::Answer { request, answer } = action {
-                let answer = answer.map(Answer::Queue).map_err(Refusal::Queue);
-                out.push(Action::Answer { request, answer });
+            if let leader::Action::Response { request, response } = action {
+                let response = response.map(Response::Queue).map_err(Refusal::Queue);
+                out.push(Action::Response { request, response });
             }
         }
-        for action in answers {
-            if let coordinator::Action::Answer { request, answer } = action {
-                let answer = answer.map(Answer::Coordinator).map_err(Refusal::from);
-                out.push(Action::Answer { request, answer });
+        for action in responses {
+            if let coordinator::Action::Response { request, response } = action {
+                let response = response.map(Response::Coordinator).map_err(Refusal::from);
+                out.push(Action::Response { request, response });
             }
         }
     }

@@ -50,9 +50,9 @@ pub use event::{Action, Entry, Event, Recovery};
 pub use fatal::Fatal;
 pub use node::{Broken, Node};
 pub use remotes::{
-    LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, RemoteAnswer, RemoteQueueView, RemoteRequest,
+    LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, RemoteQueueView, RemoteRequest, RemoteResponse,
     RemoteView,
 };
-pub use request::{Answer, Denied, ForeignBranch, Refusal, Request};
+pub use request::{Denied, ForeignBranch, Refusal, Request, Response};
 pub use sizes::Sizes;
 pub use state::{AppliedBatch, State, local_branch};

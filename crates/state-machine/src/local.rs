@@ -1,6 +1,6 @@
 //! Adds a transaction's local branch, its work on this server's queues, to the view that operators see.
 
-use handfast_coordinator::{Answer, BranchView, TransactionState, TransactionView};
+use handfast_coordinator::{BranchView, Response, TransactionState, TransactionView};
 use handfast_protocol::ResourceName;
 use handfast_queue::leader::Manager;
 use handfast_store::StoreError;
@@ -13,21 +13,21 @@ const QUEUES: &str = "queues";
 
 /// Adds the local branch to each transaction in the response. For a transaction with a mixed or forced outcome, also
 /// lists the affected messages.
-pub(crate) fn complete(answer: &mut Answer, context: StepContext<'_>, manager: &Manager) -> Result<(), StoreError> {
+pub(crate) fn complete(response: &mut Response, context: StepContext<'_>, manager: &Manager) -> Result<(), StoreError> {
     let complete = |view: &mut TransactionView| {
         add(view, context.state, manager);
         name_messages(view, context)
     };
-    match answer {
-        Answer::Transaction(view) => complete(view),
-        Answer::Transactions(views) => views.iter_mut().try_for_each(complete),
-        Answer::Done
-        | Answer::Begun { .. }
-        | Answer::Enlisted(_)
-        | Answer::Go
-        | Answer::Outcome(_)
-        | Answer::Untold { .. }
-        | Answer::Resources(_) => Ok(()),
+    match response {
+        Response::Transaction(view) => complete(view),
+        Response::Transactions(views) => views.iter_mut().try_for_each(complete),
+        Response::Done
+        | Response::Begun { .. }
+        | Response::Enlisted(_)
+        | Response::Go
+        | Response::Outcome(_)
+        | Response::Unnotified { .. }
+        | Response::Resources(_) => Ok(()),
     }
 }
 

@@ -86,8 +86,8 @@ impl<S: Store> Node<S> {
     }
 
     /// Whether this node is the leader and every registered resource has responded or proved unreachable.
-    pub fn has_heard_resources(&self) -> bool {
-        self.leader.as_ref().is_some_and(Leader::has_heard_resources)
+    pub fn has_contacted_resources(&self) -> bool {
+        self.leader.as_ref().is_some_and(Leader::has_contacted_resources)
     }
 
     /// Returns message and transaction counts since the leadership began, or `None` on a follower.
@@ -141,13 +141,13 @@ impl<S: Store> Node<S> {
                 self.settle(out);
                 Ok(())
             }
-            Event::Request { caller, ask } => match &mut self.leader {
+            Event::Request { caller, request: req } => match &mut self.leader {
                 Some(leader) => {
                     let context = StepContext { state: &self.state, store: &self.store, now };
-                    Ok(leader.request(context, caller, ask, out)?)
+                    Ok(leader.request(context, caller, req, out)?)
                 }
                 None => {
-                    out.push(Action::Answer { request: caller.request, answer: Err(Refusal::NotLeader) });
+                    out.push(Action::Response { request: caller.request, response: Err(Refusal::NotLeader) });
                     Ok(())
                 }
             },

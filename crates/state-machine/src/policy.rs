@@ -134,8 +134,8 @@ pub(crate) fn required_permissions(request: &Request) -> Requirements<'_> {
             Requirements { permission: Permission::Send(messages), ownership: Ownership::Transaction(*id) }
         }
         Request::ReportAhead { id } | Request::Rollback { id, .. } => own(Ownership::Transaction(*id)),
-        Request::Attach { visitor, .. } => {
-            let ownership = Ownership::Coordinator(visitor.coordinator);
+        Request::Attach { coordinator_identity, .. } => {
+            let ownership = Ownership::Coordinator(coordinator_identity.coordinator);
             Requirements { ownership, ..on_manager(Rights::COORDINATE, "lead transactions here") }
         }
         Request::Recover { coordinator, .. } => {
@@ -150,7 +150,9 @@ pub(crate) fn required_permissions(request: &Request) -> Requirements<'_> {
 /// Permission to send is checked during the delivery, because a refusal is part of the delivery's result (P37).
 fn remote_permissions(request: &RemoteRequest) -> Requirements<'_> {
     match request {
-        RemoteRequest::Attach { visitor, .. } => own(Ownership::Coordinator(visitor.coordinator)),
+        RemoteRequest::Attach { coordinator_identity, .. } => {
+            own(Ownership::Coordinator(coordinator_identity.coordinator))
+        }
         RemoteRequest::TakeIn(_) => ANY_USER,
         RemoteRequest::List => on_manager(Rights::GET_PROPERTIES, "see remotes"),
         RemoteRequest::Add { .. }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use handfast_protocol::{Caller, ConnectionId, RequestId, UserId};
 use handfast_queue::BodyId;
-use handfast_queue::leader::{Answer, Received, RequestRefused};
+use handfast_queue::leader::{Received, RequestRefused, Response};
 
 use crate::limits::BODIES_SHOWN_MAX;
 
@@ -26,14 +26,14 @@ impl ReadableBodies {
     }
 
     /// Records the bodies in a response. Every queue response passes through here, and most need no tracking.
-    pub fn answered(&mut self, request: RequestId, answer: &Result<Answer, RequestRefused>) {
+    pub fn answered(&mut self, request: RequestId, response: &Result<Response, RequestRefused>) {
         if self.asked.is_empty() {
             return;
         }
         let Some(reader) = self.asked.remove(&request) else { return };
-        match answer {
-            Ok(Answer::Received(received)) => self.note(reader, received),
-            Ok(Answer::Peeked(page)) => page.iter().for_each(|received| self.note(reader, received)),
+        match response {
+            Ok(Response::Received(received)) => self.note(reader, received),
+            Ok(Response::Peeked(page)) => page.iter().for_each(|received| self.note(reader, received)),
             _ => {}
         }
     }

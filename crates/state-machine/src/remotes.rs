@@ -14,7 +14,7 @@ use handfast_coordinator as coordinator;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemoteRequest {
-    /// -> [`RemoteAnswer::Done`]
+    /// -> [`RemoteResponse::Done`]
     Add {
         name: RemoteName,
         address: String,
@@ -38,19 +38,19 @@ pub enum RemoteRequest {
     TakeBack {
         name: RemoteName,
     },
-    /// -> [`RemoteAnswer::Remotes`]
+    /// -> [`RemoteResponse::Remotes`]
     List,
-    /// Another queue manager starts to deliver over this connection (P40). -> [`crate::Answer::Attached`]
+    /// Another queue manager starts to deliver over this connection (P40). -> [`crate::Response::Attached`]
     Attach {
-        visitor: coordinator::Identity,
+        coordinator_identity: coordinator::Identity,
         approach: Approach,
     },
-    /// Accepts messages from the attached queue manager. -> [`handfast_queue::leader::Answer::Taken`]
+    /// Accepts messages from the attached queue manager. -> [`handfast_queue::leader::Response::Taken`]
     TakeIn(Box<Incoming>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum RemoteAnswer {
+pub enum RemoteResponse {
     Done,
     Remotes(Vec<RemoteView>),
 }
@@ -87,7 +87,7 @@ impl RemoteView {
 pub struct RemoteQueueView {
     pub name: QueueName,
     pub waiting: u64,
-    pub on_the_way: u64,
+    pub in_flight: u64,
     /// The age of the queue's oldest message.
     pub oldest: Option<Duration>,
     /// Why the queue's messages are waiting. `None` if the queue is empty or its messages are being delivered.
@@ -100,7 +100,7 @@ pub enum LinkAction {
     /// The result is [`LinkEvent::Met`].
     Connect { address: String },
     /// The result is [`LinkEvent::Attached`].
-    Attach { visitor: coordinator::Identity, approach: Approach },
+    Attach { coordinator_identity: coordinator::Identity, approach: Approach },
     /// The result is [`LinkEvent::Answered`]. Results arrive in the order of the deliveries.
     Deliver(Box<Outbound>),
     /// Closes the connection.
@@ -112,7 +112,7 @@ pub enum LinkAction {
 pub struct Outbound {
     pub source: Uuid,
     pub queue: QueueName,
-    pub band: u8,
+    pub priority_level: u8,
     pub leadership: Uuid,
     pub follows: Option<DeliveryPlace>,
     pub written: Option<DeliveryPlace>,

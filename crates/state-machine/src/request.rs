@@ -11,7 +11,7 @@ use handfast_queue as queue;
 use handfast_queue::leader as queues;
 
 use crate::attachment::{Approach, Attached};
-use crate::remotes::{RemoteAnswer, RemoteRequest};
+use crate::remotes::{RemoteRequest, RemoteResponse};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
@@ -20,10 +20,10 @@ pub enum Request {
     /// prepare and complete branches with Handfast's format id (P100).
     Participant(queues::Request),
     Coordinator(coordinator::Request),
-    /// Manages users and permissions. -> [`Answer::Access`]
+    /// Manages users and permissions. -> [`Response::Access`]
     Access(access::Request),
     /// Begins a transaction and receives its first message in one request. If no message arrives within `wait`, or the
-    /// receive is refused, no transaction is begun. -> [`Answer::Begun`] or [`queues::Answer::NoMessage`]
+    /// receive is refused, no transaction is begun. -> [`Response::Begun`] or [`queues::Response::NoMessage`]
     BeginReceive {
         timeout: Duration,
         queue: QueueName,
@@ -47,18 +47,19 @@ pub enum Request {
         id: GlobalId,
         blame: Option<queue::Blame>,
     },
-    /// Attaches another coordinator that uses this queue manager as a resource (P3). -> [`Answer::Attached`]
+    /// Attaches another coordinator that uses this queue manager as a resource (P3). -> [`Response::Attached`]
     Attach {
-        visitor: coordinator::Identity,
+        coordinator_identity: coordinator::Identity,
         approach: Approach,
     },
-    /// Lists up to `limit` prepared branches of one coordinator, starting after `after` (D9). -> [`Answer::Recovered`]
+    /// Lists up to `limit` prepared branches of one coordinator, starting after `after` (D9). ->
+    /// [`Response::Recovered`]
     Recover {
         coordinator: CoordinatorId,
         after: Option<Xid>,
         limit: usize,
     },
-    /// Lists the prepared branches of all other coordinators. -> [`Answer::Foreign`]
+    /// Lists the prepared branches of all other coordinators. -> [`Response::Foreign`]
     ListForeign {
         after: Option<Xid>,
         limit: usize,
@@ -68,15 +69,15 @@ pub enum Request {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
-    Queue(queues::Answer),
-    Coordinator(coordinator::Answer),
-    Access(access::Answer),
+pub enum Response {
+    Queue(queues::Response),
+    Coordinator(coordinator::Response),
+    Access(access::Response),
     Begun { id: GlobalId, deadline: Timestamp, received: Box<queues::Received> },
     Attached(Attached),
     Recovered(Vec<Xid>),
     Foreign(Vec<ForeignBranch>),
-    Remote(RemoteAnswer),
+    Remote(RemoteResponse),
 }
 
 /// A prepared branch of another coordinator's transaction, as an operator sees it.

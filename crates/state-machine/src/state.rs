@@ -190,8 +190,8 @@ impl State {
             Command::Queue(command) => Applied::Queue(self.apply_queue(overlay, now, command)?),
             Command::Coordinator(command) => self.apply_coordinator(overlay, now, command)?,
             Command::Together { queue, coordinator } => self.apply_together(overlay, now, queue, coordinator)?,
-            Command::Attach { visitor, approach } => {
-                Applied::Attach(self.attachments.attach(overlay, visitor, approach))
+            Command::Attach { coordinator_identity, approach } => {
+                Applied::Attach(self.attachments.attach(overlay, coordinator_identity, approach))
             }
             Command::Access(command) => Applied::Access(self.access.apply(overlay, command)),
         })

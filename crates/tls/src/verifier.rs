@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pin_accepts_one_authority_under_every_name() {
+    fn a_pin_accepts_one_ca_under_every_name() {
         let (own, other) = (server("own"), server("other"));
         let [pin, seen] = [&own, &other].map(|chain| Fingerprint::of(&chain[1]).unwrap());
         assert_eq!(pin.to_string().parse(), Ok(pin));
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_pin_authority_and_name_count() {
+    fn without_a_pin_the_ca_and_the_name_are_checked() {
         let (own, other) = (server("own"), server("other"));
         let mut roots = RootCertStore::empty();
         roots.add(own[1].clone()).unwrap();
@@ -180,7 +180,7 @@ mod tests {
 
     /// Uses a certificate created as in the PostgreSQL manual, with `openssl req -new -x509`.
     #[test]
-    fn a_certificate_that_is_its_own_authority_is_believed_if_it_is_in_the_list() {
+    fn a_self_signed_certificate_is_trusted_if_it_is_in_the_list() {
         let own = |years| {
             let mut params = CertificateParams::new(vec!["queue.example.org".to_owned()]).unwrap();
             params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_message_is_refused_before_room_is_made_for_it() {
+    fn an_invalid_message_is_refused_before_space_is_reserved() {
         let refused = [
             (&[0xff; 10][..], "no length of a message"),
             (&[0xe9, 0x07], "a message of 1001 bytes, where 1000 are allowed"),

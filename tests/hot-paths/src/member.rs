@@ -1,10 +1,10 @@
 //! A single member with an in-memory store, whose proposals commit immediately.
 
 use bytes::Bytes;
-use handfast_coordinator::{self as coordinator, Ask, CallId, Resource, Told};
+use handfast_coordinator::{self as coordinator, CallId, Resource, ResourceRequest, ResourceResponse};
 use handfast_protocol::{Caller, ConnectionId, Incarnation, Outcome, PrepareVote, QueueName, RequestId, Timestamp};
 use handfast_queue::leader;
-use handfast_state_machine::{Action, Answer, Entry, Event, Node, Refusal, Request};
+use handfast_state_machine::{Action, Entry, Event, Node, Refusal, Request, Response};
 use handfast_store::MemStore;
 use std::sync::Arc;
 
@@ -20,8 +20,8 @@ pub struct Member {
     next_request: u64,
     actions: Vec<Action>,
     proposed: Vec<Bytes>,
-    responses: Vec<Result<Answer, Refusal>>,
-    calls: Vec<(CallId, Ask)>,
+    responses: Vec<Result<Response, Refusal>>,
+    calls: Vec<(CallId, ResourceRequest)>,
     /// All committed entries, if they are kept.
     log: Option<Vec<Bytes>>,
 }
@@ -73,21 +73,24 @@ impl Member {
         self.responses();
     }
 
-    pub fn request(&mut self, ask: impl Into<CoreRequest>) {
+    pub fn request(&mut self, req: impl Into<CoreRequest>) {
         self.next_request += 1;
-        let (request, CoreRequest(ask)) = (RequestId(self.next_request), ask.into());
-        self.step(Event::Request { caller: Caller::administrator(request, CONNECTION), ask });
+        let (request, CoreRequest(req)) = (RequestId(self.next_request), req.into());
+        self.step(Event::Request { caller: Caller::administrator(request, CONNECTION), request: req });
     }
 
     /// Responds to all pending resource requests as healthy databases would.
     pub fn complete_resource_calls(&mut self) {
-        for (call, ask) in std::mem::take(&mut self.calls) {
-            let told = match ask {
-                Ask::Attach { .. } => Told::Attached { slots: None },
-                Ask::Scan { .. } => Told::Scanned(Vec::new()),
-                Ask::Prepare { .. } => Told::Voted(PrepareVote::Commit),
-                Ask::Fence { .. } => Told::Fenced(Outcome::Committed),
-                Ask::Commit { .. } | Ask::Rollback { .. } | Ask::ClearMarkers { .. } | Ask::Forget { .. } => Told::Done,
+        for (call, req) in std::mem::take(&mut self.calls) {
+            let told = match req {
+                ResourceRequest::Attach { .. } => ResourceResponse::Attached { slots: None },
+                ResourceRequest::Scan { .. } => ResourceResponse::Scanned(Vec::new()),
+                ResourceRequest::Prepare { .. } => ResourceResponse::Voted(PrepareVote::Commit),
+                ResourceRequest::Fence { .. } => ResourceResponse::Fenced(Outcome::Committed),
+                ResourceRequest::Commit { .. }
+                | ResourceRequest::Rollback { .. }
+                | ResourceRequest::ClearMarkers { .. }
+                | ResourceRequest::Forget { .. } => ResourceResponse::Done,
             };
             self.step(Event::Called { call, result: Ok(told) });
         }
@@ -123,9 +126,9 @@ impl Member {
     /// # Panics
     ///
     /// On a refusal, because the measured requests must succeed.
-    pub fn responses(&mut self) -> Vec<Answer> {
+    pub fn responses(&mut self) -> Vec<Response> {
         let responses = std::mem::take(&mut self.responses).into_iter();
-        responses.map(|answer| answer.expect("what is measured is not refused")).collect()
+        responses.map(|response| response.expect("what is measured is not refused")).collect()
     }
 
     fn step(&mut self, event: Event) {
@@ -137,8 +140,8 @@ impl Member {
         for action in self.actions.drain(..) {
             match action {
                 Action::Propose(entry) => self.proposed.push(entry),
-                Action::Answer { answer, .. } => self.responses.push(answer),
-                Action::Call { call, ask, .. } => self.calls.push((call, ask)),
+                Action::Response { response, .. } => self.responses.push(response),
+                Action::Call { call, request: req, .. } => self.calls.push((call, req)),
                 Action::Barrier { .. } | Action::Note { .. } | Action::Remote { .. } => {}
             }
         }
@@ -150,19 +153,19 @@ impl Member {
 pub struct CoreRequest(Request);
 
 impl From<Request> for CoreRequest {
-    fn from(ask: Request) -> CoreRequest {
-        CoreRequest(ask)
+    fn from(req: Request) -> CoreRequest {
+        CoreRequest(req)
     }
 }
 
 impl From<leader::Request> for CoreRequest {
-    fn from(ask: leader::Request) -> CoreRequest {
-        CoreRequest(Request::Queue(ask))
+    fn from(req: leader::Request) -> CoreRequest {
+        CoreRequest(Request::Queue(req))
     }
 }
 
 impl From<coordinator::Request> for CoreRequest {
-    fn from(ask: coordinator::Request) -> CoreRequest {
-        CoreRequest(Request::Coordinator(ask))
+    fn from(req: coordinator::Request) -> CoreRequest {
+        CoreRequest(Request::Coordinator(req))
     }
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use handfast_coordinator::{self as coordinator, Report, Resource, Votes};
 use handfast_protocol::{GlobalId, Properties, QueueName, ResourceKind, ResourceName};
 use handfast_queue::leader::{self, NewBody, NewMessage};
-use handfast_state_machine::{Answer, Request, decode_batch, encode_batch};
+use handfast_state_machine::{Request, Response, decode_batch, encode_batch};
 use handfast_wal::disk::SimulatedDisk;
 use handfast_wal::{Log, LogOptions, Record};
 use uuid::Uuid;
@@ -204,9 +204,9 @@ fn with_queues_of(mut member: Member) -> Member {
     member
 }
 
-fn begun(answer: Answer) -> GlobalId {
-    match answer {
-        Answer::Begun { id, .. } => id,
+fn begun(response: Response) -> GlobalId {
+    match response {
+        Response::Begun { id, .. } => id,
         other => panic!("not begun: {other:?}"),
     }
 }

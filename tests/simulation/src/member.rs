@@ -6,7 +6,7 @@ use bytes::Bytes;
 use handfast_protocol::{Caller, ConnectionId, Incarnation, QueueName, RequestId, Timestamp, UserId};
 use handfast_queue::StoredMessage;
 use handfast_queue::leader;
-use handfast_state_machine::{Action, Answer, Entry, Event, LinkAction, Node, Refusal, Request};
+use handfast_state_machine::{Action, Entry, Event, LinkAction, Node, Refusal, Request, Response};
 use handfast_store::{MemStore, Store};
 use std::ops::ControlFlow;
 use uuid::Uuid;
@@ -17,7 +17,7 @@ pub struct Member {
     /// Committed entries.
     log: Vec<Bytes>,
     proposed: VecDeque<Bytes>,
-    pub answers: Vec<(RequestId, Result<Answer, Refusal>)>,
+    pub responses: Vec<(RequestId, Result<Response, Refusal>)>,
     /// For its remote.
     pub orders: Vec<(u64, LinkAction)>,
     id: u128,
@@ -28,8 +28,8 @@ pub struct Member {
 impl Member {
     pub fn new(id: u128, now: Timestamp) -> Member {
         let node = Node::open(MemStore::default()).expect("an empty store opens");
-        let (log, proposed, answers, orders) = (Vec::new(), VecDeque::new(), Vec::new(), Vec::new());
-        let mut member = Member { node, log, proposed, answers, orders, id, leaderships: id << 32, next_request: 1 };
+        let (log, proposed, responses, orders) = (Vec::new(), VecDeque::new(), Vec::new(), Vec::new());
+        let mut member = Member { node, log, proposed, responses, orders, id, leaderships: id << 32, next_request: 1 };
         member.lead(now);
         member
     }
@@ -48,7 +48,7 @@ impl Member {
         for action in out {
             match action {
                 Action::Propose(entry) => self.proposed.push_back(entry),
-                Action::Answer { request, answer } => self.answers.push((request, answer)),
+                Action::Response { request, response } => self.responses.push((request, response)),
                 Action::Remote { link, order, .. } => self.orders.push((link, order)),
                 Action::Call { .. } | Action::Barrier { .. } | Action::Note { .. } => {}
             }
@@ -75,7 +75,7 @@ impl Member {
         let more = more.min(self.proposed.len());
         self.log.extend(self.proposed.drain(..more));
         self.proposed.clear();
-        (self.answers, self.orders) = (Vec::new(), Vec::new());
+        (self.responses, self.orders) = (Vec::new(), Vec::new());
         let store = self.node.store();
         let store = store.crashed(kept.min(store.unflushed()));
         self.node = Node::open(store).expect("what was written opens");
@@ -101,24 +101,24 @@ impl Member {
         self.node = self.node.clone().over(store);
     }
 
-    pub fn ask(&mut self, now: Timestamp, connection: ConnectionId, ask: Request) -> RequestId {
-        self.ask_as(UserId::ADMINISTRATOR, now, connection, ask)
+    pub fn send_request(&mut self, now: Timestamp, connection: ConnectionId, req: Request) -> RequestId {
+        self.ask_as(UserId::ADMINISTRATOR, now, connection, req)
     }
 
-    pub fn ask_as(&mut self, user: UserId, now: Timestamp, connection: ConnectionId, ask: Request) -> RequestId {
+    pub fn ask_as(&mut self, user: UserId, now: Timestamp, connection: ConnectionId, req: Request) -> RequestId {
         let request = RequestId(self.next_request);
         self.next_request += 1;
-        self.step(now, Event::Request { caller: Caller { request, connection, user }, ask });
+        self.step(now, Event::Request { caller: Caller { request, connection, user }, request: req });
         request
     }
 
-    pub fn queues(&mut self, now: Timestamp, ask: leader::Request) -> RequestId {
-        self.ask(now, ConnectionId(1), Request::Queue(ask))
+    pub fn queues(&mut self, now: Timestamp, req: leader::Request) -> RequestId {
+        self.send_request(now, ConnectionId(1), Request::Queue(req))
     }
 
-    pub fn answer(&mut self, request: RequestId) -> Option<Result<Answer, Refusal>> {
-        let at = self.answers.iter().position(|(answered, _)| *answered == request)?;
-        Some(self.answers.swap_remove(at).1)
+    pub fn answer(&mut self, request: RequestId) -> Option<Result<Response, Refusal>> {
+        let at = self.responses.iter().position(|(answered, _)| *answered == request)?;
+        Some(self.responses.swap_remove(at).1)
     }
 
     /// The messages of a queue, in order.

@@ -10,7 +10,7 @@ use handfast_protocol::{Bqual, ConnectionId, Gtrid, MessageId, ProducerName, Pro
 use handfast_protocol::{Settings, SettingsInForce, Timestamp, Xid};
 use handfast_queue::Blame;
 use handfast_queue::leader::{self, Deliver, NewBody, NewMessage};
-use handfast_state_machine::{Answer, Clock, Event, Refusal, Request};
+use handfast_state_machine::{Clock, Event, Refusal, Request, Response};
 use handfast_wal::disk::SplitMix64;
 
 use crate::delivery::Violation;
@@ -89,7 +89,7 @@ impl Times {
             crashes: seed % 3,
         };
         let settings = SettingsInForce::default().into();
-        world.ask(leader::Request::CreateQueue { name: orders(), settings });
+        world.send_request(leader::Request::CreateQueue { name: orders(), settings });
         world
     }
 
@@ -167,9 +167,9 @@ impl Times {
             body: NewBody::Inline(Bytes::from(number.to_string())),
             deliver: Some(Deliver::After(self.sent[number].after)),
         };
-        let ask = Request::Queue(leader::Request::SendOnce { id, messages: vec![message] });
+        let req = Request::Queue(leader::Request::SendOnce { id, messages: vec![message] });
         let (now, connection) = (self.now(), ConnectionId(1 + self.draw(2)));
-        let request = self.server.ask(now, connection, ask);
+        let request = self.server.send_request(now, connection, req);
         self.sent[number].open.push(request);
     }
 
@@ -182,17 +182,17 @@ impl Times {
         };
         let xid = self.new_xid();
         let id = self.sent[number].told[0];
-        for ask in [
+        for req in [
             leader::Request::Start { xid: xid.clone(), timeout: Duration::from_hours(9) },
             leader::Request::Cancel { xid: xid.clone(), queue: orders(), id },
             leader::Request::End { xid: xid.clone() },
         ] {
-            if !matches!(self.ask(ask), Some(Ok(_))) {
-                self.ask(leader::Request::Rollback { xid, blame: None });
+            if !matches!(self.send_request(req), Some(Ok(_))) {
+                self.send_request(leader::Request::Rollback { xid, blame: None });
                 return;
             }
         }
-        if matches!(self.ask(leader::Request::Prepare { xid: xid.clone() }), Some(Ok(_))) {
+        if matches!(self.send_request(leader::Request::Prepare { xid: xid.clone() }), Some(Ok(_))) {
             self.sent[number].cancel = Cancel::Prepared(xid);
         }
     }
@@ -210,16 +210,16 @@ impl Times {
                 false => leader::Request::Rollback { xid, blame: None },
             };
             // Without an answer the end is asked for again later; both ends can be repeated.
-            if matches!(self.ask(end), Some(Ok(_))) {
+            if matches!(self.send_request(end), Some(Ok(_))) {
                 self.sent[number].cancel = if commits { Cancel::Committed } else { Cancel::None };
             }
         }
     }
 
     /// Asks, and lets everything that is proposed be committed.
-    fn ask(&mut self, ask: leader::Request) -> Option<Result<Answer, Refusal>> {
+    fn send_request(&mut self, req: leader::Request) -> Option<Result<Response, Refusal>> {
         let now = self.now();
-        let request = self.server.queues(now, ask);
+        let request = self.server.queues(now, req);
         while self.commit() {}
         self.server.answer(request)
     }
@@ -237,7 +237,7 @@ impl Times {
             for request in std::mem::take(&mut sent.open) {
                 match self.server.answer(request) {
                     None => sent.open.push(request),
-                    Some(Ok(Answer::Queue(leader::Answer::Sent { ids, .. }))) => {
+                    Some(Ok(Response::Queue(leader::Response::Sent { ids, .. }))) => {
                         sent.told.extend(ids.iter().copied());
                         if ids.len() != 1 || sent.told.iter().any(|told| *told != ids[0]) {
                             return violation(
@@ -254,11 +254,11 @@ impl Times {
         let mut received = Vec::new();
         let server = &mut self.server;
         self.receives.retain(|request| match server.answer(*request) {
-            Some(Ok(Answer::Queue(leader::Answer::Received(message)))) => {
+            Some(Ok(Response::Queue(leader::Response::Received(message)))) => {
                 received.push(message.message.body.clone());
                 false
             }
-            answer => answer.is_none(),
+            response => response.is_none(),
         });
         for body in received {
             let number: usize = String::from_utf8_lossy(&body).parse().expect("each body is a number");
@@ -285,15 +285,21 @@ impl Times {
         self.set_queue("max-abandoned", &allowed.to_string());
         let body = NewBody::Inline(Bytes::from_static(b"poison"));
         let messages = vec![NewMessage { queue: orders(), properties: Properties::default(), body, deliver: None }];
-        self.ask(leader::Request::Send { xid: None, producer: None, messages });
+        self.send_request(leader::Request::Send { xid: None, producer: None, messages });
         let mut deliveries = 0;
         for _ in 0..2 * allowed {
             let xid = self.new_xid();
-            self.ask(leader::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(1) });
+            self.send_request(leader::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(1) });
             let receive = leader::Request::Receive { xid: Some(xid.clone()), queue: orders(), wait: Duration::ZERO };
-            deliveries += u64::from(matches!(self.ask(receive), Some(Ok(Answer::Queue(leader::Answer::Received(_))))));
+            deliveries += u64::from(matches!(
+                self.send_request(receive),
+                Some(Ok(Response::Queue(leader::Response::Received(_))))
+            ));
             if self.draw(2) == 0 {
-                self.ask(leader::Request::Rollback { xid, blame: Some(Blame::Unknown { error: "failed".to_owned() }) });
+                self.send_request(leader::Request::Rollback {
+                    xid,
+                    blame: Some(Blame::Unknown { error: "failed".to_owned() }),
+                });
             }
             // Once for the timeout, and once for the delay that follows it.
             for _ in 0..2 {

@@ -114,7 +114,7 @@ async fn p11_a_commit_without_go_is_no_commit_of_the_database() {
 /// The coordinator judges a second resource by the first, so it is told of the first one before. If it refuses the second,
 /// nothing changes.
 #[tokio::test]
-async fn a_database_that_is_known_is_asked_for_before_a_second_one() {
+async fn a_known_database_is_requested_before_a_second_one() {
     let mut world = World::marker().await;
     let tx = world.order(gtrid(1)).await;
     let (_, end) = tokio::join!(decided(&mut world.peer, gtrid(1)), tx.commit());
@@ -147,7 +147,7 @@ async fn a_database_that_is_known_is_asked_for_before_a_second_one() {
 }
 
 #[tokio::test]
-async fn a_server_without_tls_and_one_that_is_away_are_told() {
+async fn a_server_without_tls_and_an_unreachable_server_are_reported() {
     let mut world = World::marker().await;
     world.resource.address = format!("{}?sslmode=require", world.postgres.url());
     let mut tx = tokio::join!(world.peer.expect_begin(gtrid(1)), world.handfast.begin()).1.unwrap();

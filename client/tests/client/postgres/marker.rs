@@ -81,7 +81,7 @@ async fn p11_p21_a_server_killed_in_commit_is_reported_as_uncertain_and_the_row_
 }
 
 #[tokio::test]
-async fn p12_a_commit_that_waits_for_a_fence_in_flight_is_uncertain_when_the_server_dies() {
+async fn p12_a_commit_that_waits_for_a_fence_in_flight_is_uncertain_when_the_server_crashes() {
     let mut world = World::marker().await;
     let tx = world.order(gtrid(1)).await;
     let (other, driver) = tokio_postgres::connect(&world.postgres.url(), NoTls).await.unwrap();

@@ -94,7 +94,7 @@ async fn expect_blame(world: &mut World, tx: Transaction) {
 }
 
 #[tokio::test]
-async fn p22_a_database_that_was_silent_for_a_while_is_asked_before_the_coordinator() {
+async fn p22_a_database_that_was_silent_for_a_while_is_checked_before_the_coordinator() {
     let mut world = World::marker().await;
     let mut tx = world.order(gtrid(1)).await;
     tx.postgres("ledger").await.unwrap().execute(ORPHAN, &[]).await.unwrap();

@@ -41,7 +41,7 @@ async fn expect_commit(peer: &mut Peer, gtrid: GlobalId) -> u64 {
 }
 
 #[tokio::test]
-async fn the_coordinator_is_asked_before_the_work_is_done() {
+async fn the_coordinator_is_called_before_the_work_is_done() {
     let mut world = known().await;
     let tx = shipment(&mut world, gtrid(2)).await;
     let (delegated, commit) = tokio::join!(tx.delegate("ledger"), expect_commit(&mut world.peer, gtrid(2)));
@@ -70,7 +70,7 @@ async fn delegated_while_locked(world: &mut World) -> (Connection, Delegated) {
 
 /// Meanwhile the coordinator writes the queues' part to disk.
 #[tokio::test]
-async fn p15_the_coordinator_is_asked_while_the_file_is_locked() {
+async fn p15_the_coordinator_is_called_while_the_file_is_locked() {
     let mut world = known().await;
     let (other, mut tx) = delegated_while_locked(&mut world).await;
     other.execute_batch("rollback").unwrap();

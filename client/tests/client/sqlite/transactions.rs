@@ -49,12 +49,12 @@ async fn marker_the_row_and_the_work_commit_together_after_go() {
         assert_ne!(world.rows(), before);
         assert_eq!((world.rows().as_str(), world.markers().as_str()), (rows, markers));
     }
-    assert_eq!(world.ask("select journal_mode from pragma_journal_mode"), "wal");
+    assert_eq!(world.send_request("select journal_mode from pragma_journal_mode"), "wal");
 }
 
 /// An application that worked at the old file goes on with the new one.
 #[tokio::test]
-async fn p3_a_file_that_was_registered_anew_is_asked_for_once_the_one_before_is_gone() {
+async fn p3_a_file_that_was_registered_again_is_requested_once_the_previous_file_is_gone() {
     let mut world = World::new().await;
     let tx = world.order(gtrid(1)).await;
     let (end, ()) = tokio::join!(tx.commit(), decided(&mut world.peer, gtrid(1)));
@@ -351,7 +351,7 @@ async fn a_connection_of_the_application_is_used_and_given_back() {
     assert!(connection.is_autocommit());
     // Without WAL only `synchronous = EXTRA` flushes the directory too (P13).
     let durable = connection.pragma_query_value(None, "synchronous", |row| row.get::<_, i64>(0)).unwrap();
-    assert_eq!((durable, world.ask("select journal_mode from pragma_journal_mode").as_str()), (3, "delete"));
+    assert_eq!((durable, world.send_request("select journal_mode from pragma_journal_mode").as_str()), (3, "delete"));
 
     let mut tx = world.begin(gtrid(2)).await;
     let enlisting = tx.enlist_sqlite("ledger", connection);
@@ -376,7 +376,7 @@ async fn a_connection_of_the_application_is_used_and_given_back() {
 }
 
 #[tokio::test]
-async fn a_database_of_another_kind_is_told() {
+async fn a_database_of_another_kind_is_reported() {
     let mut world = World::new().await;
     let mut tx = world.order(gtrid(1)).await;
     assert!(matches!(tx.postgres("ledger").await, Err(EnlistError::Kind { .. })));

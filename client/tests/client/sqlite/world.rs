@@ -69,7 +69,7 @@ impl World {
         tx
     }
 
-    pub fn ask(&self, sql: &str) -> String {
+    pub fn send_request(&self, sql: &str) -> String {
         let connection = Connection::open(&self.file).unwrap();
         let mut statement = connection.prepare(sql).unwrap();
         let rows = statement.query_map([], |row| row.get::<_, String>(0)).unwrap();
@@ -77,11 +77,11 @@ impl World {
     }
 
     pub fn rows(&self) -> String {
-        self.ask("select id || item from orders order by id")
+        self.send_request("select id || item from orders order by id")
     }
 
     pub fn markers(&self) -> String {
-        self.ask("select hex(substr(gtrid, 40)) || outcome from handfast_outcome order by gtrid")
+        self.send_request("select hex(substr(gtrid, 40)) || outcome from handfast_outcome order by gtrid")
     }
 }
 

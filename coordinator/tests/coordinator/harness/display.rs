@@ -1,13 +1,13 @@
 //! Formats the coordinator's actions for comparison with a scenario.
 
 use super::*;
-use handfast_coordinator::{Answer, Branch, BranchView, KnownOutcome, RequestRefused, ResourceView, TransactionView};
+use handfast_coordinator::{Branch, BranchView, KnownOutcome, RequestRefused, ResourceView, Response, TransactionView};
 
 pub fn action(action: &Action) -> String {
     match action {
         Action::Propose { proposal: _, command } => format!("propose {}", command_text(command)),
-        Action::Answer { .. } => unreachable!("answers are shown with their request"),
-        Action::Call { call: _, resource, ask } => format!("call {}: {}", resource.name, call_text(ask)),
+        Action::Response { .. } => unreachable!("answers are shown with their request"),
+        Action::Call { call: _, resource, request } => format!("call {}: {}", resource.name, call_text(request)),
         Action::RollbackLocal { id, reason, .. } => {
             format!("roll back local {}: {reason}", id_text(*id))
         }
@@ -45,37 +45,37 @@ fn names(branches: &[Branch]) -> String {
     branches.iter().map(|branch| branch.resource.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-fn call_text(ask: &Ask) -> String {
-    match ask {
-        Ask::Attach { identity, adopt: false } => format!("attach in epoch {}", identity.epoch),
-        Ask::Attach { identity, adopt: true } => format!("adopt in epoch {}", identity.epoch),
-        Ask::Scan { .. } => "scan".to_owned(),
-        Ask::Prepare { xid } => format!("prepare {}", xid_text(xid)),
-        Ask::Commit { xid } => format!("commit {}", xid_text(xid)),
-        Ask::Rollback { xid } => format!("rollback {}", xid_text(xid)),
-        Ask::Fence { id } => format!("fence {}", id_text(*id)),
-        Ask::ClearMarkers { from, through } => {
+fn call_text(request: &ResourceRequest) -> String {
+    match request {
+        ResourceRequest::Attach { identity, adopt: false } => format!("attach in epoch {}", identity.epoch),
+        ResourceRequest::Attach { identity, adopt: true } => format!("adopt in epoch {}", identity.epoch),
+        ResourceRequest::Scan { .. } => "scan".to_owned(),
+        ResourceRequest::Prepare { xid } => format!("prepare {}", xid_text(xid)),
+        ResourceRequest::Commit { xid } => format!("commit {}", xid_text(xid)),
+        ResourceRequest::Rollback { xid } => format!("rollback {}", xid_text(xid)),
+        ResourceRequest::Fence { id } => format!("fence {}", id_text(*id)),
+        ResourceRequest::ClearMarkers { from, through } => {
             format!("clear markers {} to {}", id_text(*from), id_text(*through))
         }
-        Ask::Forget { xid } => format!("forget {}", xid_text(xid)),
+        ResourceRequest::Forget { xid } => format!("forget {}", xid_text(xid)),
     }
 }
 
-pub fn answer(answer: &Result<Answer, RequestRefused>) -> String {
+pub fn answer(answer: &Result<Response, RequestRefused>) -> String {
     match answer {
-        Ok(Answer::Done) => "done".to_owned(),
-        Ok(Answer::Begun { id, .. }) => format!("begun {}", id_text(*id)),
-        Ok(Answer::Enlisted(enlisted)) => format!("enlisted {}", xid_text(&enlisted.xid)),
-        Ok(Answer::Go) => "go".to_owned(),
-        Ok(Answer::Outcome(known)) => known_text(known),
-        Ok(Answer::Untold { outcome, branches }) => {
+        Ok(Response::Done) => "done".to_owned(),
+        Ok(Response::Begun { id, .. }) => format!("begun {}", id_text(*id)),
+        Ok(Response::Enlisted(enlisted)) => format!("enlisted {}", xid_text(&enlisted.xid)),
+        Ok(Response::Go) => "go".to_owned(),
+        Ok(Response::Outcome(known)) => known_text(known),
+        Ok(Response::Unnotified { outcome, branches }) => {
             let branch =
                 |branch: &BranchView| format!("{} ({})", branch.resource, branch.error.as_deref().unwrap_or("-"));
             format!("{outcome}, not told: {}", branches.iter().map(branch).collect::<Vec<_>>().join(", "))
         }
-        Ok(Answer::Resources(views)) => lines(views.iter().map(resource_text)),
-        Ok(Answer::Transactions(views)) => lines(views.iter().map(transaction_text)),
-        Ok(Answer::Transaction(view)) => lines(std::iter::once(transaction_text(view))),
+        Ok(Response::Resources(views)) => lines(views.iter().map(resource_text)),
+        Ok(Response::Transactions(views)) => lines(views.iter().map(transaction_text)),
+        Ok(Response::Transaction(view)) => lines(std::iter::once(transaction_text(view))),
         // Abbreviate ids, because their long form adds nothing here.
         Err(refused) => format!("refused: {refused}").replace(&long("1"), "T").replace(&long("2"), "F"),
     }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use handfast_coordinator::state::State;
 use handfast_coordinator::{
-    Action, Ask, CallFailed, CallId, Command, Coordinator, Done, Event, Identity, Proposal, Refused, Report, Request,
-    Resource, Told, Votes,
+    Action, CallFailed, CallId, Command, Coordinator, Done, Event, Identity, Proposal, Refused, Report, Request,
+    Resource, ResourceRequest, ResourceResponse, Votes,
 };
 use handfast_protocol::{
     Caller, ConnectionId, CoordinatorId, GlobalId, Incarnation, Outcome, RequestId, ResourceName, Timestamp, Xid,
@@ -29,7 +29,7 @@ pub struct Harness {
     epoch: u64,
     now: Timestamp,
     proposals: VecDeque<(Proposal, Command)>,
-    calls: BTreeMap<CallId, (Resource, Ask)>,
+    calls: BTreeMap<CallId, (Resource, ResourceRequest)>,
     barriers: VecDeque<u64>,
     requests: BTreeMap<RequestId, String>,
     last_request: u64,
@@ -89,10 +89,10 @@ impl Harness {
                 }
             }
             ["apply", "refused", why] => self.refuse_next(why),
-            ["called", resource, transaction, answer @ ..] if transaction.starts_with(['T', 'F']) => {
-                self.call_back(resource, Some(transaction), answer);
+            ["called", resource, transaction, response @ ..] if transaction.starts_with(['T', 'F']) => {
+                self.call_back(resource, Some(transaction), response);
             }
-            ["called", resource, answer @ ..] => self.call_back(resource, None, answer),
+            ["called", resource, response @ ..] => self.call_back(resource, None, response),
             ["barrier"] => {
                 let barrier = self.barriers.pop_front().expect("a barrier is awaited");
                 self.event(Event::BarrierPassed { barrier });
@@ -115,11 +115,11 @@ impl Harness {
             [words @ .., "on", connection] => (words, parse::connection(connection)),
             words => (words, ConnectionId(1)),
         };
-        let ask = parse::request(words).unwrap_or_else(|| panic!("no such command: {line}"));
+        let req = parse::request(words).unwrap_or_else(|| panic!("no such command: {line}"));
         self.last_request += 1;
         let request = RequestId(self.last_request);
         self.requests.insert(request, line.to_owned());
-        self.event(Event::Request { caller: Caller::administrator(request, connection), ask });
+        self.event(Event::Request { caller: Caller::administrator(request, connection), request: req });
     }
 
     fn event(&mut self, event: Event) {
@@ -131,20 +131,20 @@ impl Harness {
     fn take(&mut self, actions: Vec<Action>) {
         for action in actions {
             let shown = match &action {
-                Action::Answer { request, answer } => {
+                Action::Response { request, response } => {
                     let line = self.requests.remove(request).expect("every request is answered once");
-                    format!("<{line}> {}", display::answer(answer))
+                    format!("<{line}> {}", display::answer(response))
                 }
                 action => display::action(action),
             };
             self.shown.push(shown);
             match action {
                 Action::Propose { proposal, command } => self.proposals.push_back((proposal, command)),
-                Action::Call { call, resource, ask } => {
-                    self.calls.insert(call, (resource, ask));
+                Action::Call { call, resource, request: req } => {
+                    self.calls.insert(call, (resource, req));
                 }
                 Action::Barrier { barrier } => self.barriers.push_back(barrier),
-                Action::Answer { .. } | Action::RollbackLocal { .. } | Action::Note(_) => {}
+                Action::Response { .. } | Action::RollbackLocal { .. } | Action::Note(_) => {}
             }
         }
     }
@@ -182,16 +182,16 @@ impl Harness {
     }
 
     /// Responds to the resource's oldest call that fits the response and, if one is given, the transaction.
-    fn call_back(&mut self, resource: &str, transaction: Option<&str>, answer: &[&str]) {
-        let fits = |(_, (found, ask)): &(&CallId, &(Resource, Ask))| {
+    fn call_back(&mut self, resource: &str, transaction: Option<&str>, response: &[&str]) {
+        let fits = |(_, (found, req)): &(&CallId, &(Resource, ResourceRequest))| {
             found.name.as_str() == resource
-                && parse::fits(ask, answer[0])
-                && transaction.is_none_or(|transaction| parse::is_about(ask, transaction))
+                && parse::fits(req, response[0])
+                && transaction.is_none_or(|transaction| parse::is_about(req, transaction))
         };
         let found = self.calls.iter().find(fits);
-        let call = *found.unwrap_or_else(|| panic!("no call to {resource} awaits {answer:?}: {:?}", self.calls)).0;
+        let call = *found.unwrap_or_else(|| panic!("no call to {resource} awaits {response:?}: {:?}", self.calls)).0;
         let (resource, _) = self.calls.remove(&call).expect("it was found above");
-        let result = parse::told(&resource.name, answer);
+        let result = parse::told(&resource.name, response);
         self.event(Event::Called { call, result });
     }
 
@@ -231,13 +231,13 @@ impl Harness {
         let shown = self.shown.len();
         self.request(&format!("add {name} {kind}"), &["add", name, kind]);
         self.apply_next();
-        let own = |(_, (of, _)): &(&CallId, &(Resource, Ask))| of.name.as_str() == name;
+        let own = |(_, (of, _)): &(&CallId, &(Resource, ResourceRequest))| of.name.as_str() == name;
         while let Some(call) = self.calls.iter().find(own).map(|(call, _)| *call) {
             let told = match self.calls.remove(&call).expect("it was found above").1 {
-                Ask::Attach { .. } => Told::Attached { slots },
-                Ask::Scan { .. } => Told::Scanned(Vec::new()),
-                Ask::ClearMarkers { .. } => Told::Done,
-                ask => panic!("not expected of a new resource: {ask:?}"),
+                ResourceRequest::Attach { .. } => ResourceResponse::Attached { slots },
+                ResourceRequest::Scan { .. } => ResourceResponse::Scanned(Vec::new()),
+                ResourceRequest::ClearMarkers { .. } => ResourceResponse::Done,
+                req => panic!("not expected of a new resource: {req:?}"),
             };
             self.event(Event::Called { call, result: Ok(told) });
         }

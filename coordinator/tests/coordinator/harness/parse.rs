@@ -53,52 +53,59 @@ fn resource_of(text: &str, kind: &str) -> Resource {
 }
 
 /// Whether the response is valid for the request.
-pub fn fits(ask: &Ask, answer: &str) -> bool {
-    match ask {
-        Ask::Attach { .. } => {
-            matches!(answer, "attached" | "ahead" | "unknown-coordinator" | "unreachable" | "wrong-resource")
+pub fn fits(req: &ResourceRequest, response: &str) -> bool {
+    match req {
+        ResourceRequest::Attach { .. } => {
+            matches!(response, "attached" | "ahead" | "unknown-coordinator" | "unreachable" | "wrong-resource")
         }
-        Ask::Scan { .. } => answer == "scanned",
-        Ask::Prepare { .. } => matches!(answer, "voted" | "unreachable" | "timed-out" | "refused"),
-        Ask::Commit { .. } | Ask::Rollback { .. } => {
-            matches!(answer, "done" | "heuristic" | "unreachable" | "timed-out" | "refused")
+        ResourceRequest::Scan { .. } => response == "scanned",
+        ResourceRequest::Prepare { .. } => matches!(response, "voted" | "unreachable" | "timed-out" | "refused"),
+        ResourceRequest::Commit { .. } | ResourceRequest::Rollback { .. } => {
+            matches!(response, "done" | "heuristic" | "unreachable" | "timed-out" | "refused")
         }
-        Ask::Fence { .. } => matches!(answer, "fenced" | "unreachable" | "timed-out" | "refused" | "wrong-resource"),
-        Ask::ClearMarkers { .. } | Ask::Forget { .. } => matches!(answer, "done" | "unreachable"),
+        ResourceRequest::Fence { .. } => {
+            matches!(response, "fenced" | "unreachable" | "timed-out" | "refused" | "wrong-resource")
+        }
+        ResourceRequest::ClearMarkers { .. } | ResourceRequest::Forget { .. } => {
+            matches!(response, "done" | "unreachable")
+        }
     }
 }
 
-pub fn is_about(ask: &Ask, transaction: &str) -> bool {
+pub fn is_about(req: &ResourceRequest, transaction: &str) -> bool {
     let of = |xid: &Xid| GlobalId::try_from(xid) == Ok(id(transaction));
-    match ask {
-        Ask::Prepare { xid } | Ask::Commit { xid } | Ask::Rollback { xid } | Ask::Forget { xid } => of(xid),
-        Ask::Fence { id: fenced } => *fenced == id(transaction),
-        Ask::Attach { .. } | Ask::Scan { .. } | Ask::ClearMarkers { .. } => false,
+    match req {
+        ResourceRequest::Prepare { xid }
+        | ResourceRequest::Commit { xid }
+        | ResourceRequest::Rollback { xid }
+        | ResourceRequest::Forget { xid } => of(xid),
+        ResourceRequest::Fence { id: fenced } => *fenced == id(transaction),
+        ResourceRequest::Attach { .. } | ResourceRequest::Scan { .. } | ResourceRequest::ClearMarkers { .. } => false,
     }
 }
 
-pub fn told(resource: &ResourceName, words: &[&str]) -> Result<Told, CallFailed> {
+pub fn told(resource: &ResourceName, words: &[&str]) -> Result<ResourceResponse, CallFailed> {
     let resource = resource.clone();
     Ok(match words {
-        ["attached"] => Told::Attached { slots: None },
-        ["attached", "slots", slots] => Told::Attached { slots: Some(slots.parse().unwrap()) },
+        ["attached"] => ResourceResponse::Attached { slots: None },
+        ["attached", "slots", slots] => ResourceResponse::Attached { slots: Some(slots.parse().unwrap()) },
         ["ahead", "epoch", epoch] => {
             let epoch = epoch.parse().unwrap();
-            Told::Ahead { found: Identity { coordinator: COORDINATOR, incarnation: INCARNATION, epoch } }
+            ResourceResponse::Ahead { found: Identity { coordinator: COORDINATOR, incarnation: INCARNATION, epoch } }
         }
-        ["ahead", "incarnation"] => {
-            Told::Ahead { found: Identity { coordinator: COORDINATOR, incarnation: OTHER_INCARNATION, epoch: 1 } }
-        }
-        ["unknown-coordinator"] => Told::UnknownCoordinator,
-        ["scanned", xids @ ..] => Told::Scanned(xids.iter().map(|text| xid(text)).collect()),
-        ["voted", "commit"] => Told::Voted(PrepareVote::Commit),
-        ["voted", "read-only"] => Told::Voted(PrepareVote::ReadOnly),
-        ["voted", "rollback"] => Told::Voted(PrepareVote::Rollback),
-        ["done"] => Told::Done,
-        ["fenced", to] => Told::Fenced(outcome(to)),
-        ["heuristic", "commit"] => Told::Heuristic(Heuristic::Commit),
-        ["heuristic", "rollback"] => Told::Heuristic(Heuristic::Rollback),
-        ["heuristic", "hazard"] => Told::Heuristic(Heuristic::Hazard),
+        ["ahead", "incarnation"] => ResourceResponse::Ahead {
+            found: Identity { coordinator: COORDINATOR, incarnation: OTHER_INCARNATION, epoch: 1 },
+        },
+        ["unknown-coordinator"] => ResourceResponse::UnknownCoordinator,
+        ["scanned", xids @ ..] => ResourceResponse::Scanned(xids.iter().map(|text| xid(text)).collect()),
+        ["voted", "commit"] => ResourceResponse::Voted(PrepareVote::Commit),
+        ["voted", "read-only"] => ResourceResponse::Voted(PrepareVote::ReadOnly),
+        ["voted", "rollback"] => ResourceResponse::Voted(PrepareVote::Rollback),
+        ["done"] => ResourceResponse::Done,
+        ["fenced", to] => ResourceResponse::Fenced(outcome(to)),
+        ["heuristic", "commit"] => ResourceResponse::Heuristic(Heuristic::Commit),
+        ["heuristic", "rollback"] => ResourceResponse::Heuristic(Heuristic::Rollback),
+        ["heuristic", "hazard"] => ResourceResponse::Heuristic(Heuristic::Hazard),
         ["unreachable"] => {
             return Err(CallFailed::Unreachable { resource, cause: "it is down".to_owned() });
         }

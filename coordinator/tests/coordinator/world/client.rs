@@ -33,7 +33,7 @@ pub enum Step {
     ReportUncertain(GlobalId),
     Rollback(GlobalId),
     /// The client does not know the transaction's outcome, and queries it.
-    Ask(GlobalId),
+    QueryOutcome(GlobalId),
 }
 
 impl Step {
@@ -47,7 +47,7 @@ impl Step {
             | Step::ReportCommitted(id)
             | Step::ReportUncertain(id)
             | Step::Rollback(id)
-            | Step::Ask(id) => Some(id),
+            | Step::QueryOutcome(id) => Some(id),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use handfast_coordinator::{Ask, CallFailed, Identity, Resource, Told};
+use handfast_coordinator::{CallFailed, Identity, Resource, ResourceRequest, ResourceResponse};
 use handfast_protocol::{GlobalId, Heuristic, Outcome, PrepareVote, ResourceKind, Xid};
 
 pub struct Database {
@@ -10,7 +10,7 @@ pub struct Database {
     pub up: bool,
     /// The next vote of a service.
     pub next_vote: PrepareVote,
-    visitor: Option<Identity>,
+    coordinator_identity: Option<Identity>,
     rows: BTreeMap<GlobalId, Outcome>,
     prepared: BTreeSet<Xid>,
     /// The transactions that are committed in this database.
@@ -30,7 +30,7 @@ impl Database {
             resource,
             up: true,
             next_vote: PrepareVote::Commit,
-            visitor: None,
+            coordinator_identity: None,
             rows: BTreeMap::new(),
             prepared: BTreeSet::new(),
             committed: BTreeSet::new(),
@@ -49,72 +49,72 @@ impl Database {
     }
 
     /// Executes a request immediately. While the database is down, the request fails without effect.
-    pub fn execute(&mut self, ask: &Ask) -> Result<Told, CallFailed> {
+    pub fn execute(&mut self, request: &ResourceRequest) -> Result<ResourceResponse, CallFailed> {
         if !self.up {
             let resource = self.resource.name.clone();
             return Err(CallFailed::Unreachable { resource, cause: "it is down".to_owned() });
         }
-        Ok(match ask {
-            Ask::Attach { identity, .. } => self.attach(*identity),
-            Ask::Scan { .. } => Told::Scanned(self.prepared.iter().cloned().collect()),
-            Ask::Prepare { xid } => self.vote(xid),
-            Ask::Commit { xid } => self.commit_prepared(xid),
-            Ask::Rollback { xid } => {
+        Ok(match request {
+            ResourceRequest::Attach { identity, .. } => self.attach(*identity),
+            ResourceRequest::Scan { .. } => ResourceResponse::Scanned(self.prepared.iter().cloned().collect()),
+            ResourceRequest::Prepare { xid } => self.vote(xid),
+            ResourceRequest::Commit { xid } => self.commit_prepared(xid),
+            ResourceRequest::Rollback { xid } => {
                 if self.prepared.remove(xid) {
                     self.rolled_back.insert(id_of(xid));
                 }
-                Told::Done
+                ResourceResponse::Done
             }
-            Ask::Fence { id } => {
+            ResourceRequest::Fence { id } => {
                 let outcome = *self.rows.entry(*id).or_insert(Outcome::RolledBack);
                 // An abandoned marker query may run after the row was deleted. The row that it writes then decides
                 // nothing, and its response is dropped.
                 if outcome == Outcome::RolledBack && !self.committed.contains(id) {
                     self.rolled_back.insert(*id);
                 }
-                Told::Fenced(outcome)
+                ResourceResponse::Fenced(outcome)
             }
-            Ask::ClearMarkers { from, through } => {
+            ResourceRequest::ClearMarkers { from, through } => {
                 let within: Vec<GlobalId> = self.rows.range(*from..=*through).map(|(id, _)| *id).collect();
                 self.cleared = within.into_iter().filter(|id| self.rows[id] == Outcome::Committed).collect();
                 self.cleared.iter().for_each(|id| {
                     self.rows.remove(id);
                 });
-                Told::Done
+                ResourceResponse::Done
             }
-            Ask::Forget { .. } => Told::Done,
+            ResourceRequest::Forget { .. } => ResourceResponse::Done,
         })
     }
 
-    fn attach(&mut self, identity: Identity) -> Told {
-        match self.visitor {
-            Some(found) if found.epoch > identity.epoch => Told::Ahead { found },
+    fn attach(&mut self, identity: Identity) -> ResourceResponse {
+        match self.coordinator_identity {
+            Some(found) if found.epoch > identity.epoch => ResourceResponse::Ahead { found },
             Some(_) | None => {
-                self.visitor = Some(identity);
+                self.coordinator_identity = Some(identity);
                 let bounded = self.resource.kind == ResourceKind::PostgresTwoPhase;
-                Told::Attached { slots: bounded.then_some(SLOTS) }
+                ResourceResponse::Attached { slots: bounded.then_some(SLOTS) }
             }
         }
     }
 
     /// A service may prepare a branch after its rollback, if the work arrived late.
-    fn vote(&mut self, xid: &Xid) -> Told {
+    fn vote(&mut self, xid: &Xid) -> ResourceResponse {
         if self.next_vote == PrepareVote::Commit {
             self.prepared.insert(xid.clone());
         }
-        Told::Voted(self.next_vote)
+        ResourceResponse::Voted(self.next_vote)
     }
 
     /// An unknown branch was committed earlier if its marker row says so. Otherwise it was rolled back (P7).
-    fn commit_prepared(&mut self, xid: &Xid) -> Told {
+    fn commit_prepared(&mut self, xid: &Xid) -> ResourceResponse {
         let id = id_of(xid);
         if self.prepared.remove(xid) {
             self.rows.insert(id, Outcome::Committed);
             self.committed.insert(id);
         } else if self.rows.get(&id) != Some(&Outcome::Committed) {
-            return Told::Heuristic(Heuristic::Hazard);
+            return ResourceResponse::Heuristic(Heuristic::Hazard);
         }
-        Told::Done
+        ResourceResponse::Done
     }
 
     /// A client's `PREPARE TRANSACTION`.

@@ -2,7 +2,7 @@
 //! must be resolved without an operator.
 
 use super::*;
-use handfast_coordinator::{Answer, KnownOutcome, Report, RequestRefused, Votes};
+use handfast_coordinator::{KnownOutcome, Report, RequestRefused, Response, Votes};
 use handfast_protocol::{Caller, Outcome};
 
 /// The weight of each kind of step.
@@ -68,33 +68,33 @@ impl World {
             Choice::Apply if !self.proposals.is_empty() => self.apply_next(),
             Choice::HostRefuses => self.refuse_next(),
             Choice::Execute => {
-                if let Some((call, resource, ask)) = pick(&mut self.calls, which) {
-                    let result = self.execute(&resource.name, &ask);
-                    self.answers.push((call, result));
+                if let Some((call, resource, req)) = pick(&mut self.calls, which) {
+                    let result = self.execute(&resource.name, &req);
+                    self.responses.push((call, result));
                 }
             }
             Choice::Hear => {
-                if let Some((call, result)) = pick(&mut self.answers, which) {
+                if let Some((call, result)) = pick(&mut self.responses, which) {
                     self.event(Event::Called { call, result });
                 }
             }
             Choice::LoseAnswer => {
-                if let Some((call, resource, ask)) = pick(&mut self.calls, which) {
-                    self.execute(&resource.name, &ask).ok();
+                if let Some((call, resource, req)) = pick(&mut self.calls, which) {
+                    self.execute(&resource.name, &req).ok();
                     let result = Err(CallFailed::TimedOut { resource: resource.name });
-                    self.answers.push((call, result));
+                    self.responses.push((call, result));
                 }
             }
             Choice::LoseCall => {
-                if let Some((call, resource, ask)) = pick(&mut self.calls, which) {
-                    self.orphans.push((resource.name.clone(), ask));
+                if let Some((call, resource, req)) = pick(&mut self.calls, which) {
+                    self.orphans.push((resource.name.clone(), req));
                     let result = Err(CallFailed::TimedOut { resource: resource.name });
-                    self.answers.push((call, result));
+                    self.responses.push((call, result));
                 }
             }
             Choice::ExecuteOrphan => {
-                if let Some((name, ask)) = pick(&mut self.orphans, which) {
-                    self.execute(&name, &ask).ok();
+                if let Some((name, req)) = pick(&mut self.orphans, which) {
+                    self.execute(&name, &req).ok();
                 }
             }
             Choice::Barrier => self.pass_barrier(),
@@ -135,7 +135,7 @@ impl World {
             return;
         }
         let connection = self.clients[index].connection;
-        let ask = match self.clients[index].step {
+        let req = match self.clients[index].step {
             Step::Begin => {
                 self.plan(index, how);
                 let timeout = Duration::from_secs([60, 60, 5][how % 3]);
@@ -155,10 +155,10 @@ impl World {
             Step::ReportCommitted(id) => self.report(id, Report::Committed),
             Step::ReportUncertain(id) => self.report(id, Report::Uncertain),
             Step::Rollback(id) => Request::Rollback { id },
-            Step::Ask(id) => Request::Outcome { id, wait: Duration::from_secs(how as u64 % 3) },
+            Step::QueryOutcome(id) => Request::Outcome { id, wait: Duration::from_secs(how as u64 % 3) },
         };
-        let for_a_slot = matches!(&ask, Request::Enlist { resource, .. } if resource.as_str() == "stock");
-        let request = self.ask(connection, ask);
+        let for_a_slot = matches!(&req, Request::Enlist { resource, .. } if resource.as_str() == "stock");
+        let request = self.send_request(connection, req);
         self.coverage.waited_for_a_slot += u64::from(for_a_slot && self.open.contains(&request));
     }
 
@@ -240,14 +240,14 @@ impl World {
     fn interfere(&mut self, which: usize) {
         let index = which % self.clients.len();
         let Some(id) = self.clients[index].step.id() else { return };
-        let ask = match which / self.clients.len() % 3 {
+        let req = match which / self.clients.len() % 3 {
             0 => Request::Commit { id, votes: self.votes(index) },
             1 => Request::Report { id, report: Report::Committed },
             _ => Request::Report { id, report: Report::Uncertain },
         };
         let delegated = matches!(self.clients[index].step, Step::Go(_));
-        self.coverage.other_session_reports += u64::from(delegated && matches!(ask, Request::Report { .. }));
-        self.ask(OPERATOR, ask);
+        self.coverage.other_session_reports += u64::from(delegated && matches!(req, Request::Report { .. }));
+        self.send_request(OPERATOR, req);
     }
 
     fn run_late_statement(&mut self, which: usize) {
@@ -267,8 +267,8 @@ impl World {
     }
 
     /// Delivers a response to the requesting client, if it is still connected.
-    pub(super) fn handle_response(&mut self, request: RequestId, answer: &Result<Answer, RequestRefused>) {
-        if let Ok(Answer::Begun { id, .. }) = answer {
+    pub(super) fn handle_response(&mut self, request: RequestId, response: &Result<Response, RequestRefused>) {
+        if let Ok(Response::Begun { id, .. }) = response {
             self.local.insert(*id, Local::Active);
         }
         let Some(index) = self.clients.iter().position(|client| client.waits_for == Some(request)) else {
@@ -276,14 +276,14 @@ impl World {
         };
         self.clients[index].waits_for = None;
         let step = self.clients[index].step;
-        let next = match (answer, step.id()) {
-            (Ok(Answer::Begun { id, .. }), _) => Step::Enlist(*id),
-            (Ok(Answer::Enlisted(_)), _) => step,
-            (Ok(Answer::Go), Some(id)) => Step::Go(id),
-            (Ok(Answer::Outcome(known)), Some(id)) => match known {
+        let next = match (response, step.id()) {
+            (Ok(Response::Begun { id, .. }), _) => Step::Enlist(*id),
+            (Ok(Response::Enlisted(_)), _) => step,
+            (Ok(Response::Go), Some(id)) => Step::Go(id),
+            (Ok(Response::Outcome(known)), Some(id)) => match known {
                 KnownOutcome::Committed => self.record_outcome(id, true),
                 KnownOutcome::RolledBack(_) => self.record_outcome(id, false),
-                KnownOutcome::Undecided(_) => Step::Ask(id),
+                KnownOutcome::Undecided(_) => Step::QueryOutcome(id),
                 KnownOutcome::Heuristic(heuristic) => panic!("A12: {id} has a {heuristic}"),
                 KnownOutcome::Forgotten => panic!("{id} was forgotten too early"),
             },
@@ -291,14 +291,14 @@ impl World {
             (Err(RequestRefused::Unknown), Some(id)) => match step {
                 // The client may still commit, or report to the next leadership.
                 Step::Go(_) | Step::ReportCommitted(_) | Step::ReportUncertain(_) => step,
-                _ => Step::Ask(id),
+                _ => Step::QueryOutcome(id),
             },
             (Err(RequestRefused::NotActive { .. } | RequestRefused::CommitInProgress { .. }), Some(id)) => {
-                Step::Ask(id)
+                Step::QueryOutcome(id)
             }
             (Err(RequestRefused::NotAttached { .. }), Some(id)) => Step::Rollback(id),
             (Err(RequestRefused::Unknown), None) => Step::Begin,
-            (answer, id) => panic!("{id:?} at {step:?} was answered {answer:?}"),
+            (response, id) => panic!("{id:?} at {step:?} was answered {response:?}"),
         };
         self.clients[index].step = next;
     }
@@ -328,8 +328,8 @@ impl World {
             self.run_late_statement(0);
         }
         let orphans = std::mem::take(&mut self.orphans);
-        for (name, ask) in orphans {
-            self.execute(&name, &ask).ok();
+        for (name, req) in orphans {
+            self.execute(&name, &req).ok();
         }
         let end = self.now.after(Duration::from_secs(120));
         while self.now < end {
@@ -343,12 +343,12 @@ impl World {
 
     fn settle_down(&mut self) {
         loop {
-            if let Some((call, result)) = self.answers.pop() {
+            if let Some((call, result)) = self.responses.pop() {
                 self.event(Event::Called { call, result });
             } else if !self.proposals.is_empty() {
                 self.apply_next();
-            } else if let Some((call, resource, ask)) = pick(&mut self.calls, 0) {
-                let result = self.execute(&resource.name, &ask);
+            } else if let Some((call, resource, req)) = pick(&mut self.calls, 0) {
+                let result = self.execute(&resource.name, &req);
                 self.event(Event::Called { call, result });
             } else if self.barriers.is_empty() {
                 break;
@@ -382,10 +382,10 @@ impl World {
         let mut out = Vec::new();
         self.last_request += 1;
         let request = RequestId(self.last_request);
-        let ask = Request::Outcome { id, wait: Duration::ZERO };
-        let event = Event::Request { caller: Caller::administrator(request, OPERATOR), ask };
+        let req = Request::Outcome { id, wait: Duration::ZERO };
+        let event = Event::Request { caller: Caller::administrator(request, OPERATOR), request: req };
         self.coordinator.step(&self.state, &self.store, self.now, event, &mut out).unwrap();
-        let [Action::Answer { answer: Ok(Answer::Outcome(known)), .. }] = out.as_slice() else {
+        let [Action::Response { response: Ok(Response::Outcome(known)), .. }] = out.as_slice() else {
             panic!("{id}: {out:?}");
         };
         match known {

@@ -74,8 +74,8 @@ impl World {
             self.apply(&command).expect("nothing makes a command of this leadership void");
         }
         self.proposals.clear();
-        self.orphans.extend(self.calls.drain(..).map(|(_, resource, ask)| (resource.name, ask)));
-        self.answers.clear();
+        self.orphans.extend(self.calls.drain(..).map(|(_, resource, request)| (resource.name, request)));
+        self.responses.clear();
         self.barriers.clear();
         let mut out = Vec::new();
         self.coordinator.settle(&mut out);
@@ -90,12 +90,16 @@ impl World {
         self.take(out);
     }
 
-    pub(super) fn execute(&mut self, name: &ResourceName, ask: &Ask) -> Result<Told, CallFailed> {
+    pub(super) fn execute(
+        &mut self,
+        name: &ResourceName,
+        request: &ResourceRequest,
+    ) -> Result<ResourceResponse, CallFailed> {
         let database = self.databases.get_mut(name).unwrap();
         let held = database.prepared();
-        let result = database.execute(ask);
+        let result = database.execute(request);
         let cleared = std::mem::take(&mut database.cleared);
-        if let Ask::Rollback { xid } = ask
+        if let ResourceRequest::Rollback { xid } = request
             && database.prepared() < held
             && self.prepared_late.remove(xid)
         {
@@ -107,8 +111,8 @@ impl World {
             assert_eq!(self.local[&id], Local::Committed, "P14: the row of {id} is needed");
         }
         match &result {
-            Ok(Told::Fenced(Outcome::Committed)) => self.coverage.fenced_committed += 1,
-            Ok(Told::Fenced(Outcome::RolledBack)) => self.coverage.fenced_rolled_back += 1,
+            Ok(ResourceResponse::Fenced(Outcome::Committed)) => self.coverage.fenced_committed += 1,
+            Ok(ResourceResponse::Fenced(Outcome::RolledBack)) => self.coverage.fenced_rolled_back += 1,
             _ => {}
         }
         result

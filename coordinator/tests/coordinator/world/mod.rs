@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use handfast_coordinator::state::State;
 use handfast_coordinator::{
-    Action, Ask, CallFailed, CallId, Command, Coordinator, Event, Identity, Proposal, Request, Resource, Told,
+    Action, CallFailed, CallId, Command, Coordinator, Event, Identity, Proposal, Request, Resource, ResourceRequest,
+    ResourceResponse,
 };
 use handfast_protocol::{
     Caller, ConnectionId, CoordinatorId, GlobalId, Incarnation, PrepareVote, RequestId, ResourceKind, ResourceName,
@@ -39,11 +40,11 @@ pub struct World {
     now: Timestamp,
     proposals: VecDeque<(Proposal, Command)>,
     /// Calls that are not executed yet.
-    calls: Vec<(CallId, Resource, Ask)>,
+    calls: Vec<(CallId, Resource, ResourceRequest)>,
     /// Call results that are not delivered to the coordinator yet.
-    answers: Vec<(CallId, Result<Told, CallFailed>)>,
+    responses: Vec<(CallId, Result<ResourceResponse, CallFailed>)>,
     /// Calls that the coordinator has abandoned. They may still be executed.
-    orphans: Vec<(ResourceName, Ask)>,
+    orphans: Vec<(ResourceName, ResourceRequest)>,
     barriers: VecDeque<u64>,
     databases: BTreeMap<ResourceName, Database>,
     clients: Vec<Client>,
@@ -72,7 +73,7 @@ impl Default for World {
             now: Timestamp(1_000_000),
             proposals: VecDeque::new(),
             calls: Vec::new(),
-            answers: Vec::new(),
+            responses: Vec::new(),
             orphans: Vec::new(),
             barriers: VecDeque::new(),
             databases: BTreeMap::new(),
@@ -117,10 +118,10 @@ impl World {
             passwords_bound: true,
         };
         self.databases.insert(resource.name.clone(), Database::new(resource.clone()));
-        self.ask(OPERATOR, Request::AddResource { resource });
+        self.send_request(OPERATOR, Request::AddResource { resource });
         self.apply_next();
-        while let Some((call, resource, ask)) = self.calls.pop() {
-            let result = self.databases.get_mut(&resource.name).unwrap().execute(&ask);
+        while let Some((call, resource, req)) = self.calls.pop() {
+            let result = self.databases.get_mut(&resource.name).unwrap().execute(&req);
             self.event(Event::Called { call, result });
         }
         while !self.proposals.is_empty() {
@@ -133,14 +134,14 @@ impl World {
         Client::new(ConnectionId(self.last_connection))
     }
 
-    fn ask(&mut self, connection: ConnectionId, ask: Request) -> RequestId {
+    fn send_request(&mut self, connection: ConnectionId, req: Request) -> RequestId {
         self.last_request += 1;
         let request = RequestId(self.last_request);
         self.open.insert(request);
         if let Some(client) = self.clients.iter_mut().find(|client| client.connection == connection) {
             client.waits_for = Some(request);
         }
-        self.event(Event::Request { caller: Caller::administrator(request, connection), ask });
+        self.event(Event::Request { caller: Caller::administrator(request, connection), request: req });
         request
     }
 
@@ -154,11 +155,11 @@ impl World {
         for action in actions {
             match action {
                 Action::Propose { proposal, command } => self.proposals.push_back((proposal, command)),
-                Action::Answer { request, answer } => {
+                Action::Response { request, response } => {
                     assert!(self.open.remove(&request), "every request is answered once");
-                    self.handle_response(request, &answer);
+                    self.handle_response(request, &response);
                 }
-                Action::Call { call, resource, ask } => self.calls.push((call, resource, ask)),
+                Action::Call { call, resource, request: req } => self.calls.push((call, resource, req)),
                 Action::RollbackLocal { id, .. } => self.roll_back_local(id),
                 Action::Barrier { barrier } => self.barriers.push_back(barrier),
                 Action::Note(_) => {}

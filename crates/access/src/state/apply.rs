@@ -8,7 +8,7 @@ use crate::command::{Command, Done, Refused};
 use crate::limits::{
     COORDINATORS_MAX, GRANTS_MAX, GROUPS_OF_MEMBER_MAX, KEYS_MAX, KEYS_OF_USER_MAX, MEMBERS_MAX, TEXT_BYTES_MAX,
 };
-use crate::record::{Key, Kind, Line, Member, NewKey, On};
+use crate::record::{Grant, Key, Kind, Member, NewKey, On};
 
 impl State {
     pub fn apply(&mut self, overlay: &mut Overlay<'_>, command: Command) -> Result<Done, Refused> {
@@ -57,7 +57,7 @@ impl State {
     /// administrators.
     pub fn queue_created(&mut self, overlay: &mut Overlay<'_>, on: On, owner: UserId) {
         if self.living(owner).is_some() {
-            self.set_grant(overlay, on, owner, Line { rights: Rights::FULL_CONTROL, owns: true });
+            self.set_grant(overlay, on, owner, Grant { rights: Rights::FULL_CONTROL, owns: true });
             self.revision.0 += 1;
         }
     }
@@ -67,7 +67,7 @@ impl State {
     pub fn outgoing_queue_created(&mut self, overlay: &mut Overlay<'_>, on: On, sender: Option<UserId>) {
         self.queue_deleted(overlay, on);
         if let Some(sender) = sender.filter(|sender| self.living(*sender).is_some()) {
-            self.set_grant(overlay, on, sender, Line { rights: Rights::WRITE_MESSAGE, owns: false });
+            self.set_grant(overlay, on, sender, Grant { rights: Rights::WRITE_MESSAGE, owns: false });
         }
     }
 
@@ -75,7 +75,7 @@ impl State {
     pub fn queue_deleted(&mut self, overlay: &mut Overlay<'_>, on: On) {
         let members: Vec<UserId> = self.lines(on).map(|(member, _)| member).collect();
         for member in members {
-            self.set_grant(overlay, on, member, Line::default());
+            self.set_grant(overlay, on, member, Grant::default());
         }
         self.revision.0 += 1;
     }
@@ -105,7 +105,7 @@ impl State {
         if self.members.is_empty() {
             // This is the first member ever. All users may create queues until an administrator revokes that
             // permission.
-            let line = Line { rights: Rights::CREATE_QUEUE, owns: false };
+            let line = Grant { rights: Rights::CREATE_QUEUE, owns: false };
             self.set_grant(overlay, On::MANAGER, UserId::EVERYONE, line);
         }
         let id = self.next_id;
@@ -125,17 +125,17 @@ impl State {
         if heir.is_some_and(|heir| !heir_is_there(heir)) {
             return Err(Refused::Gone);
         }
-        let lines: Vec<(On, Line)> =
+        let lines: Vec<(On, Grant)> =
             self.lines.iter().filter(|((_, member), _)| *member == id).map(|((on, _), line)| (*on, *line)).collect();
         let count = lines.iter().filter(|(_, line)| line.owns).count();
         if count > 0 && heir.is_none() {
             return Err(Refused::OwnsQueues { name: self.name_of(id), count });
         }
         for (on, line) in lines {
-            self.set_grant(overlay, on, id, Line::default());
+            self.set_grant(overlay, on, id, Grant::default());
             // A queue that belongs to the administrators has no owner record.
             if let Some(heir) = heir.filter(|heir| line.owns && *heir != UserId::ADMINISTRATORS) {
-                self.set_grant(overlay, on, heir, Line { rights: Rights::FULL_CONTROL, owns: true });
+                self.set_grant(overlay, on, heir, Grant { rights: Rights::FULL_CONTROL, owns: true });
             }
         }
         let keys: Vec<_> = self.keys.iter().filter(|(_, key)| key.user == id).map(|(hash, _)| *hash).collect();
@@ -202,7 +202,7 @@ impl State {
             too_many("lines of rights", self.lines.len(), GRANTS_MAX)?;
         }
         let before = before.unwrap_or_default();
-        self.set_grant(overlay, on, to, Line { rights: (before.rights & !take) | give, ..before });
+        self.set_grant(overlay, on, to, Grant { rights: (before.rights & !take) | give, ..before });
         Ok(Done::Changed)
     }
 
@@ -213,10 +213,10 @@ impl State {
         }
         if let Some(before) = self.owner(on) {
             let line = self.lines[&(on, before)];
-            self.set_grant(overlay, on, before, Line { owns: false, ..line });
+            self.set_grant(overlay, on, before, Grant { owns: false, ..line });
         }
         if owner != UserId::ADMINISTRATORS {
-            self.set_grant(overlay, on, owner, Line { rights: Rights::FULL_CONTROL, owns: true });
+            self.set_grant(overlay, on, owner, Grant { rights: Rights::FULL_CONTROL, owns: true });
         }
         Ok(Done::Changed)
     }

@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::State;
 use crate::codec;
-use crate::record::{Key, KeyHash, Line, Member, On};
+use crate::record::{Grant, Key, KeyHash, Member, On};
 
 /// The key prefixes. They must never change.
 const MEMBER: u8 = 0x60;
@@ -128,9 +128,9 @@ impl State {
     }
 
     /// Stores a grant. An empty grant is deleted.
-    pub(super) fn set_grant(&mut self, overlay: &mut Overlay<'_>, on: On, member: UserId, line: Line) {
+    pub(super) fn set_grant(&mut self, overlay: &mut Overlay<'_>, on: On, member: UserId, line: Grant) {
         let place = key(GRANT, &[on.0.to_be_bytes(), member.0.to_be_bytes()].concat());
-        if line == Line::default() {
+        if line == Grant::default() {
             overlay.delete(Family::State, place);
             self.lines.remove(&(on, member));
         } else {

@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_number_of_answers_tells_how_the_commit_ended() {
+    fn the_number_of_responses_shows_how_the_commit_ended() {
         let table = [
             (0, 1305, Verdict::RolledBack),
             (2, 1062, Verdict::Taken),

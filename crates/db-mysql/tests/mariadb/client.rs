@@ -11,7 +11,7 @@ use handfast_db::{
     Time, Value,
 };
 use handfast_db_mysql::{LentConn, Mysql, MysqlBranch, MysqlStatementError};
-use handfast_protocol::{Ask, GlobalId, Outcome, Resource, Told};
+use handfast_protocol::{GlobalId, Outcome, Resource, ResourceRequest, ResourceResponse};
 use handfast_temp_mariadb::MariadbServer;
 use mysql_async::params;
 use mysql_async::prelude::Queryable;
@@ -86,7 +86,10 @@ async fn p11_the_row_commits_with_the_work_or_not_at_all() {
     branch.exec_drop("delete from booking", ()).await.unwrap();
     let last = finish(branch, 3).await;
     let driver = Mysql.driver(&world.resource, &secrets());
-    assert_eq!(driver.call(Ask::Fence { id: id(3) }).await, Ok(Told::Fenced(Outcome::RolledBack)));
+    assert_eq!(
+        driver.call(ResourceRequest::Fence { id: id(3) }).await,
+        Ok(ResourceResponse::Fenced(Outcome::RolledBack))
+    );
     assert!(matches!(last.commit().await, Decision::Fenced));
     assert_eq!(world.bookings().await, "1\t9.90\ta");
 }

@@ -3,7 +3,7 @@
 use handfast_db::conformance::{self, Client};
 use handfast_db::{Database, Target};
 use handfast_db_mysql::Mysql;
-use handfast_protocol::{Ask, CallFailed, GlobalId, Outcome, ResourceKind, Told};
+use handfast_protocol::{CallFailed, GlobalId, Outcome, ResourceKind, ResourceRequest, ResourceResponse};
 use handfast_temp_mariadb::MariadbServer;
 
 use crate::world::{IDENTITY, MysqlClient, add, secrets};
@@ -39,13 +39,13 @@ async fn p49_a_server_that_does_not_flush_gives_no_outcome() {
     for setting in ["sync_binlog = 0", "innodb_flush_log_at_trx_commit = 2", "read_only = 1"] {
         let (name, _) = setting.split_once(' ').unwrap();
         client.run(&format!("SET GLOBAL {setting}")).await;
-        let response = driver.call(Ask::Fence { id }).await;
+        let response = driver.call(ResourceRequest::Fence { id }).await;
         assert!(matches!(response, Err(CallFailed::Refused { .. })), "{setting}: {response:?}");
         assert!(findings().await.iter().any(|finding| finding.contains(name)), "{:?}", findings().await);
         client.run(&format!("SET GLOBAL {name} = {}", u8::from(name != "read_only"))).await;
     }
     assert_eq!(client.rows().await, []);
-    assert_eq!(driver.call(Ask::Fence { id }).await, Ok(Told::Fenced(Outcome::RolledBack)));
+    assert_eq!(driver.call(ResourceRequest::Fence { id }).await, Ok(ResourceResponse::Fenced(Outcome::RolledBack)));
 }
 
 #[tokio::test]

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn p22_a_statement_that_no_message_passes_is_told_from_a_value_that_does_not_fit() {
+    fn p22_a_statement_error_is_distinguished_from_a_value_that_does_not_fit() {
         use StatementStage::{End, Ran, RanFromBefore, RanWithoutValues, Read};
         let table = [
             // Code, routine, whether the error arose in a function or a value, stage.

@@ -93,10 +93,10 @@ mod tests {
                 theirs.write_all(piece).await.unwrap();
                 tokio::task::yield_now().await;
             }
-            let mut answer = vec![0; 5];
-            let length = theirs.read(&mut answer).await.unwrap();
-            answer.truncate(length);
-            answer
+            let mut response = vec![0; 5];
+            let length = theirs.read(&mut response).await.unwrap();
+            response.truncate(length);
+            response
         });
         let connected =
             Config::new().user("app").password("s3cret").connect_raw(CleartextGuard::new(ours), NoTls).await;
@@ -107,11 +107,11 @@ mod tests {
 
     #[tokio::test]
     async fn s13_a_cleartext_password_request_gets_no_response() {
-        let (answer, cause) = answer_to(&CLEARTEXT_REQUEST).await;
-        assert_eq!(answer, b"");
+        let (response, cause) = answer_to(&CLEARTEXT_REQUEST).await;
+        assert_eq!(response, b"");
         assert!(cause.starts_with("the server requests a cleartext password"), "{cause}");
         // AuthenticationMD5Password with its salt: the client answers with a hash, and not with the password.
-        let (answer, _) = answer_to(b"R\0\0\0\x0c\0\0\0\x05salt").await;
-        assert_eq!(answer[0], b'p');
+        let (response, _) = answer_to(b"R\0\0\0\x0c\0\0\0\x05salt").await;
+        assert_eq!(response[0], b'p');
     }
 }

@@ -317,6 +317,6 @@ fn prepare(stream: &TcpStream, config: &Config) {
 async fn takes_writes(client: &Client) -> Result<bool, Error> {
     let answers = client.simple_query("SHOW transaction_read_only").await?;
     let is_off =
-        |answer: &SimpleQueryMessage| matches!(answer, SimpleQueryMessage::Row(row) if row.get(0) == Some("off"));
+        |response: &SimpleQueryMessage| matches!(response, SimpleQueryMessage::Row(row) if row.get(0) == Some("off"));
     Ok(answers.iter().any(is_off))
 }

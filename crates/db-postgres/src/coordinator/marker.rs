@@ -5,7 +5,7 @@
 use async_trait::async_trait;
 use handfast_db::{Driver, Secrets, Sessions};
 use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, ROLLED_BACK};
-use handfast_protocol::{Ask, CallFailed, GlobalId, Outcome, Resource, Told};
+use handfast_protocol::{CallFailed, GlobalId, Outcome, Resource, ResourceRequest, ResourceResponse};
 use tokio_postgres::types::Type;
 
 use super::failure::Failure;
@@ -27,47 +27,47 @@ impl PostgresMarker {
         PostgresMarker { resource: resource.clone(), sessions, instance_lock }
     }
 
-    async fn answer(&self, request: Ask) -> Result<Told, Failure> {
+    async fn respond(&self, request: ResourceRequest) -> Result<ResourceResponse, Failure> {
         let unsupported = |request| Err(Failure::Unsupported { kind: self.resource.kind, request });
         match request {
-            Ask::Attach { identity, adopt } => {
+            ResourceRequest::Attach { identity, adopt } => {
                 let mut lease = self.sessions.take().await?;
                 let verdict = self.instance_lock.attach(&mut lease.session, identity, adopt).await?;
                 lease.give_back();
                 Ok(verdict.response(None))
             }
-            Ask::Fence { id } => {
+            ResourceRequest::Fence { id } => {
                 let lease = self.sessions.take().await?;
                 let outcome = fence(&lease.session, &self.resource, id).await?;
                 lease.give_back();
-                Ok(Told::Fenced(outcome))
+                Ok(ResourceResponse::Fenced(outcome))
             }
-            Ask::ClearMarkers { from, through } => {
+            ResourceRequest::ClearMarkers { from, through } => {
                 let lease = self.sessions.take().await?;
                 clear_markers(&lease.session, &self.resource, from, through).await?;
                 lease.give_back();
-                Ok(Told::Done)
+                Ok(ResourceResponse::Done)
             }
             // A last resource has no prepared branches. The query lets the scan serve as a health check.
-            Ask::Scan { .. } => {
+            ResourceRequest::Scan { .. } => {
                 let lease = self.sessions.take().await?;
                 lease.session.check_resource(&self.resource).await?;
                 lease.give_back();
                 self.sessions.check_login().await?;
-                Ok(Told::Scanned(Vec::new()))
+                Ok(ResourceResponse::Scanned(Vec::new()))
             }
-            Ask::Prepare { .. } => unsupported("prepare"),
-            Ask::Commit { .. } => unsupported("commit of a prepared branch"),
-            Ask::Rollback { .. } => unsupported("rollback of a prepared branch"),
-            Ask::Forget { .. } => unsupported("forget"),
+            ResourceRequest::Prepare { .. } => unsupported("prepare"),
+            ResourceRequest::Commit { .. } => unsupported("commit of a prepared branch"),
+            ResourceRequest::Rollback { .. } => unsupported("rollback of a prepared branch"),
+            ResourceRequest::Forget { .. } => unsupported("forget"),
         }
     }
 }
 
 #[async_trait]
 impl Driver for PostgresMarker {
-    async fn call(&self, request: Ask) -> Result<Told, CallFailed> {
-        self.sessions.within_time(self.answer(request)).await
+    async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
+        self.sessions.within_time(self.respond(request)).await
     }
 }
 

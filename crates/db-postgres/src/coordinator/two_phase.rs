@@ -10,8 +10,8 @@ use handfast_db::limits::SCAN_BRANCHES;
 use handfast_db::{AttachVerdict, Driver, Secrets, Sessions};
 use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, ROLLED_BACK};
 use handfast_protocol::{
-    Ask, CallFailed, CoordinatorId, GlobalId, Heuristic, Incarnation, Outcome, PreparedName, Resource, ResourceName,
-    Told, Xid,
+    CallFailed, CoordinatorId, GlobalId, Heuristic, Incarnation, Outcome, PreparedName, Resource, ResourceName,
+    ResourceRequest, ResourceResponse, Xid,
 };
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
@@ -35,36 +35,38 @@ impl PostgresTwoPhase {
         PostgresTwoPhase { resource: resource.clone(), sessions, instance_lock }
     }
 
-    async fn answer(&self, request: Ask) -> Result<Told, Failure> {
+    async fn respond(&self, request: ResourceRequest) -> Result<ResourceResponse, Failure> {
         match request {
-            Ask::Attach { identity, adopt } => {
+            ResourceRequest::Attach { identity, adopt } => {
                 let mut lease = self.sessions.take().await?;
                 let slots = slots(&lease.session).await?;
                 let verdict: AttachVerdict = self.instance_lock.attach(&mut lease.session, identity, adopt).await?;
                 lease.give_back();
                 Ok(verdict.response(Some(slots)))
             }
-            Ask::Scan { coordinator } => {
+            ResourceRequest::Scan { coordinator } => {
                 let lease = self.sessions.take().await?;
                 let xids = scan(&lease.session, &self.resource, coordinator).await?;
                 lease.give_back();
-                Ok(Told::Scanned(xids))
+                Ok(ResourceResponse::Scanned(xids))
             }
-            Ask::Commit { xid } => self.finish(xid, Outcome::Committed).await,
-            Ask::Rollback { xid } => self.finish(xid, Outcome::RolledBack).await,
-            Ask::ClearMarkers { from, through } => {
+            ResourceRequest::Commit { xid } => self.finish(xid, Outcome::Committed).await,
+            ResourceRequest::Rollback { xid } => self.finish(xid, Outcome::RolledBack).await,
+            ResourceRequest::ClearMarkers { from, through } => {
                 let lease = self.sessions.take().await?;
                 clear_markers(&lease.session, &self.resource, from, through).await?;
                 lease.give_back();
-                Ok(Told::Done)
+                Ok(ResourceResponse::Done)
             }
-            Ask::Prepare { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "prepare" }),
-            Ask::Fence { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "fence" }),
-            Ask::Forget { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "forget" }),
+            ResourceRequest::Prepare { .. } => {
+                Err(Failure::Unsupported { kind: self.resource.kind, request: "prepare" })
+            }
+            ResourceRequest::Fence { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "fence" }),
+            ResourceRequest::Forget { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "forget" }),
         }
     }
 
-    async fn finish(&self, xid: Xid, outcome: Outcome) -> Result<Told, Failure> {
+    async fn finish(&self, xid: Xid, outcome: Outcome) -> Result<ResourceResponse, Failure> {
         let name = prepared_name(&xid)?;
         let lease = self.sessions.take().await?;
         let response = finish(&lease.session, &self.resource, &name, outcome).await?;
@@ -75,8 +77,8 @@ impl PostgresTwoPhase {
 
 #[async_trait]
 impl Driver for PostgresTwoPhase {
-    async fn call(&self, request: Ask) -> Result<Told, CallFailed> {
-        self.sessions.within_time(self.answer(request)).await
+    async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
+        self.sessions.within_time(self.respond(request)).await
     }
 }
 
@@ -122,7 +124,7 @@ async fn finish(
     resource: &Resource,
     name: &PreparedName,
     outcome: Outcome,
-) -> Result<Told, Failure> {
+) -> Result<ResourceResponse, Failure> {
     let verb = match outcome {
         Outcome::Committed => "COMMIT",
         Outcome::RolledBack => "ROLLBACK",
@@ -137,7 +139,7 @@ async fn finish(
         session.client.batch_execute("RESET ROLE").await?;
     }
     match ended {
-        Ok(()) => Ok(Told::Done),
+        Ok(()) => Ok(ResourceResponse::Done),
         Err(error) if error.code() == Some(&SqlState::UNDEFINED_OBJECT) => {
             let marker_outcome = marker_outcome(session, resource, name.id).await?;
             Ok(verdict(outcome, marker_outcome))
@@ -177,18 +179,18 @@ async fn marker_outcome(session: &Session, resource: &Resource, id: GlobalId) ->
 
 /// Compares the intended outcome with the marker row (P7). A row proves the commit that inserted it; a missing row
 /// proves nothing by itself.
-fn verdict(wanted: Outcome, marker_outcome: Option<Outcome>) -> Told {
+fn verdict(wanted: Outcome, marker_outcome: Option<Outcome>) -> ResourceResponse {
     match (wanted, marker_outcome) {
         // The branch committed earlier, and the response was lost.
-        (Outcome::Committed, Some(Outcome::Committed)) => Told::Done,
+        (Outcome::Committed, Some(Outcome::Committed)) => ResourceResponse::Done,
         // The branch was rolled back externally, because only a rollback removes both the branch and its marker row.
-        (Outcome::Committed, None) => Told::Heuristic(Heuristic::Hazard),
+        (Outcome::Committed, None) => ResourceResponse::Heuristic(Heuristic::Hazard),
         // Another row has the key that the branch would have inserted, so the branch cannot have committed.
-        (Outcome::Committed, Some(Outcome::RolledBack)) => Told::Heuristic(Heuristic::Rollback),
+        (Outcome::Committed, Some(Outcome::RolledBack)) => ResourceResponse::Heuristic(Heuristic::Rollback),
         // The branch was never prepared, or was already rolled back by the coordinator or manually.
-        (Outcome::RolledBack, None | Some(Outcome::RolledBack)) => Told::Done,
+        (Outcome::RolledBack, None | Some(Outcome::RolledBack)) => ResourceResponse::Done,
         // A branch that should have rolled back was committed manually.
-        (Outcome::RolledBack, Some(Outcome::Committed)) => Told::Heuristic(Heuristic::Commit),
+        (Outcome::RolledBack, Some(Outcome::Committed)) => ResourceResponse::Heuristic(Heuristic::Commit),
     }
 }
 

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn postgres_is_told_the_types_of_literals() {
+    fn postgres_receives_the_types_of_literals() {
         let text = "insert into t values (:a, :a * 2, :b || 'x', :b, f(:a))";
         let literals = [Literal::Numeric, Literal::Quoted];
         let forms = [

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use handfast_db::limits::{CALL_TIMEOUT, CLEAR_ROWS};
 use handfast_db::{AttachVerdict, AttachmentRecord, CallError, Driver, attachment_record, incarnation_text};
 use handfast_protocol::marker::{COMMITTED, COORDINATOR_TABLE, OUTCOME_TABLE, ROLLED_BACK};
-use handfast_protocol::{Ask, CallFailed, GlobalId, Identity, Outcome, Resource, Told};
+use handfast_protocol::{CallFailed, GlobalId, Identity, Outcome, Resource, ResourceRequest, ResourceResponse};
 use rusqlite::{Connection, OptionalExtension, TransactionBehavior, params};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
@@ -29,29 +29,34 @@ impl SqliteMarker {
         SqliteMarker { resource: Arc::new(resource.clone()), file: Arc::new(Mutex::new(None)) }
     }
 
-    async fn answer(&self, request: Ask) -> Result<Told, Failure> {
+    async fn respond(&self, request: ResourceRequest) -> Result<ResourceResponse, Failure> {
         let unsupported = |request| Err(Failure::Unsupported { kind: self.resource.kind, request });
         match request {
-            Ask::Attach { identity, adopt } => {
+            ResourceRequest::Attach { identity, adopt } => {
                 self.work(move |file, resource| attach(file, resource, identity, adopt)).await
             }
-            Ask::Fence { id } => self.work(move |file, _| fence(file, id)).await,
-            Ask::ClearMarkers { from, through } => self.work(move |file, _| clear_markers(file, from, through)).await,
-            // A last resource has no prepared branches. The query lets the scan serve as a health check.
-            Ask::Scan { .. } => {
-                self.work(|file, resource| file.check_resource(resource).map(|()| Told::Scanned(Vec::new()))).await
+            ResourceRequest::Fence { id } => self.work(move |file, _| fence(file, id)).await,
+            ResourceRequest::ClearMarkers { from, through } => {
+                self.work(move |file, _| clear_markers(file, from, through)).await
             }
-            Ask::Prepare { .. } => unsupported("prepare"),
-            Ask::Commit { .. } => unsupported("commit of a prepared branch"),
-            Ask::Rollback { .. } => unsupported("rollback of a prepared branch"),
-            Ask::Forget { .. } => unsupported("forget"),
+            // A last resource has no prepared branches. The query lets the scan serve as a health check.
+            ResourceRequest::Scan { .. } => {
+                self.work(|file, resource| {
+                    file.check_resource(resource).map(|()| ResourceResponse::Scanned(Vec::new()))
+                })
+                .await
+            }
+            ResourceRequest::Prepare { .. } => unsupported("prepare"),
+            ResourceRequest::Commit { .. } => unsupported("commit of a prepared branch"),
+            ResourceRequest::Rollback { .. } => unsupported("rollback of a prepared branch"),
+            ResourceRequest::Forget { .. } => unsupported("forget"),
         }
     }
 
     async fn work(
         &self,
-        work: impl FnOnce(&mut DatabaseFile, &Resource) -> Result<Told, Failure> + Send + 'static,
-    ) -> Result<Told, Failure> {
+        work: impl FnOnce(&mut DatabaseFile, &Resource) -> Result<ResourceResponse, Failure> + Send + 'static,
+    ) -> Result<ResourceResponse, Failure> {
         let mut held = Arc::clone(&self.file).lock_owned().await;
         let resource = Arc::clone(&self.resource);
         let answered = spawn_blocking(move || {
@@ -76,14 +81,19 @@ impl SqliteMarker {
 
 #[async_trait]
 impl Driver for SqliteMarker {
-    async fn call(&self, request: Ask) -> Result<Told, CallFailed> {
-        let answer = timeout(CALL_TIMEOUT, self.answer(request)).await.unwrap_or(Err(Failure::TimedOut));
-        answer.map_err(|failure| failure.at(&self.resource))
+    async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
+        let reply = timeout(CALL_TIMEOUT, self.respond(request)).await.unwrap_or(Err(Failure::TimedOut));
+        reply.map_err(|failure| failure.at(&self.resource))
     }
 }
 
 /// Compares and advances the coordinator's row in one transaction (P3).
-fn attach(file: &mut DatabaseFile, resource: &Resource, identity: Identity, adopt: bool) -> Result<Told, Failure> {
+fn attach(
+    file: &mut DatabaseFile,
+    resource: &Resource,
+    identity: Identity,
+    adopt: bool,
+) -> Result<ResourceResponse, Failure> {
     // The file was checked when it was opened. Since then a backup may have been restored into it.
     file.check_resource(resource)?;
     let transaction = file.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
@@ -123,21 +133,21 @@ pub fn write_attachment(connection: &Connection, identity: Identity) -> Result<(
 
 /// Returns the outcome of a transaction, and ends the transaction if it is undecided (P12). BUSY at BEGIN or COMMIT is
 /// not an outcome (P15): the call fails, and the coordinator retries.
-fn fence(file: &mut DatabaseFile, id: GlobalId) -> Result<Told, Failure> {
+fn fence(file: &mut DatabaseFile, id: GlobalId) -> Result<ResourceResponse, Failure> {
     let transaction = file.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     let outcome: String = transaction.query_row(FENCE, [id.to_bytes().as_slice()], |row| row.get(0))?;
     // The flush of this commit also makes the row that was read durable.
     transaction.commit()?;
     match outcome.as_str() {
-        COMMITTED => Ok(Told::Fenced(Outcome::Committed)),
-        ROLLED_BACK => Ok(Told::Fenced(Outcome::RolledBack)),
+        COMMITTED => Ok(ResourceResponse::Fenced(Outcome::Committed)),
+        ROLLED_BACK => Ok(ResourceResponse::Fenced(Outcome::RolledBack)),
         _ => Err(Failure::RowUnreadable { table: OUTCOME_TABLE, found: outcome }),
     }
 }
 
 /// Deletes marker rows (P14) in bounded steps. Each step commits on its own, so other writers get their turn, and a call that ran
 /// out of time finds less to do the next time.
-fn clear_markers(file: &mut DatabaseFile, from: GlobalId, through: GlobalId) -> Result<Told, Failure> {
+fn clear_markers(file: &mut DatabaseFile, from: GlobalId, through: GlobalId) -> Result<ResourceResponse, Failure> {
     let began = Instant::now();
     let (first, last) = (from.to_bytes(), through.to_bytes());
     while began.elapsed() < CALL_TIMEOUT {
@@ -145,7 +155,7 @@ fn clear_markers(file: &mut DatabaseFile, from: GlobalId, through: GlobalId) -> 
         let deleted = transaction.execute(CLEAR, params![first.as_slice(), last.as_slice(), CLEAR_ROWS])?;
         transaction.commit()?;
         if deleted < CLEAR_ROWS as usize {
-            return Ok(Told::Done);
+            return Ok(ResourceResponse::Done);
         }
     }
     Err(Failure::TimedOut)

@@ -1,7 +1,8 @@
 //! The conformance cases: one list for last resources, and one for two-phase databases.
 
 use handfast_protocol::{
-    Ask, CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, Outcome, ResourceKind, ResourceName, Told, Xid,
+    CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, Outcome, ResourceKind, ResourceName, ResourceRequest,
+    ResourceResponse, Xid,
 };
 use uuid::Uuid;
 
@@ -54,16 +55,16 @@ impl World<'_> {
         self.id(sequence).branch(self.resource.bqual())
     }
 
-    fn fence(&self, sequence: u64) -> Ask {
-        Ask::Fence { id: self.id(sequence) }
+    fn fence(&self, sequence: u64) -> ResourceRequest {
+        ResourceRequest::Fence { id: self.id(sequence) }
     }
 
-    fn commit(&self, sequence: u64) -> Ask {
-        Ask::Commit { xid: self.xid(sequence) }
+    fn commit(&self, sequence: u64) -> ResourceRequest {
+        ResourceRequest::Commit { xid: self.xid(sequence) }
     }
 
-    fn rollback(&self, sequence: u64) -> Ask {
-        Ask::Rollback { xid: self.xid(sequence) }
+    fn rollback(&self, sequence: u64) -> ResourceRequest {
+        ResourceRequest::Rollback { xid: self.xid(sequence) }
     }
 
     fn written(&self, sequence: u64) -> [Step; 2] {
@@ -72,13 +73,13 @@ impl World<'_> {
 
     /// The cases of P3. The epochs go up from case to case, because each case finds the row of the one before it.
     fn attachment(&self, slots: Option<u32>) -> Vec<Case> {
-        let attached = Told::Attached { slots };
+        let attached = ResourceResponse::Attached { slots };
         let at = |incarnation: u64, epoch: u64| Identity {
             incarnation: Incarnation(self.ours.incarnation.0.wrapping_add(incarnation)),
             epoch: self.ours.epoch + epoch,
             ..self.ours
         };
-        let attach = |identity, adopt| Ask::Attach { identity, adopt };
+        let attach = |identity, adopt| ResourceRequest::Attach { identity, adopt };
         let other_party = Identity { coordinator: CoordinatorId(Uuid::max()), ..self.ours };
         vec![
             Case {
@@ -86,24 +87,24 @@ impl World<'_> {
                 steps: vec![
                     Step::Request(attach(at(0, 1), false), attached.clone()),
                     Step::Request(attach(at(0, 3), false), attached.clone()),
-                    Step::Request(attach(at(0, 2), false), Told::Ahead { found: at(0, 3) }),
+                    Step::Request(attach(at(0, 2), false), ResourceResponse::Ahead { found: at(0, 3) }),
                     Step::Request(attach(at(0, 3), false), attached.clone()),
                 ],
             },
             Case {
                 name: "P3: another incarnation is reported as ahead until the operator adopts the resource",
                 steps: vec![
-                    Step::Request(attach(at(1, 0), false), Told::Ahead { found: at(0, 3) }),
+                    Step::Request(attach(at(1, 0), false), ResourceResponse::Ahead { found: at(0, 3) }),
                     Step::Request(attach(at(1, 0), true), attached.clone()),
                     Step::Request(attach(at(1, 1), false), attached.clone()),
-                    Step::Request(attach(at(0, 4), false), Told::Ahead { found: at(1, 1) }),
+                    Step::Request(attach(at(0, 4), false), ResourceResponse::Ahead { found: at(1, 1) }),
                     Step::Request(attach(at(0, 4), true), attached.clone()),
                 ],
             },
             Case {
                 name: "P3: a coordinator that never attached is unknown until the operator adopts the resource",
                 steps: vec![
-                    Step::Request(attach(other_party, false), Told::UnknownCoordinator),
+                    Step::Request(attach(other_party, false), ResourceResponse::UnknownCoordinator),
                     Step::Request(attach(other_party, true), attached.clone()),
                     Step::Request(attach(other_party, false), attached.clone()),
                     Step::Request(attach(at(0, 5), false), attached),
@@ -115,16 +116,16 @@ impl World<'_> {
     /// Fences (P12), and their effect on a client (P21).
     fn fences(&self) -> Vec<Case> {
         let mut after_commit = self.written(1).to_vec();
-        after_commit.push(Step::Request(self.fence(1), Told::Fenced(Committed)));
+        after_commit.push(Step::Request(self.fence(1), ResourceResponse::Fenced(Committed)));
         after_commit.push(Step::Rows(vec![(self.id(1), Committed)]));
         vec![
             Case { name: "P12: a fence after the commit always reports committed", steps: after_commit },
             Case {
                 name: "P12: a fence before the commit reports rolled back, and the late row conflicts",
                 steps: vec![
-                    Step::Request(self.fence(2), Told::Fenced(RolledBack)),
+                    Step::Request(self.fence(2), ResourceResponse::Fenced(RolledBack)),
                     Step::Write(self.id(2), Written::Conflict),
-                    Step::Request(self.fence(2), Told::Fenced(RolledBack)),
+                    Step::Request(self.fence(2), ResourceResponse::Fenced(RolledBack)),
                     Step::Rows(vec![(self.id(2), RolledBack)]),
                 ],
             },
@@ -135,7 +136,7 @@ impl World<'_> {
                     Step::ConcurrentRequest {
                         request: self.fence(3),
                         client: Committed,
-                        response: Told::Fenced(Committed),
+                        response: ResourceResponse::Fenced(Committed),
                     },
                     Step::Rows(vec![(self.id(3), Committed)]),
                 ],
@@ -147,7 +148,7 @@ impl World<'_> {
                     Step::ConcurrentRequest {
                         request: self.fence(4),
                         client: RolledBack,
-                        response: Told::Fenced(RolledBack),
+                        response: ResourceResponse::Fenced(RolledBack),
                     },
                     Step::Write(self.id(4), Written::Conflict),
                     Step::Rows(vec![(self.id(4), RolledBack)]),
@@ -166,26 +167,26 @@ impl World<'_> {
                 Step::Mark(self.id(6), Written::Failed),
                 Step::End(Committed),
                 Step::Rows(Vec::new()),
-                Step::Request(self.fence(5), Told::Fenced(RolledBack)),
+                Step::Request(self.fence(5), ResourceResponse::Fenced(RolledBack)),
             ],
         }
     }
 
     fn failed_statement(&self) -> Case {
         let mut steps = vec![Step::Write(self.id(5), Written::Done), Step::Fail, Step::End(Committed)];
-        steps.push(Step::Request(self.fence(5), Told::Fenced(Committed)));
+        steps.push(Step::Request(self.fence(5), ResourceResponse::Fenced(Committed)));
         Case { name: "P6: in SQLite, MariaDB and MySQL a statement fails alone, and what is open commits", steps }
     }
 
     fn lost_clients(&self) -> Vec<Case> {
-        let response = Told::Fenced(Committed);
+        let response = ResourceResponse::Fenced(Committed);
         vec![
             Case {
                 name: "P21: a disconnect rolls back the client's open transaction",
                 steps: vec![
                     Step::Write(self.id(7), Written::Done),
                     Step::Leave,
-                    Step::Request(self.fence(7), Told::Fenced(RolledBack)),
+                    Step::Request(self.fence(7), ResourceResponse::Fenced(RolledBack)),
                 ],
             },
             Case {
@@ -207,36 +208,43 @@ impl World<'_> {
         for sequence in [10, 11, 12, 13] {
             steps.extend(self.written(sequence));
         }
-        let clear = Ask::ClearMarkers { from: self.id(11), through: self.id(12) };
-        steps.push(Step::Request(clear, Told::Done));
+        let clear = ResourceRequest::ClearMarkers { from: self.id(11), through: self.id(12) };
+        steps.push(Step::Request(clear, ResourceResponse::Done));
         steps.push(Step::Rows(vec![(self.id(10), Committed), (self.id(13), Committed)]));
         Case { name: "P14: only committed rows within the closed range are deleted", steps }
     }
 
     fn not_a_participant(&self) -> Case {
-        let mut steps = vec![Step::Request(self.fence(20), Told::Fenced(RolledBack))];
+        let mut steps = vec![Step::Request(self.fence(20), ResourceResponse::Fenced(RolledBack))];
         steps.extend(self.written(21));
-        let clear = Ask::ClearMarkers { from: self.id(0), through: self.id(u64::MAX) };
-        steps.push(Step::Request(clear, Told::Done));
+        let clear = ResourceRequest::ClearMarkers { from: self.id(0), through: self.id(u64::MAX) };
+        steps.push(Step::Request(clear, ResourceResponse::Done));
         steps.push(Step::Rows(vec![(self.id(20), RolledBack)]));
-        steps.push(Step::Request(Ask::Scan { coordinator: self.ours.coordinator }, Told::Scanned(Vec::new())));
-        let never =
-            [Ask::Prepare { xid: self.xid(22) }, self.commit(22), self.rollback(22), Ask::Forget { xid: self.xid(22) }];
+        steps.push(Step::Request(
+            ResourceRequest::Scan { coordinator: self.ours.coordinator },
+            ResourceResponse::Scanned(Vec::new()),
+        ));
+        let never = [
+            ResourceRequest::Prepare { xid: self.xid(22) },
+            self.commit(22),
+            self.rollback(22),
+            ResourceRequest::Forget { xid: self.xid(22) },
+        ];
         steps.extend(never.map(Step::Refused));
         Case { name: "P14: rolled-back rows are never cleared; P11: a last resource has no phase two", steps }
     }
 
     fn phase_two(&self) -> Vec<Case> {
-        let scan = Ask::Scan { coordinator: self.ours.coordinator };
+        let scan = ResourceRequest::Scan { coordinator: self.ours.coordinator };
         vec![
             Case {
                 name: "P7: a repeated commit succeeds again",
                 steps: vec![
                     Step::Prepare(self.xid(1)),
-                    Step::Request(scan.clone(), Told::Scanned(vec![self.xid(1)])),
+                    Step::Request(scan.clone(), ResourceResponse::Scanned(vec![self.xid(1)])),
                     Step::Rows(Vec::new()),
-                    Step::Request(self.commit(1), Told::Done),
-                    Step::Request(scan.clone(), Told::Scanned(Vec::new())),
+                    Step::Request(self.commit(1), ResourceResponse::Done),
+                    Step::Request(scan.clone(), ResourceResponse::Scanned(Vec::new())),
                     Step::Rows(vec![(self.id(1), Committed)]),
                 ],
             },
@@ -244,9 +252,9 @@ impl World<'_> {
                 name: "P7: a rollback is done, and an unknown branch is rolled back already",
                 steps: vec![
                     Step::Prepare(self.xid(2)),
-                    Step::Request(self.rollback(2), Told::Done),
-                    Step::Request(self.rollback(3), Told::Done),
-                    Step::Request(scan, Told::Scanned(Vec::new())),
+                    Step::Request(self.rollback(2), ResourceResponse::Done),
+                    Step::Request(self.rollback(3), ResourceResponse::Done),
+                    Step::Request(scan, ResourceResponse::Scanned(Vec::new())),
                     Step::Rows(Vec::new()),
                 ],
             },
@@ -260,8 +268,8 @@ impl World<'_> {
                 steps: vec![
                     Step::Prepare(self.xid(4)),
                     Step::EndByHand(self.xid(4), RolledBack),
-                    Step::Request(self.commit(4), Told::Heuristic(Heuristic::Hazard)),
-                    Step::Request(self.rollback(4), Told::Done),
+                    Step::Request(self.commit(4), ResourceResponse::Heuristic(Heuristic::Hazard)),
+                    Step::Request(self.rollback(4), ResourceResponse::Done),
                 ],
             },
             Case {
@@ -269,15 +277,15 @@ impl World<'_> {
                 steps: vec![
                     Step::Prepare(self.xid(5)),
                     Step::EndByHand(self.xid(5), Committed),
-                    Step::Request(self.rollback(5), Told::Heuristic(Heuristic::Commit)),
-                    Step::Request(self.commit(5), Told::Done),
+                    Step::Request(self.rollback(5), ResourceResponse::Heuristic(Heuristic::Commit)),
+                    Step::Request(self.commit(5), ResourceResponse::Done),
                 ],
             },
         ]
     }
 
     fn failed_prepares(&self) -> Vec<Case> {
-        let scan = Ask::Scan { coordinator: self.ours.coordinator };
+        let scan = ResourceRequest::Scan { coordinator: self.ours.coordinator };
         vec![
             Case {
                 name: "P6: PREPARE of a failed block is no error, and prepares nothing",
@@ -285,9 +293,9 @@ impl World<'_> {
                     Step::Write(self.id(30), Written::Done),
                     Step::Fail,
                     Step::PrepareOpen(self.xid(30), true),
-                    Step::Request(scan.clone(), Told::Scanned(Vec::new())),
-                    Step::Request(self.rollback(30), Told::Done),
-                    Step::Request(self.commit(30), Told::Heuristic(Heuristic::Hazard)),
+                    Step::Request(scan.clone(), ResourceResponse::Scanned(Vec::new())),
+                    Step::Request(self.rollback(30), ResourceResponse::Done),
+                    Step::Request(self.commit(30), ResourceResponse::Heuristic(Heuristic::Hazard)),
                     Step::Rows(Vec::new()),
                 ],
             },
@@ -297,9 +305,9 @@ impl World<'_> {
                     Step::Prepare(self.xid(31)),
                     Step::Write(self.id(32), Written::Done),
                     Step::PrepareOpen(self.xid(31), false),
-                    Step::Request(scan, Told::Scanned(vec![self.xid(31)])),
-                    Step::Request(self.rollback(32), Told::Done),
-                    Step::Request(self.commit(31), Told::Done),
+                    Step::Request(scan, ResourceResponse::Scanned(vec![self.xid(31)])),
+                    Step::Request(self.rollback(32), ResourceResponse::Done),
+                    Step::Request(self.commit(31), ResourceResponse::Done),
                     Step::Rows(vec![(self.id(31), Committed)]),
                 ],
             },
@@ -308,15 +316,15 @@ impl World<'_> {
 
     /// A prepared branch outlives its client and a restart of the server.
     fn standing(&self) -> Vec<Case> {
-        let scan = Ask::Scan { coordinator: self.ours.coordinator };
-        let scanned = |sequence| Told::Scanned(vec![self.xid(sequence)]);
+        let scan = ResourceRequest::Scan { coordinator: self.ours.coordinator };
+        let scanned = |sequence| ResourceResponse::Scanned(vec![self.xid(sequence)]);
         vec![
             Case {
                 name: "P8: a backend completes PREPARE after its client has disconnected",
                 steps: vec![
                     Step::PrepareAndLeave(self.xid(33)),
                     Step::Request(scan.clone(), scanned(33)),
-                    Step::Request(self.rollback(33), Told::Done),
+                    Step::Request(self.rollback(33), ResourceResponse::Done),
                     Step::Rows(Vec::new()),
                 ],
             },
@@ -326,8 +334,8 @@ impl World<'_> {
                     Step::Prepare(self.xid(34)),
                     Step::Write(self.id(35), Written::Done),
                     Step::Restart { then: scan, response: scanned(34) },
-                    Step::Request(self.rollback(35), Told::Done),
-                    Step::Request(self.commit(34), Told::Done),
+                    Step::Request(self.rollback(35), ResourceResponse::Done),
+                    Step::Request(self.commit(34), ResourceResponse::Done),
                     Step::Rows(vec![(self.id(34), Committed)]),
                 ],
             },
@@ -340,7 +348,7 @@ impl World<'_> {
         let older = older.branch(self.resource.bqual());
         let other_party = GlobalId { coordinator: CoordinatorId(Uuid::max()), ..self.id(7) };
         let other_party = other_party.branch(self.resource.bqual());
-        let scan = |coordinator| Ask::Scan { coordinator };
+        let scan = |coordinator| ResourceRequest::Scan { coordinator };
         Case {
             name: "D9: a scan reports our branches of any epoch and incarnation, and touches no others",
             steps: vec![
@@ -349,12 +357,12 @@ impl World<'_> {
                 Step::Prepare(older.clone()),
                 Step::Prepare(other_party.clone()),
                 Step::Prepare(self.xid(8)),
-                Step::Request(scan(self.ours.coordinator), Told::Scanned(vec![older.clone(), self.xid(8)])),
-                Step::Request(scan(CoordinatorId(Uuid::max())), Told::Scanned(vec![other_party.clone()])),
-                Step::Request(scan(CoordinatorId(Uuid::from_u128(1))), Told::Scanned(Vec::new())),
-                Step::Request(Ask::Rollback { xid: older }, Told::Done),
-                Step::Request(self.rollback(8), Told::Done),
-                Step::Request(Ask::Rollback { xid: other_party }, Told::Done),
+                Step::Request(scan(self.ours.coordinator), ResourceResponse::Scanned(vec![older.clone(), self.xid(8)])),
+                Step::Request(scan(CoordinatorId(Uuid::max())), ResourceResponse::Scanned(vec![other_party.clone()])),
+                Step::Request(scan(CoordinatorId(Uuid::from_u128(1))), ResourceResponse::Scanned(Vec::new())),
+                Step::Request(ResourceRequest::Rollback { xid: older }, ResourceResponse::Done),
+                Step::Request(self.rollback(8), ResourceResponse::Done),
+                Step::Request(ResourceRequest::Rollback { xid: other_party }, ResourceResponse::Done),
                 Step::Untouched("of another application"),
                 Step::Untouched("handfast:not-a-gtrid:ledger"),
             ],
@@ -364,11 +372,11 @@ impl World<'_> {
     fn not_a_last_resource(&self) -> Case {
         let foreign = Xid { format_id: 7, ..self.xid(9) };
         let never = [
-            Ask::Prepare { xid: self.xid(9) },
+            ResourceRequest::Prepare { xid: self.xid(9) },
             self.fence(9),
-            Ask::Forget { xid: self.xid(9) },
-            Ask::Commit { xid: foreign.clone() },
-            Ask::Rollback { xid: foreign },
+            ResourceRequest::Forget { xid: self.xid(9) },
+            ResourceRequest::Commit { xid: foreign.clone() },
+            ResourceRequest::Rollback { xid: foreign },
         ];
         Case { name: "a two-phase database refuses unsupported requests", steps: never.map(Step::Refused).to_vec() }
     }

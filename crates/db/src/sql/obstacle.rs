@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn p22_the_words_of_a_statement_tell_that_no_message_passes_it() {
+    fn p22_the_text_of_a_statement_shows_that_it_fails_for_every_message() {
         let table = [
             (Postgres, "copy t (a, b) from /* rows */ STDIN with (format csv);", Some(Stream)),
             (Postgres, "copy (select 1) to stdout", Some(Stream)),

@@ -4,7 +4,8 @@ use async_trait::async_trait;
 use handfast_db::limits::{CALL_TIMEOUT, SCAN_BRANCHES};
 use handfast_db::{CallError, Class, Driver, Secrets};
 use handfast_protocol::{
-    Ask, CallFailed, CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, PrepareVote, Resource, Told, Xid,
+    CallFailed, CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, PrepareVote, Resource, ResourceRequest,
+    ResourceResponse, Xid,
 };
 use handfast_wire::v1::attach_reply::Kind;
 use handfast_wire::{Malformed, v1};
@@ -45,25 +46,25 @@ impl Service {
         connect(&self.resource.name, &self.resource.address, &self.secrets).await
     }
 
-    async fn answer(&self, request: Ask) -> Result<Told, Failure> {
+    async fn respond(&self, request: ResourceRequest) -> Result<ResourceResponse, Failure> {
         let unsupported = |request| Err(Failure::Unsupported { kind: self.resource.kind, request });
         match request {
-            Ask::Attach { identity, adopt } => self.attach(identity, adopt).await,
-            Ask::Scan { coordinator } => self.over(|client| scan(client, coordinator)).await,
-            Ask::Prepare { xid } => self.over(|client| prepare(client, xid)).await,
-            Ask::Commit { xid } => self.over(|client| commit(client, xid)).await,
-            Ask::Rollback { xid } => self.over(|client| rollback(client, xid)).await,
-            Ask::Forget { xid } => self.over(|client| forget(client, xid)).await,
-            Ask::Fence { .. } => unsupported("fence"),
-            Ask::ClearMarkers { .. } => unsupported("clearing of marker rows"),
+            ResourceRequest::Attach { identity, adopt } => self.attach(identity, adopt).await,
+            ResourceRequest::Scan { coordinator } => self.over(|client| scan(client, coordinator)).await,
+            ResourceRequest::Prepare { xid } => self.over(|client| prepare(client, xid)).await,
+            ResourceRequest::Commit { xid } => self.over(|client| commit(client, xid)).await,
+            ResourceRequest::Rollback { xid } => self.over(|client| rollback(client, xid)).await,
+            ResourceRequest::Forget { xid } => self.over(|client| forget(client, xid)).await,
+            ResourceRequest::Fence { .. } => unsupported("fence"),
+            ResourceRequest::ClearMarkers { .. } => unsupported("clearing of marker rows"),
         }
     }
 
     /// Sends a request over a verified connection, and discards the connection if it fails or times out. Otherwise a
     /// peer that vanished would keep it open for about 15 minutes.
-    async fn over<A>(&self, request: impl FnOnce(Client) -> A) -> Result<Told, Failure>
+    async fn over<A>(&self, request: impl FnOnce(Client) -> A) -> Result<ResourceResponse, Failure>
     where
-        A: Future<Output = Result<Told, Failure>>,
+        A: Future<Output = Result<ResourceResponse, Failure>>,
     {
         let (client, made) = self.connected().await?;
         let response = request(client).await;
@@ -75,7 +76,7 @@ impl Service {
     }
 
     /// Attaches the coordinator (P3). Uses a new connection, because the operator may have replaced the service.
-    async fn attach(&self, identity: Identity, adopt: bool) -> Result<Told, Failure> {
+    async fn attach(&self, identity: Identity, adopt: bool) -> Result<ResourceResponse, Failure> {
         let mut link = self.link.lock().await;
         *link = Link { made: link.made + 1, ..Link::default() };
         let mut client = self.connect().await?;
@@ -86,13 +87,13 @@ impl Service {
             Kind::Attached => {
                 link.client = Some(client);
                 link.identity = Some(identity);
-                Ok(Told::Attached { slots: reply.slots })
+                Ok(ResourceResponse::Attached { slots: reply.slots })
             }
-            Kind::UnknownCoordinator => Ok(Told::UnknownCoordinator),
+            Kind::UnknownCoordinator => Ok(ResourceResponse::UnknownCoordinator),
             Kind::Ahead => {
                 let incarnation = Incarnation(reply.found_incarnation);
                 let found = Identity { incarnation, epoch: reply.found_epoch, ..identity };
-                Ok(Told::Ahead { found })
+                Ok(ResourceResponse::Ahead { found })
             }
         }
     }
@@ -134,39 +135,39 @@ impl Service {
 
 #[async_trait]
 impl Driver for Service {
-    async fn call(&self, request: Ask) -> Result<Told, CallFailed> {
-        let answer = timeout(CALL_TIMEOUT, self.answer(request)).await.unwrap_or(Err(Failure::TimedOut));
-        answer.map_err(|failure| failure.at(&self.resource))
+    async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
+        let resp = timeout(CALL_TIMEOUT, self.respond(request)).await.unwrap_or(Err(Failure::TimedOut));
+        resp.map_err(|failure| failure.at(&self.resource))
     }
 }
 
-async fn prepare(mut client: Client, xid: Xid) -> Result<Told, Failure> {
+async fn prepare(mut client: Client, xid: Xid) -> Result<ResourceResponse, Failure> {
     let reply = client.prepare(v1::PrepareRequest { xid: Some((&xid).into()) }).await?.into_inner();
     let vote = v1::PrepareVote::try_from(reply.vote).map_err(|_| Malformed::Vote(reply.vote))?;
     let vote = PrepareVote::try_from(vote)?;
     if vote == PrepareVote::Rollback {
         info!(%xid, reason = reply.reason, "the service voted to roll back");
     }
-    Ok(Told::Voted(vote))
+    Ok(ResourceResponse::Voted(vote))
 }
 
-async fn commit(mut client: Client, xid: Xid) -> Result<Told, Failure> {
+async fn commit(mut client: Client, xid: Xid) -> Result<ResourceResponse, Failure> {
     let reply = client.commit(v1::CommitRequest { xid: Some((&xid).into()) }).await?.into_inner();
     ended(reply.heuristic)
 }
 
-async fn rollback(mut client: Client, xid: Xid) -> Result<Told, Failure> {
+async fn rollback(mut client: Client, xid: Xid) -> Result<ResourceResponse, Failure> {
     let reply = client.rollback(v1::RollbackRequest { xid: Some((&xid).into()) }).await?.into_inner();
     ended(reply.heuristic)
 }
 
-async fn forget(mut client: Client, xid: Xid) -> Result<Told, Failure> {
+async fn forget(mut client: Client, xid: Xid) -> Result<ResourceResponse, Failure> {
     client.forget(v1::ForgetRequest { xid: Some((&xid).into()) }).await?;
-    Ok(Told::Done)
+    Ok(ResourceResponse::Done)
 }
 
 /// Scans page by page (D9). Branches without the coordinator's identity are not reported, even if the service lists them.
-async fn scan(mut client: Client, coordinator: CoordinatorId) -> Result<Told, Failure> {
+async fn scan(mut client: Client, coordinator: CoordinatorId) -> Result<ResourceResponse, Failure> {
     let identity = coordinator.0.as_bytes().to_vec();
     let (mut xids, mut after) = (Vec::new(), None);
     while xids.len() < SCAN_BRANCHES {
@@ -184,12 +185,12 @@ async fn scan(mut client: Client, coordinator: CoordinatorId) -> Result<Told, Fa
             break;
         }
     }
-    Ok(Told::Scanned(xids))
+    Ok(ResourceResponse::Scanned(xids))
 }
 
-fn ended(heuristic: i32) -> Result<Told, Failure> {
+fn ended(heuristic: i32) -> Result<ResourceResponse, Failure> {
     let known = v1::Heuristic::try_from(heuristic).map_err(|_| Failure::UnknownResponse { value: heuristic })?;
-    Ok(Option::<Heuristic>::from(known).map_or(Told::Done, Told::Heuristic))
+    Ok(Option::<Heuristic>::from(known).map_or(ResourceResponse::Done, ResourceResponse::Heuristic))
 }
 
 fn kind(reply: &v1::AttachReply) -> Result<Kind, Failure> {

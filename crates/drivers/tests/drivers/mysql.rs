@@ -32,7 +32,7 @@ async fn check(address: &str, files: &Certificates, cases: &[(&str, &str, &str)]
 }
 
 #[tokio::test]
-async fn each_option_that_asks_for_protection_is_honoured() {
+async fn each_option_that_requires_protection_is_honoured() {
     let files = Certificates::new();
     files.issue("db", "localhost", "ca", 2, "");
     files.issue("till", "till", "ca", 2, "");
@@ -76,7 +76,7 @@ async fn each_option_that_asks_for_protection_is_honoured() {
 }
 
 #[tokio::test]
-async fn a_server_without_tls_is_used_unless_an_option_asks_for_it() {
+async fn a_server_without_tls_is_used_unless_an_option_requires_tls() {
     let files = Certificates::new();
     let without = if std::env::var_os("HANDFAST_MYSQL").is_some() { "--tls-version=" } else { "--skip-ssl" };
     let server = MariadbServer::start(&[without]).unwrap();
@@ -111,9 +111,9 @@ const NONCE: [u8; 32] = [7; 32];
 
 async fn exchange(stream: &mut TcpStream, number: u8, packet: &[u8]) -> std::io::Result<Vec<u8>> {
     stream.write_all(&[&[u8::try_from(packet.len()).unwrap(), 0, 0, number], packet].concat()).await?;
-    let mut answer = vec![0; (stream.read_u32_le().await? & 0xFF_FFFF) as usize];
-    stream.read_exact(&mut answer).await?;
-    Ok(answer)
+    let mut response = vec![0; (stream.read_u32_le().await? & 0xFF_FFFF) as usize];
+    stream.read_exact(&mut response).await?;
+    Ok(response)
 }
 
 /// A server that switches one login to `plugin`, and then sends `more`. Gives its address, and the client's answer to the switch.
@@ -127,9 +127,9 @@ async fn switches_to(plugin: &'static str, more: &'static [u8]) -> (String, toki
             b"\x0a5.5.5-11.8.0-MariaDB\0\x01\0\0\0noncenon\0\xfe\xf7\x2d\x02\0\xff\x81\x15\0\0\0\0\0\0\0\0\0\0\
                          noncenonceno\0mysql_native_password\0";
         exchange(&mut stream, 0, greeting).await.unwrap();
-        let answer = exchange(&mut stream, 2, &[b"\xfe", plugin.as_bytes(), b"\0", &NONCE].concat()).await.unwrap();
+        let response = exchange(&mut stream, 2, &[b"\xfe", plugin.as_bytes(), b"\0", &NONCE].concat()).await.unwrap();
         exchange(&mut stream, 4, more).await.ok();
-        answer
+        response
     });
     (address, server)
 }
@@ -148,7 +148,7 @@ async fn a_login_with_ed25519_signs_the_nonce() {
 
 /// The driver is built without PARSEC, and panics when it has the salt.
 #[tokio::test]
-async fn a_login_at_which_the_driver_panics_is_answered() {
+async fn a_login_at_which_the_driver_panics_gets_a_response() {
     let (address, _server) = switches_to("parsec", b"\x01P\0saltsaltsaltsaltsa").await;
     let refused = drivers().install(MYSQL, ledger(), &address, IDENTITY).await.unwrap_err().to_string();
     assert!(refused.contains("the driver panicked"), "{refused}");

@@ -129,7 +129,7 @@ async fn an_address_with_a_password_is_refused_unread() {
 }
 
 #[tokio::test]
-async fn an_encrypted_connection_that_the_environment_asks_for_is_never_replaced_by_another() {
+async fn encryption_that_the_environment_requires_is_never_downgraded() {
     let server = postgres(&[]);
     let drivers = Drivers::new(secrets(&[("PGSSLMODE", "verify-full")]));
     let error = drivers.install(ResourceKind::PostgresMarker, ledger(), &server.url(), IDENTITY).await.unwrap_err();

@@ -1,7 +1,7 @@
 //! Runs the conformance suite for both PostgreSQL drivers, on a server with unfavourable defaults.
 
 use handfast_drivers::{conformance, driver};
-use handfast_protocol::{Ask, ResourceKind, Told};
+use handfast_protocol::{ResourceKind, ResourceRequest, ResourceResponse};
 
 use crate::postgres_client::PostgresClient;
 use crate::world::{IDENTITY, add, drivers, id, ledger, postgres, secrets};
@@ -52,8 +52,8 @@ async fn p14_a_long_range_is_cleared_whole() {
          FROM generate_series(1, 2501) AS sequence"
     );
     server.psql(&rows).unwrap();
-    let clear = Ask::ClearMarkers { from: id(1), through: id(2500) };
-    assert_eq!(drivers().call(&resource, clear).await, Ok(Told::Done));
+    let clear = ResourceRequest::ClearMarkers { from: id(1), through: id(2500) };
+    assert_eq!(drivers().call(&resource, clear).await, Ok(ResourceResponse::Done));
     let left = "SELECT string_agg(outcome || ' ' || rows, ', ' ORDER BY outcome) \
                 FROM (SELECT outcome, count(*) AS rows FROM handfast_outcome GROUP BY outcome) AS left_over";
     assert_eq!(server.psql(left).unwrap(), "committed 1, rolled_back 2");

@@ -2,21 +2,21 @@
 
 use handfast_drivers::conformance::{Client, Written};
 use handfast_drivers::driver;
-use handfast_protocol::{Ask, CallFailed, Outcome, Resource, ResourceKind, Told};
+use handfast_protocol::{CallFailed, Outcome, Resource, ResourceKind, ResourceRequest, ResourceResponse};
 use handfast_temp_postgres::Options;
 use uuid::Uuid;
 
 use crate::postgres_client::{PostgresClient, connect};
 use crate::world::{ATTACH, add, drivers, fence, id, ledger, postgres, secrets, xid};
 
-fn refusal(answer: Result<Told, CallFailed>) -> String {
-    match answer {
+fn refusal(response: Result<ResourceResponse, CallFailed>) -> String {
+    match response {
         Err(CallFailed::Refused { resource, cause }) if resource == ledger() => cause,
         other => panic!("{other:?}"),
     }
 }
 
-fn wrong(resource: &Resource, found: Option<Uuid>) -> Result<Told, CallFailed> {
+fn wrong(resource: &Resource, found: Option<Uuid>) -> Result<ResourceResponse, CallFailed> {
     Err(CallFailed::WrongResource { resource: ledger(), expected: resource.id, found })
 }
 
@@ -30,11 +30,11 @@ async fn p12_a_fence_result_survives_a_restart() {
     client.run("SET synchronous_commit = off").await;
     assert_eq!(client.write(id(1)).await, Written::Done);
     client.end(Outcome::Committed).await;
-    assert_eq!(drivers.call(&resource, fence(1)).await, Ok(Told::Fenced(Outcome::Committed)));
+    assert_eq!(drivers.call(&resource, fence(1)).await, Ok(ResourceResponse::Fenced(Outcome::Committed)));
     server.restart().unwrap();
     // A new driver has no old connection.
     let drivers = crate::world::drivers();
-    assert_eq!(drivers.call(&resource, fence(1)).await, Ok(Told::Fenced(Outcome::Committed)));
+    assert_eq!(drivers.call(&resource, fence(1)).await, Ok(ResourceResponse::Fenced(Outcome::Committed)));
 }
 
 #[tokio::test]
@@ -42,7 +42,7 @@ async fn a_server_that_is_down_is_unreachable_and_works_again_when_it_is_back() 
     let mut server = postgres(&[]);
     let drivers = drivers();
     let resource = add(&drivers, ResourceKind::PostgresTwoPhase, &server.url()).await;
-    assert_eq!(drivers.call(&resource, ATTACH).await, Ok(Told::Attached { slots: Some(64) }));
+    assert_eq!(drivers.call(&resource, ATTACH).await, Ok(ResourceResponse::Attached { slots: Some(64) }));
     PostgresClient::of(&resource).await.prepare(&xid(1)).await;
     server.kill();
     for _ in 0..3 {
@@ -52,10 +52,10 @@ async fn a_server_that_is_down_is_unreachable_and_works_again_when_it_is_back() 
         }
     }
     server.restart().unwrap();
-    assert_eq!(drivers.call(&resource, ATTACH).await, Ok(Told::Attached { slots: Some(64) }));
-    assert_eq!(drivers.call(&resource, Ask::Commit { xid: xid(1) }).await, Ok(Told::Done));
-    let commit = || drivers.call(&resource, Ask::Commit { xid: xid(1) });
-    let done = Ok(Told::Done);
+    assert_eq!(drivers.call(&resource, ATTACH).await, Ok(ResourceResponse::Attached { slots: Some(64) }));
+    assert_eq!(drivers.call(&resource, ResourceRequest::Commit { xid: xid(1) }).await, Ok(ResourceResponse::Done));
+    let commit = || drivers.call(&resource, ResourceRequest::Commit { xid: xid(1) });
+    let done = Ok(ResourceResponse::Done);
     let at_once = tokio::join!(commit(), commit(), commit(), commit());
     assert_eq!(at_once, (done.clone(), done.clone(), done.clone(), done.clone()));
     server.restart().unwrap();
@@ -89,14 +89,14 @@ async fn p3_a_database_that_is_exchanged_under_an_open_connection_is_noticed() {
     let server = postgres(&[]);
     let resource = add(&drivers(), ResourceKind::PostgresMarker, &server.url()).await;
     let driver = driver(&resource, &secrets(&[]));
-    assert_eq!(driver.call(fence(1)).await, Ok(Told::Fenced(Outcome::RolledBack)));
+    assert_eq!(driver.call(fence(1)).await, Ok(ResourceResponse::Fenced(Outcome::RolledBack)));
     let other = Uuid::from_u128(7);
     server.psql(&format!("UPDATE handfast_resource SET resource_id = '{}'", other)).unwrap();
     for request in [fence(1), ATTACH] {
         assert_eq!(driver.call(request).await, wrong(&resource, Some(other)));
     }
     server.psql(&format!("UPDATE handfast_resource SET resource_id = '{}'", resource.id)).unwrap();
-    assert_eq!(driver.call(fence(1)).await, Ok(Told::Fenced(Outcome::RolledBack)));
+    assert_eq!(driver.call(fence(1)).await, Ok(ResourceResponse::Fenced(Outcome::RolledBack)));
     server.psql("DROP TABLE handfast_outcome").unwrap();
     assert_eq!(driver.call(fence(1)).await, wrong(&resource, None));
 }
@@ -106,7 +106,7 @@ async fn adding_again_keeps_the_resource_id_and_the_rows() {
     let server = postgres(&[]);
     let drivers = drivers();
     let first = add(&drivers, ResourceKind::PostgresMarker, &server.url()).await;
-    assert_eq!(drivers.call(&first, fence(1)).await, Ok(Told::Fenced(Outcome::RolledBack)));
+    assert_eq!(drivers.call(&first, fence(1)).await, Ok(ResourceResponse::Fenced(Outcome::RolledBack)));
     assert_eq!(add(&drivers, ResourceKind::PostgresMarker, &server.url()).await, first);
     assert_eq!(PostgresClient::of(&first).await.rows().await, [(id(1), Outcome::RolledBack)]);
 }
@@ -122,7 +122,7 @@ async fn p12_a_fence_that_times_out_can_be_retried() {
     assert_eq!(driver.call(fence(1)).await, Err(CallFailed::TimedOut { resource: ledger() }));
     assert_eq!(server.psql("SELECT count(*) FROM pg_locks WHERE NOT granted").unwrap(), "0");
     client.end(Outcome::Committed).await;
-    assert_eq!(driver.call(fence(1)).await, Ok(Told::Fenced(Outcome::Committed)));
+    assert_eq!(driver.call(fence(1)).await, Ok(ResourceResponse::Fenced(Outcome::Committed)));
 }
 
 /// A cancelled call must not return its session to the pool.
@@ -134,14 +134,14 @@ async fn a_cancelled_call_closes_its_connection() {
     let client = PostgresClient::of(&resource).await;
     assert_eq!(client.write(id(1)).await, Written::Done);
     tokio::select! {
-        answer = driver.call(fence(1)) => panic!("{answer:?}"),
+        response = driver.call(fence(1)) => panic!("{response:?}"),
         () = client.awaited() => {}
     }
     client.end(Outcome::Committed).await;
     let look = connect(&server.url()).await;
     let left = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'handfast'";
     while look.client.query_one(left, &[]).await.unwrap().get::<_, i64>(0) != 0 {}
-    assert_eq!(driver.call(fence(1)).await, Ok(Told::Fenced(Outcome::Committed)));
+    assert_eq!(driver.call(fence(1)).await, Ok(ResourceResponse::Fenced(Outcome::Committed)));
 }
 
 #[tokio::test]
@@ -180,14 +180,14 @@ async fn a_branch_of_another_role_is_ended_as_that_role_if_it_may_be_taken_on() 
     server.psql("CREATE ROLE app LOGIN; GRANT ALL ON ALL TABLES IN SCHEMA public TO app").unwrap();
     let address = server.url().replace("handfast@", "app@");
     let as_app = Resource { address, ..resource };
-    let text = refusal(drivers.call(&as_app, Ask::Commit { xid: xid(1) }).await);
+    let text = refusal(drivers.call(&as_app, ResourceRequest::Commit { xid: xid(1) }).await);
     assert_eq!(
         text,
         "permission denied to finish prepared transaction (SQLSTATE 42501); Must be superuser or the user that prepared \
          the transaction."
     );
     server.psql("GRANT handfast TO app").unwrap();
-    assert_eq!(drivers.call(&as_app, Ask::Commit { xid: xid(1) }).await, Ok(Told::Done));
+    assert_eq!(drivers.call(&as_app, ResourceRequest::Commit { xid: xid(1) }).await, Ok(ResourceResponse::Done));
     assert_eq!(server.psql("SELECT count(*) FROM handfast_outcome").unwrap(), "1");
 }
 
@@ -214,13 +214,13 @@ async fn a_branch_that_no_standby_has_is_not_committed_also_when_the_server_forg
             while look.client.query_one(waiting, &[]).await.unwrap().get::<_, i64>(0) == 0 {}
         };
         tokio::select! {
-            answer = drivers.call(&resource, Ask::Commit { xid: xid(1) }) => panic!("{answer:?}"),
+            response = drivers.call(&resource, ResourceRequest::Commit { xid: xid(1) }) => panic!("{response:?}"),
             () = waits => {}
         }
     }
     server.set_options(Options::default());
     server.restart().unwrap();
-    assert_eq!(drivers.call(&resource, Ask::Commit { xid: xid(1) }).await, Ok(Told::Done));
+    assert_eq!(drivers.call(&resource, ResourceRequest::Commit { xid: xid(1) }).await, Ok(ResourceResponse::Done));
 }
 
 #[tokio::test]
@@ -232,6 +232,6 @@ async fn nightly_a_branch_that_no_standby_has_is_not_committed_however_long_that
     PostgresClient::of(&resource).await.prepare(&xid(1)).await;
     server.set_options(without_its_standby());
     server.restart().unwrap();
-    let commit = drivers.call(&resource, Ask::Commit { xid: xid(1) }).await;
+    let commit = drivers.call(&resource, ResourceRequest::Commit { xid: xid(1) }).await;
     assert_eq!(commit, Err(CallFailed::TimedOut { resource: ledger() }));
 }

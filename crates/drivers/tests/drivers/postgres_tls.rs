@@ -27,7 +27,7 @@ async fn check(address: &str, files: &Certificates, cases: &[(&str, &str, &str)]
 }
 
 #[tokio::test]
-async fn each_setting_of_libpq_that_asks_for_protection_is_honoured() {
+async fn each_setting_of_libpq_that_requires_protection_is_honoured() {
     let files = Certificates::new();
     files.issue("db", "127.0.0.1", "ca", 2, "");
     files.revocation_list("empty.crl", "ca", &[]);
@@ -149,7 +149,7 @@ async fn certificates_are_accepted_and_refused_as_by_psql() {
 
 /// Linux routes 0.0.0.0 to the test's loopback server, while Handfast treats that address as a remote host.
 #[tokio::test]
-async fn s13_tls_that_is_only_preferred_carries_no_password_in_clear_to_another_machine() {
+async fn s13_tls_that_is_only_preferred_carries_no_password_in_clear_to_another_host() {
     let files = Certificates::new();
     files.serve(&["ca"]);
     files.write("hba", "host all handfast all trust\nhost all app all password\n");

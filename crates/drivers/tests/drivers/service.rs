@@ -3,8 +3,8 @@
 use handfast_drivers::limits::SCAN_PAGE;
 use handfast_drivers::{Finding, Target, driver};
 use handfast_protocol::{
-    Ask, Bqual, CallFailed, CoordinatorId, GlobalId, Heuristic, Identity, PrepareVote, Resource, ResourceKind, Told,
-    Xid,
+    Bqual, CallFailed, CoordinatorId, GlobalId, Heuristic, Identity, PrepareVote, Resource, ResourceKind,
+    ResourceRequest, ResourceResponse, Xid,
 };
 use handfast_wire::v1;
 use tokio::net::TcpSocket;
@@ -14,7 +14,7 @@ use crate::service_double::{Double, Running};
 use crate::world::{ATTACH, IDENTITY, add, drivers, id, ledger, secrets, xid};
 
 const SERVICE: ResourceKind = ResourceKind::Service;
-const ATTACHED: Result<Told, CallFailed> = Ok(Told::Attached { slots: Some(9) });
+const ATTACHED: Result<ResourceResponse, CallFailed> = Ok(ResourceResponse::Attached { slots: Some(9) });
 
 async fn running(double: &Double) -> (Running, Resource) {
     let running = Running::start(double, 0).await;
@@ -30,80 +30,84 @@ async fn every_response_of_a_service_is_reported() {
     let driver = driver(&resource, &secrets(&[]));
     double.memory().votes = [1, 2, 3].into();
     double.memory().heuristics = [0, 1, 2, 3, 4].into();
-    let heuristic = |heuristic| Ok(Told::Heuristic(heuristic));
-    let voted = |vote| Ok(Told::Voted(vote));
+    let heuristic = |heuristic| Ok(ResourceResponse::Heuristic(heuristic));
+    let voted = |vote| Ok(ResourceResponse::Voted(vote));
     let table = [
         (ATTACH, ATTACHED),
-        (Ask::Prepare { xid: xid(1) }, voted(PrepareVote::Commit)),
-        (Ask::Prepare { xid: xid(2) }, voted(PrepareVote::ReadOnly)),
-        (Ask::Prepare { xid: xid(3) }, voted(PrepareVote::Rollback)),
-        (Ask::Scan { coordinator: IDENTITY.coordinator }, Ok(Told::Scanned(vec![xid(1), xid(2), xid(3)]))),
-        (Ask::Commit { xid: xid(1) }, Ok(Told::Done)),
-        (Ask::Commit { xid: xid(1) }, heuristic(Heuristic::Commit)),
-        (Ask::Rollback { xid: xid(2) }, heuristic(Heuristic::Rollback)),
-        (Ask::Rollback { xid: xid(3) }, heuristic(Heuristic::Mixed)),
-        (Ask::Commit { xid: xid(4) }, heuristic(Heuristic::Hazard)),
-        (Ask::Forget { xid: xid(4) }, Ok(Told::Done)),
-        (Ask::Scan { coordinator: IDENTITY.coordinator }, Ok(Told::Scanned(Vec::new()))),
+        (ResourceRequest::Prepare { xid: xid(1) }, voted(PrepareVote::Commit)),
+        (ResourceRequest::Prepare { xid: xid(2) }, voted(PrepareVote::ReadOnly)),
+        (ResourceRequest::Prepare { xid: xid(3) }, voted(PrepareVote::Rollback)),
+        (
+            ResourceRequest::Scan { coordinator: IDENTITY.coordinator },
+            Ok(ResourceResponse::Scanned(vec![xid(1), xid(2), xid(3)])),
+        ),
+        (ResourceRequest::Commit { xid: xid(1) }, Ok(ResourceResponse::Done)),
+        (ResourceRequest::Commit { xid: xid(1) }, heuristic(Heuristic::Commit)),
+        (ResourceRequest::Rollback { xid: xid(2) }, heuristic(Heuristic::Rollback)),
+        (ResourceRequest::Rollback { xid: xid(3) }, heuristic(Heuristic::Mixed)),
+        (ResourceRequest::Commit { xid: xid(4) }, heuristic(Heuristic::Hazard)),
+        (ResourceRequest::Forget { xid: xid(4) }, Ok(ResourceResponse::Done)),
+        (ResourceRequest::Scan { coordinator: IDENTITY.coordinator }, Ok(ResourceResponse::Scanned(Vec::new()))),
     ];
-    for (request, answer) in table {
-        assert_eq!(driver.call(request.clone()).await, answer, "{request:?}");
+    for (request, response) in table {
+        assert_eq!(driver.call(request.clone()).await, response, "{request:?}");
     }
     assert_eq!(double.memory().forgotten, [(&xid(4)).into()]);
     assert_eq!(double.memory().attaches, 2, "once when it was added, once by us");
 }
 
 #[tokio::test]
-async fn answers_that_this_version_does_not_know_are_refused_and_not_taken_for_done() {
+async fn unknown_responses_are_refused_and_not_treated_as_success() {
     let double = Double::with_id(7);
     let (_running, resource) = running(&double).await;
     let driver = driver(&resource, &secrets(&[]));
     assert_eq!(driver.call(ATTACH).await, ATTACHED);
     double.memory().votes = [0, 9].into();
     double.memory().heuristics = [9].into();
-    let prepare = || Ask::Prepare { xid: xid(1) };
-    for request in [prepare(), prepare(), Ask::Commit { xid: xid(1) }, Ask::Fence { id: id(1) }] {
-        let answer = driver.call(request.clone()).await;
-        assert!(matches!(answer, Err(CallFailed::Refused { .. })), "{request:?}: {answer:?}");
+    let prepare = || ResourceRequest::Prepare { xid: xid(1) };
+    for request in [prepare(), prepare(), ResourceRequest::Commit { xid: xid(1) }, ResourceRequest::Fence { id: id(1) }]
+    {
+        let response = driver.call(request.clone()).await;
+        assert!(matches!(response, Err(CallFailed::Refused { .. })), "{request:?}: {response:?}");
     }
 }
 
 /// The service compares the coordinator with its own attachment record (P3), and the driver passes on the result.
 #[tokio::test]
-async fn p3_a_service_that_is_ahead_or_does_not_know_us_is_told() {
+async fn p3_a_service_that_is_ahead_or_does_not_know_the_coordinator_is_reported() {
     let double = Double::with_id(7);
     let (_running, resource) = running(&double).await;
     let driver = driver(&resource, &secrets(&[]));
     let later = Identity { epoch: IDENTITY.epoch + 1, ..IDENTITY };
     let other_party = Identity { coordinator: CoordinatorId(Uuid::max()), ..IDENTITY };
-    let attach = |identity, adopt| Ask::Attach { identity, adopt };
+    let attach = |identity, adopt| ResourceRequest::Attach { identity, adopt };
     let table = [
         (attach(later, false), ATTACHED),
-        (attach(IDENTITY, false), Ok(Told::Ahead { found: later })),
+        (attach(IDENTITY, false), Ok(ResourceResponse::Ahead { found: later })),
         (attach(IDENTITY, true), ATTACHED),
-        (attach(other_party, false), Ok(Told::UnknownCoordinator)),
+        (attach(other_party, false), Ok(ResourceResponse::UnknownCoordinator)),
     ];
-    for (request, answer) in table {
-        assert_eq!(driver.call(request.clone()).await, answer, "{request:?}");
+    for (request, response) in table {
+        assert_eq!(driver.call(request.clone()).await, response, "{request:?}");
     }
-    let unattached = driver.call(Ask::Commit { xid: xid(1) }).await;
+    let unattached = driver.call(ResourceRequest::Commit { xid: xid(1) }).await;
     assert!(matches!(unattached, Err(CallFailed::Refused { .. })), "{unattached:?}");
 }
 
 /// The driver checks the service after every connect, and never replaces a lost connection unseen (P3).
 #[tokio::test]
-async fn p3_a_service_that_comes_back_is_checked_before_it_is_asked() {
+async fn p3_a_service_that_comes_back_is_checked_before_it_is_called() {
     let double = Double::with_id(7);
     let (running, resource) = running(&double).await;
     let driver = driver(&resource, &secrets(&[]));
     assert_eq!(driver.call(ATTACH).await, ATTACHED);
     let port = running.stop().await;
     for _ in 0..2 {
-        let down = driver.call(Ask::Commit { xid: xid(1) }).await;
+        let down = driver.call(ResourceRequest::Commit { xid: xid(1) }).await;
         assert!(matches!(down, Err(CallFailed::Unreachable { .. })), "{down:?}");
     }
     let running = Running::start(&double, port).await;
-    assert_eq!(driver.call(Ask::Commit { xid: xid(1) }).await, Ok(Told::Done));
+    assert_eq!(driver.call(ResourceRequest::Commit { xid: xid(1) }).await, Ok(ResourceResponse::Done));
     assert_eq!(double.memory().attaches, 3, "the new connection was checked");
     running.stop().await;
 
@@ -112,21 +116,21 @@ async fn p3_a_service_that_comes_back_is_checked_before_it_is_asked() {
     let (expected, found) = (resource.id, Some(Uuid::from_u128(8)));
     let wrong = Err(CallFailed::WrongResource { resource: ledger(), expected, found });
     // The first may still meet the dead connection; none may reach the other service's branches.
-    let first = driver.call(Ask::Commit { xid: xid(1) }).await;
+    let first = driver.call(ResourceRequest::Commit { xid: xid(1) }).await;
     assert!(first == wrong || matches!(first, Err(CallFailed::Unreachable { .. })), "{first:?}");
-    assert_eq!(driver.call(Ask::Commit { xid: xid(1) }).await, wrong);
+    assert_eq!(driver.call(ResourceRequest::Commit { xid: xid(1) }).await, wrong);
 }
 
 #[tokio::test]
-async fn a_service_that_falls_silent_is_asked_again_over_a_new_connection() {
+async fn a_call_to_an_unresponsive_service_is_retried_over_a_new_connection() {
     let double = Double::with_id(7);
     let (_running, resource) = running(&double).await;
     let driver = driver(&resource, &secrets(&[]));
     assert_eq!(driver.call(ATTACH).await, ATTACHED);
     double.memory().silent = true;
-    let commit = || Ask::Commit { xid: xid(1) };
+    let commit = || ResourceRequest::Commit { xid: xid(1) };
     assert_eq!(driver.call(commit()).await, Err(CallFailed::TimedOut { resource: ledger() }));
-    assert_eq!(driver.call(commit()).await, Ok(Told::Done));
+    assert_eq!(driver.call(commit()).await, Ok(ResourceResponse::Done));
     assert_eq!(double.memory().attaches, 3);
 }
 
@@ -141,7 +145,10 @@ async fn a_scan_reads_every_page_and_keeps_what_is_ours() {
     let other_party = GlobalId { coordinator: CoordinatorId(Uuid::max()), ..id(1) }.branch(ledger().bqual());
     let foreign = Xid { format_id: 1, bqual: Bqual::new("x").unwrap(), ..xid(1) };
     double.memory().prepared = [&other_party, &foreign].into_iter().chain(&ours).map(v1::Xid::from).collect();
-    assert_eq!(driver.call(Ask::Scan { coordinator: IDENTITY.coordinator }).await, Ok(Told::Scanned(ours)));
+    assert_eq!(
+        driver.call(ResourceRequest::Scan { coordinator: IDENTITY.coordinator }).await,
+        Ok(ResourceResponse::Scanned(ours))
+    );
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use std::fs;
 
 use handfast_drivers::conformance::Client;
 use handfast_drivers::{Finding, Target, conformance, driver};
-use handfast_protocol::{Ask, CallFailed, Identity, Outcome, Resource, ResourceKind, Told};
+use handfast_protocol::{CallFailed, Identity, Outcome, Resource, ResourceKind, ResourceRequest, ResourceResponse};
 use tempfile::TempDir;
 use uuid::Uuid;
 
@@ -23,8 +23,8 @@ async fn added(address: &str) -> Resource {
     drivers().install(SQLITE, ledger(), address, IDENTITY).await.unwrap().resource
 }
 
-fn unreachable(answer: Result<Told, CallFailed>) -> String {
-    match answer {
+fn unreachable(response: Result<ResourceResponse, CallFailed>) -> String {
+    match response {
         Err(CallFailed::Unreachable { resource, cause }) if resource == ledger() => cause,
         other => panic!("{other:?}"),
     }
@@ -68,13 +68,13 @@ async fn p15_a_missing_file_is_unreachable_and_not_created() {
     let address = path(&dir, "ledger.db");
     let resource = added(&address).await;
     let driver = driver(&resource, &secrets(&[]));
-    assert_eq!(driver.call(ATTACH).await, Ok(Told::Attached { slots: None }));
+    assert_eq!(driver.call(ATTACH).await, Ok(ResourceResponse::Attached { slots: None }));
     let away = path(&dir, "away.db");
     fs::rename(&address, &away).unwrap();
     let cause = unreachable(driver.call(fence(1)).await);
     assert!(cause.starts_with(&address) && !fs::exists(&address).unwrap(), "{cause}");
     fs::rename(&away, &address).unwrap();
-    assert_eq!(driver.call(fence(1)).await, Ok(Told::Fenced(Outcome::RolledBack)));
+    assert_eq!(driver.call(fence(1)).await, Ok(ResourceResponse::Fenced(Outcome::RolledBack)));
 }
 
 #[tokio::test]
@@ -83,7 +83,7 @@ async fn p3_a_file_that_was_replaced_is_another_database_even_while_it_is_open()
     let address = path(&dir, "ledger.db");
     let resource = added(&address).await;
     let driver = driver(&resource, &secrets(&[]));
-    assert_eq!(driver.call(fence(1)).await, Ok(Told::Fenced(Outcome::RolledBack)));
+    assert_eq!(driver.call(fence(1)).await, Ok(ResourceResponse::Fenced(Outcome::RolledBack)));
 
     let other_party = added(&path(&dir, "other.db")).await;
     // A restored backup needs this, too: SQLite would read an old log as that of the new file.
@@ -111,7 +111,7 @@ async fn p3_an_id_that_changes_under_the_open_file_is_noticed() {
     let dir = TempDir::new().unwrap();
     let resource = added(&path(&dir, "ledger.db")).await;
     let driver = driver(&resource, &secrets(&[]));
-    assert_eq!(driver.call(fence(1)).await, Ok(Told::Fenced(Outcome::RolledBack)));
+    assert_eq!(driver.call(fence(1)).await, Ok(ResourceResponse::Fenced(Outcome::RolledBack)));
     let other = Uuid::from_u128(7);
     SqliteClient::of(&resource).run(&format!("UPDATE handfast_resource SET resource_id = '{}'", other));
     let wrong = Err(CallFailed::WrongResource { resource: ledger(), expected: resource.id, found: Some(other) });
@@ -131,7 +131,7 @@ async fn p15_busy_can_be_retried() {
     client.run("BEGIN IMMEDIATE");
     assert_eq!(driver.call(fence(1)).await, Err(CallFailed::TimedOut { resource: ledger() }));
     client.run("ROLLBACK");
-    assert_eq!(driver.call(fence(1)).await, Ok(Told::Fenced(Outcome::RolledBack)));
+    assert_eq!(driver.call(fence(1)).await, Ok(ResourceResponse::Fenced(Outcome::RolledBack)));
 }
 
 #[tokio::test]
@@ -142,7 +142,7 @@ async fn p13_the_file_is_in_wal_mode_after_the_first_call() {
     let plain = rusqlite::Connection::open(&address).unwrap();
     plain.execute_batch("PRAGMA journal_mode = DELETE").unwrap();
     drop(plain);
-    assert_eq!(driver(&resource, &secrets(&[])).call(ATTACH).await, Ok(Told::Attached { slots: None }));
+    assert_eq!(driver(&resource, &secrets(&[])).call(ATTACH).await, Ok(ResourceResponse::Attached { slots: None }));
     let mode: String =
         rusqlite::Connection::open(&address).unwrap().query_row("PRAGMA journal_mode", [], |row| row.get(0)).unwrap();
     assert_eq!(mode, "wal");
@@ -223,14 +223,14 @@ async fn p3_adding_a_database_that_is_ahead_notes_it_and_leaves_the_row() {
     let resource = added(&path(&dir, "ledger.db")).await;
     let later = Identity { epoch: IDENTITY.epoch + 1, ..IDENTITY };
     let driver = driver(&resource, &secrets(&[]));
-    let attached = driver.call(Ask::Attach { identity: later, adopt: false }).await;
-    assert_eq!(attached, Ok(Told::Attached { slots: None }));
+    let attached = driver.call(ResourceRequest::Attach { identity: later, adopt: false }).await;
+    assert_eq!(attached, Ok(ResourceResponse::Attached { slots: None }));
     let again = drivers().install(SQLITE, ledger(), &resource.address, IDENTITY).await.unwrap();
     assert_eq!(again.resource, resource);
     let note = "this database was last used by another incarnation or a later epoch of this server; if no other server uses \
          it any more, run: handfast resource adopt ledger";
     assert_eq!(again.notes, [note]);
-    assert_eq!(driver.call(ATTACH).await, Ok(Told::Ahead { found: later }));
+    assert_eq!(driver.call(ATTACH).await, Ok(ResourceResponse::Ahead { found: later }));
 }
 
 /// SQLite itself hands the files over if it runs as root, so the test changes the database's group while they exist.

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use handfast_drivers::{Drivers, Finding, Installed, Secrets, Target};
 use handfast_protocol::{
-    Ask, CoordinatorId, GlobalId, Identity, Incarnation, Resource, ResourceKind, ResourceName, Xid,
+    CoordinatorId, GlobalId, Identity, Incarnation, Resource, ResourceKind, ResourceName, ResourceRequest, Xid,
 };
 use handfast_temp_postgres::{Options, PostgresServer};
 use uuid::Uuid;
@@ -12,7 +12,7 @@ use uuid::Uuid;
 pub const IDENTITY: Identity =
     Identity { coordinator: CoordinatorId(Uuid::from_u128(0xc0)), incarnation: Incarnation(0xabc), epoch: 5 };
 
-pub const ATTACH: Ask = Ask::Attach { identity: IDENTITY, adopt: false };
+pub const ATTACH: ResourceRequest = ResourceRequest::Attach { identity: IDENTITY, adopt: false };
 
 pub fn ledger() -> ResourceName {
     ResourceName::new("ledger").unwrap()
@@ -27,8 +27,8 @@ pub fn xid(sequence: u64) -> Xid {
     id(sequence).branch(ledger().bqual())
 }
 
-pub fn fence(sequence: u64) -> Ask {
-    Ask::Fence { id: id(sequence) }
+pub fn fence(sequence: u64) -> ResourceRequest {
+    ResourceRequest::Fence { id: id(sequence) }
 }
 
 pub fn secrets(variables: &[(&str, &str)]) -> Secrets {

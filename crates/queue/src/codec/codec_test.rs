@@ -20,7 +20,7 @@ use crate::{
 };
 
 fn key(sequence: u64) -> MessageKey {
-    MessageKey { queue: QueueId(3), band: 4, sequence }
+    MessageKey { queue: QueueId(3), priority_level: 4, sequence }
 }
 
 fn id(ordinal: u64) -> MessageId {

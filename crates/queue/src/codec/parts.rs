@@ -58,13 +58,13 @@ pub(super) struct KeyRecord(u32, u8, u64);
 
 impl From<&MessageKey> for KeyRecord {
     fn from(key: &MessageKey) -> KeyRecord {
-        KeyRecord(key.queue.0, key.band, key.sequence)
+        KeyRecord(key.queue.0, key.priority_level, key.sequence)
     }
 }
 
 impl From<KeyRecord> for MessageKey {
-    fn from(KeyRecord(queue, band, sequence): KeyRecord) -> MessageKey {
-        MessageKey { queue: QueueId(queue), band, sequence }
+    fn from(KeyRecord(queue, priority_level, sequence): KeyRecord) -> MessageKey {
+        MessageKey { queue: QueueId(queue), priority_level, sequence }
     }
 }
 

@@ -85,7 +85,7 @@ pub(super) enum RemoteRecord<'a> {
     },
     Confirm {
         queue: u32,
-        band: u8,
+        priority_level: u8,
         through: PlaceRecord,
         #[serde(borrow)]
         refused: Vec<RefusedRecord<'a>>,
@@ -93,7 +93,7 @@ pub(super) enum RemoteRecord<'a> {
     Arrive {
         source: [u8; 16],
         queue: &'a str,
-        band: u8,
+        priority_level: u8,
         leadership: [u8; 16],
         follows: Option<PlaceRecord>,
         written: Option<PlaceRecord>,
@@ -164,9 +164,14 @@ impl<'a> From<&'a RemoteCommand> for RemoteRecord<'a> {
                 };
                 RemoteRecord::Clear { queue: queue.0, clear }
             }
-            RemoteCommand::Confirm { queue, band, through, refused } => {
+            RemoteCommand::Confirm { queue, priority_level, through, refused } => {
                 let refused = refused.iter().map(|refused| refused_record(refused.bundle, &refused.refusal)).collect();
-                RemoteRecord::Confirm { queue: queue.0, band: *band, through: (*through).into(), refused }
+                RemoteRecord::Confirm {
+                    queue: queue.0,
+                    priority_level: *priority_level,
+                    through: (*through).into(),
+                    refused,
+                }
             }
             RemoteCommand::Arrive(delivery) => arrive_record(delivery),
         }
@@ -174,7 +179,7 @@ impl<'a> From<&'a RemoteCommand> for RemoteRecord<'a> {
 }
 
 fn arrive_record(delivery: &Delivery) -> RemoteRecord<'_> {
-    let Delivery { source, queue, band, leadership, follows, written, bundles } = delivery;
+    let Delivery { source, queue, priority_level, leadership, follows, written, bundles } = delivery;
     let bundles = bundles.iter().map(|Bundle { first, last, messages, refused }| BundleRecord {
         first: *first,
         last: *last,
@@ -184,7 +189,7 @@ fn arrive_record(delivery: &Delivery) -> RemoteRecord<'_> {
     RemoteRecord::Arrive {
         source: source.into_bytes(),
         queue: queue.as_str(),
-        band: *band,
+        priority_level: *priority_level,
         leadership: leadership.into_bytes(),
         follows: follows.map(PlaceRecord::from),
         written: written.map(PlaceRecord::from),
@@ -218,13 +223,13 @@ impl RemoteRecord<'_> {
                 };
                 RemoteCommand::Clear { queue: QueueId(queue), clear }
             }
-            RemoteRecord::Confirm { queue, band, through, refused } => RemoteCommand::Confirm {
+            RemoteRecord::Confirm { queue, priority_level, through, refused } => RemoteCommand::Confirm {
                 queue: QueueId(queue),
-                band: priority_level_of(band)?,
+                priority_level: priority_level_of(priority_level)?,
                 through: through.into(),
                 refused: refused.into_iter().map(BundleRefused::from).collect(),
             },
-            RemoteRecord::Arrive { source: manager, queue, band, leadership, follows, written, bundles } => {
+            RemoteRecord::Arrive { source: manager, queue, priority_level, leadership, follows, written, bundles } => {
                 let bundle = |BundleRecord { first, last, messages, refused }: BundleRecord<'_>| {
                     let refused = refused.map(|refused| BundleRefused::from(refused).refusal);
                     Ok(Bundle { first, last, messages: outgoing_messages(messages, source)?, refused })
@@ -232,7 +237,7 @@ impl RemoteRecord<'_> {
                 RemoteCommand::Arrive(Box::new(Delivery {
                     source: Uuid::from_bytes(manager),
                     queue: queue_name(queue)?,
-                    band: priority_level_of(band)?,
+                    priority_level: priority_level_of(priority_level)?,
                     leadership: Uuid::from_bytes(leadership),
                     follows: follows.map(DeliveryPlace::from),
                     written: written.map(DeliveryPlace::from),
@@ -243,8 +248,12 @@ impl RemoteRecord<'_> {
     }
 }
 
-fn priority_level_of(band: u8) -> Result<u8, Unreadable> {
-    if band < 8 { Ok(band) } else { Err(Unreadable::malformed(format_args!("{band} is no band"))) }
+fn priority_level_of(priority_level: u8) -> Result<u8, Unreadable> {
+    if priority_level < 8 {
+        Ok(priority_level)
+    } else {
+        Err(Unreadable::malformed(format_args!("{priority_level} is no band")))
+    }
 }
 
 pub(crate) fn encode_leadership(leadership: Uuid, last_outgoing: u32) -> Bytes {

@@ -13,7 +13,7 @@ use super::in_flight::Continuation;
 use super::limits::RECEIVE_BYTES;
 use super::waiting::Waiter;
 use super::window::WindowEntry;
-use super::{Answer, Manager, Proposal, Received, RequestRefused};
+use super::{Manager, Proposal, Received, RequestRefused, Response};
 use crate::command::RemovalFate;
 use crate::{Done, MessageKey, Refused};
 
@@ -29,12 +29,12 @@ impl Manager {
     ) -> Result<(), StoreError> {
         match self.in_flight.take(proposal) {
             Continuation::Create { request } => {
-                cx.answer(request, result.map(|_| Answer::Done).map_err(RequestRefused::Refused));
+                cx.respond(request, result.map(|_| Response::Done).map_err(RequestRefused::Refused));
             }
             Continuation::SetQueue { request, queue } => {
                 self.dirty_queues.insert(queue);
                 self.recheck_journal(queue);
-                cx.answer(request, result.map(|_| Answer::Done).map_err(RequestRefused::Refused));
+                cx.respond(request, result.map(|_| Response::Done).map_err(RequestRefused::Refused));
             }
             Continuation::Send { request, ids, bodies, staged_charge, expires, capacity, name: _ } => {
                 self.release_capacity(&capacity);
@@ -42,12 +42,12 @@ impl Manager {
                 if expires.is_some() {
                     self.expiry.mark_stale();
                 }
-                cx.answer(request, sent);
+                cx.respond(request, sent);
             }
             Continuation::StageBody { reply } => {
                 if let Some((request, body)) = reply {
-                    let staged = result.map(|_| Answer::Staged { body });
-                    cx.answer(request, staged.map_err(RequestRefused::Refused));
+                    let staged = result.map(|_| Response::Staged { body });
+                    cx.respond(request, staged.map_err(RequestRefused::Refused));
                 }
             }
             // If the part was refused, the commit that references its stage will fail.
@@ -113,19 +113,19 @@ impl Manager {
         ids: Vec<handfast_protocol::MessageId>,
         bodies: &[crate::BodyId],
         staged_charge: usize,
-    ) -> Result<Answer, RequestRefused> {
-        let answer = match result {
+    ) -> Result<Response, RequestRefused> {
+        let response = match result {
             Ok(Done::Sent(keys)) => {
                 self.staged.release(staged_charge);
                 keys.into_iter().for_each(|key| self.arrive(cx, key, WindowEntry::Fresh));
-                return Ok(Answer::Sent { ids, repeated: false });
+                return Ok(Response::Sent { ids, repeated: false });
             }
-            Ok(Done::Repeated(ids)) => Ok(Answer::Sent { ids, repeated: true }),
+            Ok(Done::Repeated(ids)) => Ok(Response::Sent { ids, repeated: true }),
             Ok(other) => unreachable!("a send answers Sent or Repeated, not {other:?}"),
             Err(refused) => Err(RequestRefused::Refused(refused)),
         };
         self.unstage(cx, None, bodies, staged_charge);
-        answer
+        response
     }
 
     /// Completes a receive outside a transaction. If the message was removed in the meantime, the receive returns to
@@ -145,7 +145,7 @@ impl Manager {
             }
             self.close_wait(&waiter);
             self.active.release(RECEIVE_BYTES);
-            cx.answer(waiter.request, Ok(Answer::Received(received)));
+            cx.respond(waiter.request, Ok(Response::Received(received)));
             return;
         }
         self.requeue(cx, received.key);
@@ -159,12 +159,12 @@ impl Manager {
         self.close_wait(&waiter);
         self.active.release(RECEIVE_BYTES);
         let name = received.queue;
-        let answer = match (connected, queue_exists) {
-            (false, _) => Ok(Answer::NoMessage),
+        let response = match (connected, queue_exists) {
+            (false, _) => Ok(Response::NoMessage),
             (true, false) => Err(RequestRefused::QueueNotFound { name }),
             (true, true) => Err(RequestRefused::SharingViolation { name }),
         };
-        cx.answer(waiter.request, answer);
+        cx.respond(waiter.request, response);
     }
 
     fn branch_committed(
@@ -178,12 +178,12 @@ impl Manager {
             Ok(Done::Committed(places)) => {
                 self.branch_done(id);
                 places.into_iter().for_each(|key| self.arrive(cx, key, WindowEntry::Fresh));
-                cx.answer(request, Ok(Answer::Done));
+                cx.respond(request, Ok(Response::Done));
             }
             Ok(other) => unreachable!("a commit answers Committed, not {other:?}"),
             Err(_) => {
                 let xid = self.refused_branch(cx, id);
-                cx.answer(request, Err(RequestRefused::RolledBack { xid, reason: RollbackReason::Conflict }));
+                cx.respond(request, Err(RequestRefused::RolledBack { xid, reason: RollbackReason::Conflict }));
             }
         }
     }
@@ -195,10 +195,10 @@ impl Manager {
         request: RequestId,
         result: Result<Done, Refused>,
     ) {
-        let answer = match result {
+        let response = match result {
             Ok(_) => {
                 self.branch_done(id);
-                Ok(Answer::Voted(PrepareVote::Commit))
+                Ok(Response::Voted(PrepareVote::Commit))
             }
             Err(Refused::DuplicateXid { xid }) => {
                 self.refused_branch(cx, id);
@@ -206,10 +206,10 @@ impl Manager {
             }
             Err(_) => {
                 self.refused_branch(cx, id);
-                Ok(Answer::Voted(PrepareVote::Rollback))
+                Ok(Response::Voted(PrepareVote::Rollback))
             }
         };
-        cx.answer(request, answer);
+        cx.respond(request, response);
     }
 
     /// Rolls back a branch whose command was refused, without counting a failed attempt (P17, P22).
@@ -227,18 +227,18 @@ impl Manager {
         result: Result<Done, Refused>,
         entry: impl Fn() -> WindowEntry,
     ) {
-        let answer = match result {
+        let response = match result {
             Ok(Done::Committed(keys) | Done::RolledBack(keys)) => {
                 self.schedule_expiry_check(cx.now, &keys);
                 keys.into_iter().for_each(|key| self.arrive(cx, key, entry()));
-                Ok(Answer::Done)
+                Ok(Response::Done)
             }
             Ok(other) => unreachable!("phase two answers Committed or RolledBack, not {other:?}"),
             // Another request completed the branch first.
             Err(Refused::UnknownXid { .. }) => Err(RequestRefused::TransactionNotActive { xid }),
             Err(refused) => Err(refused.into()),
         };
-        cx.answer(request, answer);
+        cx.respond(request, response);
     }
 
     fn attempt_counted(
@@ -250,7 +250,7 @@ impl Manager {
     ) {
         self.removal_applied(cx, messages, result);
         if let Some(request) = reply {
-            cx.answer(request, Ok(Answer::Done));
+            cx.respond(request, Ok(Response::Done));
         }
     }
 
@@ -276,11 +276,11 @@ impl Manager {
         messages: &[MessageKey],
         result: Result<Done, Refused>,
     ) {
-        let answer = match result {
+        let response = match result {
             Ok(Done::Committed(places)) => {
                 messages.iter().for_each(|key| self.unlock_removed(key));
                 places.into_iter().for_each(|key| self.arrive(cx, key, WindowEntry::Fresh));
-                Ok(Answer::Done)
+                Ok(Response::Done)
             }
             Ok(other) => unreachable!("a return of dead letters answers Committed, not {other:?}"),
             Err(refused) => {
@@ -288,6 +288,6 @@ impl Manager {
                 Err(refused.into())
             }
         };
-        cx.answer(request, answer);
+        cx.respond(request, response);
     }
 }

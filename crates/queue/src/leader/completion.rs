@@ -9,7 +9,7 @@ use super::in_flight::Continuation;
 use super::limits::RETURN_BATCH;
 use super::locks::Owner;
 use super::timers::Timer;
-use super::{Answer, Manager, RequestRefused};
+use super::{Manager, RequestRefused, Response};
 use crate::{Blame, Command, MessageKey, QueueId};
 
 /// The caller that receives the response to a rollback, if any.
@@ -91,7 +91,7 @@ impl Manager {
             Some(_) | None => {
                 keys.into_iter().for_each(|key| self.requeue(cx, key));
                 if let RespondTo::Caller(request) = to {
-                    cx.answer(request, Ok(Answer::Done));
+                    cx.respond(request, Ok(Response::Done));
                 }
             }
         }
@@ -143,14 +143,14 @@ impl Manager {
         for wait in connection.waits {
             // The other receives have a command in flight, which will consume their messages.
             if self.waiting.get(wait).is_some() {
-                self.end_wait(cx, wait, Ok(Answer::NoMessage));
+                self.end_wait(cx, wait, Ok(Response::NoMessage));
             }
         }
         for (queue, wait) in connection.openers {
             self.time_out_opener(cx, queue, wait);
         }
         for (queue, wait) in connection.senders {
-            self.end_sender(cx, queue, wait, Ok(Answer::Done));
+            self.end_sender(cx, queue, wait, Ok(Response::Done));
         }
         self.capacity.reserved_by(id).into_iter().for_each(|queue| self.cancel_reservation(id, queue));
         let bodies: Vec<_> = connection.bodies.into_iter().collect();

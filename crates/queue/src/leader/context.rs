@@ -3,7 +3,7 @@
 use handfast_protocol::{RequestId, Timestamp};
 use handfast_store::{Store, StoreError};
 
-use super::{Action, Answer, RequestRefused};
+use super::{Action, RequestRefused, Response};
 use crate::Refused;
 use crate::state::State;
 
@@ -16,13 +16,13 @@ pub(super) struct StepContext<'a> {
 }
 
 impl StepContext<'_> {
-    pub fn answer(&mut self, request: RequestId, answer: Result<Answer, RequestRefused>) {
-        self.out.push(Action::Answer { request, answer });
+    pub fn respond(&mut self, request: RequestId, response: Result<Response, RequestRefused>) {
+        self.out.push(Action::Response { request, response });
     }
 }
 
 /// A handler's result: a response, or `None` if a later event responds.
-pub(super) type Reply = Result<Option<Answer>, Stop>;
+pub(super) type Reply = Result<Option<Response>, Stop>;
 
 /// Why a handler stopped early.
 #[derive(Debug)]

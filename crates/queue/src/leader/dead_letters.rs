@@ -10,7 +10,7 @@ use super::purge::occupied_ranges;
 use super::queues::{named, received};
 use super::removals::{Kind, Removal};
 use super::window::Reading;
-use super::{Answer, Manager, RequestRefused};
+use super::{Manager, RequestRefused, Response};
 use crate::command::RemovalFate;
 use crate::state::DeadLetterGroup;
 use crate::{Command, GroupId, MessageKey, QueueId, Refused, StoredMessage};
@@ -21,7 +21,7 @@ impl Manager {
         let status = cx.state.status(cx.store, &key)?;
         let queue = cx.state.queue(key.queue).map_or_else(QueueName::dead_letter, |record| record.name.clone());
         let shown = received(&queue, key, Reading { message, status });
-        Ok(Some(Answer::Peeked(vec![shown])))
+        Ok(Some(Response::Peeked(vec![shown])))
     }
 
     /// Returns the dead letters atomically. They stay locked until the command is applied.
@@ -59,7 +59,7 @@ impl Manager {
             }
         }
         if messages.is_empty() {
-            return Ok(Some(Answer::Done));
+            return Ok(Some(Response::Done));
         }
         for key in &messages {
             self.ready.touch(key.queue, |window| window.forget(key));
@@ -73,13 +73,13 @@ impl Manager {
 }
 
 impl Manager {
-    pub(super) fn list_groups(cx: &StepContext<'_>) -> Answer {
+    pub(super) fn list_groups(cx: &StepContext<'_>) -> Response {
         let (groups, older) = cx.state.groups();
         let named = |(id, group): (GroupId, &DeadLetterGroup)| {
             let rests_in = cx.state.queue(group.rests_in).expect("the letters of a group rest in a queue");
             (id, group.clone(), rests_in.name.clone())
         };
-        Answer::Groups { groups: groups.map(named).collect(), older }
+        Response::Groups { groups: groups.map(named).collect(), older }
     }
 
     pub(super) fn return_group(

@@ -13,7 +13,7 @@ use super::queues::{has_expired, received, scan};
 use super::timers::Timer;
 use super::waiting::{WaitId, Waiter};
 use super::window::{Reading, Window, WindowEntry};
-use super::{Answer, Manager, Received, RequestRefused};
+use super::{Manager, Received, RequestRefused, Response};
 use crate::{Command, Load, MessageKey, QueueId, Status, Work};
 
 /// One search for receivable messages of a queue.
@@ -225,7 +225,7 @@ impl Manager {
                     self.credit_receive(cx, id, key.queue, Load::of(bytes));
                 }
                 self.close_wait(&waiter);
-                cx.answer(waiter.request, Ok(Answer::Received(received)));
+                cx.respond(waiter.request, Ok(Response::Received(received)));
                 self.stage_excess_work(cx, id);
             }
             None => self.receive_autocommit(cx, waiter, received),
@@ -244,7 +244,7 @@ impl Manager {
                 self.ready.insert(received.key, WindowEntry::Unread);
                 self.close_wait(&waiter);
                 self.active.release(RECEIVE_BYTES);
-                cx.answer(waiter.request, Err(refused));
+                cx.respond(waiter.request, Err(refused));
                 return;
             }
         };

@@ -2,7 +2,7 @@
 
 use handfast_protocol::{Caller, ConnectionId, RequestId, Timestamp};
 
-use super::{Answer, Request, RequestRefused};
+use super::{Request, RequestRefused, Response};
 use crate::{Command, Done, MessageKey, Refused};
 
 /// An input to the leader.
@@ -10,7 +10,7 @@ use crate::{Command, Done, MessageKey, Refused};
 pub enum Event {
     Request {
         caller: Caller,
-        ask: Request,
+        request: Request,
     },
     /// A proposed command was applied. Results come back in the order of the proposals.
     Applied {
@@ -36,9 +36,9 @@ pub enum Action {
         proposal: Proposal,
         command: Command,
     },
-    Answer {
+    Response {
         request: RequestId,
-        answer: Result<Answer, RequestRefused>,
+        response: Result<Response, RequestRefused>,
     },
 }
 

@@ -138,6 +138,6 @@ impl Manager {
 
 /// Returns the first position of a journal, whose messages are in the order in which they were received.
 fn first_of(record: &QueueRecord) -> MessageKey {
-    let band = MessageKey::priority_level_of(handfast_protocol::Priority::default());
-    MessageKey { queue: record.id, band, sequence: record.head[usize::from(band)] }
+    let priority_level = MessageKey::priority_level_of(handfast_protocol::Priority::default());
+    MessageKey { queue: record.id, priority_level, sequence: record.head[usize::from(priority_level)] }
 }

@@ -72,7 +72,7 @@ pub use event::{Action, Event, Proposal, Resolved, Space};
 pub use invariants::Leak;
 pub use moves::MoveTarget;
 pub use remotes::{Incoming, IncomingBundle, IncomingMessage, Taken};
-pub use request::{Answer, Deliver, NewBody, NewMessage, QueueLimit, QueueView, Received, Request, RequestRefused};
+pub use request::{Deliver, NewBody, NewMessage, QueueLimit, QueueView, Received, Request, RequestRefused, Response};
 pub use search::{QueueOrder, QueueSearch};
 pub use sizes::Sizes;
 

@@ -97,7 +97,7 @@ impl Manager {
         branch.outgoing_load = outgoing_load.unwrap_or_else(|| std::mem::take(&mut branch.outgoing_load));
         branch.add_send(message);
         self.stage_excess_work(cx, branch_id);
-        Ok(Some(super::Answer::Done))
+        Ok(Some(super::Response::Done))
     }
 
     /// Moves the queue's current messages, or the first `count`, in bounded steps. Each step is one record, so a

@@ -8,7 +8,7 @@ use super::context::StepContext;
 use super::limits::{RECEIVE_BYTES, WAITING_MAX};
 use super::sends::staged_bodies;
 use super::waiting::WaitId;
-use super::{Action, Answer, Manager, NewMessage, RequestRefused};
+use super::{Action, Manager, NewMessage, RequestRefused, Response};
 use crate::QueueId;
 use crate::state::State;
 
@@ -73,7 +73,7 @@ impl Manager {
         }
         let barred = self.waiting.iter().filter(|waiter| !may_receive(waiter.user, waiter.queue));
         for wait in barred.map(|waiter| waiter.id).collect::<Vec<WaitId>>() {
-            self.end_wait(&mut cx, wait, Ok(Answer::NoMessage));
+            self.end_wait(&mut cx, wait, Ok(Response::NoMessage));
         }
         self.finish_step(&mut cx)
     }

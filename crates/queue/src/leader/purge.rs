@@ -13,7 +13,7 @@ use super::locks::Owner;
 use super::queues::named;
 use super::removals::{Kind, Removal};
 use super::window::Window;
-use super::{Answer, Manager, RequestRefused};
+use super::{Manager, RequestRefused, Response};
 use crate::command::RemovalFate;
 use crate::state::State;
 use crate::{Command, Done, MessageKey, QueueId, QueueRecord, Refused};
@@ -142,7 +142,7 @@ impl Manager {
         let first = self.removals.first_mut(queue).expect("the removal that steps is first in line");
         let (kind, fate, left) = (first.kind, first.fate, first.left);
         let Some((from, through)) = first.ranges.front().copied().filter(|_| left > 0) else {
-            let answer = match (kind, first.refused.take()) {
+            let response = match (kind, first.refused.take()) {
                 (Kind::Move, Some(refused)) => Err(refused.into()),
                 (Kind::Move, None) => {
                     let held = match fate {
@@ -151,14 +151,14 @@ impl Manager {
                         }
                         _ => self.locks.count(queue) as u64 + cx.state.in_doubt_on(queue),
                     };
-                    Ok(Answer::Moved { moved: first.removed, held })
+                    Ok(Response::Moved { moved: first.removed, held })
                 }
                 (Kind::Purge, _) => {
-                    Ok(Answer::Purged { removed: first.removed, on_their_way: cx.state.on_the_way(queue) })
+                    Ok(Response::Purged { removed: first.removed, on_their_way: cx.state.in_flight_count(queue) })
                 }
-                (Kind::Delete, _) => Ok(Answer::Done),
+                (Kind::Delete, _) => Ok(Response::Done),
             };
-            self.finish_removal(cx, queue, answer);
+            self.finish_removal(cx, queue, response);
             return;
         };
         // No receive from a queue that is being deleted can commit, so its sweeps skip no message.
@@ -236,16 +236,16 @@ impl Manager {
         self.in_flight.propose(cx.out, command, Continuation::SweepFreed { key, fate });
     }
 
-    fn finish_removal(&mut self, cx: &mut StepContext<'_>, queue: QueueId, answer: Result<Answer, RequestRefused>) {
+    fn finish_removal(&mut self, cx: &mut StepContext<'_>, queue: QueueId, response: Result<Response, RequestRefused>) {
         let done = self.removals.pop(queue);
         self.dirty_queues.insert(queue);
         if done.kind == Kind::Move || done.left == 0 {
             // Searches skipped the messages that the sweep has now left in place.
             self.ready.drop_window(queue);
         }
-        let gone = done.kind == Kind::Delete && answer.is_ok();
+        let gone = done.kind == Kind::Delete && response.is_ok();
         if let Some(request) = done.request {
-            cx.answer(request, answer);
+            cx.respond(request, response);
         }
         if gone {
             self.fail_removals(cx, queue);
@@ -258,7 +258,7 @@ impl Manager {
     fn fail_removals(&mut self, cx: &mut StepContext<'_>, queue: QueueId) {
         while self.removals.first_mut(queue).is_some() {
             if let Some(request) = self.removals.pop(queue).request {
-                cx.answer(request, Err(Refused::QueueGone { queue }.into()));
+                cx.respond(request, Err(Refused::QueueGone { queue }.into()));
             }
         }
     }
@@ -310,17 +310,19 @@ pub(super) fn purge_fate(to_dead_letter: bool) -> RemovalFate {
 
 /// The range of all possible keys in the queue.
 pub(super) fn full_range(queue: QueueId) -> (MessageKey, MessageKey) {
-    let place = |band, sequence| MessageKey { queue, band, sequence };
+    let place = |priority_level, sequence| MessageKey { queue, priority_level, sequence };
     (place(0, 0), place(u8::MAX, u64::MAX))
 }
 
 /// The key ranges of the queue's current messages, one per priority level. Messages that arrive later fall outside
 /// these ranges.
 pub(super) fn occupied_ranges(record: &QueueRecord) -> VecDeque<(MessageKey, MessageKey)> {
-    let place = |band, sequence| MessageKey { queue: record.id, band, sequence };
+    let place = |priority_level, sequence| MessageKey { queue: record.id, priority_level, sequence };
     let levels = (0..).zip(record.head.into_iter().zip(record.next_sequence));
     let occupied = levels.filter(|(_, (head, next))| head < next);
-    occupied.map(|(band, (head, next))| (place(band, head), place(band, next - 1))).collect()
+    occupied
+        .map(|(priority_level, (head, next))| (place(priority_level, head), place(priority_level, next - 1)))
+        .collect()
 }
 
 /// The next key in the same priority level. Ranges never cross levels.

@@ -14,7 +14,7 @@ use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
 use super::limits::{BACK_BATCH, OTHERS_MAX, PEEK_BYTES_MAX, PEEK_MESSAGES_MAX, REFILL_BYTES_MAX};
 use super::window::Reading;
-use super::{Answer, Manager, QueueView, Received, RequestRefused};
+use super::{Manager, QueueView, Received, RequestRefused, Response};
 use crate::state::expiry_of;
 use crate::{Body, BodyId, Command, MessageKey, QueueId, QueueRecord, SettingsInForce, StoredMessage, Tally};
 
@@ -79,10 +79,10 @@ impl Manager {
         Ok(None)
     }
 
-    pub(super) fn list_queues(&self, cx: &StepContext<'_>) -> Answer {
+    pub(super) fn list_queues(&self, cx: &StepContext<'_>) -> Response {
         // An outgoing queue exists as long as its remote, but is listed only while it has messages.
         let is_shown = |record: &&QueueRecord| !record.id.is_outgoing() || record.messages > 0;
-        Answer::Queues(cx.state.queues().filter(is_shown).map(|record| self.view(cx, record)).collect())
+        Response::Queues(cx.state.queues().filter(is_shown).map(|record| self.view(cx, record)).collect())
     }
 
     pub(super) fn show_queue(&self, cx: &StepContext<'_>, name: &QueueName) -> Reply {
@@ -94,7 +94,7 @@ impl Manager {
             Err(refused) => return Err(refused.into()),
         };
         let oldest = cx.state.oldest(cx.store, name)?;
-        Ok(Some(Answer::Queue(Box::new(QueueView { oldest, ..self.view(cx, record) }))))
+        Ok(Some(Response::Queue(Box::new(QueueView { oldest, ..self.view(cx, record) }))))
     }
 
     pub(super) fn view(&self, cx: &StepContext<'_>, record: &QueueRecord) -> QueueView {
@@ -122,10 +122,10 @@ impl Manager {
         }
     }
 
-    pub(super) fn show_producer(cx: &StepContext<'_>, caller: &Caller, producer: ProducerName) -> Answer {
+    pub(super) fn show_producer(cx: &StepContext<'_>, caller: &Caller, producer: ProducerName) -> Response {
         match cx.state.producer(&producer.of(caller.user)) {
-            Some(place) => Answer::Producer(place),
-            None => Answer::UnknownProducer,
+            Some(place) => Response::Producer(place),
+            None => Response::UnknownProducer,
         }
     }
 
@@ -140,7 +140,7 @@ impl Manager {
         size: PageSize,
     ) -> Reply {
         let queue = match named(cx, name) {
-            Err(RequestRefused::PartUnused { .. }) => return Ok(Some(Answer::Peeked(Vec::new()))),
+            Err(RequestRefused::PartUnused { .. }) => return Ok(Some(Response::Peeked(Vec::new()))),
             found => found?.id,
         };
         let size = PageSize { limit: size.limit.min(PEEK_MESSAGES_MAX), ..size };
@@ -162,7 +162,7 @@ impl Manager {
         if page.is_empty() && others >= OTHERS_MAX {
             return Err(RequestRefused::BehindOthers { others }.into());
         }
-        Ok(Some(Answer::Peeked(page)))
+        Ok(Some(Response::Peeked(page)))
     }
 
     /// The page that ends right before `before`.
@@ -170,10 +170,10 @@ impl Manager {
         &self,
         cx: &StepContext<'_>,
         name: &QueueName,
-        (band, sequence): (u8, u64),
+        (priority_level, sequence): (u8, u64),
         size: PageSize,
     ) -> Reply {
-        let mut before = MessageKey { queue: named(cx, name)?.id, band, sequence };
+        let mut before = MessageKey { queue: named(cx, name)?.id, priority_level, sequence };
         let size = PageSize { limit: size.limit.min(PEEK_MESSAGES_MAX), ..size };
         let (mut page, mut bytes) = (Vec::new(), 0);
         while page.len() < size.limit && bytes < PEEK_BYTES_MAX {
@@ -183,7 +183,7 @@ impl Manager {
             self.show(cx, name, found, size, &mut page, &mut bytes)?;
         }
         page.reverse();
-        Ok(Some(Answer::Peeked(page)))
+        Ok(Some(Response::Peeked(page)))
     }
 
     /// Adds the currently receivable messages to the page, and optionally those that transactions hold.
@@ -219,7 +219,7 @@ impl Manager {
     pub(super) fn read_body(cx: &StepContext<'_>, body: BodyId, part: u32) -> Reply {
         let bytes = cx.state.body_part(cx.store, body, part)?;
         let bytes = bytes.ok_or(RequestRefused::BodyNotStaged { body })?;
-        Ok(Some(Answer::BodyPart(bytes)))
+        Ok(Some(Response::BodyPart(bytes)))
     }
 
     /// Whether the message is unlocked and no sweep is about to remove it.
@@ -247,8 +247,8 @@ fn validate_dead_letter_queue(
 }
 
 /// The view of a queue that will be created by its first message.
-fn unused(cx: &StepContext<'_>, name: &QueueName) -> Answer {
-    Answer::Queue(Box::new(QueueView {
+fn unused(cx: &StepContext<'_>, name: &QueueName) -> Response {
+    Response::Queue(Box::new(QueueView {
         name: name.clone(),
         settings: Arc::default(),
         created_at: cx.now,

@@ -16,7 +16,7 @@ use super::limits::{REQUEST_MESSAGES_MAX, RESERVATION_BYTES_MAX, RESERVATION_TTL
 use super::queues::named;
 use super::timers::Timer;
 use super::waiting::WaitId;
-use super::{Answer, Manager, QueueLimit, RequestRefused};
+use super::{Manager, QueueLimit, RequestRefused, Response};
 use crate::{Load, Loads, QueueId, QueueRecord, Refused};
 
 /// A pseudo-queue for the server-wide limit that all queues share. No real queue has this id.
@@ -164,7 +164,7 @@ impl Manager {
     ) -> Reply {
         // An outgoing queue that does not exist yet has no quota.
         if self.opening.contains_key(name) || self.open_outgoing(cx, caller.user, name) {
-            return Ok(Some(Answer::Done));
+            return Ok(Some(Response::Done));
         }
         let record = named(cx, name)?;
         if record.id == QueueId::DEAD_LETTER {
@@ -185,7 +185,7 @@ impl Manager {
         match self.find_capacity(cx, queue, load) {
             Ok(loads) if self.capacity.waiting_on(queue) == 0 => {
                 self.reserve_capacity(cx.now, connection, &loads);
-                return Ok(Some(Answer::Done));
+                return Ok(Some(Response::Done));
             }
             Ok(_) => {}
             Err(refused) if !refused.is_full() || wait.is_zero() => return Err(refused.into()),
@@ -257,7 +257,7 @@ impl Manager {
                 if let Ok(loads) = &found {
                     self.reserve_capacity(cx.now, first.connection, loads);
                 }
-                self.end_sender(cx, queue, first.id, found.map(|_| Answer::Done));
+                self.end_sender(cx, queue, first.id, found.map(|_| Response::Done));
             }
         }
     }
@@ -268,7 +268,7 @@ impl Manager {
         cx: &mut StepContext<'_>,
         queue: QueueId,
         id: WaitId,
-        answer: Result<Answer, RequestRefused>,
+        response: Result<Response, RequestRefused>,
     ) {
         let sender = self.capacity.dequeue_waiter(queue, id).expect("only who stands in line leaves it");
         self.timers.cancel(sender.deadline, Timer::Sender(queue, id));
@@ -277,7 +277,7 @@ impl Manager {
         self.connections.close(sender.connection, |connection| {
             connection.senders.remove(&(queue, id));
         });
-        cx.answer(sender.request, answer);
+        cx.respond(sender.request, response);
     }
 
     /// Ends a wait that timed out because the queue is still full or another sender is ahead.
@@ -290,7 +290,7 @@ impl Manager {
         };
         let refused = self.find_capacity(cx, queue, load).err();
         let refused = refused.or_else(|| [queue, ALL_QUEUES].into_iter().find_map(before_others));
-        self.end_sender(cx, queue, id, refused.map_or(Ok(Answer::Done), Err));
+        self.end_sender(cx, queue, id, refused.map_or(Ok(Response::Done), Err));
     }
 
     /// Refuses all waiting senders of a queue that is being deleted.

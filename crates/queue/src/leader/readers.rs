@@ -11,7 +11,7 @@ use super::limits::{LEASE, WAITING_PER_QUEUE_MAX};
 use super::queues::{named, receivable};
 use super::timers::Timer;
 use super::waiting::WaitId;
-use super::{Answer, Manager, RequestRefused};
+use super::{Manager, RequestRefused, Response};
 use crate::QueueId;
 
 impl Manager {
@@ -26,7 +26,7 @@ impl Manager {
         let Caller { request, connection, user } = *caller;
         if self.exclusive.reader(queue).is_none_or(|reader| reader == connection) {
             self.grant_exclusive(cx, queue, connection, user);
-            return Ok(Some(Answer::Done));
+            return Ok(Some(Response::Done));
         }
         if wait.is_zero() {
             return Err(RequestRefused::SharingViolation { name: name.clone() }.into());
@@ -73,7 +73,7 @@ impl Manager {
         if self.exclusive.reader(queue) == Some(caller.connection) {
             self.release_exclusive(cx, queue);
         }
-        Ok(Some(Answer::Done))
+        Ok(Some(Response::Done))
     }
 
     /// Releases the exclusive lock. The next waiting request acquires it; if there is none, any connection can receive.
@@ -86,7 +86,7 @@ impl Manager {
         if let Some(opener) = self.exclusive.next_opener(queue) {
             self.close_opener(queue, &opener);
             self.grant_exclusive(cx, queue, opener.connection, opener.user);
-            cx.answer(opener.request, Ok(Answer::Done));
+            cx.respond(opener.request, Ok(Response::Done));
         }
     }
 
@@ -101,14 +101,14 @@ impl Manager {
         let opener = self.exclusive.remove_opener(queue, id).expect("the timer of an opener is cancelled when it ends");
         self.close_opener(queue, &opener);
         let refused = sharing_violation(cx, queue);
-        cx.answer(opener.request, Err(refused));
+        cx.respond(opener.request, Err(refused));
     }
 
     /// Releases the exclusive lock of a queue that is being deleted, and refuses the requests waiting for it.
     pub(super) fn end_exclusive(&mut self, cx: &mut StepContext<'_>, queue: QueueId, refused: &RequestRefused) {
         while let Some(opener) = self.exclusive.next_opener(queue) {
             self.close_opener(queue, &opener);
-            cx.answer(opener.request, Err(refused.clone()));
+            cx.respond(opener.request, Err(refused.clone()));
         }
         self.release_exclusive(cx, queue);
     }

@@ -7,7 +7,7 @@ use super::limits::{RECEIVE_BYTES, TRANSACTION_BYTES_MAX};
 use super::locks::Owner;
 use super::queues::{has_expired, named, receivable, received};
 use super::window::Reading;
-use super::{Answer, Manager, RequestRefused};
+use super::{Manager, RequestRefused, Response};
 use crate::{Load, MessageKey};
 
 impl Manager {
@@ -18,7 +18,7 @@ impl Manager {
         caller: &Caller,
         xid: &Xid,
         name: &QueueName,
-        (band, sequence): (u8, u64),
+        (priority_level, sequence): (u8, u64),
     ) -> Reply {
         let (id, branch) = self.branches.active(xid)?;
         if !branch.can_receive() {
@@ -32,7 +32,7 @@ impl Manager {
         if record.settings.closed.to_receives() {
             return Err(RequestRefused::ClosedToReceives { name: name.clone() }.into());
         }
-        let key = MessageKey { queue: record.id, band, sequence };
+        let key = MessageKey { queue: record.id, priority_level, sequence };
         if let Some(xid) = self.holder(cx, &key) {
             return Err(RequestRefused::HeldBy { name: name.clone(), key, xid: xid.clone() }.into());
         }
@@ -56,7 +56,7 @@ impl Manager {
         let status = cx.state.status(cx.store, &key)?;
         let received = received(&record.name, key, Reading { message, status });
         self.stage_excess_work(cx, id);
-        Ok(Some(Answer::Received(Box::new(received))))
+        Ok(Some(Response::Received(Box::new(received))))
     }
 
     /// Returns the transaction that holds the message, either as its receiver or as a sender that awaits a database.

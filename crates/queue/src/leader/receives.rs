@@ -9,7 +9,7 @@ use super::limits::{OVERDUE_RETRY, RECEIVE_BYTES, TRANSACTION_BYTES_MAX};
 use super::queues::receivable;
 use super::timers::Timer;
 use super::waiting::{WaitId, Waiter};
-use super::{Answer, Manager, RequestRefused};
+use super::{Manager, RequestRefused, Response};
 use crate::QueueId;
 
 impl Manager {
@@ -50,7 +50,7 @@ impl Manager {
         if self.waiting.get(id).is_some() {
             let searching = self.ready.get(queue).is_some_and(|window| window.unfinished);
             if wait.is_zero() && !searching {
-                self.end_wait(cx, id, Ok(Answer::NoMessage));
+                self.end_wait(cx, id, Ok(Response::NoMessage));
             } else {
                 self.timers.set(deadline, Timer::Receive(id));
             }
@@ -85,11 +85,16 @@ impl Manager {
     }
 
     /// Ends a wait without a message.
-    pub(super) fn end_wait(&mut self, cx: &mut StepContext<'_>, id: WaitId, answer: Result<Answer, RequestRefused>) {
+    pub(super) fn end_wait(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        id: WaitId,
+        response: Result<Response, RequestRefused>,
+    ) {
         let waiter = self.dequeue_waiter(id);
         self.close_wait(&waiter);
         self.active.release(RECEIVE_BYTES);
-        cx.answer(waiter.request, answer);
+        cx.respond(waiter.request, response);
     }
 
     /// Refuses the waiting receives that `whose` selects, because their queue is closed to them now.
@@ -119,6 +124,6 @@ impl Manager {
             self.dirty_queues.insert(queue);
             return;
         }
-        self.end_wait(cx, id, Ok(Answer::NoMessage));
+        self.end_wait(cx, id, Ok(Response::NoMessage));
     }
 }

@@ -13,7 +13,7 @@ use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
 use super::limits::{DELIVERY_BYTES_MAX, DELIVERY_MESSAGE_BYTES, REMOTE_BUNDLE_BYTES_MAX, REMOTE_BUNDLE_MESSAGES_MAX};
 use super::window::WindowEntry;
-use super::{Answer, Manager, NewBody, RequestRefused, Space};
+use super::{Manager, NewBody, RequestRefused, Response, Space};
 use crate::limits::{INLINE_BODY_BYTES_MAX, REFUSALS_RETAINED, STREAMS_MAX};
 use crate::remote::{Arrived, Bundle, Delivery, Refusal, RemoteCommand};
 use crate::state::State;
@@ -24,7 +24,7 @@ use crate::{Body, BodyId, Command, Done, Load, Loads, More, OutgoingMessage, Que
 pub struct Incoming {
     pub source: Uuid,
     pub queue: QueueName,
-    pub band: u8,
+    pub priority_level: u8,
     pub leadership: Uuid,
     pub follows: Option<DeliveryPlace>,
     pub written: Option<DeliveryPlace>,
@@ -120,14 +120,14 @@ impl Manager {
         incoming: Incoming,
         denied: Option<&Refusal>,
     ) -> Reply {
-        let Incoming { source, queue, band, leadership, follows, written, bundles } = incoming;
+        let Incoming { source, queue, priority_level, leadership, follows, written, bundles } = incoming;
         check_size(&bundles)?;
         self.check_bodies(caller.connection, &bundles)?;
-        let empty = Delivery { source, queue, band, leadership, follows, written, bundles: Vec::new() };
+        let empty = Delivery { source, queue, priority_level, leadership, follows, written, bundles: Vec::new() };
         let ValidatedBundles { bundles, capacity, waits } =
             self.validate_incoming(cx, caller.connection, &empty, bundles, denied);
         if bundles.is_empty() {
-            return Ok(Some(Answer::Taken(Box::new(Taken { waits, ..Taken::default() }))));
+            return Ok(Some(Response::Taken(Box::new(Taken { waits, ..Taken::default() }))));
         }
         self.take_capacity(caller.connection, &capacity);
         let messages = bundles.iter().flat_map(|bundle| &bundle.messages);
@@ -270,13 +270,13 @@ impl Manager {
         (waits, bodies): (Option<String>, Vec<BodyId>),
         result: Result<Done, Refused>,
     ) {
-        let answer = match result {
+        let response = match result {
             Ok(Done::Arrived(arrived)) => {
                 arrived.places.iter().for_each(|key| self.arrive(cx, *key, WindowEntry::Fresh));
                 if !arrived.places.is_empty() {
                     self.expiry.mark_stale();
                 }
-                Ok(Answer::Taken(Box::new(Taken { arrived, waits })))
+                Ok(Response::Taken(Box::new(Taken { arrived, waits })))
             }
             Ok(other) => unreachable!("an arrival answers Arrived, not {other:?}"),
             Err(refused) => {
@@ -284,7 +284,7 @@ impl Manager {
                 Err(refused.into())
             }
         };
-        cx.answer(request, answer);
+        cx.respond(request, response);
     }
 
     /// Enforces the limit on a transaction's sends to one queue of a remote, which are forwarded together.

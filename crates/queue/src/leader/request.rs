@@ -139,7 +139,7 @@ pub enum Request {
         body_bytes: usize,
         held: bool,
     },
-    /// Like `Peek`, for the dead letters that came from these queues (S12). -> [`Answer::Peeked`]
+    /// Like `Peek`, for the dead letters that came from these queues (S12). -> [`Response::Peeked`]
     PeekDeadLettersOf {
         /// The source queues, each with its creation time.
         origins: BTreeMap<QueueName, Timestamp>,
@@ -194,7 +194,7 @@ pub enum Request {
         xid: Xid,
     },
 
-    /// Looks up a dead letter by message id. -> [`Answer::Peeked`]
+    /// Looks up a dead letter by message id. -> [`Response::Peeked`]
     ShowDeadLetter {
         id: MessageId,
     },
@@ -213,7 +213,7 @@ pub enum Request {
     },
 
     /// Delivers messages from another queue manager. `denied` is set if the source may not send to this queue. ->
-    /// [`Answer::Taken`]
+    /// [`Response::Taken`]
     TakeIn {
         incoming: Box<Incoming>,
         denied: Option<Refusal>,
@@ -268,7 +268,7 @@ pub enum NewBody {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum Response {
     Done,
     Queues(Vec<QueueView>),
     /// `all` counts the queues that the user may see, and `found` those that match the search.
@@ -399,7 +399,7 @@ impl RequestRefused {
 
 /// Formats a position for users, as priority and sequence.
 fn place(key: &MessageKey) -> String {
-    format!("{}.{}", Priority::HIGHEST.get().saturating_sub(key.band), key.sequence)
+    format!("{}.{}", Priority::HIGHEST.get().saturating_sub(key.priority_level), key.sequence)
 }
 
 /// The reason why a request was refused. Each variant is final for the request.

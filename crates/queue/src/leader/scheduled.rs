@@ -8,7 +8,7 @@ use super::in_flight::Continuation;
 use super::limits::RETRY_IN_PLACE_MAX;
 use super::queues::{named, receivable};
 use super::window::WindowEntry;
-use super::{Answer, Manager, RequestRefused};
+use super::{Manager, RequestRefused, Response};
 use crate::{Command, Done, MessageKey, QueueId, Refused};
 
 impl Manager {
@@ -29,9 +29,9 @@ impl Manager {
         let place = cx.state.place_of(cx.store, id)?.filter(|key| key.queue == scheduled);
         let (name, not_there) =
             (name.with(QueuePart::Later), |name| Err(RequestRefused::NotWaiting { name, id }.into()));
-        let Some(MessageKey { band, sequence, .. }) = place else { return not_there(name) };
-        match self.receive_at(cx, caller, xid, &name, (band, sequence)) {
-            Ok(_) => Ok(Some(Answer::Done)),
+        let Some(MessageKey { priority_level, sequence, .. }) = place else { return not_there(name) };
+        match self.receive_at(cx, caller, xid, &name, (priority_level, sequence)) {
+            Ok(_) => Ok(Some(Response::Done)),
             Err(Stop::Refused(RequestRefused::NotAt { .. })) => not_there(name),
             Err(stop) => Err(stop),
         }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use handfast_protocol::QueueName;
 
 use super::context::{Reply, StepContext};
-use super::{Answer, Manager, QueueView};
+use super::{Manager, QueueView, Response};
 use crate::QueueId;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -57,7 +57,7 @@ impl Manager {
             let oldest = cx.state.oldest(cx.store, &record.name)?;
             page.push(QueueView { oldest, ..self.view(cx, record) });
         }
-        Ok(Some(Answer::Found { all, found: found.len(), page }))
+        Ok(Some(Response::Found { all, found: found.len(), page }))
     }
 
     fn sort(&self, cx: &StepContext<'_>, order: &QueueOrder, found: &mut [QueueId]) {

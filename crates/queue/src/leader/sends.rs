@@ -19,7 +19,7 @@ use super::limits::{
     REQUEST_ENVELOPES_BYTES_MAX, REQUEST_INLINE_BYTES_MAX, REQUEST_MESSAGES_MAX, TRANSACTION_BYTES_MAX,
 };
 use super::queues::named;
-use super::{Answer, Deliver, Manager, NewBody, NewMessage, RequestRefused, Space, bodies};
+use super::{Deliver, Manager, NewBody, NewMessage, RequestRefused, Response, Space, bodies};
 use crate::digest::Digest;
 use crate::limits::INLINE_BODY_BYTES_MAX;
 use crate::{Body, BodyId, Command, Load, Loads, More, Once, OutgoingMessage, QueueId, QueueRecord, Refused};
@@ -130,7 +130,7 @@ impl Manager {
         connection: ConnectionId,
         xid: &Xid,
         messages: Vec<NewMessage>,
-    ) -> Result<Answer, RequestRefused> {
+    ) -> Result<Response, RequestRefused> {
         let bodies = staged_bodies(&messages);
         let sent = self.add_to_branch(cx, connection, xid, messages);
         if let Err(refused) = &sent {
@@ -147,7 +147,7 @@ impl Manager {
         connection: ConnectionId,
         xid: &Xid,
         messages: Vec<NewMessage>,
-    ) -> Result<Answer, RequestRefused> {
+    ) -> Result<Response, RequestRefused> {
         let (id, branch) = self.branches.active(xid)?;
         let sizes: Vec<usize> = messages.iter().map(entry_bytes).collect();
         let bytes = sizes.iter().sum();
@@ -172,7 +172,7 @@ impl Manager {
         assert_eq!(bytes, outgoing.messages.iter().map(send_bytes).sum::<usize>(), "what is kept is what was charged");
         outgoing.messages.into_iter().for_each(|message| branch.add_send(message));
         self.stage_excess_work(cx, id);
-        Ok(Answer::Sent { ids, repeated: false })
+        Ok(Response::Sent { ids, repeated: false })
     }
 
     fn send_autocommit(
@@ -201,7 +201,7 @@ impl Manager {
             validated => validated?,
         };
         if messages.is_empty() {
-            return Ok(Some(Answer::Sent { ids: Vec::new(), repeated: false }));
+            return Ok(Some(Response::Sent { ids: Vec::new(), repeated: false }));
         }
         let digests =
             if matches!(name, Some(SendName::Idempotent(_))) { digests(&messages) } else { Digests::default() };

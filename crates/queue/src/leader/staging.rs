@@ -9,7 +9,7 @@ use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
 use super::limits::{STAGED_BODY_TTL, UNSTAGE_BATCH};
 use super::timers::Timer;
-use super::{Answer, Manager, RequestRefused, Space};
+use super::{Manager, RequestRefused, Response, Space};
 use crate::limits::BODY_PART_BYTES;
 use crate::{Body, BodyId, Command, StageId};
 
@@ -65,7 +65,7 @@ impl Manager {
         self.timers.set(until, Timer::Body(id));
         self.bodies.insert(id, StagedBody { length, parts: count, tail, staged_charge: charge, until, ..begun });
         self.connections.entry(caller.connection).bodies.insert(id);
-        let Some(last) = parts.len().checked_sub(1) else { return Ok(Some(Answer::Staged { body: id })) };
+        let Some(last) = parts.len().checked_sub(1) else { return Ok(Some(Response::Staged { body: id })) };
         for (index, (bytes, part)) in parts.into_iter().zip(first..).enumerate() {
             let reply = (index == last).then_some((caller.request, id));
             let continuation = Continuation::StageBody { reply };

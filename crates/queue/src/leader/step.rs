@@ -25,7 +25,7 @@ impl Manager {
         let mut cx = StepContext { state, store, now, out };
         self.resume_deletes(&mut cx);
         match event {
-            Event::Request { caller, ask } => self.request(&mut cx, &caller, ask)?,
+            Event::Request { caller, request: req } => self.request(&mut cx, &caller, req)?,
             Event::Applied { proposal, result } => self.applied(&mut cx, proposal, result)?,
             Event::Disconnected { connection } => self.disconnected(&mut cx, connection)?,
             Event::KeepAlive { connection } => self.keep_alive(now, connection),
@@ -57,12 +57,12 @@ impl Manager {
         let openers = self.exclusive.drain_openers().map(|opener| opener.request);
         let senders = self.capacity.drain().map(|sender| sender.request);
         let open = in_flight.into_iter().chain(removals).chain(waiting).chain(openers).chain(senders);
-        let unknown = |request| Action::Answer { request, answer: Err(super::RequestRefused::Unknown) };
+        let unknown = |request| Action::Response { request, response: Err(super::RequestRefused::Unknown) };
         out.extend(open.map(unknown));
     }
 
-    fn request(&mut self, cx: &mut StepContext<'_>, caller: &Caller, ask: Request) -> Result<(), StoreError> {
-        let reply = match ask {
+    fn request(&mut self, cx: &mut StepContext<'_>, caller: &Caller, req: Request) -> Result<(), StoreError> {
+        let reply = match req {
             Request::CreateQueue { name, settings } => self.create_queue(cx, caller, name, settings),
             Request::SetQueue { name, changes } => self.set_queue(cx, caller, &name, changes),
             Request::DeleteQueue { name, discard, journal } => self.delete_queue(cx, caller, &name, discard, journal),
@@ -105,7 +105,7 @@ impl Manager {
             Request::Commit { xid, one_phase } => self.commit(cx, caller, &xid, one_phase),
             Request::Rollback { xid, blame } => self.rollback_requested(cx, caller, &xid, blame),
             Request::Recover { after, limit } => Ok(Some(Manager::recover(cx, after.as_ref(), limit))),
-            Request::Forget { xid: _ } => Ok(Some(super::Answer::Done)),
+            Request::Forget { xid: _ } => Ok(Some(super::Response::Done)),
 
             Request::ShowDeadLetter { id } => Manager::show_dead_letter(cx, id),
             Request::ReturnDeadLetters { ids, to } => self.return_dead_letters(cx, caller, &ids, to),
@@ -117,9 +117,9 @@ impl Manager {
             }
         };
         match reply {
-            Ok(Some(answer)) => cx.answer(caller.request, Ok(answer)),
+            Ok(Some(response)) => cx.respond(caller.request, Ok(response)),
             Ok(None) => {}
-            Err(Stop::Refused(refused)) => cx.answer(caller.request, Err(refused)),
+            Err(Stop::Refused(refused)) => cx.respond(caller.request, Err(refused)),
             Err(Stop::Store(error)) => return Err(error),
         }
         Ok(())

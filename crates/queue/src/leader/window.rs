@@ -228,5 +228,5 @@ fn predecessor(key: MessageKey) -> Option<MessageKey> {
     if key.sequence > 0 {
         return Some(MessageKey { sequence: key.sequence - 1, ..key });
     }
-    (key.band > 0).then(|| MessageKey { band: key.band - 1, sequence: u64::MAX, ..key })
+    (key.priority_level > 0).then(|| MessageKey { priority_level: key.priority_level - 1, sequence: u64::MAX, ..key })
 }

@@ -11,7 +11,7 @@ use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
 use super::limits::{BRANCH_BYTES, RECOVER_MAX};
 use super::timers::Timer;
-use super::{Answer, Manager, RequestRefused, Space};
+use super::{Manager, RequestRefused, Response, Space};
 use crate::{Blame, Command, StageId};
 
 impl Manager {
@@ -48,7 +48,7 @@ impl Manager {
             return Err(RequestRefused::DuplicateXid { xid }.into());
         }
         self.start(xid, caller.user, Some(caller.connection), cx.now.after(timeout))?;
-        Ok(Some(Answer::Done))
+        Ok(Some(Response::Done))
     }
 
     /// XA+ xa_end with TMSUCCESS. A second call changes nothing.
@@ -61,14 +61,14 @@ impl Manager {
                 connection.branches.remove(&id);
             });
         }
-        Ok(Some(Answer::Done))
+        Ok(Some(Response::Done))
     }
 
     /// XA+ xa_prepare. A branch with no work votes read-only and ends. Preparing a prepared branch again returns the
     /// same vote.
     pub(super) fn prepare(&mut self, cx: &mut StepContext<'_>, caller: &Caller, xid: &Xid) -> Reply {
         if cx.state.is_prepared(xid) {
-            return Ok(Some(Answer::Voted(PrepareVote::Commit)));
+            return Ok(Some(Response::Voted(PrepareVote::Commit)));
         }
         let (id, branch) = self.branches.idle(xid)?;
         if branch.is_empty() {
@@ -76,7 +76,7 @@ impl Manager {
             if !is(Mutant::KeepsReadOnly) {
                 self.branch_done(id);
             }
-            return Ok(Some(Answer::Voted(PrepareVote::ReadOnly)));
+            return Ok(Some(Response::Voted(PrepareVote::ReadOnly)));
         }
         if self.space == Space::Low {
             return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }.into());
@@ -110,7 +110,7 @@ impl Manager {
         if branch.is_empty() {
             self.freeze(cx, id, Phase::Deciding);
             self.branch_done(id);
-            return Ok(Some(Answer::Done));
+            return Ok(Some(Response::Done));
         }
         let command = Command::Commit { xid: xid.clone(), work: branch.take_work(), hold: false };
         self.freeze(cx, id, Phase::Deciding);
@@ -145,8 +145,8 @@ impl Manager {
 
     /// XA+ xa_recover: returns a page of the prepared branches in xid order. Branches of Handfast's coordinators are
     /// omitted, because a transaction manager rolls back branches that it does not recognize (P100).
-    pub(super) fn recover(cx: &StepContext<'_>, after: Option<&Xid>, limit: usize) -> Answer {
+    pub(super) fn recover(cx: &StepContext<'_>, after: Option<&Xid>, limit: usize) -> Response {
         let foreign = cx.state.branches_after(after).filter(|xid| xid.format_id != Xid::FORMAT_HANDFAST);
-        Answer::Branches(foreign.take(limit.min(RECOVER_MAX)).cloned().collect())
+        Response::Branches(foreign.take(limit.min(RECOVER_MAX)).cloned().collect())
     }
 }

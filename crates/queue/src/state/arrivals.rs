@@ -20,7 +20,7 @@ use crate::{Body, Done, OutgoingMessage, QueueId, Refused};
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct StreamKey {
     pub source: Uuid,
-    pub band: u8,
+    pub priority_level: u8,
     pub queue: String,
 }
 
@@ -37,8 +37,8 @@ pub(super) struct Arrivals(BTreeMap<StreamKey, Stream>);
 
 impl StreamKey {
     fn of(delivery: &Delivery) -> StreamKey {
-        let Delivery { source, queue, band, .. } = delivery;
-        StreamKey { source: *source, band: *band, queue: queue.folded().to_owned() }
+        let Delivery { source, queue, priority_level, .. } = delivery;
+        StreamKey { source: *source, priority_level: *priority_level, queue: queue.folded().to_owned() }
     }
 }
 

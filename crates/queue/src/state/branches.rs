@@ -119,7 +119,7 @@ impl PreparedBranches {
             return Some(xid);
         }
         let (first, (count, xid)) = self.held.range(..=key).next_back()?;
-        let same_level = first.queue == key.queue && first.band == key.band;
+        let same_level = first.queue == key.queue && first.priority_level == key.priority_level;
         (same_level && key.sequence - first.sequence < *count).then_some(xid)
     }
 
@@ -133,7 +133,7 @@ impl PreparedBranches {
 
     /// A branch that keeps `queue` from being deleted: it received from it, sends to it, or holds sends in it.
     pub(super) fn blocking_delete_of(&self, queue: QueueId) -> Option<&Xid> {
-        let first = MessageKey { queue, band: 0, sequence: 0 };
+        let first = MessageKey { queue, priority_level: 0, sequence: 0 };
         let locker = self.locks.range(first..).next().filter(|(key, _)| key.queue == queue).map(|(_, xid)| xid);
         let holder = || self.held.range(first..).next().filter(|(key, _)| key.queue == queue).map(|(_, (_, xid))| xid);
         locker.or_else(holder).or_else(|| self.senders.get(&queue)?.first())

@@ -20,28 +20,30 @@ pub(super) struct EmptyRanges {
 
 impl EmptyRanges {
     pub(super) fn from_ranges(ranges: Vec<(u8, u64, u64)>) -> EmptyRanges {
-        EmptyRanges { gone: ranges.into_iter().map(|(band, from, end)| ((band, from), end)).collect() }
+        EmptyRanges {
+            gone: ranges.into_iter().map(|(priority_level, from, end)| ((priority_level, from), end)).collect(),
+        }
     }
 
     pub(super) fn ranges(&self) -> Vec<(u8, u64, u64)> {
-        self.gone.iter().map(|(&(band, from), &end)| (band, from, end)).collect()
+        self.gone.iter().map(|(&(priority_level, from), &end)| (priority_level, from, end)).collect()
     }
 
     /// Records that the message at `sequence` was removed.
-    pub(super) fn remove(&mut self, heads: &mut [u64; 8], band: u8, sequence: u64) {
-        let head = &mut heads[usize::from(band)];
+    pub(super) fn remove(&mut self, heads: &mut [u64; 8], priority_level: u8, sequence: u64) {
+        let head = &mut heads[usize::from(priority_level)];
         if sequence == *head {
             *head = sequence + 1;
-            if let Some(end) = self.gone.remove(&(band, *head)) {
+            if let Some(end) = self.gone.remove(&(priority_level, *head)) {
                 *head = end;
             }
             return;
         }
-        let end = self.gone.remove(&(band, sequence + 1)).unwrap_or(sequence + 1);
-        match self.gone.range_mut((band, 0)..(band, sequence)).next_back() {
+        let end = self.gone.remove(&(priority_level, sequence + 1)).unwrap_or(sequence + 1);
+        match self.gone.range_mut((priority_level, 0)..(priority_level, sequence)).next_back() {
             Some((_, below)) if *below == sequence => *below = end,
             Some(_) | None => {
-                self.gone.insert((band, sequence), end);
+                self.gone.insert((priority_level, sequence), end);
             }
         }
     }
@@ -51,10 +53,10 @@ impl EmptyRanges {
         self.gone.clear();
     }
 
-    /// Moves the head of priority level `band` to `first`. No message may remain below `first`.
-    pub(super) fn raise(&mut self, heads: &mut [u64; 8], band: u8, first: u64) {
-        self.gone.retain(|(of, from), _| *of != band || *from > first);
-        heads[usize::from(band)] = first;
+    /// Moves the head of priority level `priority_level` to `first`. No message may remain below `first`.
+    pub(super) fn raise(&mut self, heads: &mut [u64; 8], priority_level: u8, first: u64) {
+        self.gone.retain(|(of, from), _| *of != priority_level || *from > first);
+        heads[usize::from(priority_level)] = first;
     }
 
     /// Whether there are too many ranges. The owner must then advance each head to the first remaining message and call
@@ -67,7 +69,7 @@ impl EmptyRanges {
     /// range one deleted key at a time, so it never misses a message.
     pub(super) fn thin(&mut self) {
         let mut by_length: Vec<(u64, (u8, u64))> =
-            self.gone.iter().map(|(&(band, from), &end)| (end - from, (band, from))).collect();
+            self.gone.iter().map(|(&(priority_level, from), &end)| (end - from, (priority_level, from))).collect();
         by_length.sort_unstable();
         let surplus = by_length.len().saturating_sub(EMPTY_RANGES_MAX / 2);
         for (_, range) in &by_length[..surplus] {
@@ -76,13 +78,13 @@ impl EmptyRanges {
     }
 
     /// The half-open subranges of `from..end` that may contain messages, in ascending order.
-    pub(super) fn occupied(&self, band: u8, from: u64, end: u64) -> Vec<(u64, u64)> {
+    pub(super) fn occupied(&self, priority_level: u8, from: u64, end: u64) -> Vec<(u64, u64)> {
         let mut start = from;
-        if let Some((_, below)) = self.gone.range((band, 0)..=(band, from)).next_back() {
+        if let Some((_, below)) = self.gone.range((priority_level, 0)..=(priority_level, from)).next_back() {
             start = start.max(*below);
         }
         let mut ranges = Vec::new();
-        for (&(_, gone_from), &gone_end) in self.gone.range((band, start)..(band, end.max(start))) {
+        for (&(_, gone_from), &gone_end) in self.gone.range((priority_level, start)..(priority_level, end.max(start))) {
             if start < gone_from {
                 ranges.push((start, gone_from));
             }
@@ -103,10 +105,10 @@ mod tests {
 
     use super::*;
 
-    const BAND: u8 = 4;
+    const PRIORITY_LEVEL: u8 = 4;
 
     fn covered(empty: &EmptyRanges, from: u64, end: u64) -> BTreeSet<u64> {
-        empty.occupied(BAND, from, end).into_iter().flat_map(|(from, end)| from..end).collect()
+        empty.occupied(PRIORITY_LEVEL, from, end).into_iter().flat_map(|(from, end)| from..end).collect()
     }
 
     proptest! {
@@ -118,12 +120,12 @@ mod tests {
             let (mut empty, mut heads) = (EmptyRanges::default(), [0; 8]);
             let mut occupied: BTreeSet<u64> = (0..60).collect();
             for &sequence in &removals[kept..] {
-                empty.remove(&mut heads, BAND, sequence);
+                empty.remove(&mut heads, PRIORITY_LEVEL, sequence);
                 occupied.remove(&sequence);
-                let head = heads[usize::from(BAND)];
+                let head = heads[usize::from(PRIORITY_LEVEL)];
                 prop_assert_eq!(head, occupied.first().copied().unwrap_or(60));
             }
-            let from = from.max(heads[usize::from(BAND)]);
+            let from = from.max(heads[usize::from(PRIORITY_LEVEL)]);
             let expected: BTreeSet<u64> = (from..end).filter(|at| *at >= 60 || occupied.contains(at)).collect();
             prop_assert_eq!(covered(&empty, from, end), expected);
             prop_assert_eq!(EmptyRanges::from_ranges(empty.ranges()), empty);
@@ -138,7 +140,7 @@ mod tests {
         for length in 1..=(EMPTY_RANGES_MAX as u64 + 1) {
             occupied.insert(sequence);
             for gone in sequence + 1..=sequence + length {
-                empty.remove(&mut heads, BAND, gone);
+                empty.remove(&mut heads, PRIORITY_LEVEL, gone);
             }
             sequence += length + 1;
         }

@@ -161,16 +161,19 @@ impl State {
     fn check_ranges(&self, contents: &Contents) -> Result<(), Violation> {
         for key in contents.messages.keys() {
             let entry = self.queues.get(key.queue);
-            let rests = entry.is_some_and(|entry| !entry.occupied(key.band, key.sequence, key.sequence).is_empty());
+            let rests =
+                entry.is_some_and(|entry| !entry.occupied(key.priority_level, key.sequence, key.sequence).is_empty());
             hold(rests, Invariant::Ranges, || format!("{key:?} is in a range that is marked empty"))?;
         }
         for entry in self.queues.all() {
             let ranges = entry.empty.ranges();
             hold(ranges.len() <= EMPTY_RANGES_MAX, Invariant::Ranges, || format!("{} empty ranges", ranges.len()))?;
-            for (band, from, end) in ranges {
-                let at = usize::from(band);
+            for (priority_level, from, end) in ranges {
+                let at = usize::from(priority_level);
                 let within = entry.record.head[at] < from && from < end && end <= entry.record.next_sequence[at];
-                hold(within, Invariant::Ranges, || format!("{from}..{end} of band {band} in {:?}", entry.record))?;
+                hold(within, Invariant::Ranges, || {
+                    format!("{from}..{end} of band {priority_level} in {:?}", entry.record)
+                })?;
             }
         }
         Ok(())

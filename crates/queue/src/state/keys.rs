@@ -250,7 +250,7 @@ fn put(bytes: &mut Vec<u8>, kind: KeyKind, rest: &[u8]) {
 
 fn put_message_key(bytes: &mut Vec<u8>, key: &MessageKey) {
     bytes.put_u32(key.queue.0);
-    bytes.put_u8(key.band);
+    bytes.put_u8(key.priority_level);
     bytes.put_u64(key.sequence);
 }
 
@@ -263,7 +263,7 @@ fn put_xid(bytes: &mut Vec<u8>, kind: KeyKind, xid: &Xid) {
 /// The queue name is length-prefixed, and may be longer than 255 bytes.
 fn put_stream(bytes: &mut Vec<u8>, kind: KeyKind, stream: &StreamKey) {
     put(bytes, kind, stream.source.as_bytes());
-    bytes.put_u8(stream.band);
+    bytes.put_u8(stream.priority_level);
     bytes.put_u16(u16::try_from(stream.queue.len()).expect("a name has at most a few hundred characters"));
     bytes.put_slice(stream.queue.as_bytes());
 }
@@ -306,16 +306,18 @@ impl<'a> Rest<'a> {
     }
 
     fn message_key(&mut self) -> Option<MessageKey> {
-        let key = MessageKey { queue: QueueId(self.u32()?), band: self.u8()?, sequence: self.u64()? };
-        (key.band < PRIORITY_LEVELS).then_some(key)
+        let key = MessageKey { queue: QueueId(self.u32()?), priority_level: self.u8()?, sequence: self.u64()? };
+        (key.priority_level < PRIORITY_LEVELS).then_some(key)
     }
 
     fn stream(&mut self) -> Option<StreamKey> {
-        let (source, band) =
-            (Uuid::from_slice(self.take(16)?).ok()?, self.u8().filter(|band| *band < PRIORITY_LEVELS)?);
+        let (source, priority_level) = (
+            Uuid::from_slice(self.take(16)?).ok()?,
+            self.u8().filter(|priority_level| *priority_level < PRIORITY_LEVELS)?,
+        );
         let length = u16::from_be_bytes(self.take(2)?.try_into().ok()?);
         let queue = std::str::from_utf8(self.take(usize::from(length))?).ok()?.to_owned();
-        Some(StreamKey { source, band, queue })
+        Some(StreamKey { source, priority_level, queue })
     }
 
     fn xid(&mut self) -> Option<Xid> {
@@ -333,9 +335,9 @@ mod tests {
     use super::*;
 
     fn message_keys() -> impl Strategy<Value = MessageKey> {
-        (any::<u32>(), 0..PRIORITY_LEVELS, any::<u64>()).prop_map(|(queue, band, sequence)| MessageKey {
+        (any::<u32>(), 0..PRIORITY_LEVELS, any::<u64>()).prop_map(|(queue, priority_level, sequence)| MessageKey {
             queue: QueueId(queue),
-            band,
+            priority_level,
             sequence,
         })
     }
@@ -355,7 +357,11 @@ mod tests {
 
     fn streams() -> impl Strategy<Value = StreamKey> {
         let parts = (any::<u128>(), 0..PRIORITY_LEVELS, "[a-z@ß]{0,40}");
-        parts.prop_map(|(source, band, queue)| StreamKey { source: Uuid::from_u128(source), band, queue })
+        parts.prop_map(|(source, priority_level, queue)| StreamKey {
+            source: Uuid::from_u128(source),
+            priority_level,
+            queue,
+        })
     }
 
     /// One strategy for every kind: a new kind without its row here fails `every_kind_is_drawn`.

@@ -328,12 +328,12 @@ impl State {
     /// Reduces the number of empty ranges: advances each head to the first remaining message, then drops the shortest
     /// ranges if there are still too many.
     fn compact_empty_ranges(&mut self, overlay: &Overlay<'_>, queue: QueueId) -> Result<(), StoreError> {
-        for band in 0..PRIORITY_LEVELS {
+        for priority_level in 0..PRIORITY_LEVELS {
             let entry = self.queues.get(queue).expect("the caller has changed it");
-            let first = first_stored(overlay, queue, band, &entry.occupied(band, 0, u64::MAX))?;
+            let first = first_stored(overlay, queue, priority_level, &entry.occupied(priority_level, 0, u64::MAX))?;
             let entry = self.queues.change(queue);
-            let first = first.unwrap_or(entry.record.next_sequence[usize::from(band)]);
-            entry.empty.raise(&mut entry.record.head, band, first);
+            let first = first.unwrap_or(entry.record.next_sequence[usize::from(priority_level)]);
+            entry.empty.raise(&mut entry.record.head, priority_level, first);
         }
         let entry = self.queues.change(queue);
         if entry.empty.is_crowded() {
@@ -346,11 +346,11 @@ impl State {
 pub(super) fn first_stored(
     overlay: &Overlay<'_>,
     queue: QueueId,
-    band: u8,
+    priority_level: u8,
     ranges: &[(u64, u64)],
 ) -> Result<Option<u64>, StoreError> {
     for (from, end) in ranges {
-        let at = |sequence| Key::Message(MessageKey { queue, band, sequence });
+        let at = |sequence| Key::Message(MessageKey { queue, priority_level, sequence });
         if let Some((Key::Message(key), _)) = records::range(overlay, &at(*from), &at(*end), 1)?.into_iter().next() {
             return Ok(Some(key.sequence));
         }

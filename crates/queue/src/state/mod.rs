@@ -185,8 +185,8 @@ impl State {
                 self.apply_open_outgoing(overlay, now, queue, name, principal)
             }
             RemoteCommand::Clear { queue, clear } => self.apply_clear(overlay, queue, clear),
-            RemoteCommand::Confirm { queue, band, through, refused } => {
-                return self.apply_confirm(overlay, now, (queue, band), through, &refused);
+            RemoteCommand::Confirm { queue, priority_level, through, refused } => {
+                return self.apply_confirm(overlay, now, (queue, priority_level), through, &refused);
             }
             RemoteCommand::Arrive(delivery) => self.apply_arrive(overlay, now, *delivery),
         })

@@ -71,7 +71,7 @@ impl OutgoingQueues {
     /// Returns the bundle of the message that is being enqueued.
     pub(super) fn depart(&mut self, key: &MessageKey) -> Departure {
         let bundle = match &mut self.bundles {
-            Some(bundles) => *bundles.entry((key.queue, key.band)).or_insert(key.sequence),
+            Some(bundles) => *bundles.entry((key.queue, key.priority_level)).or_insert(key.sequence),
             None => key.sequence,
         };
         Departure { leadership: self.leadership, bundle }
@@ -94,7 +94,7 @@ impl State {
         self.outgoing.leadership = if is(Mutant::NumbersWithoutLeadership) { Uuid::nil() } else { leadership };
         self.outgoing.write_leadership(overlay);
         for id in self.outgoing.queues.keys().copied().collect::<Vec<_>>() {
-            let floor = std::array::from_fn(|band| self.cleared(id, band as u8));
+            let floor = std::array::from_fn(|priority_level| self.cleared(id, priority_level as u8));
             let queue = self.outgoing.queues.get_mut(&id).expect("it was listed above");
             if std::mem::take(&mut queue.open) {
                 (queue.floor, queue.limit) = (floor, [0; 8]);
@@ -130,8 +130,8 @@ impl State {
     }
 
     /// The first sequence of the priority level that may not be forwarded yet (P34).
-    pub fn cleared(&self, id: QueueId, band: u8) -> u64 {
-        let at = usize::from(band);
+    pub fn cleared(&self, id: QueueId, priority_level: u8) -> u64 {
+        let at = usize::from(priority_level);
         let (Some(queue), Some(entry)) = (self.outgoing.queues.get(&id), self.queues.get(id)) else { return 0 };
         let open = if queue.open { queue.limit[at].min(entry.record.next_sequence[at]) } else { 0 };
         queue.floor[at].max(open)
@@ -139,13 +139,17 @@ impl State {
 
     /// Whether the message may have been forwarded, in which case it must not be removed locally (P32).
     pub fn is_in_flight(&self, key: &MessageKey) -> bool {
-        key.queue.is_outgoing() && key.sequence < self.cleared(key.queue, key.band) && !is(Mutant::ExpiresInFlight)
+        key.queue.is_outgoing()
+            && key.sequence < self.cleared(key.queue, key.priority_level)
+            && !is(Mutant::ExpiresInFlight)
     }
 
     /// The approximate number of the queue's messages that are in flight.
-    pub fn on_the_way(&self, id: QueueId) -> u64 {
+    pub fn in_flight_count(&self, id: QueueId) -> u64 {
         let Some(entry) = self.queues.get(id) else { return 0 };
-        let below = (0..8).map(|band| self.cleared(id, band).saturating_sub(entry.record.head[usize::from(band)]));
+        let below = (0..8).map(|priority_level| {
+            self.cleared(id, priority_level).saturating_sub(entry.record.head[usize::from(priority_level)])
+        });
         below.sum::<u64>().min(entry.record.messages)
     }
 
@@ -155,15 +159,15 @@ impl State {
         &self,
         store: &dyn Store,
         queue: QueueId,
-        band: u8,
+        priority_level: u8,
         from: u64,
         (messages_max, bytes_max): (usize, u64),
     ) -> Result<Departing, StoreError> {
         let (mut departing, mut bytes) = (Departing::default(), 0);
-        let end = if is(Mutant::LeavesUncleared) { u64::MAX } else { self.cleared(queue, band) };
-        let before = MessageKey { queue, band, sequence: from.saturating_sub(1) };
+        let end = if is(Mutant::LeavesUncleared) { u64::MAX } else { self.cleared(queue, priority_level) };
+        let before = MessageKey { queue, priority_level, sequence: from.saturating_sub(1) };
         self.scan(store, queue, Some(before), usize::MAX, usize::MAX, &mut |key, message| {
-            let Some(departure) = message.departure().filter(|_| key.band == band) else {
+            let Some(departure) = message.departure().filter(|_| key.priority_level == priority_level) else {
                 return ControlFlow::Break(());
             };
             let found = &mut departing.messages;
@@ -294,17 +298,20 @@ impl State {
         id: QueueId,
         clear: Clear,
     ) -> Result<Done, Refused> {
-        let cleared: [u64; 8] = std::array::from_fn(|band| self.cleared(id, band as u8));
+        let cleared: [u64; 8] = std::array::from_fn(|priority_level| self.cleared(id, priority_level as u8));
         let Some(queue) = self.outgoing.queues.get_mut(&id) else { return Err(Refused::QueueGone { queue: id }) };
         match clear {
             Clear::Open(limit) => {
                 queue.open = true;
-                queue.limit = std::array::from_fn(|band| queue.limit[band].max(limit[band]));
+                queue.limit =
+                    std::array::from_fn(|priority_level| queue.limit[priority_level].max(limit[priority_level]));
             }
             // The floor is kept, because messages below it may have been forwarded over an earlier connection.
             Clear::Close(left) => {
                 queue.open = false;
-                queue.floor = std::array::from_fn(|band| queue.floor[band].max(left[band].min(cleared[band])));
+                queue.floor = std::array::from_fn(|priority_level| {
+                    queue.floor[priority_level].max(left[priority_level].min(cleared[priority_level]))
+                });
                 queue.limit = [0; 8];
             }
             Clear::TakeBack => (queue.open, queue.floor, queue.limit) = (false, [0; 8], [0; 8]),
@@ -318,12 +325,12 @@ impl State {
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
-        (id, band): (QueueId, u8),
+        (id, priority_level): (QueueId, u8),
         through: DeliveryPlace,
         refused: &[BundleRefused],
     ) -> Result<Result<Done, Refused>, StoreError> {
         let Some(queue) = self.outgoing.queues.get_mut(&id) else { return Ok(Err(Refused::QueueGone { queue: id })) };
-        let at = usize::from(band);
+        let at = usize::from(priority_level);
         if queue.reached[at].is_none_or(|reached| reached.sequence < through.sequence) {
             queue.reached[at] = Some(through);
         }
@@ -334,12 +341,13 @@ impl State {
         let mut dead = Vec::new();
         let waiting = |state: &State| state.queue(id).map_or(0, |record| record.messages);
         let before = waiting(self);
-        let ranges = self.queues.get(id).map(|entry| entry.occupied(band, 0, through.sequence)).unwrap_or_default();
+        let ranges =
+            self.queues.get(id).map(|entry| entry.occupied(priority_level, 0, through.sequence)).unwrap_or_default();
         for (from, end) in ranges {
             if refused.is_empty() {
-                self.take_reached(overlay, (id, band), from, end)?;
+                self.take_reached(overlay, (id, priority_level), from, end)?;
             } else {
-                self.remove_confirmed(overlay, now, (id, band), (from, end), refused, &mut dead)?;
+                self.remove_confirmed(overlay, now, (id, priority_level), (from, end), refused, &mut dead)?;
             }
         }
         let delivered = (before - waiting(self)).saturating_sub(dead.len() as u64);
@@ -353,12 +361,12 @@ impl State {
     fn take_reached(
         &mut self,
         overlay: &mut Overlay<'_>,
-        (queue, band): (QueueId, u8),
+        (queue, priority_level): (QueueId, u8),
         from: u64,
         end: u64,
     ) -> Result<(), StoreError> {
         for sequence in from..end {
-            if let Some(message) = self.read_removable(overlay, &MessageKey { queue, band, sequence })? {
+            if let Some(message) = self.read_removable(overlay, &MessageKey { queue, priority_level, sequence })? {
                 self.discard(overlay, &message)?;
             }
         }
@@ -369,12 +377,12 @@ impl State {
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
-        (queue, band): (QueueId, u8),
+        (queue, priority_level): (QueueId, u8),
         (mut from, end): (u64, u64),
         refused: &[BundleRefused],
         dead: &mut Vec<MessageKey>,
     ) -> Result<(), StoreError> {
-        let at = |sequence| Key::Message(MessageKey { queue, band, sequence });
+        let at = |sequence| Key::Message(MessageKey { queue, priority_level, sequence });
         while from < end {
             let found = records::range(overlay, &at(from), &at(end), SWEEP_CHUNK)?;
             let Some((Key::Message(last), _)) = found.last() else { break };

@@ -267,9 +267,9 @@ impl Queues {
     }
 
     /// Assigns a new message the next position in its queue and priority level, and updates the counters.
-    pub(super) fn arrive(&mut self, id: QueueId, band: u8, size: u64) -> MessageKey {
+    pub(super) fn arrive(&mut self, id: QueueId, priority_level: u8, size: u64) -> MessageKey {
         self.bytes += if is_counted(id) { size } else { 0 };
-        self.change(id).arrive(band, size)
+        self.change(id).arrive(priority_level, size)
     }
 
     /// Updates the counters for a removed message, and returns its queue.
@@ -315,9 +315,9 @@ impl Queues {
 }
 
 impl QueueEntry {
-    fn arrive(&mut self, band: u8, size: u64) -> MessageKey {
-        let next = &mut self.record.next_sequence[usize::from(band)];
-        let key = MessageKey { queue: self.record.id, band, sequence: *next };
+    fn arrive(&mut self, priority_level: u8, size: u64) -> MessageKey {
+        let next = &mut self.record.next_sequence[usize::from(priority_level)];
+        let key = MessageKey { queue: self.record.id, priority_level, sequence: *next };
         *next += 1;
         self.record.messages += 1;
         self.record.bytes += size;
@@ -333,15 +333,15 @@ impl QueueEntry {
             self.empty.clear();
             self.record.head = self.record.next_sequence;
         } else {
-            self.empty.remove(&mut self.record.head, key.band, key.sequence);
+            self.empty.remove(&mut self.record.head, key.priority_level, key.sequence);
         }
     }
 
     /// The half-open subranges of `from..=through` that may contain messages, in ascending order.
-    pub(super) fn occupied(&self, band: u8, from: u64, through: u64) -> Vec<(u64, u64)> {
-        let at = usize::from(band);
+    pub(super) fn occupied(&self, priority_level: u8, from: u64, through: u64) -> Vec<(u64, u64)> {
+        let at = usize::from(priority_level);
         let end = through.saturating_add(1).min(self.record.next_sequence[at]);
-        self.empty.occupied(band, from.max(self.record.head[at]), end)
+        self.empty.occupied(priority_level, from.max(self.record.head[at]), end)
     }
 
     fn counters(&self) -> Counters {

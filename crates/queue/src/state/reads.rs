@@ -59,9 +59,11 @@ impl State {
             return Ok(None);
         };
         let (overlay, mut oldest) = (Overlay::new(store), None);
-        for band in 0..PRIORITY_LEVELS {
-            if let Some(sequence) = first_stored(&overlay, id, band, &entry.occupied(band, 0, u64::MAX))? {
-                let first = self.read_message(&overlay, &MessageKey { queue: id, band, sequence })?;
+        for priority_level in 0..PRIORITY_LEVELS {
+            if let Some(sequence) =
+                first_stored(&overlay, id, priority_level, &entry.occupied(priority_level, 0, u64::MAX))?
+            {
+                let first = self.read_message(&overlay, &MessageKey { queue: id, priority_level, sequence })?;
                 oldest = oldest.into_iter().chain(first.map(|message| message.arrived_at)).min();
             }
         }
@@ -174,13 +176,13 @@ impl State {
             visit(key, message)
         };
         let mut scan = MessageScan { left: limit, bytes_left: bytes_max.max(1), failed: None, visit };
-        for band in after.map_or(0, |key| key.band)..PRIORITY_LEVELS {
+        for priority_level in after.map_or(0, |key| key.priority_level)..PRIORITY_LEVELS {
             let from = match after {
-                Some(key) if key.band == band => key.sequence.saturating_add(1),
+                Some(key) if key.priority_level == priority_level => key.sequence.saturating_add(1),
                 Some(_) | None => 0,
             };
-            for (start, end) in entry.occupied(band, from, u64::MAX) {
-                let at = |sequence| Key::Message(MessageKey { queue, band, sequence }).encode();
+            for (start, end) in entry.occupied(priority_level, from, u64::MAX) {
+                let at = |sequence| Key::Message(MessageKey { queue, priority_level, sequence }).encode();
                 if scan.is_full() {
                     return Ok(());
                 }
@@ -243,8 +245,10 @@ impl State {
             }
         })?;
         // The index is empty, so the next entry will be the first.
-        let none =
-            (Timestamp::MAX, MessageKey { queue: QueueId(u32::MAX), band: PRIORITY_LEVELS - 1, sequence: u64::MAX });
+        let none = (
+            Timestamp::MAX,
+            MessageKey { queue: QueueId(u32::MAX), priority_level: PRIORITY_LEVELS - 1, sequence: u64::MAX },
+        );
         self.first_time.0.set(Some(first.unwrap_or(none)));
         failed.map_or(Ok(()), Err)
     }

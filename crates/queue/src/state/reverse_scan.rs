@@ -16,11 +16,11 @@ impl State {
         before: MessageKey,
         limit: usize,
     ) -> Result<Vec<(MessageKey, StoredMessage)>, StoreError> {
-        let (overlay, MessageKey { queue, band, sequence }) = (Overlay::new(store), before);
+        let (overlay, MessageKey { queue, priority_level, sequence }) = (Overlay::new(store), before);
         let Some(last) = self.last_before(&overlay, before)? else { return Ok(Vec::new()) };
         let from = last.sequence.saturating_sub(limit.saturating_sub(1) as u64);
-        debug_assert!(last.band < band || last.sequence < sequence, "it lies before");
-        let at = |sequence| Key::Message(MessageKey { queue, band: last.band, sequence });
+        debug_assert!(last.priority_level < priority_level || last.sequence < sequence, "it lies before");
+        let at = |sequence| Key::Message(MessageKey { queue, priority_level: last.priority_level, sequence });
         let mut found = Vec::new();
         for (key, value) in records::range(&overlay, &at(from), &at(last.sequence + 1), limit)? {
             let message = codec::decode_message(&value).map_err(|cause| records::unreadable(&key, &cause))?;
@@ -33,12 +33,12 @@ impl State {
 
     fn last_before(&self, overlay: &Overlay<'_>, before: MessageKey) -> Result<Option<MessageKey>, StoreError> {
         let Some(entry) = self.queues.get(before.queue) else { return Ok(None) };
-        for band in (0..=before.band.min(super::empty_ranges::PRIORITY_LEVELS - 1)).rev() {
-            let end = if band == before.band { before.sequence } else { u64::MAX };
+        for priority_level in (0..=before.priority_level.min(super::empty_ranges::PRIORITY_LEVELS - 1)).rev() {
+            let end = if priority_level == before.priority_level { before.sequence } else { u64::MAX };
             let Some(through) = end.checked_sub(1) else { continue };
-            for range in entry.occupied(band, 0, through).into_iter().rev() {
-                if let Some(sequence) = last_in(overlay, before.queue, band, range)? {
-                    return Ok(Some(MessageKey { queue: before.queue, band, sequence }));
+            for range in entry.occupied(priority_level, 0, through).into_iter().rev() {
+                if let Some(sequence) = last_in(overlay, before.queue, priority_level, range)? {
+                    return Ok(Some(MessageKey { queue: before.queue, priority_level, sequence }));
                 }
             }
         }
@@ -51,10 +51,10 @@ impl State {
 fn last_in(
     overlay: &Overlay<'_>,
     queue: QueueId,
-    band: u8,
+    priority_level: u8,
     (start, stop): (u64, u64),
 ) -> Result<Option<u64>, StoreError> {
-    let first = |from, end| first_stored(overlay, queue, band, &[(from, end)]);
+    let first = |from, end| first_stored(overlay, queue, priority_level, &[(from, end)]);
     let (mut end, mut width) = (stop, 1_u64);
     while end > start {
         let from = end.saturating_sub(width).max(start);

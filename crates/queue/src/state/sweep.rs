@@ -168,11 +168,11 @@ impl State {
     ) -> Result<Vec<(MessageKey, StoredMessage)>, StoreError> {
         let entry = self.queues.get(queue).expect("the step was judged");
         let mut found = Vec::new();
-        for band in from.band..=through.band.min(PRIORITY_LEVELS - 1) {
-            let first = if band == from.band { from.sequence } else { 0 };
-            let last = if band == through.band { through.sequence } else { u64::MAX };
-            for (start, end) in entry.occupied(band, first, last) {
-                let at = |sequence| Key::Message(MessageKey { queue, band, sequence });
+        for priority_level in from.priority_level..=through.priority_level.min(PRIORITY_LEVELS - 1) {
+            let first = if priority_level == from.priority_level { from.sequence } else { 0 };
+            let last = if priority_level == through.priority_level { through.sequence } else { u64::MAX };
+            for (start, end) in entry.occupied(priority_level, first, last) {
+                let at = |sequence| Key::Message(MessageKey { queue, priority_level, sequence });
                 for (key, value) in records::range(overlay, &at(start), &at(end), limit - found.len())? {
                     let message = codec::decode_message(&value).map_err(|cause| records::unreadable(&key, &cause))?;
                     let Key::Message(key) = key else { unreachable!("the family holds only keys of its kind") };

@@ -11,15 +11,16 @@ impl State {
     /// The first key at or after `from`, in the same priority level, from which all messages arrived at `time` or
     /// later. A level is in arrival order, so this is a binary search.
     pub fn first_since(&self, store: &dyn Store, from: MessageKey, time: Timestamp) -> Result<MessageKey, StoreError> {
-        let MessageKey { queue, band, sequence } = from;
+        let MessageKey { queue, priority_level, sequence } = from;
         let Some(entry) = self.queues.get(queue) else { return Ok(from) };
         let overlay = Overlay::new(store);
-        let (mut low, mut high) = (sequence, entry.record.next_sequence[usize::from(band)].max(sequence));
+        let (mut low, mut high) = (sequence, entry.record.next_sequence[usize::from(priority_level)].max(sequence));
         while low < high {
             let middle = low + (high - low) / 2;
-            let found = first_stored(&overlay, queue, band, &entry.occupied(band, middle, u64::MAX))?;
+            let found =
+                first_stored(&overlay, queue, priority_level, &entry.occupied(priority_level, middle, u64::MAX))?;
             let message = match found {
-                Some(sequence) => self.read_message(&overlay, &MessageKey { queue, band, sequence })?,
+                Some(sequence) => self.read_message(&overlay, &MessageKey { queue, priority_level, sequence })?,
                 None => None,
             };
             match (found, message) {
@@ -27,15 +28,17 @@ impl State {
                 _ => high = middle,
             }
         }
-        Ok(MessageKey { queue, band, sequence: low })
+        Ok(MessageKey { queue, priority_level, sequence: low })
     }
 
     /// The arrival time of the first message at or after `from` in the same priority level.
     pub fn first_came_at(&self, store: &dyn Store, from: MessageKey) -> Result<Option<Timestamp>, StoreError> {
-        let MessageKey { queue, band, sequence } = from;
+        let MessageKey { queue, priority_level, sequence } = from;
         let Some(entry) = self.queues.get(queue) else { return Ok(None) };
         let overlay = Overlay::new(store);
-        let Some(sequence) = first_stored(&overlay, queue, band, &entry.occupied(band, sequence, u64::MAX))? else {
+        let Some(sequence) =
+            first_stored(&overlay, queue, priority_level, &entry.occupied(priority_level, sequence, u64::MAX))?
+        else {
             return Ok(None);
         };
         Ok(self.read_message(&overlay, &MessageKey { sequence, ..from })?.map(|message| message.entered_queue_at()))

@@ -80,9 +80,9 @@ impl Recorder {
     /// Applies nothing until it is resumed.
     pub fn paused(contents: Contents) -> (Recorder, Record) {
         let (contents, keep) = watch::channel(contents);
-        let (highest_index, ask) = watch::channel(0);
+        let (highest_index, request) = watch::channel(0);
         let permits = Arc::new(Semaphore::new(0));
-        let record = Record { contents: keep, highest_index: ask, permits: permits.clone() };
+        let record = Record { contents: keep, highest_index: request, permits: permits.clone() };
         (Recorder { contents, highest_index, permits, poison: None, panics: false }, record)
     }
 

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn s16_one_user_cannot_sign_in_without_bound() {
+    fn s16_the_logins_of_one_user_are_bounded() {
         let console_sessions = ConsoleSessions::default();
         let first = with_cookie(&console_sessions.sign_in(Principal::own(), false).unwrap());
         for _ in 0..TOKENS_PER_USER_MAX {

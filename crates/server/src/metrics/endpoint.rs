@@ -4,11 +4,13 @@ use std::cmp::Reverse;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use handfast_access::Request as Access;
-use handfast_coordinator::{Answer as Coordinated, Ended, Request as Ask, ResourceView, TransactionView};
+use handfast_coordinator::{
+    Ended, Request as CoordinatorRequest, ResourceView, Response as CoordinatorResponse, TransactionView,
+};
 use handfast_protocol::{DeadLetterReason, Gauge, Rights, UserId};
 use handfast_queue::Tally;
-use handfast_queue::leader::{Answer as Queued, QueueView, Request as QueueAsk};
-use handfast_state_machine::{Answer, ForeignBranch, RemoteView, Request};
+use handfast_queue::leader::{QueueView, Request as QueueRequest, Response as QueueResponse};
+use handfast_state_machine::{ForeignBranch, RemoteView, Request, Response};
 
 use super::exposition::{MetricKind, Page};
 use super::stats::ServerStats;
@@ -28,9 +30,10 @@ pub async fn render(stats: &ServerStats, role: Role, user: UserId) -> Option<Str
     let core = &stats.core;
     let mut page = Page::default();
     let sees_all = Access::May { rights: Rights::GET_PROPERTIES, verb: "see all figures" };
-    if user != UserId::ADMINISTRATOR && core.ask_for(user, Request::Access(sees_all), None).await.ok()?.is_err() {
+    if user != UserId::ADMINISTRATOR && core.send_request_as(user, Request::Access(sees_all), None).await.ok()?.is_err()
+    {
         // The list omits the queues that the user may not see.
-        let queues = ask_queues(core, user).await?;
+        let queues = request_queues(core, user).await?;
         write_busiest(&mut page, core, queues).await?;
         return Some(page.into_text());
     }
@@ -39,7 +42,7 @@ pub async fn render(stats: &ServerStats, role: Role, user: UserId) -> Option<Str
     write_ended(&mut page, ended);
     match role {
         Role::QueueManager => {
-            let queues = ask_queues(core, UserId::ADMINISTRATOR).await?;
+            let queues = request_queues(core, UserId::ADMINISTRATOR).await?;
             write_queues(&mut page, &queues);
             write_messages(&mut page, &messages);
             write_busiest(&mut page, core, queues).await?;
@@ -72,10 +75,10 @@ async fn ask_in_doubt(core: &Core) -> Option<Vec<TransactionView>> {
     let mut found: Vec<TransactionView> = Vec::new();
     while found.len() < IN_DOUBT_MAX {
         let after = found.last().map(|transaction| transaction.id);
-        let list = Ask::ListTransactions { in_doubt: true, after, limit: IN_DOUBT_MAX - found.len() };
-        match core.ask(Request::Coordinator(list)).await {
-            Ok(Ok(Answer::Coordinator(Coordinated::Transactions(page)))) if page.is_empty() => break,
-            Ok(Ok(Answer::Coordinator(Coordinated::Transactions(page)))) => found.extend(page),
+        let list = CoordinatorRequest::ListTransactions { in_doubt: true, after, limit: IN_DOUBT_MAX - found.len() };
+        match core.send_request(Request::Coordinator(list)).await {
+            Ok(Ok(Response::Coordinator(CoordinatorResponse::Transactions(page)))) if page.is_empty() => break,
+            Ok(Ok(Response::Coordinator(CoordinatorResponse::Transactions(page)))) => found.extend(page),
             Ok(Ok(_) | Err(_)) | Err(_) => return None,
         }
     }
@@ -84,15 +87,15 @@ async fn ask_in_doubt(core: &Core) -> Option<Vec<TransactionView>> {
 
 /// Fetches the first page of foreign branches. A full page is already enough to raise an alert.
 async fn ask_foreign(core: &Core) -> Option<Vec<ForeignBranch>> {
-    match core.ask(Request::ListForeign { after: None, limit: IN_DOUBT_MAX }).await {
-        Ok(Ok(Answer::Foreign(branches))) => Some(branches),
+    match core.send_request(Request::ListForeign { after: None, limit: IN_DOUBT_MAX }).await {
+        Ok(Ok(Response::Foreign(branches))) => Some(branches),
         Ok(Ok(_) | Err(_)) | Err(_) => None,
     }
 }
 
-async fn ask_queues(core: &Core, user: UserId) -> Option<Vec<QueueView>> {
-    match core.ask_for(user, Request::Queue(QueueAsk::ListQueues), None).await {
-        Ok(Ok(Answer::Queue(Queued::Queues(queues)))) => Some(queues),
+async fn request_queues(core: &Core, user: UserId) -> Option<Vec<QueueView>> {
+    match core.send_request_as(user, Request::Queue(QueueRequest::ListQueues), None).await {
+        Ok(Ok(Response::Queue(QueueResponse::Queues(queues)))) => Some(queues),
         Ok(Ok(_) | Err(_)) | Err(_) => None,
     }
 }

@@ -42,9 +42,9 @@ pub struct ServerStats {
 impl ServerStats {
     /// Reserves memory for the request's messages, waiting if the server-wide limit is reached. Dropping the permit
     /// releases the reservation.
-    pub async fn hold_messages(&self, ask: &Request) -> Result<Option<OwnedSemaphorePermit>, AcquireError> {
+    pub async fn hold_messages(&self, request: &Request) -> Result<Option<OwnedSemaphorePermit>, AcquireError> {
         // A request above the limit reserves all permits, and is refused later.
-        let kib = message_bytes(ask).div_ceil(1 << 10).min(REQUESTED_KIB_MAX);
+        let kib = message_bytes(request).div_ceil(1 << 10).min(REQUESTED_KIB_MAX);
         let kib = u32::try_from(kib).expect("the bound is far below");
         if kib == 0 {
             return Ok(None);
@@ -92,8 +92,8 @@ impl ServerStats {
 }
 
 /// Returns the size of the request's messages, including their bodies.
-fn message_bytes(ask: &Request) -> usize {
-    match ask {
+fn message_bytes(request: &Request) -> usize {
+    match request {
         Request::Queue(
             leader::Request::Send { messages, .. }
             | leader::Request::SendPipelined { messages, .. }

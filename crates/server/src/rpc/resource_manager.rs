@@ -6,11 +6,11 @@ use handfast_protocol::{CoordinatorId, Incarnation, Outcome, PrepareVote, UserId
 use handfast_queue::leader;
 use handfast_queue::leader::RequestRefused;
 use handfast_state_machine::participant::{self, NoVote};
-use handfast_state_machine::{Answer, Approach, Attached, Attachment, Refusal, Request};
+use handfast_state_machine::{Approach, Attached, Attachment, Refusal, Request, Response};
 use handfast_wire::v1;
 use handfast_wire::v1::attach_reply::Kind;
 use handfast_wire::v1::resource_manager_server::ResourceManager;
-use tonic::{Response, Status};
+use tonic::Status;
 use uuid::Uuid;
 
 use crate::auth::authenticator::principal;
@@ -28,17 +28,17 @@ impl Participant {
         Participant { core, resource_id }
     }
 
-    async fn ask(&self, user: UserId, request: Request) -> Result<Result<Answer, Refusal>, Status> {
-        self.core.ask_for(user, request, None).await.map_err(|stopped| Status::unavailable(stopped.to_string()))
+    async fn send_request(&self, user: UserId, request: Request) -> Result<Result<Response, Refusal>, Status> {
+        self.core.send_request_as(user, request, None).await.map_err(|stopped| Status::unavailable(stopped.to_string()))
     }
 
-    async fn ask_queues(
+    async fn request_queues(
         &self,
         user: UserId,
-        ask: leader::Request,
-    ) -> Result<Result<leader::Answer, RequestRefused>, Status> {
-        match self.ask(user, Request::Participant(ask)).await? {
-            Ok(Answer::Queue(answer)) => Ok(Ok(answer)),
+        req: leader::Request,
+    ) -> Result<Result<leader::Response, RequestRefused>, Status> {
+        match self.send_request(user, Request::Participant(req)).await? {
+            Ok(Response::Queue(response)) => Ok(Ok(response)),
             Err(Refusal::Queue(refused)) => Ok(Err(refused)),
             Ok(other) => Err(Status::internal(format!("not an answer of the queues: {other:?}"))),
             Err(refusal) => Err(failed(&refusal)),
@@ -56,7 +56,9 @@ impl Participant {
         match participant::prepare_refused(&refused) {
             NoVote::RolledBack => {}
             NoVote::Unknown => return Err(unknown(&refused)),
-            NoVote::RollBackFirst => drop(self.ask_queues(user, leader::Request::Rollback { xid, blame: None }).await?),
+            NoVote::RollBackFirst => {
+                drop(self.request_queues(user, leader::Request::Rollback { xid, blame: None }).await?)
+            }
         }
         Ok(vote(PrepareVote::Rollback, refused.to_string()))
     }
@@ -66,15 +68,18 @@ fn vote(vote: PrepareVote, reason: String) -> v1::PrepareReply {
     v1::PrepareReply { vote: v1::PrepareVote::from(vote).into(), reason }
 }
 
-fn ended(told: Outcome, answer: Result<leader::Answer, RequestRefused>) -> Result<Response<v1::EndReply>, Status> {
-    let heuristic = match answer {
+fn ended(
+    told: Outcome,
+    response: Result<leader::Response, RequestRefused>,
+) -> Result<tonic::Response<v1::EndReply>, Status> {
+    let heuristic = match response {
         Ok(_) => None,
         Err(refusal) => match participant::ended_before(told, &refusal) {
             Some(ended) => ended.err(),
             None => return Err(refused(&refusal)),
         },
     };
-    Ok(Response::new(v1::EndReply { heuristic: v1::Heuristic::from(heuristic).into() }))
+    Ok(tonic::Response::new(v1::EndReply { heuristic: v1::Heuristic::from(heuristic).into() }))
 }
 
 /// `unavailable` while the server does not lead. Any other refusal is final.
@@ -113,75 +118,94 @@ fn coordinator(bytes: &[u8]) -> Result<CoordinatorId, Status> {
 #[tonic::async_trait]
 impl ResourceManager for Participant {
     /// Votes to roll back if the branch is unknown here or was rolled back, because it can never commit (P5).
-    async fn prepare(&self, request: tonic::Request<v1::PrepareRequest>) -> Result<Response<v1::PrepareReply>, Status> {
+    async fn prepare(
+        &self,
+        request: tonic::Request<v1::PrepareRequest>,
+    ) -> Result<tonic::Response<v1::PrepareReply>, Status> {
         let user = principal(&request)?.user;
         let xid = xid(request.into_inner().xid)?;
-        let reply = match self.ask_queues(user, leader::Request::Prepare { xid: xid.clone() }).await? {
-            Ok(leader::Answer::Voted(voted)) => vote(voted, String::new()),
+        let reply = match self.request_queues(user, leader::Request::Prepare { xid: xid.clone() }).await? {
+            Ok(leader::Response::Voted(voted)) => vote(voted, String::new()),
             Ok(other) => return Err(Status::internal(format!("not an answer to prepare: {other:?}"))),
             Err(refused) => self.vote_to_roll_back(user, xid, refused).await?,
         };
-        Ok(Response::new(reply))
+        Ok(tonic::Response::new(reply))
     }
 
-    async fn commit(&self, request: tonic::Request<v1::CommitRequest>) -> Result<Response<v1::EndReply>, Status> {
+    async fn commit(
+        &self,
+        request: tonic::Request<v1::CommitRequest>,
+    ) -> Result<tonic::Response<v1::EndReply>, Status> {
         let user = principal(&request)?.user;
         let xid = xid(request.into_inner().xid)?;
-        let answer = self.ask_queues(user, leader::Request::Commit { xid, one_phase: false }).await?;
-        ended(Outcome::Committed, answer)
+        let response = self.request_queues(user, leader::Request::Commit { xid, one_phase: false }).await?;
+        ended(Outcome::Committed, response)
     }
 
-    async fn rollback(&self, request: tonic::Request<v1::RollbackRequest>) -> Result<Response<v1::EndReply>, Status> {
+    async fn rollback(
+        &self,
+        request: tonic::Request<v1::RollbackRequest>,
+    ) -> Result<tonic::Response<v1::EndReply>, Status> {
         let user = principal(&request)?.user;
         let xid = xid(request.into_inner().xid)?;
-        let answer = self.ask_queues(user, leader::Request::Rollback { xid, blame: None }).await?;
-        ended(Outcome::RolledBack, answer)
+        let response = self.request_queues(user, leader::Request::Rollback { xid, blame: None }).await?;
+        ended(Outcome::RolledBack, response)
     }
 
-    async fn recover(&self, request: tonic::Request<v1::RecoverRequest>) -> Result<Response<v1::RecoverReply>, Status> {
+    async fn recover(
+        &self,
+        request: tonic::Request<v1::RecoverRequest>,
+    ) -> Result<tonic::Response<v1::RecoverReply>, Status> {
         let user = principal(&request)?.user;
         let v1::RecoverRequest { coordinator: id, after, limit } = request.into_inner();
         let coordinator = coordinator(&id)?;
         let after = after.map(|after| xid(Some(after))).transpose()?;
-        match self.ask(user, Request::Recover { coordinator, after, limit: limit as usize }).await? {
-            Ok(Answer::Recovered(xids)) => {
-                Ok(Response::new(v1::RecoverReply { xids: xids.iter().map(v1::Xid::from).collect() }))
+        match self.send_request(user, Request::Recover { coordinator, after, limit: limit as usize }).await? {
+            Ok(Response::Recovered(xids)) => {
+                Ok(tonic::Response::new(v1::RecoverReply { xids: xids.iter().map(v1::Xid::from).collect() }))
             }
             Ok(other) => Err(Status::internal(format!("not an answer to recover: {other:?}"))),
             Err(refusal) => Err(failed(&refusal)),
         }
     }
 
-    async fn forget(&self, request: tonic::Request<v1::ForgetRequest>) -> Result<Response<v1::ForgetReply>, Status> {
+    async fn forget(
+        &self,
+        request: tonic::Request<v1::ForgetRequest>,
+    ) -> Result<tonic::Response<v1::ForgetReply>, Status> {
         let user = principal(&request)?.user;
         let xid = xid(request.into_inner().xid)?;
-        match self.ask_queues(user, leader::Request::Forget { xid }).await? {
-            Ok(_) => Ok(Response::new(v1::ForgetReply {})),
+        match self.request_queues(user, leader::Request::Forget { xid }).await? {
+            Ok(_) => Ok(tonic::Response::new(v1::ForgetReply {})),
             Err(other) => Err(refused(&other)),
         }
     }
 
-    async fn attach(&self, request: tonic::Request<v1::AttachRequest>) -> Result<Response<v1::AttachReply>, Status> {
+    async fn attach(
+        &self,
+        request: tonic::Request<v1::AttachRequest>,
+    ) -> Result<tonic::Response<v1::AttachReply>, Status> {
         let user = principal(&request)?.user;
         let v1::AttachRequest { coordinator: id, incarnation, epoch, adopt, first } = request.into_inner();
-        let visitor = Identity { coordinator: coordinator(&id)?, incarnation: Incarnation(incarnation), epoch };
+        let coordinator_identity =
+            Identity { coordinator: coordinator(&id)?, incarnation: Incarnation(incarnation), epoch };
         let approach = match (adopt, first) {
             (true, _) => Approach::Adopt,
             (false, true) => Approach::First,
             (false, false) => Approach::Again,
         };
-        let (kind, found) = match self.ask(user, Request::Attach { visitor, approach }).await? {
-            Ok(Answer::Attached(Attached::Recorded)) => (Kind::Attached, None),
-            Ok(Answer::Attached(Attached::Ahead(found))) => (Kind::Ahead, Some(found)),
-            Ok(Answer::Attached(Attached::Unknown)) => (Kind::UnknownCoordinator, None),
-            Ok(Answer::Attached(Attached::TooMany)) => {
+        let (kind, found) = match self.send_request(user, Request::Attach { coordinator_identity, approach }).await? {
+            Ok(Response::Attached(Attached::Recorded)) => (Kind::Attached, None),
+            Ok(Response::Attached(Attached::Ahead(found))) => (Kind::Ahead, Some(found)),
+            Ok(Response::Attached(Attached::Unknown)) => (Kind::UnknownCoordinator, None),
+            Ok(Response::Attached(Attached::TooMany)) => {
                 let text = "this queue manager has reached its limit of attached coordinators; use one of them";
                 return Err(Status::resource_exhausted(text));
             }
             Ok(other) => return Err(Status::internal(format!("not an answer to attach: {other:?}"))),
             Err(refusal) => return Err(failed(&refusal)),
         };
-        Ok(Response::new(v1::AttachReply {
+        Ok(tonic::Response::new(v1::AttachReply {
             kind: kind.into(),
             resource_id: self.resource_id.into_bytes().to_vec().into(),
             found_incarnation: found.map_or(0, |Attachment { incarnation, .. }| incarnation.0),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::{Context, Poll, ready};
 
-use handfast_state_machine::{Answer, Refusal};
+use handfast_state_machine::{Refusal, Response};
 use handfast_wire::v1;
 use prost::Message;
 use tokio::sync::{Semaphore, mpsc};
@@ -25,13 +25,13 @@ pub struct SessionResponse {
     /// Units of the session's window that the request took.
     pub units: u32,
     /// Boxed to keep this type small, because even an idle session allocates space for several responses.
-    pub response: Box<Response>,
+    pub response: Box<ResponseBody>,
 }
 
 /// A response from the state machine, or one that the server produced itself.
 #[derive(Debug)]
-pub enum Response {
-    StateMachine(Result<Answer, Refusal>),
+pub enum ResponseBody {
+    StateMachine(Result<Response, Refusal>),
     Shell(v1::Reply),
 }
 
@@ -39,7 +39,7 @@ pub enum Response {
 /// its units. Dropping the stream closes the window, which ends the task that reads requests.
 #[derive(Debug)]
 pub struct ResponseStream {
-    answers: mpsc::Receiver<SessionResponse>,
+    responses: mpsc::Receiver<SessionResponse>,
     taken: Vec<SessionResponse>,
     /// Encoded batches, each with the window units that its requests hold.
     messages: VecDeque<(v1::ServerFrames, usize)>,
@@ -52,11 +52,11 @@ pub struct ResponseStream {
 
 impl ResponseStream {
     pub fn new(
-        answers: mpsc::Receiver<SessionResponse>,
+        responses: mpsc::Receiver<SessionResponse>,
         window: Arc<Semaphore>,
         version: Arc<AtomicU32>,
     ) -> ResponseStream {
-        ResponseStream { answers, taken: Vec::new(), messages: VecDeque::new(), units: 0, window, version }
+        ResponseStream { responses, taken: Vec::new(), messages: VecDeque::new(), units: 0, window, version }
     }
 }
 
@@ -67,11 +67,11 @@ impl Stream for ResponseStream {
         let this = self.get_mut();
         this.window.add_permits(std::mem::take(&mut this.units));
         if this.messages.is_empty() {
-            if ready!(this.answers.poll_recv_many(context, &mut this.taken, RESPONSES_PER_MESSAGE)) == 0 {
+            if ready!(this.responses.poll_recv_many(context, &mut this.taken, RESPONSES_PER_MESSAGE)) == 0 {
                 return Poll::Ready(None);
             }
             let version = this.version.load(Ordering::Relaxed);
-            cut(this.taken.drain(..).map(|answer| frame(answer, version)), &mut this.messages);
+            cut(this.taken.drain(..).map(|resp| frame(resp, version)), &mut this.messages);
         }
         let next = this.messages.pop_front();
         Poll::Ready(next.map(|(message, units)| {
@@ -90,19 +90,19 @@ impl Drop for ResponseStream {
 /// Encodes a response, and returns it with the units of its request.
 fn frame(SessionResponse { frame: id, units, response }: SessionResponse, version: u32) -> (v1::ServerFrame, usize) {
     let reply = match *response {
-        Response::StateMachine(Ok(answer)) => convert::reply(answer),
-        Response::StateMachine(Err(refusal)) => convert::refusal(&refusal),
-        Response::Shell(reply) => reply,
+        ResponseBody::StateMachine(Ok(resp)) => convert::reply(resp),
+        ResponseBody::StateMachine(Err(refusal)) => convert::refusal(&refusal),
+        ResponseBody::Shell(reply) => reply,
     };
     (v1::ServerFrame { id, reply: Some(convert::for_version(version, reply)) }, units as usize)
 }
 
 /// Groups responses into messages of at most [`RESPONSE_BYTES_TARGET`]. A single larger response gets its own message,
 /// which clients still accept.
-fn cut(answers: impl Iterator<Item = (v1::ServerFrame, usize)>, messages: &mut VecDeque<(v1::ServerFrames, usize)>) {
+fn cut(responses: impl Iterator<Item = (v1::ServerFrame, usize)>, messages: &mut VecDeque<(v1::ServerFrames, usize)>) {
     let (mut message, mut units) = (v1::ServerFrames::default(), 0);
     let mut bytes = 0;
-    for (frame, taken) in answers {
+    for (frame, taken) in responses {
         let length = frame.encoded_len();
         if bytes + length > RESPONSE_BYTES_TARGET && bytes > 0 {
             messages.push_back((std::mem::take(&mut message), std::mem::take(&mut units)));
@@ -125,17 +125,17 @@ mod tests {
     fn response(frame: u64, units: u32, bytes: usize) -> SessionResponse {
         let welcome = v1::Welcome { manager_id: Bytes::from(vec![0; bytes]), ..v1::Welcome::default() };
         let reply = v1::Reply { answer: Some(v1::reply::Answer::Welcome(welcome)) };
-        SessionResponse { frame, units, response: Box::new(Response::Shell(reply)) }
+        SessionResponse { frame, units, response: Box::new(ResponseBody::Shell(reply)) }
     }
 
     #[tokio::test]
     async fn responses_are_batched_and_release_their_units_once_sent() {
-        let (answers, receiver) = mpsc::channel(8);
+        let (responses, receiver) = mpsc::channel(8);
         let window = Arc::new(Semaphore::new(0));
         let mut messages = ResponseStream::new(receiver, Arc::clone(&window), Arc::default());
         for (frame, bytes) in [(1, 10), (2, RESPONSE_BYTES_TARGET - 10), (3, 2 * RESPONSE_BYTES_TARGET), (4, 0), (5, 0)]
         {
-            answers.try_send(response(frame, 3, bytes)).unwrap();
+            responses.try_send(response(frame, 3, bytes)).unwrap();
         }
         let mut seen = Vec::new();
         for _ in 0..4 {
@@ -144,8 +144,8 @@ mod tests {
         }
         assert_eq!(seen, [(vec![1], 0), (vec![2], 3), (vec![3], 6), (vec![4, 5], 9)]);
 
-        answers.try_send(response(6, 1, 0)).unwrap();
-        drop(answers);
+        responses.try_send(response(6, 1, 0)).unwrap();
+        drop(responses);
         assert_eq!(messages.next().await.unwrap().unwrap().frames[0].id, 6);
         assert_eq!(window.available_permits(), 15);
         assert!(messages.next().await.is_none());

@@ -18,7 +18,7 @@ use tokio_stream::{Stream, StreamExt};
 use tonic::Status;
 
 use super::convert::{Decoded, OLDEST};
-use super::responses::{Response, ResponseStream, SessionResponse};
+use super::responses::{ResponseBody, ResponseStream, SessionResponse};
 use super::unary::AdminService;
 use crate::auth::authenticator::Principal;
 use crate::limits::{
@@ -59,7 +59,7 @@ impl Sessions {
     pub fn open(&self, frames: impl ClientFrames, principal: Principal) -> ResponseStream {
         let connection = ConnectionId(self.next_connection.fetch_add(1, Ordering::Relaxed));
         // Each response holds at least one unit of the window, so this channel never fills up.
-        let (answers, answered) = mpsc::channel(SESSION_UNITS_MAX);
+        let (replies, answered) = mpsc::channel(SESSION_UNITS_MAX);
         let window = Arc::new(Semaphore::new(SESSION_UNITS_MAX));
         let version = Arc::new(AtomicU32::new(OLDEST));
         let reader = Reader {
@@ -68,7 +68,7 @@ impl Sessions {
             _counted: Arc::clone(&self.resources.stats.sessions),
             connection,
             principal,
-            answers,
+            responses: replies,
             window: Arc::clone(&window),
             version: Arc::clone(&version),
         };
@@ -99,7 +99,7 @@ struct Reader {
     _counted: Arc<()>,
     connection: ConnectionId,
     principal: Principal,
-    answers: mpsc::Sender<SessionResponse>,
+    responses: mpsc::Sender<SessionResponse>,
     window: Arc<Semaphore>,
     version: Arc<AtomicU32>,
 }
@@ -144,14 +144,14 @@ impl Reader {
         let id = frame.id;
         match self.resources.decode(frame.request.unwrap_or_default()) {
             Ok(Decoded::KeepAlive) => self.core.event(Event::KeepAlive { connection: self.connection }).await.is_ok(),
-            Ok(Decoded::StateMachine(ask)) => {
-                let units = units(&ask);
+            Ok(Decoded::StateMachine(req)) => {
+                let units = units(&req);
                 let Ok(permit) = self.window.acquire_many(units).await else { return false };
                 permit.forget();
-                let Ok(messages) = self.resources.stats.hold_messages(&ask).await else { return false };
-                let waiter = Waiter::Session { frame: id, units, answers: self.answers.clone(), messages };
+                let Ok(messages) = self.resources.stats.hold_messages(&req).await else { return false };
+                let waiter = Waiter::Session { frame: id, units, responses: self.responses.clone(), messages };
                 let caller = self.core.caller(self.connection, self.principal.user);
-                self.core.send(Input::Request { caller, ask, waiter }).await.is_ok()
+                self.core.send(Input::Request { caller, request: req, waiter }).await.is_ok()
             }
             Ok(asked) => {
                 self.take_shell(id, asked).await;
@@ -177,13 +177,13 @@ impl Reader {
             }
             Decoded::ShowServer => self.reply(id, self.resources.identity.server(self.principal.peer)).await,
             asked => {
-                let (resources, answers) = (Arc::clone(&self.resources), self.answers.clone());
+                let (resources, replies) = (Arc::clone(&self.resources), self.responses.clone());
                 let principal = self.principal.clone();
                 let Ok(permit) = self.window.acquire().await else { return };
                 permit.forget();
                 tokio::spawn(async move {
-                    let response = Box::new(Response::Shell(resources.answer(asked, &principal).await));
-                    put(&answers, SessionResponse { frame: id, units: 1, response });
+                    let response = Box::new(ResponseBody::Shell(resources.answer(asked, &principal).await));
+                    put(&replies, SessionResponse { frame: id, units: 1, response });
                 });
             }
         }
@@ -192,15 +192,18 @@ impl Reader {
     async fn reply(&self, id: u64, reply: v1::Reply) {
         if let Ok(permit) = self.window.acquire().await {
             permit.forget();
-            put(&self.answers, SessionResponse { frame: id, units: 1, response: Box::new(Response::Shell(reply)) });
+            put(
+                &self.responses,
+                SessionResponse { frame: id, units: 1, response: Box::new(ResponseBody::Shell(reply)) },
+            );
         }
     }
 }
 
 /// Returns the window units that a request holds. The result is at least one, because the response channel has one slot
 /// per unit.
-fn units(ask: &Request) -> u32 {
-    let open_at_a_time = match policy::response_size(ask) {
+fn units(req: &Request) -> u32 {
+    let open_at_a_time = match policy::response_size(req) {
         ResponseSize::Small => SESSION_UNITS_MAX,
         ResponseSize::Message => RECEIVES_OPEN_MAX,
         ResponseSize::BodyPart => BODY_PARTS_OPEN_MAX,
@@ -269,7 +272,7 @@ mod tests {
         let peek = queues::Request::Peek { queue: queue.clone(), after: None, limit: 1, body_bytes: 1, held: false };
         let receive = queues::Request::Receive { xid: None, queue, wait: std::time::Duration::ZERO };
         let asked = [peek, receive, queues::Request::ReadBody { body: handfast_queue::BodyId(1), part: 0 }];
-        assert_eq!(asked.map(|ask| units(&Request::Queue(ask))), [2048, 4, 128]);
+        assert_eq!(asked.map(|req| units(&Request::Queue(req))), [2048, 4, 128]);
     }
 
     #[test]

@@ -5,10 +5,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use handfast_access::{Kind, Request as Access};
-use handfast_coordinator::{Answer as Coordinated, CallFailed, Identity, Request as Ask, Resource, ResourceView};
+use handfast_coordinator::{
+    CallFailed, Identity, Request as CoordinatorRequest, Resource, ResourceView, Response as CoordinatorResponse,
+};
 use handfast_drivers::{BranchStatus, Drivers, Finding, Installed, Target, setting};
 use handfast_protocol::{Gauge, GlobalId, ResourceKind, ResourceName, Rights, UserId};
-use handfast_state_machine::{Answer, Refusal, Request, policy};
+use handfast_state_machine::{Refusal, Request, Response, policy};
 use handfast_wire::v1;
 use handfast_wire::v1::refusal::Code;
 use tonic::{Status, Streaming};
@@ -93,7 +95,7 @@ impl AdminService {
         if user == UserId::ADMINISTRATOR {
             return Ok(());
         }
-        match self.core.ask_for(user, Request::Access(Access::May { rights, verb }), None).await {
+        match self.core.send_request_as(user, Request::Access(Access::May { rights, verb }), None).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(refusal)) => Err(Box::new(convert::refusal(&refusal))),
             Err(_) => Err(Box::new(convert::stopping())),
@@ -106,12 +108,12 @@ impl AdminService {
             Err(error) => return convert::refused(Code::NotHere, format!("cannot generate random numbers: {error}")),
         };
         let stored = keys::stored(&key, label, lives);
-        let ask = match whose {
+        let req = match whose {
             KeyOwner::New { name, groups } => Access::Add { name, kind: Kind::User, groups, key: Some(stored) },
             KeyOwner::Known(user) => Access::AddKey { user, key: stored },
         };
         let is_first = !self.stats.authenticator.has_users();
-        let reply = self.ask(Request::Access(ask), user).await;
+        let reply = self.send_request(Request::Access(req), user).await;
         if !matches!(reply.answer, Some(v1::reply::Answer::Done(_))) {
             return reply;
         }
@@ -158,7 +160,9 @@ impl AdminService {
             Err(error) => return convert::refused(Code::Resource, error),
         };
         let (name, resource) = (resource.name.clone(), Resource { foreign_keys, ..resource });
-        let mut reply = self.ask(Request::Coordinator(Ask::AddResource { resource }), UserId::ADMINISTRATOR).await;
+        let mut reply = self
+            .send_request(Request::Coordinator(CoordinatorRequest::AddResource { resource }), UserId::ADMINISTRATOR)
+            .await;
         if let Some(v1::reply::Answer::Done(done)) = &mut reply.answer {
             done.notes = notes;
             // If the resource was registered before, it may have kept its settings.
@@ -222,8 +226,8 @@ impl AdminService {
     }
 
     async fn view(&self, name: &ResourceName) -> Result<Option<ResourceView>, v1::Reply> {
-        match self.core.ask(Request::Coordinator(Ask::ListResources)).await {
-            Ok(Ok(Answer::Coordinator(Coordinated::Resources(views)))) => {
+        match self.core.send_request(Request::Coordinator(CoordinatorRequest::ListResources)).await {
+            Ok(Ok(Response::Coordinator(CoordinatorResponse::Resources(views)))) => {
                 Ok(views.into_iter().find(|view| view.resource.name == *name))
             }
             Ok(Ok(_)) => Ok(None),
@@ -233,10 +237,10 @@ impl AdminService {
     }
 
     /// Makes a request outside any session.
-    pub async fn ask(&self, request: Request, user: UserId) -> v1::Reply {
+    pub async fn send_request(&self, request: Request, user: UserId) -> v1::Reply {
         let Ok(messages) = self.stats.hold_messages(&request).await else { return convert::stopping() };
-        match self.core.ask_for(user, request, messages).await {
-            Ok(Ok(answer)) => convert::reply(answer),
+        match self.core.send_request_as(user, request, messages).await {
+            Ok(Ok(response)) => convert::reply(response),
             Ok(Err(refusal)) => convert::refusal(&refusal),
             Err(_) => convert::stopping(),
         }
@@ -269,7 +273,7 @@ impl v1::handfast_server::Handfast for Service {
             Ok(Decoded::StateMachine(request)) if policy::requires_session(&request) => {
                 convert::refused(Code::NotHere, "this request requires a session")
             }
-            Ok(Decoded::StateMachine(request)) => resources.ask(request, principal.user).await,
+            Ok(Decoded::StateMachine(request)) => resources.send_request(request, principal.user).await,
             Ok(asked) => resources.answer(asked, &principal).await,
             Err(refused) => *refused,
         };

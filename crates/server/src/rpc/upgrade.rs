@@ -59,11 +59,11 @@ async fn serve(stream: TokioIo<Upgraded>, sessions: &Sessions, principal: Princi
     answered
 }
 
-async fn write(mut answers: ResponseStream, writing: &mut (impl AsyncWrite + Unpin)) -> Result<(), Status> {
+async fn write(mut replies: ResponseStream, writing: &mut (impl AsyncWrite + Unpin)) -> Result<(), Status> {
     let mut heartbeat = interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
     loop {
         let message = tokio::select! {
-            message = answers.next() => match message {
+            message = replies.next() => match message {
                 Some(message) => message?,
                 None => return Ok(()),
             },

@@ -18,7 +18,7 @@ use handfast_coordinator::{Ended, Identity, Note};
 use handfast_crash_points::{CrashPoint, is_armed, reach_about};
 use handfast_protocol::{Caller, ConnectionId, Gauge, QueueName, RequestId, Timestamp, UserId};
 use handfast_queue::{Tally, leader};
-use handfast_state_machine::{Action, Answer, Clock, Entry, Event, Fatal, Node, Recovery, Refusal, Request};
+use handfast_state_machine::{Action, Clock, Entry, Event, Fatal, Node, Recovery, Refusal, Request, Response};
 use handfast_store::{Deferred, Store, StoreError};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc::error::TrySendError;
@@ -32,7 +32,7 @@ use super::resource_calls::Call;
 use super::wall_clock::wall_clock;
 use crate::limits::{CORE_INPUTS_MAX, ENTRIES_AHEAD_MAX, EVENTS_PER_ROUND, REQUESTS_PER_ROUND};
 use crate::metrics::histogram::Times;
-use crate::rpc::responses::{Response, SessionResponse};
+use crate::rpc::responses::{ResponseBody, SessionResponse};
 
 /// Where the response to a request is sent.
 #[derive(Debug)]
@@ -40,12 +40,12 @@ pub enum Waiter {
     Session {
         frame: u64,
         units: u32,
-        answers: mpsc::Sender<SessionResponse>,
+        responses: mpsc::Sender<SessionResponse>,
         /// The request's memory reservation for its messages.
         messages: Option<OwnedSemaphorePermit>,
     },
     Once {
-        reply: oneshot::Sender<Result<Answer, Refusal>>,
+        reply: oneshot::Sender<Result<Response, Refusal>>,
         messages: Option<OwnedSemaphorePermit>,
     },
 }
@@ -56,24 +56,24 @@ impl Waiter {
         *messages = None;
     }
 
-    fn tell(self, answer: Result<Answer, Refusal>) {
+    fn respond(self, resp: Result<Response, Refusal>) {
         match self {
-            Waiter::Session { frame, units, answers, messages } => {
+            Waiter::Session { frame, units, responses: replies, messages } => {
                 drop(messages);
-                put(&answers, SessionResponse { frame, units, response: Box::new(Response::StateMachine(answer)) });
+                put(&replies, SessionResponse { frame, units, response: Box::new(ResponseBody::StateMachine(resp)) });
             }
             Waiter::Once { reply, messages } => {
                 drop(messages);
-                reply.send(answer).ok();
+                reply.send(resp).ok();
             }
         }
     }
 }
 
 /// Whether the request commits a transaction or a branch.
-fn is_commit(ask: &Request) -> bool {
+fn is_commit(req: &Request) -> bool {
     matches!(
-        ask,
+        req,
         Request::SendCommit { .. }
             | Request::Coordinator(coordinator::Request::Commit { .. })
             | Request::Queue(leader::Request::Commit { .. })
@@ -85,7 +85,7 @@ fn is_commit(ask: &Request) -> bool {
 pub enum Input {
     Request {
         caller: Caller,
-        ask: Request,
+        request: Request,
         waiter: Waiter,
     },
     Event(Event),
@@ -104,7 +104,7 @@ pub enum Input {
     /// The age of a queue's oldest message.
     Oldest(QueueName, oneshot::Sender<Option<Duration>>),
     /// Whether every registered resource has responded in this epoch or proved unreachable.
-    HeardResources(oneshot::Sender<bool>),
+    HasContactedResources(oneshot::Sender<bool>),
     Stop,
 }
 
@@ -171,21 +171,21 @@ impl Core {
     }
 
     /// Makes a request as the local administrator.
-    pub async fn ask(&self, ask: Request) -> Result<Result<Answer, Refusal>, Stopped> {
-        self.ask_for(UserId::ADMINISTRATOR, ask, None).await
+    pub async fn send_request(&self, req: Request) -> Result<Result<Response, Refusal>, Stopped> {
+        self.send_request_as(UserId::ADMINISTRATOR, req, None).await
     }
 
     /// Makes a request as `user`, outside any session. `messages` is the memory reservation for the request's messages.
-    pub async fn ask_for(
+    pub async fn send_request_as(
         &self,
         user: UserId,
-        ask: Request,
+        req: Request,
         messages: Option<OwnedSemaphorePermit>,
-    ) -> Result<Result<Answer, Refusal>, Stopped> {
-        let (reply, answer) = oneshot::channel();
+    ) -> Result<Result<Response, Refusal>, Stopped> {
+        let (reply, resp) = oneshot::channel();
         let waiter = Waiter::Once { reply, messages };
-        self.send(Input::Request { caller: self.caller(UNARY, user), ask, waiter }).await?;
-        answer.await.map_err(|_| Stopped)
+        self.send(Input::Request { caller: self.caller(UNARY, user), request: req, waiter }).await?;
+        resp.await.map_err(|_| Stopped)
     }
 
     /// Subscribes to the access state, which is published after each change.
@@ -218,10 +218,10 @@ impl Core {
         oldest.await.map_err(|_| Stopped)
     }
 
-    /// See [`Input::HeardResources`].
-    pub async fn has_heard_resources(&self) -> Result<bool, Stopped> {
+    /// See [`Input::HasContactedResources`].
+    pub async fn has_contacted_resources(&self) -> Result<bool, Stopped> {
         let (reply, heard) = oneshot::channel();
-        self.send(Input::HeardResources(reply)).await?;
+        self.send(Input::HasContactedResources(reply)).await?;
         heard.await.map_err(|_| Stopped)
     }
 
@@ -400,15 +400,15 @@ impl<S: Store> CoreThread<S> {
     fn take(&mut self, input: Input) -> Result<Round, Fatal> {
         let now = self.now();
         match input {
-            Input::Request { caller, ask, mut waiter } => {
-                if matches!(ask, Request::SendCommit { .. }) {
+            Input::Request { caller, request: req, mut waiter } => {
+                if matches!(req, Request::SendCommit { .. }) {
                     // From here on, the messages count towards their branch's memory. The commit may wait a long time
                     // for other branches, so release the reservation now.
                     waiter.release_messages();
                 }
-                let since = is_commit(&ask).then(Instant::now);
+                let since = is_commit(&req).then(Instant::now);
                 self.waiters.insert(caller.request, (waiter, since));
-                self.node.step(now, Event::Request { caller, ask }, &mut self.actions)?;
+                self.node.step(now, Event::Request { caller, request: req }, &mut self.actions)?;
             }
             Input::Event(event) => self.node.step(now, event, &mut self.actions)?,
             Input::Committed { entries, applied } => {
@@ -438,8 +438,8 @@ impl<S: Store> CoreThread<S> {
             Input::Oldest(queue, reply) => {
                 reply.send(self.node.oldest(now, &queue)?).ok();
             }
-            Input::HeardResources(reply) => {
-                reply.send(self.node.has_heard_resources()).ok();
+            Input::HasContactedResources(reply) => {
+                reply.send(self.node.has_contacted_resources()).ok();
             }
             Input::Stop => return Ok(Round::Last),
         }
@@ -462,8 +462,8 @@ impl<S: Store> CoreThread<S> {
                 Action::Propose(entry) => {
                     put(&self.effects.proposals, entry);
                 }
-                Action::Call { call, resource, ask } => {
-                    put(&self.effects.calls, Call { call, resource, ask });
+                Action::Call { call, resource, request: req } => {
+                    put(&self.effects.calls, Call { call, resource, request: req });
                 }
                 Action::Remote { remote, link, order } => {
                     // The channel is closed if the process is stopping.
@@ -473,12 +473,12 @@ impl<S: Store> CoreThread<S> {
                     put(&self.effects.barriers, barrier);
                 }
                 Action::Note { note, received } => log(&note, received.as_deref()),
-                Action::Answer { request, answer } => {
+                Action::Response { request, response: resp } => {
                     let (waiter, since) = self.waiters.remove(&request).expect("every request is answered once");
                     if let Some(since) = since {
                         self.times.commits.record(since.elapsed());
                     }
-                    waiter.tell(answer);
+                    waiter.respond(resp);
                 }
             }
         }
@@ -511,7 +511,7 @@ mod tests {
 
     /// The log may be purged up to this position.
     #[test]
-    fn a_position_that_is_told_is_in_the_store() {
+    fn a_reported_position_is_in_the_store() {
         let effects = Effects {
             proposals: mpsc::channel(1).0,
             calls: mpsc::channel(1).0,

@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use handfast_coordinator::{Answer as Coordinated, Request as Ask, Resource, ResourceView};
+use handfast_coordinator::{Request as CoordinatorRequest, Resource, ResourceView, Response as CoordinatorResponse};
 use handfast_drivers::Drivers;
 use handfast_protocol::{Identity, ResourceName};
-use handfast_state_machine::{Answer, Event, RemoteAnswer, RemoteRequest, RemoteView, Request};
+use handfast_state_machine::{Event, RemoteRequest, RemoteResponse, RemoteView, Request, Response};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
@@ -48,16 +48,16 @@ pub async fn watch_availability(core: Core, drivers: Arc<Drivers>) {
 
 /// `None` while the server does not lead.
 pub async fn list_resources(core: &Core) -> Result<Option<Vec<ResourceView>>, Stopped> {
-    Ok(match core.ask(Request::Coordinator(Ask::ListResources)).await? {
-        Ok(Answer::Coordinator(Coordinated::Resources(resources))) => Some(resources),
+    Ok(match core.send_request(Request::Coordinator(CoordinatorRequest::ListResources)).await? {
+        Ok(Response::Coordinator(CoordinatorResponse::Resources(resources))) => Some(resources),
         Ok(_) | Err(_) => None,
     })
 }
 
 /// `None` while the server does not lead.
 pub async fn list_remotes(core: &Core) -> Result<Option<Vec<RemoteView>>, Stopped> {
-    Ok(match core.ask(Request::Remote(RemoteRequest::List)).await? {
-        Ok(Answer::Remote(RemoteAnswer::Remotes(remotes))) => Some(remotes),
+    Ok(match core.send_request(Request::Remote(RemoteRequest::List)).await? {
+        Ok(Response::Remote(RemoteResponse::Remotes(remotes))) => Some(remotes),
         Ok(_) | Err(_) => None,
     })
 }

@@ -14,7 +14,7 @@ use handfast_protocol::{DeliveryPlace, Incarnation, Properties, QueueName, Remot
 use handfast_queue::remote::{BundleRefused, Gap, Refusal};
 use handfast_queue::{Body, BodyId, leader};
 use handfast_state_machine::{
-    Answer, Approach, Attached, Attachment, Event, LinkAction, LinkEvent, Outbound, OutboundMessage, Request,
+    Approach, Attached, Attachment, Event, LinkAction, LinkEvent, Outbound, OutboundMessage, Request, Response,
 };
 use handfast_wire::v1;
 use handfast_wire::v1::source_attached::Result as AttachResult;
@@ -90,21 +90,21 @@ impl Link {
         loop {
             tokio::select! {
                 biased;
-                Some(answer) = in_flight.next() => {
-                    let answer: Result<v1::Delivered, RequestError> = answer;
-                    self.say(answered(answer.map_err(text)?)?).await;
+                Some(response) = in_flight.next() => {
+                    let response: Result<v1::Delivered, RequestError> = response;
+                    self.say(answered(response.map_err(text)?)?).await;
                 }
                 order = orders.recv() => match order {
-                    Some(LinkAction::Attach { visitor, approach }) => {
+                    Some(LinkAction::Attach { coordinator_identity, approach }) => {
                         let approach = match approach {
                             Approach::First => v1::attach_source::Approach::First,
                             Approach::Again => v1::attach_source::Approach::Again,
                             Approach::Adopt => v1::attach_source::Approach::Adopt,
                         };
                         let attach = v1::AttachSource {
-                            manager_id: visitor.coordinator.0.into_bytes().to_vec().into(),
-                            incarnation: visitor.incarnation.0,
-                            epoch: visitor.epoch,
+                            manager_id: coordinator_identity.coordinator.0.into_bytes().to_vec().into(),
+                            incarnation: coordinator_identity.incarnation.0,
+                            epoch: coordinator_identity.epoch,
                             approach: approach.into(),
                         };
                         let attached = attached(in_time(session.attach(attach)).await?.map_err(text)?)?;
@@ -153,7 +153,7 @@ impl Link {
         Ok(v1::Deliver {
             manager_id: outbound.source.into_bytes().to_vec().into(),
             queue: outbound.queue.as_str().to_owned(),
-            band: u32::from(outbound.band),
+            band: u32::from(outbound.priority_level),
             leadership: outbound.leadership.into_bytes().to_vec().into(),
             follows: outbound.follows.map(place),
             written: outbound.written.map(place),
@@ -203,9 +203,9 @@ impl Link {
             if whole.len() as u64 >= length {
                 break;
             }
-            let ask = Request::Queue(leader::Request::ReadBody { body, part });
-            match self.core.ask(ask).await.map_err(text)?.map_err(text)? {
-                Answer::Queue(leader::Answer::BodyPart(bytes)) => whole.extend_from_slice(&bytes),
+            let req = Request::Queue(leader::Request::ReadBody { body, part });
+            match self.core.send_request(req).await.map_err(text)?.map_err(text)? {
+                Response::Queue(leader::Response::BodyPart(bytes)) => whole.extend_from_slice(&bytes),
                 _ => return Err("a body could not be read".to_owned()),
             }
         }

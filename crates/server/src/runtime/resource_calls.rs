@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use handfast_coordinator::{Ask, CallId, Resource};
+use handfast_coordinator::{CallId, Resource, ResourceRequest};
 use handfast_crash_points::{CrashPoint, reach_about};
 use handfast_drivers::Drivers;
 use handfast_state_machine::Event;
@@ -17,7 +17,7 @@ use crate::limits::CALLS_IN_FLIGHT_MAX;
 pub struct Call {
     pub call: CallId,
     pub resource: Resource,
-    pub ask: Ask,
+    pub request: ResourceRequest,
 }
 
 /// Runs each call in its own task and reports the result as an event, until the core thread ends.
@@ -26,12 +26,12 @@ pub async fn carry_calls(core: Core, drivers: Arc<Drivers>, mut calls: mpsc::Rec
     loop {
         tokio::select! {
             call = calls.recv(), if open.len() < CALLS_IN_FLIGHT_MAX => {
-                let Some(Call { call, resource, ask }) = call else { return };
+                let Some(Call { call, resource, request }) = call else { return };
                 let drivers = Arc::clone(&drivers);
                 open.spawn(async move {
-                    let question = name_of(&ask);
+                    let question = name_of(&request);
                     reach_about(CrashPoint::Asking, || [question]);
-                    let result = drivers.call(&resource, ask).await;
+                    let result = drivers.call(&resource, request).await;
                     reach_about(CrashPoint::Asked, || [question]);
                     (call, result)
                 });
@@ -48,15 +48,15 @@ pub async fn carry_calls(core: Core, drivers: Arc<Drivers>, mut calls: mpsc::Rec
     }
 }
 
-fn name_of(ask: &Ask) -> &'static str {
-    match ask {
-        Ask::Attach { .. } => "attach",
-        Ask::Scan { .. } => "scan",
-        Ask::Prepare { .. } => "prepare",
-        Ask::Commit { .. } => "commit",
-        Ask::Rollback { .. } => "rollback",
-        Ask::Fence { .. } => "fence",
-        Ask::ClearMarkers { .. } => "clear-markers",
-        Ask::Forget { .. } => "forget",
+fn name_of(request: &ResourceRequest) -> &'static str {
+    match request {
+        ResourceRequest::Attach { .. } => "attach",
+        ResourceRequest::Scan { .. } => "scan",
+        ResourceRequest::Prepare { .. } => "prepare",
+        ResourceRequest::Commit { .. } => "commit",
+        ResourceRequest::Rollback { .. } => "rollback",
+        ResourceRequest::Fence { .. } => "fence",
+        ResourceRequest::ClearMarkers { .. } => "clear-markers",
+        ResourceRequest::Forget { .. } => "forget",
     }
 }

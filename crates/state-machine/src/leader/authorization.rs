@@ -18,7 +18,7 @@ use super::Leader;
 use crate::event::Action;
 use crate::policy::{Ownership, Permission, Requirements, holds_memory, required_permissions};
 use crate::remotes::RemoteRequest;
-use crate::request::{Answer, Denied, Refusal, Request};
+use crate::request::{Denied, Refusal, Request, Response};
 use crate::state::local_branch;
 use crate::step_context::StepContext;
 
@@ -31,16 +31,16 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        mut ask: Request,
+        mut req: Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         if caller.user == UserId::ADMINISTRATOR {
-            name_sender(context, caller.user, &mut ask);
-            return self.carry_out(context, caller, ask, out);
+            name_sender(context, caller.user, &mut req);
+            return self.carry_out(context, caller, req, out);
         }
-        if let Err(refusal) = self.authorize(context, caller, &ask)? {
-            out.push(Action::Answer { request: caller.request, answer: Err(refusal) });
-            if let Request::Queue(leader::Request::SendPipelined { line, messages }) = &ask {
+        if let Err(refusal) = self.authorize(context, caller, &req)? {
+            out.push(Action::Response { request: caller.request, response: Err(refusal) });
+            if let Request::Queue(leader::Request::SendPipelined { line, messages }) = &req {
                 let (mut actions, queues) = (Vec::new(), &context.state.queue);
                 self.manager.refuse_pipeline(
                     queues,
@@ -54,10 +54,10 @@ impl Leader {
             }
             return Ok(());
         }
-        name_sender(context, caller.user, &mut ask);
+        name_sender(context, caller.user, &mut req);
         let first = out.len();
-        let ask = self.prepare(context, caller, ask, out);
-        self.carry_out(context, caller, ask, out)?;
+        let req = self.prepare(context, caller, req, out);
+        self.carry_out(context, caller, req, out)?;
         hide_queues(context, caller, &mut out[first..]);
         Ok(())
     }
@@ -66,13 +66,13 @@ impl Leader {
         &self,
         context: StepContext<'_>,
         caller: Caller,
-        ask: &Request,
+        req: &Request,
     ) -> Result<Result<(), Refusal>, StoreError> {
         let access = &context.state.access;
         if !access.knows(caller.user) && !is(Mutant::AuthorizesOnlyAtConnect) {
             return Ok(Err(Refusal::NoUser));
         }
-        if holds_memory(ask)
+        if holds_memory(req)
             && let Some(refused) = self.manager.beyond_share(caller.user)
         {
             return Ok(Err(Refusal::Queue(refused)));
@@ -80,7 +80,7 @@ impl Leader {
         if access.is_administrator(caller.user) || is(Mutant::AuthorizesOnlyAtConnect) {
             return Ok(Ok(()));
         }
-        let Requirements { permission, ownership } = required_permissions(ask);
+        let Requirements { permission, ownership } = required_permissions(req);
         if let Err(refusal) = self.check_ownership(context, caller.user, &ownership) {
             return Ok(Err(refusal));
         }
@@ -171,10 +171,11 @@ impl Leader {
 
     /// Records what later requests need for authorization, and restricts a peek at dead letters or a queue search to
     /// what the user may see (S12).
-    fn prepare(&mut self, context: StepContext<'_>, caller: Caller, ask: Request, out: &mut Vec<Action>) -> Request {
-        match &ask {
-            Request::Attach { visitor, .. } | Request::Remote(RemoteRequest::Attach { visitor, .. }) => {
-                self.bind_coordinator(context, caller.user, visitor.coordinator, out)
+    fn prepare(&mut self, context: StepContext<'_>, caller: Caller, req: Request, out: &mut Vec<Action>) -> Request {
+        match &req {
+            Request::Attach { coordinator_identity, .. }
+            | Request::Remote(RemoteRequest::Attach { coordinator_identity, .. }) => {
+                self.bind_coordinator(context, caller.user, coordinator_identity.coordinator, out)
             }
             Request::BeginReceive { .. }
             | Request::Queue(
@@ -186,7 +187,7 @@ impl Leader {
             ) => self.shown.expect(caller),
             _ => {}
         }
-        match ask {
+        match req {
             Request::Queue(leader::Request::Peek { queue, after, limit, body_bytes, held: _ })
                 if queue == QueueName::dead_letter() && !sees_all_dead_letters(context, caller.user) =>
             {
@@ -200,7 +201,7 @@ impl Leader {
                 let among = Some(among.map(|queue| queue.id).collect());
                 Request::Queue(leader::Request::FindQueues(QueueSearch { among, ..search }))
             }
-            ask => ask,
+            req => req,
         }
     }
 }
@@ -208,8 +209,8 @@ impl Leader {
 /// Sets the sender header of each message to the user's name, replacing any value from the client. The local
 /// administrator's messages get no sender. Its producer names are moved to a separate namespace, so that no user can
 /// take them over (S11).
-fn name_sender(context: StepContext<'_>, user: UserId, ask: &mut Request) {
-    let messages = match ask {
+fn name_sender(context: StepContext<'_>, user: UserId, req: &mut Request) {
+    let messages = match req {
         Request::Queue(leader::Request::Send { producer, messages, .. }) => {
             if let Some(at) =
                 producer.as_mut().filter(|_| user == UserId::ADMINISTRATOR && context.state.access.has_users())
@@ -283,9 +284,9 @@ fn may_look(context: StepContext<'_>, user: UserId, queue: &QueueName) -> bool {
 }
 
 /// Filters a list of queues to those that the user may see.
-fn hide_queues(context: StepContext<'_>, caller: Caller, answers: &mut [Action]) {
-    for action in answers {
-        if let Action::Answer { request, answer: Ok(Answer::Queue(leader::Answer::Queues(queues))) } = action
+fn hide_queues(context: StepContext<'_>, caller: Caller, responses: &mut [Action]) {
+    for action in responses {
+        if let Action::Response { request, response: Ok(Response::Queue(leader::Response::Queues(queues))) } = action
             && *request == caller.request
         {
             queues.retain(|view| may_look(context, caller.user, &view.name));

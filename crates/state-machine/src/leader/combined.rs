@@ -11,7 +11,7 @@ use handfast_store::StoreError;
 
 use super::Leader;
 use crate::event::Action;
-use crate::request::{Answer, Refusal};
+use crate::request::{Refusal, Response};
 use crate::state::local_branch;
 use crate::step_context::StepContext;
 
@@ -34,11 +34,11 @@ impl Leader {
         match started {
             Ok(id) => {
                 self.beginning.insert(caller.request, (id, timeout));
-                let ask = leader::Request::Receive { xid: Some(local_branch(id)), queue, wait };
-                self.submit_to_queues(context, caller, ask, out)
+                let req = leader::Request::Receive { xid: Some(local_branch(id)), queue, wait };
+                self.submit_to_queues(context, caller, req, out)
             }
             Err(refusal) => {
-                out.push(Action::Answer { request: caller.request, answer: Err(refusal) });
+                out.push(Action::Response { request: caller.request, response: Err(refusal) });
                 Ok(())
             }
         }
@@ -61,7 +61,7 @@ impl Leader {
             if let Err(refused) = sent
                 && !is(Mutant::CommitsUnsent)
             {
-                out.push(Action::Answer { request: caller.request, answer: Err(Refusal::Queue(refused)) });
+                out.push(Action::Response { request: caller.request, response: Err(Refusal::Queue(refused)) });
                 return Ok(());
             }
         }
@@ -74,22 +74,22 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         request: RequestId,
-        answer: Result<leader::Answer, leader::RequestRefused>,
+        response: Result<leader::Response, leader::RequestRefused>,
         out: &mut Vec<Action>,
     ) -> Option<GlobalId> {
-        self.shown.answered(request, &answer);
+        self.shown.answered(request, &response);
         let mut unbegun = None;
-        let answer = match (self.beginning.remove(&request), answer) {
-            (Some((id, timeout)), Ok(leader::Answer::Received(received))) => {
+        let response = match (self.beginning.remove(&request), response) {
+            (Some((id, timeout)), Ok(leader::Response::Received(received))) => {
                 let deadline = self.coordinator.restart_clock(context.now, id, timeout);
-                Ok(Answer::Begun { id, deadline, received })
+                Ok(Response::Begun { id, deadline, received })
             }
-            (beginning, answer) => {
+            (beginning, response) => {
                 unbegun = beginning.map(|(id, _)| id);
-                answer.map(Answer::Queue).map_err(Refusal::Queue)
+                response.map(Response::Queue).map_err(Refusal::Queue)
             }
         };
-        out.push(Action::Answer { request, answer });
+        out.push(Action::Response { request, response });
         unbegun
     }
 }

@@ -33,7 +33,7 @@ impl Leader {
             queues.push(RemoteQueueView {
                 name: outgoing.name.clone(),
                 waiting: record.messages,
-                on_the_way: state.on_the_way(id),
+                in_flight: state.in_flight_count(id),
                 oldest: oldest.map(|arrived| context.now.since(arrived)),
                 reason: reason.map(str::to_owned),
             });
@@ -58,7 +58,7 @@ impl Leader {
 /// Returns how long a delivery has gone without a response, if that exceeds the limit. Heartbeats do not reveal a
 /// remote whose disk hangs.
 fn silence(now: Timestamp, line: &LinkView, queues: &[RemoteQueueView]) -> Option<Duration> {
-    let in_flight = queues.iter().filter(|queue| queue.on_the_way > 0).filter_map(|queue| queue.oldest).max()?;
+    let in_flight = queues.iter().filter(|queue| queue.in_flight > 0).filter_map(|queue| queue.oldest).max()?;
     let silence = now.since(line.last_answer?).min(in_flight);
     (line.in_flight > 0 && silence >= UNANSWERED_MAX).then_some(silence)
 }

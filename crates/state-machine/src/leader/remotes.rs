@@ -22,8 +22,8 @@ use super::continuation::{Continuation, RemoteContinuation};
 use crate::attachment::{Approach, Attached};
 use crate::command::Command;
 use crate::event::Action;
-use crate::remotes::{LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, RemoteAnswer, RemoteRequest};
-use crate::request::{Answer, Refusal};
+use crate::remotes::{LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, RemoteRequest, RemoteResponse};
+use crate::request::{Refusal, Response};
 use crate::step_context::StepContext;
 
 impl Leader {
@@ -31,27 +31,30 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        ask: RemoteRequest,
+        req: RemoteRequest,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let request = caller.request;
-        let change = match ask {
-            RemoteRequest::Attach { visitor, approach } => {
-                self.attach_source(context, caller, visitor, approach, out);
+        let change = match req {
+            RemoteRequest::Attach { coordinator_identity, approach } => {
+                self.attach_source(context, caller, coordinator_identity, approach, out);
                 return Ok(());
             }
             RemoteRequest::TakeIn(incoming) => return self.take_in(context, caller, *incoming, out),
             RemoteRequest::List => {
                 let views = context.state.queue.remotes().map(|(name, _)| self.view_remote(context, name));
-                let answer = Ok(Answer::Remote(RemoteAnswer::Remotes(views.collect::<Result<_, _>>()?)));
-                out.push(Action::Answer { request, answer });
+                let response = Ok(Response::Remote(RemoteResponse::Remotes(views.collect::<Result<_, _>>()?)));
+                out.push(Action::Response { request, response });
                 return Ok(());
             }
             RemoteRequest::Retry { name } => {
                 let known = context.state.queue.remote(&name).ok_or(queue::Refused::NoRemote { name: name.clone() });
-                let answer = known.map(|remote| self.keep_remote(context, &name, remote.paused, out));
-                let answer = answer.map(|()| Answer::Remote(RemoteAnswer::Done));
-                out.push(Action::Answer { request, answer: answer.map_err(|refused| Refusal::Queue(refused.into())) });
+                let response = known.map(|remote| self.keep_remote(context, &name, remote.paused, out));
+                let response = response.map(|()| Response::Remote(RemoteResponse::Done));
+                out.push(Action::Response {
+                    request,
+                    response: response.map_err(|refused| Refusal::Queue(refused.into())),
+                });
                 return self.drive(context, out);
             }
             RemoteRequest::TakeBack { name } => {
@@ -115,9 +118,9 @@ impl Leader {
                         out.extend(link.map(|link| leave(&name, link)));
                     }
                 }
-                let answer = result.map(|_| Answer::Remote(RemoteAnswer::Done));
-                let answer = answer.map_err(|refused| Refusal::Queue(refused.into()));
-                out.extend(request.map(|request| Action::Answer { request, answer }));
+                let response = result.map(|_| Response::Remote(RemoteResponse::Done));
+                let response = response.map_err(|refused| Refusal::Queue(refused.into()));
+                out.extend(request.map(|request| Action::Response { request, response }));
             }
         }
     }
@@ -203,20 +206,20 @@ impl Leader {
         delivery: NextDelivery,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        let (id, band) = (QueueId(delivery.stream.queue), delivery.stream.band);
+        let (id, priority_level) = (QueueId(delivery.stream.queue), delivery.stream.priority_level);
         let queues = &context.state.queue;
         let (Some(outgoing), Some(record)) = (queues.outgoing(id), queues.queue(id)) else { return Ok(()) };
         if record.settings.closed.to_receives() {
             return Ok(());
         }
         let limits = (delivery.messages_max, delivery.bytes_max);
-        let departing = queues.departing(context.store, id, band, delivery.from, limits)?;
+        let departing = queues.departing(context.store, id, priority_level, delivery.from, limits)?;
         if let Some(uncleared) = departing.uncleared
             && self.forwarder.is_answered(&delivery.remote, delivery.stream)
         {
             // The preceding messages were removed locally, so no confirmation will clear this message for sending.
             let mut limit = [0; 8];
-            limit[usize::from(band)] = uncleared.saturating_add(CLEARED_AHEAD);
+            limit[usize::from(priority_level)] = uncleared.saturating_add(CLEARED_AHEAD);
             let command = RemoteCommand::Clear { queue: id, clear: Clear::Open(limit) };
             self.command(context, command, RemoteContinuation::Marked { queue: id }, out);
         }
@@ -232,10 +235,10 @@ impl Leader {
         let outbound = Outbound {
             source: context.state.manager_id().unwrap_or_default(),
             queue: outgoing.name.clone(),
-            band,
+            priority_level,
             leadership,
             follows: delivery.follows,
-            written: outgoing.reached[usize::from(band)],
+            written: outgoing.reached[usize::from(priority_level)],
             bundles: bundles(context, departing.messages),
         };
         self.forwarder.sent(&delivery, sent);
@@ -257,22 +260,27 @@ impl Leader {
         }
         match word {
             LinkEvent::Met { manager } => match self.check_destination(context, &remote, manager) {
-                Ok((visitor, approach)) => {
+                Ok((coordinator_identity, approach)) => {
                     self.meeting.insert(link, manager);
-                    out.push(Action::Remote { remote, link, order: LinkAction::Attach { visitor, approach } });
+                    out.push(Action::Remote {
+                        remote,
+                        link,
+                        order: LinkAction::Attach { coordinator_identity, approach },
+                    });
                 }
                 Err(problem) => self.stop_remote(context, &remote, link, problem, out),
             },
             LinkEvent::Attached(attached) => self.attached_at(context, &remote, link, attached, out),
             LinkEvent::Answered { through, refused, gap, waits } => {
-                let answer = DeliveryResponse { through, gap: gap.is_some(), waits: waits.is_some() };
+                let response = DeliveryResponse { through, gap: gap.is_some(), waits: waits.is_some() };
                 if let Some(reason) = waits {
                     self.forwarder.note_backpressure(&remote, shortened(reason));
                 }
-                let heard = self.forwarder.answered(context.now, &remote, answer);
+                let heard = self.forwarder.answered(context.now, &remote, response);
                 if let Some((stream, through)) = heard.settled {
                     let queue = QueueId(stream.queue);
-                    let command = RemoteCommand::Confirm { queue, band: stream.band, through, refused };
+                    let command =
+                        RemoteCommand::Confirm { queue, priority_level: stream.priority_level, through, refused };
                     // No client waits for this command, and an fsync of its own would delay the next send.
                     self.lingers = true;
                     self.command(context, command, RemoteContinuation::Marked { queue }, out);
@@ -281,7 +289,7 @@ impl Leader {
                 self.close_queues(context, heard.closed.into_iter().collect(), out);
                 if let Some(stream) = heard.lost {
                     let confirmed = context.state.queue.outgoing(QueueId(stream.queue));
-                    let confirmed = confirmed.and_then(|queue| queue.reached[usize::from(stream.band)]);
+                    let confirmed = confirmed.and_then(|queue| queue.reached[usize::from(stream.priority_level)]);
                     let problem = loss(&remote, confirmed, gap.and_then(|gap| gap.reached));
                     self.stop_remote(context, &remote, link, problem, out);
                 }
@@ -379,21 +387,26 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        visitor: coordinator::Identity,
+        coordinator_identity: coordinator::Identity,
         approach: Approach,
         out: &mut Vec<Action>,
     ) {
         let request = caller.request;
-        if Some(visitor.coordinator.0) == context.state.manager_id() {
-            out.push(Action::Answer { request, answer: Err(Refusal::OwnCoordinator) });
+        if Some(coordinator_identity.coordinator.0) == context.state.manager_id() {
+            out.push(Action::Response { request, response: Err(Refusal::OwnCoordinator) });
             return;
         }
-        match context.state.attachments.check(visitor, approach) {
+        match context.state.attachments.check(coordinator_identity, approach) {
             Attached::Recorded => {
-                self.sources.insert(visitor.coordinator.0, caller.connection);
-                self.propose(context, Command::Attach { visitor, approach }, Continuation::Attach { request }, out);
+                self.sources.insert(coordinator_identity.coordinator.0, caller.connection);
+                self.propose(
+                    context,
+                    Command::Attach { coordinator_identity, approach },
+                    Continuation::Attach { request },
+                    out,
+                );
             }
-            checked => out.push(Action::Answer { request, answer: Ok(Answer::Attached(checked)) }),
+            checked => out.push(Action::Response { request, response: Ok(Response::Attached(checked)) }),
         }
     }
 
@@ -406,7 +419,7 @@ impl Leader {
     ) -> Result<(), StoreError> {
         let is_attached = self.sources.get(&incoming.source) == Some(&caller.connection);
         if !is_attached {
-            out.push(Action::Answer { request: caller.request, answer: Err(Refusal::NotAttached) });
+            out.push(Action::Response { request: caller.request, response: Err(Refusal::NotAttached) });
             return Ok(());
         }
         let is_administrator =
@@ -419,8 +432,8 @@ impl Leader {
             headers
                 .extend(name.iter().map(|name| (SENDER_HEADER.to_owned(), name.as_str().as_bytes().to_vec().into())));
         }
-        let ask = leader::Request::TakeIn { incoming: Box::new(incoming), denied };
-        self.submit_to_queues(context, caller, ask, out)
+        let req = leader::Request::TakeIn { incoming: Box::new(incoming), denied };
+        self.submit_to_queues(context, caller, req, out)
     }
 }
 
@@ -460,9 +473,9 @@ pub(super) fn outgoing_of(context: StepContext<'_>, remote: &RemoteName) -> Vec<
 /// Returns the starting point of each priority level: after the last confirmed message.
 fn starts(context: StepContext<'_>, id: QueueId) -> [(u64, Option<DeliveryPlace>); 8] {
     let (outgoing, record) = (context.state.queue.outgoing(id), context.state.queue.queue(id));
-    std::array::from_fn(|band| {
-        let reached = outgoing.and_then(|outgoing| outgoing.reached[band]);
-        let head = record.map_or(0, |record| record.head[band]);
+    std::array::from_fn(|priority_level| {
+        let reached = outgoing.and_then(|outgoing| outgoing.reached[priority_level]);
+        let head = record.map_or(0, |record| record.head[priority_level]);
         (reached.map_or(0, |place| place.sequence + 1).max(head), reached)
     })
 }

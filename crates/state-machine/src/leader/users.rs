@@ -12,7 +12,7 @@ use super::authorization::rights_on_part;
 use super::continuation::Continuation;
 use crate::command::Command;
 use crate::event::Action;
-use crate::request::{Answer, Denied, Refusal};
+use crate::request::{Denied, Refusal, Response};
 use crate::step_context::StepContext;
 
 impl Leader {
@@ -20,20 +20,20 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        ask: access::Request,
+        req: access::Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let request = caller.request;
-        let opening = self.open_for_grant(context, &ask, out)?;
-        match resolve_names(context, caller.user, ask, opening) {
+        let opening = self.open_for_grant(context, &req, out)?;
+        match resolve_names(context, caller.user, req, opening) {
             Ok(ResolvedRequest::Change(command)) => {
                 let continuation = Continuation::Access { request: Some(request) };
                 self.propose(context, Command::Access(command), continuation, out);
             }
-            Ok(ResolvedRequest::Known(answer)) => {
-                out.push(Action::Answer { request, answer: Ok(Answer::Access(answer)) });
+            Ok(ResolvedRequest::Known(response)) => {
+                out.push(Action::Response { request, response: Ok(Response::Access(response)) });
             }
-            Err(refusal) => out.push(Action::Answer { request, answer: Err(refusal) }),
+            Err(refusal) => out.push(Action::Response { request, response: Err(refusal) }),
         }
         Ok(())
     }
@@ -43,10 +43,10 @@ impl Leader {
     fn open_for_grant(
         &mut self,
         context: StepContext<'_>,
-        ask: &access::Request,
+        req: &access::Request,
         out: &mut Vec<Action>,
     ) -> Result<Option<QueueId>, StoreError> {
-        let (access::Request::Grant { on: Some(queue), to, .. } | access::Request::SetOwner { queue, owner: to }) = ask
+        let (access::Request::Grant { on: Some(queue), to, .. } | access::Request::SetOwner { queue, owner: to }) = req
         else {
             return Ok(None);
         };
@@ -99,8 +99,8 @@ impl Leader {
             self.carry_manager(context, actions, out)?;
         }
         if let Some(request) = request {
-            let answer = result.map(|_| Answer::Access(access::Answer::Done)).map_err(Refusal::Access);
-            out.push(Action::Answer { request, answer });
+            let response = result.map(|_| Response::Access(access::Response::Done)).map_err(Refusal::Access);
+            out.push(Action::Response { request, response });
         }
         Ok(())
     }
@@ -109,14 +109,14 @@ impl Leader {
 /// A request whose names are resolved to ids.
 enum ResolvedRequest {
     Change(access::Command),
-    Known(access::Answer),
+    Known(access::Response),
 }
 
 /// `opening`: the id of the queue that the request names, if that queue is being created.
 fn resolve_names(
     context: StepContext<'_>,
     caller: UserId,
-    ask: access::Request,
+    req: access::Request,
     opening: Option<QueueId>,
 ) -> Result<ResolvedRequest, Refusal> {
     use access::{Command, Request};
@@ -133,7 +133,7 @@ fn resolve_names(
         }
         id => Ok(id),
     };
-    Ok(ResolvedRequest::Change(match ask {
+    Ok(ResolvedRequest::Change(match req {
         Request::Add { name, kind, groups, key } => {
             let groups = groups.iter().map(changeable).collect::<Result<_, _>>()?;
             Command::Add { name, kind, groups, key }
@@ -161,7 +161,7 @@ fn resolve_names(
             Command::Grant { to: member(&to)?, on: place(on.as_ref())?, give, take }
         }
         Request::SetOwner { queue, owner } => Command::SetOwner { owner: member(&owner)?, on: place(Some(&queue))? },
-        Request::ListMembers => return Ok(ResolvedRequest::Known(access::Answer::Members(members(context)))),
+        Request::ListMembers => return Ok(ResolvedRequest::Known(access::Response::Members(members(context)))),
         Request::ShowRights { on } => {
             let rights = match place(on.as_ref()) {
                 Err(_) if on.is_some_and(|name| context.state.queue.is_of_remote(&name)) => {
@@ -169,9 +169,9 @@ fn resolve_names(
                 }
                 on => rights(context, on?),
             };
-            return Ok(ResolvedRequest::Known(access::Answer::Rights(rights)));
+            return Ok(ResolvedRequest::Known(access::Response::Rights(rights)));
         }
-        Request::May { .. } => return Ok(ResolvedRequest::Known(access::Answer::Done)),
+        Request::May { .. } => return Ok(ResolvedRequest::Known(access::Response::Done)),
     }))
 }
 

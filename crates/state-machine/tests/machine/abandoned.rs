@@ -35,7 +35,7 @@ fn pass(world: &mut World, seconds: u64) {
 fn first(world: &mut World, name: &str) -> Message {
     let peek = leader::Request::Peek { queue: queue(name), after: None, limit: 1, body_bytes: 9, held: false };
     match world.queues(peek) {
-        Ok(leader::Answer::Peeked(mut page)) => page.remove(0).message,
+        Ok(leader::Response::Peeked(mut page)) => page.remove(0).message,
         other => panic!("{other:?}"),
     }
 }

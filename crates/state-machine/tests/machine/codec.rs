@@ -15,8 +15,9 @@ fn batch() -> Batch {
     let leadership = Uuid::from_u128(1);
     let (manager_id, incarnation) = (Uuid::from_u128(2), Incarnation(3));
     let begin = Command::BeginEpoch { leadership, manager_id, incarnation, level: 1 };
-    let visitor = Identity { coordinator: CoordinatorId(Uuid::from_u128(7)), incarnation: Incarnation(8), epoch: 9 };
-    let attach = |approach| Command::Attach { visitor, approach };
+    let coordinator_identity =
+        Identity { coordinator: CoordinatorId(Uuid::from_u128(7)), incarnation: Incarnation(8), epoch: 9 };
+    let attach = |approach| Command::Attach { coordinator_identity, approach };
     let attaches = [Approach::First, Approach::Again, Approach::Adopt].map(attach);
     let commands = [begin, Command::Queue(create)].into_iter().chain(attaches).collect();
     Batch { epoch: 4, now: Timestamp(5), number: 6, commands }

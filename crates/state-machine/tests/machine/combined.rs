@@ -5,7 +5,7 @@ use std::time::Duration;
 use handfast_coordinator::{self as coordinator, KnownOutcome, Votes};
 use handfast_protocol::{ConnectionId, GlobalId, ResourceKind, RollbackReason, Timestamp};
 use handfast_queue::leader::{self, RequestRefused, Space};
-use handfast_state_machine::{Answer, Event, Refusal, Request};
+use handfast_state_machine::{Event, Refusal, Request, Response};
 
 use crate::world::{World, message, queue, resource};
 
@@ -25,9 +25,9 @@ fn with_queues() -> World {
 }
 
 /// Returns the started transaction and the body of its message.
-fn begun(answer: Result<Answer, Refusal>) -> (GlobalId, String) {
-    match answer {
-        Ok(Answer::Begun { id, received, .. }) => (id, String::from_utf8(received.message.body.to_vec()).unwrap()),
+fn begun(reply: Result<Response, Refusal>) -> (GlobalId, String) {
+    match reply {
+        Ok(Response::Begun { id, received, .. }) => (id, String::from_utf8(received.message.body.to_vec()).unwrap()),
         other => panic!("not begun: {other:?}"),
     }
 }
@@ -35,7 +35,7 @@ fn begun(answer: Result<Answer, Refusal>) -> (GlobalId, String) {
 fn open_transactions(world: &mut World) -> usize {
     let list = coordinator::Request::ListTransactions { in_doubt: false, after: None, limit: 10 };
     match world.coordinator(list) {
-        Ok(coordinator::Answer::Transactions(open)) => open.len(),
+        Ok(coordinator::Response::Transactions(open)) => open.len(),
         other => panic!("no list: {other:?}"),
     }
 }
@@ -47,7 +47,7 @@ fn two_requests_and_one_entry_move_a_message() {
     let before = world.log.len();
     let (id, body) = begun(world.get(begin_receive(0)));
     assert_eq!(body, "one");
-    let committed = Ok(Answer::Coordinator(coordinator::Answer::Outcome(KnownOutcome::Committed)));
+    let committed = Ok(Response::Coordinator(coordinator::Response::Outcome(KnownOutcome::Committed)));
     assert_eq!(world.get(send_commit(id, "shipments")), committed);
     assert_eq!(world.log.len(), before + 1, "one forced write");
     assert_eq!((world.count("orders"), world.count("shipments")), (0, 1));
@@ -60,15 +60,15 @@ fn two_requests_and_one_entry_move_a_message() {
 #[test]
 fn without_a_message_there_is_no_transaction() {
     let mut world = with_queues();
-    let none = Ok(Answer::Queue(leader::Answer::NoMessage));
+    let none = Ok(Response::Queue(leader::Response::NoMessage));
     assert_eq!(world.get(begin_receive(0)), none);
-    let waiting = world.ask(begin_receive(5));
+    let waiting = world.send_request(begin_receive(5));
     world.settle();
-    assert_eq!(world.answer(waiting), None);
+    assert_eq!(world.response(waiting), None);
     assert_eq!(open_transactions(&mut world), 1);
     world.now = Timestamp(world.now.0 + 5_000);
     world.step(Event::Tick);
-    assert_eq!(world.answer(waiting), Some(none));
+    assert_eq!(world.response(waiting), Some(none));
     assert_eq!(open_transactions(&mut world), 0);
 
     let nowhere = Request::BeginReceive { timeout: Duration::ZERO, queue: queue("none"), wait: Duration::ZERO };
@@ -79,10 +79,10 @@ fn without_a_message_there_is_no_transaction() {
 #[test]
 fn who_waits_gets_the_message_that_comes() {
     let mut world = with_queues();
-    let waiting = world.ask(begin_receive(5));
+    let waiting = world.send_request(begin_receive(5));
     world.settle();
     world.send(None, "orders", "one");
-    let (id, body) = begun(world.answer(waiting).unwrap());
+    let (id, body) = begun(world.response(waiting).unwrap());
     assert_eq!(body, "one");
     world.get(Request::Rollback { id, blame: None }).unwrap();
     assert_eq!(world.receive(None, "orders").as_deref(), Some("one"), "back in its place");
@@ -91,7 +91,7 @@ fn who_waits_gets_the_message_that_comes() {
 #[test]
 fn its_time_begins_with_its_message() {
     let mut world = with_queues();
-    let waiting = world.ask(begin_receive(60));
+    let waiting = world.send_request(begin_receive(60));
     world.settle();
     let later = |world: &mut World, seconds: u64| {
         world.now = Timestamp(world.now.0 + 1_000 * seconds);
@@ -99,14 +99,14 @@ fn its_time_begins_with_its_message() {
     };
     later(&mut world, 59);
     world.send(None, "orders", "one");
-    let (id, _) = begun(world.answer(waiting).unwrap());
+    let (id, _) = begun(world.response(waiting).unwrap());
     later(&mut world, 19);
     assert_eq!(open_transactions(&mut world), 1);
     later(&mut world, 1);
     assert_eq!(open_transactions(&mut world), 0);
     let timed_out = Request::Coordinator(coordinator::Request::Outcome { id, wait: Duration::ZERO });
     let rolled_back = KnownOutcome::RolledBack(RollbackReason::TimedOut);
-    assert_eq!(world.get(timed_out), Ok(Answer::Coordinator(coordinator::Answer::Outcome(rolled_back))));
+    assert_eq!(world.get(timed_out), Ok(Response::Coordinator(coordinator::Response::Outcome(rolled_back))));
     assert_eq!(world.receive(None, "orders").as_deref(), Some("one"), "back in its place");
 }
 
@@ -118,7 +118,7 @@ fn who_waits_and_hangs_up_leaves_nothing() {
     world.settle();
     world.step(Event::Disconnected { connection });
     world.settle();
-    assert!(world.answer(waiting).is_none_or(|answer| answer.is_err()));
+    assert!(world.response(waiting).is_none_or(|reply| reply.is_err()));
     assert_eq!(open_transactions(&mut world), 0);
     world.send(None, "orders", "one");
     assert_eq!(world.receive(None, "orders").as_deref(), Some("one"));
@@ -155,10 +155,10 @@ fn a_commit_that_is_refused_has_sent_nothing() {
 #[test]
 fn sends_of_other_clients_are_discarded_with_the_transaction() {
     let mut world = with_queues();
-    let waiting = world.ask(begin_receive(5));
+    let waiting = world.send_request(begin_receive(5));
     world.settle();
     let list = coordinator::Request::ListTransactions { in_doubt: false, after: None, limit: 1 };
-    let Ok(coordinator::Answer::Transactions(open)) = world.coordinator(list) else { panic!("one is open") };
+    let Ok(coordinator::Response::Transactions(open)) = world.coordinator(list) else { panic!("one is open") };
     // The message exceeds one log entry, so it is staged first.
     for _ in 0..20 {
         world.send(Some(open[0].id), "shipments", &"x".repeat(60 << 10));
@@ -170,7 +170,7 @@ fn sends_of_other_clients_are_discarded_with_the_transaction() {
     world.now = Timestamp(world.now.0 + 5_000);
     world.step(Event::Tick);
     world.settle();
-    assert_eq!(world.answer(waiting), Some(Ok(Answer::Queue(leader::Answer::NoMessage))));
+    assert_eq!(world.response(waiting), Some(Ok(Response::Queue(leader::Response::NoMessage))));
     assert_eq!((world.count("shipments"), open_transactions(&mut world)), (0, 0));
     world.check();
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use handfast_protocol::{Incarnation, Timestamp};
 use handfast_queue::leader::{self, RequestRefused};
 use handfast_state_machine::limits::FEATURE_LEVEL;
-use handfast_state_machine::{Answer, Batch, Command, Entry, Event, Fatal, Node, Refusal, Request, encode_batch};
+use handfast_state_machine::{Batch, Command, Entry, Event, Fatal, Node, Refusal, Request, Response, encode_batch};
 use handfast_store::MemStore;
 use std::sync::Arc;
 
@@ -20,10 +20,10 @@ fn create(name: &str) -> Request {
 fn nothing_is_served_before_the_epoch_has_begun() {
     let mut world = World::new();
     world.lead();
-    let request = world.ask(create("orders"));
-    assert_eq!(world.answer(request), Some(Err(Refusal::NotLeader)));
+    let request = world.send_request(create("orders"));
+    assert_eq!(world.response(request), Some(Err(Refusal::NotLeader)));
     world.settle();
-    assert_eq!(world.get(create("orders")), Ok(Answer::Queue(leader::Answer::Done)));
+    assert_eq!(world.get(create("orders")), Ok(Response::Queue(leader::Response::Done)));
     assert_eq!(world.node.identity().unwrap().epoch, 2);
 }
 
@@ -31,7 +31,7 @@ fn nothing_is_served_before_the_epoch_has_begun() {
 #[test]
 fn p2_what_an_older_epoch_proposed_is_without_effect() {
     let mut world = World::new();
-    let request = world.ask(create("orders"));
+    let request = world.send_request(create("orders"));
     let mut out = Vec::new();
     world.node.flush(world.now, &mut out);
     let [handfast_state_machine::Action::Propose(late)] = out.as_slice() else { panic!("{out:?}") };
@@ -40,7 +40,7 @@ fn p2_what_an_older_epoch_proposed_is_without_effect() {
     world.lead();
     world.settle();
     let unknown = Err(Refusal::Queue(RequestRefused::Unknown));
-    assert_eq!(world.answer(request), Some(unknown));
+    assert_eq!(world.response(request), Some(unknown));
 
     world.proposed.push(late);
     world.settle();
@@ -102,7 +102,7 @@ fn p4_time_never_goes_back() {
     world.create("orders");
     world.now = Timestamp(5_000);
     world.create("shipments");
-    let Ok(leader::Answer::Queues(views)) = world.queues(leader::Request::ListQueues) else { panic!() };
+    let Ok(leader::Response::Queues(views)) = world.queues(leader::Request::ListQueues) else { panic!() };
     let created: Vec<_> =
         views.iter().filter(|view| view.name != queue("dead-letter")).map(|view| view.created_at).collect();
     assert_eq!(created, vec![Timestamp(10_000); 2]);

@@ -7,7 +7,7 @@ use handfast_protocol::{
     Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, PrepareVote, ResourceKind, Timestamp, Xid,
 };
 use handfast_queue::leader;
-use handfast_state_machine::{Answer, Approach, Attached, Attachment, ForeignBranch, Refusal, Request, local_branch};
+use handfast_state_machine::{Approach, Attached, Attachment, ForeignBranch, Refusal, Request, Response, local_branch};
 use uuid::Uuid;
 
 use crate::world::{World, queue, resource};
@@ -16,8 +16,8 @@ fn visitor(coordinator: u128, incarnation: u64, epoch: u64) -> Identity {
     Identity { coordinator: CoordinatorId(Uuid::from_u128(coordinator)), incarnation: Incarnation(incarnation), epoch }
 }
 
-fn attach(world: &mut World, visitor: Identity, approach: Approach) -> Result<Answer, Refusal> {
-    world.get(Request::Attach { visitor, approach })
+fn attach(world: &mut World, visitor: Identity, approach: Approach) -> Result<Response, Refusal> {
+    world.get(Request::Attach { coordinator_identity: visitor, approach })
 }
 
 fn branch(coordinator: u128, sequence: u64) -> Xid {
@@ -33,13 +33,13 @@ fn prepare(world: &mut World, xid: &Xid) {
     world.queues(leader::Request::Receive { xid: Some(xid.clone()), queue: queue("orders"), wait }).unwrap();
     world.queues(leader::Request::End { xid: xid.clone() }).unwrap();
     let voted = world.get(Request::Participant(leader::Request::Prepare { xid }));
-    assert_eq!(voted, Ok(Answer::Queue(leader::Answer::Voted(PrepareVote::Commit))));
+    assert_eq!(voted, Ok(Response::Queue(leader::Response::Voted(PrepareVote::Commit))));
 }
 
 fn recover(world: &mut World, coordinator: u128, after: Option<&Xid>, limit: usize) -> Vec<Xid> {
     let coordinator = CoordinatorId(Uuid::from_u128(coordinator));
     match world.get(Request::Recover { coordinator, after: after.cloned(), limit }) {
-        Ok(Answer::Recovered(xids)) => xids,
+        Ok(Response::Recovered(xids)) => xids,
         other => panic!("not recovered: {other:?}"),
     }
 }
@@ -48,10 +48,11 @@ fn recover(world: &mut World, coordinator: u128, after: Option<&Xid>, limit: usi
 #[test]
 fn p3_an_attachment_is_durable_before_the_response() {
     let mut world = World::new();
-    let request = world.ask(Request::Attach { visitor: visitor(3, 1, 4), approach: Approach::First });
-    assert_eq!(world.answer(request), None, "it is only proposed");
+    let request =
+        world.send_request(Request::Attach { coordinator_identity: visitor(3, 1, 4), approach: Approach::First });
+    assert_eq!(world.response(request), None, "it is only proposed");
     world.settle();
-    assert_eq!(world.answer(request), Some(Ok(Answer::Attached(Attached::Recorded))));
+    assert_eq!(world.response(request), Some(Ok(Response::Attached(Attached::Recorded))));
     for kept in [0, 1, usize::MAX] {
         world = world.crash(kept);
         let ahead = Attached::Ahead(Attachment { incarnation: Incarnation(1), epoch: 4 });
@@ -61,7 +62,7 @@ fn p3_an_attachment_is_durable_before_the_response() {
             (visitor(4, 1, 1), Approach::Again, Attached::Unknown),
         ];
         for (visitor, approach, expected) in table {
-            assert_eq!(attach(&mut world, visitor, approach), Ok(Answer::Attached(expected)), "{visitor:?}");
+            assert_eq!(attach(&mut world, visitor, approach), Ok(Response::Attached(expected)), "{visitor:?}");
         }
     }
 }
@@ -71,24 +72,25 @@ fn a_recorded_attachment_needs_no_entry() {
     let mut world = World::new();
     attach(&mut world, visitor(3, 1, 4), Approach::First).unwrap();
     let entries = world.log.len();
-    assert_eq!(attach(&mut world, visitor(3, 1, 4), Approach::Again), Ok(Answer::Attached(Attached::Recorded)));
+    assert_eq!(attach(&mut world, visitor(3, 1, 4), Approach::Again), Ok(Response::Attached(Attached::Recorded)));
     assert_eq!(world.log.len(), entries);
-    assert_eq!(attach(&mut world, visitor(3, 1, 5), Approach::Again), Ok(Answer::Attached(Attached::Recorded)));
+    assert_eq!(attach(&mut world, visitor(3, 1, 5), Approach::Again), Ok(Response::Attached(Attached::Recorded)));
     assert_eq!(world.log.len(), entries + 1);
     let own = visitor(7, 1, 1);
     assert_eq!(attach(&mut world, own, Approach::First), Err(Refusal::OwnCoordinator));
 }
 
 #[test]
-fn an_attach_in_flight_is_answered_when_the_leadership_ends() {
+fn an_attach_in_flight_gets_a_response_when_the_leadership_ends() {
     let mut world = World::new();
-    let request = world.ask(Request::Attach { visitor: visitor(3, 1, 4), approach: Approach::First });
+    let request =
+        world.send_request(Request::Attach { coordinator_identity: visitor(3, 1, 4), approach: Approach::First });
     world.lead();
-    assert_eq!(world.answer(request), Some(Err(Refusal::NotLeader)));
+    assert_eq!(world.response(request), Some(Err(Refusal::NotLeader)));
     world.settle();
     assert_eq!(
         attach(&mut world, visitor(3, 1, 4), Approach::Again),
-        Ok(Answer::Attached(Attached::Unknown)),
+        Ok(Response::Attached(Attached::Unknown)),
         "what an older epoch proposed has no effect (P2)"
     );
 }
@@ -122,7 +124,7 @@ fn g6_branches_of_other_coordinators_are_listed() {
     world.send(Some(own), "orders", "own");
     world.enlist(own, "ledger");
     let commit = handfast_coordinator::Request::Commit { id: own, votes: handfast_coordinator::Votes::default() };
-    assert!(matches!(world.coordinator(commit), Ok(handfast_coordinator::Answer::Go)));
+    assert!(matches!(world.coordinator(commit), Ok(handfast_coordinator::Response::Go)));
     assert!(world.node.state().queue.is_prepared(&local_branch(own)));
 
     prepare(&mut world, &branch(3, 1));
@@ -131,9 +133,9 @@ fn g6_branches_of_other_coordinators_are_listed() {
     let prepared_at = Timestamp(world.now.0 - 5_000);
     let age = Duration::from_secs(5);
     let expected = ForeignBranch { xid: branch(3, 1), prepared_at, age, received: 1, sent: 0 };
-    assert_eq!(list, Ok(Answer::Foreign(vec![expected])));
+    assert_eq!(list, Ok(Response::Foreign(vec![expected])));
     let after = Some(branch(3, 1));
-    assert_eq!(world.get(Request::ListForeign { after, limit: 10 }), Ok(Answer::Foreign(Vec::new())));
+    assert_eq!(world.get(Request::ListForeign { after, limit: 10 }), Ok(Response::Foreign(Vec::new())));
     let foreign = GlobalId::try_from(&branch(3, 1)).unwrap();
     assert_ne!(foreign.coordinator, own.coordinator);
 }
@@ -152,7 +154,7 @@ fn p100_a_session_neither_lists_nor_ends_the_branches_of_handfasts_coordinators(
     prepare(&mut world, &foreign);
 
     let listed = world.queues(leader::Request::Recover { after: None, limit: 1 });
-    assert_eq!(listed, Ok(leader::Answer::Branches(vec![foreign.clone()])));
+    assert_eq!(listed, Ok(leader::Response::Branches(vec![foreign.clone()])));
     let verbs = |xid: &Xid| {
         [
             leader::Request::Rollback { xid: xid.clone(), blame: None },

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use handfast_coordinator::{Answer, Ask, CallFailed, KnownOutcome, Note, Report, Request, Told, Votes};
+use handfast_coordinator::{
+    CallFailed, KnownOutcome, Note, Report, Request, ResourceRequest, ResourceResponse, Response, Votes,
+};
 use handfast_protocol::{
     ConnectionId, GlobalId, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason, Timestamp,
 };
@@ -24,20 +26,20 @@ fn delegated() -> (World, GlobalId) {
     world.enlist(id, "ledger");
     world.send(Some(id), "shipments", "one");
     let before = world.log.len();
-    assert_eq!(world.coordinator(Request::Commit { id, votes: Votes::default() }), Ok(Answer::Go));
+    assert_eq!(world.coordinator(Request::Commit { id, votes: Votes::default() }), Ok(Response::Go));
     assert_eq!(world.log.len(), before + 1, "prepare and delegation are one forced write");
     (world, id)
 }
 
-fn is_fence(ask: &Ask) -> bool {
-    matches!(ask, Ask::Fence { .. })
+fn is_fence(request: &ResourceRequest) -> bool {
+    matches!(request, ResourceRequest::Fence { .. })
 }
 
 #[test]
 fn the_report_of_a_commit_concludes() {
     let (mut world, id) = delegated();
     let report = Request::Report { id, report: Report::Committed };
-    assert_eq!(world.coordinator(report), Ok(Answer::Outcome(KnownOutcome::Committed)));
+    assert_eq!(world.coordinator(report), Ok(Response::Outcome(KnownOutcome::Committed)));
     assert_eq!((world.count("orders"), world.count("shipments")), (0, 1));
     assert_eq!(world.receive(None, "shipments").as_deref(), Some("one"));
     world.check();
@@ -47,15 +49,15 @@ fn the_report_of_a_commit_concludes() {
 fn reported_ahead() -> (World, RequestId, usize) {
     let (mut world, id) = delegated();
     let before = world.log.len();
-    let report = world.ask(handfast_state_machine::Request::ReportAhead { id });
+    let report = world.send_request(handfast_state_machine::Request::ReportAhead { id });
     world.settle();
-    assert_eq!((world.answer(report), world.log.len()), (None, before), "it waits for company");
+    assert_eq!((world.response(report), world.log.len()), (None, before), "it waits for company");
     (world, report, before)
 }
 
 fn assert_followed(world: &mut World, report: RequestId, entries: usize) {
-    let committed = handfast_state_machine::Answer::Coordinator(Answer::Outcome(KnownOutcome::Committed));
-    assert_eq!((world.answer(report), world.log.len()), (Some(Ok(committed)), entries));
+    let committed = handfast_state_machine::Response::Coordinator(Response::Outcome(KnownOutcome::Committed));
+    assert_eq!((world.response(report), world.log.len()), (Some(Ok(committed)), entries));
     assert_eq!(world.count("shipments"), 1);
     world.check();
 }
@@ -90,20 +92,22 @@ fn a_clock_that_is_set_back_keeps_nothing_waiting() {
 
 /// If the client is uncertain after `go`, only the row decides (P11, P12).
 #[test]
-fn p12_an_uncertain_report_asks_the_database() {
+fn p12_an_uncertain_report_queries_the_database() {
     for outcome in [Outcome::Committed, Outcome::RolledBack] {
         let (mut world, id) = delegated();
-        let asked =
-            world.ask(handfast_state_machine::Request::Coordinator(Request::Report { id, report: Report::Uncertain }));
+        let asked = world.send_request(handfast_state_machine::Request::Coordinator(Request::Report {
+            id,
+            report: Report::Uncertain,
+        }));
         world.settle();
-        assert_eq!(world.answer(asked), None, "only the database knows");
-        world.told(is_fence, Ok(Told::Fenced(outcome)));
+        assert_eq!(world.response(asked), None, "only the database knows");
+        world.told(is_fence, Ok(ResourceResponse::Fenced(outcome)));
         let (known, counts) = match outcome {
             Outcome::Committed => (KnownOutcome::Committed, (0, 1)),
             Outcome::RolledBack => (KnownOutcome::RolledBack(RollbackReason::Fenced), (1, 0)),
         };
-        let answer = handfast_state_machine::Answer::Coordinator(Answer::Outcome(known));
-        assert_eq!(world.answer(asked), Some(Ok(answer)));
+        let reply = handfast_state_machine::Response::Coordinator(Response::Outcome(known));
+        assert_eq!(world.response(asked), Some(Ok(reply)));
         assert_eq!((world.count("orders"), world.count("shipments")), counts);
         world.check();
     }
@@ -116,7 +120,7 @@ fn p11_a_lost_client_leaves_it_in_doubt_until_the_row_is_read() {
     world.step(Event::Disconnected { connection: CONNECTION });
     world.settle();
     assert_eq!(world.receive(None, "orders"), None, "locked while in doubt");
-    world.told(is_fence, Ok(Told::Fenced(Outcome::Committed)));
+    world.told(is_fence, Ok(ResourceResponse::Fenced(Outcome::Committed)));
     assert_eq!((world.count("orders"), world.count("shipments")), (0, 1));
     world.check();
 }
@@ -128,7 +132,7 @@ fn failures(world: &mut World) -> (u32, u32) {
     world.settle();
     let receive = leader::Request::Receive { xid: None, queue: queue("orders"), wait: Duration::ZERO };
     match world.queues(receive) {
-        Ok(leader::Answer::Received(received)) => (received.message.attempts, received.message.abandoned),
+        Ok(leader::Response::Received(received)) => (received.message.attempts, received.message.abandoned),
         other => panic!("no order: {other:?}"),
     }
 }
@@ -138,10 +142,10 @@ fn failures(world: &mut World) -> (u32, u32) {
 fn p11_p22_a_client_gives_its_go_back_with_its_blame() {
     let (mut world, id) = delegated();
     let blame = Some(handfast_queue::Blame::Message { error: "no such account".to_owned() });
-    let answer = world.get(handfast_state_machine::Request::Rollback { id, blame });
+    let reply = world.get(handfast_state_machine::Request::Rollback { id, blame });
     let rolled_back = KnownOutcome::RolledBack(RollbackReason::Fenced);
-    assert_eq!(answer, Ok(handfast_state_machine::Answer::Coordinator(Answer::Outcome(rolled_back))));
-    assert!(!world.calls.iter().any(|(.., ask)| is_fence(ask)), "the database need not be asked");
+    assert_eq!(reply, Ok(handfast_state_machine::Response::Coordinator(Response::Outcome(rolled_back))));
+    assert!(!world.calls.iter().any(|(.., request)| is_fence(request)), "the database need not be asked");
     assert_eq!((world.count("orders"), world.count("shipments")), (1, 0));
     assert_eq!(failures(&mut world), (1, 0));
     world.check();
@@ -153,17 +157,17 @@ fn p11_p22_a_client_gives_its_go_back_with_its_blame() {
 fn p17_p22_a_purge_ends_with_what_is_given_back() {
     let (mut world, id) = delegated();
     let purge = leader::Request::Purge { name: queue("orders"), to_dead_letter: true };
-    world.ask(handfast_state_machine::Request::Queue(purge));
+    world.send_request(handfast_state_machine::Request::Queue(purge));
     let name = handfast_protocol::QueueName::dead_letter();
     let wait = leader::Request::Receive { xid: None, queue: name, wait: Duration::from_secs(10) };
-    let waiting = world.ask(handfast_state_machine::Request::Queue(wait));
+    let waiting = world.send_request(handfast_state_machine::Request::Queue(wait));
     world.settle();
-    assert_eq!(world.answer(waiting), None);
+    assert_eq!(world.response(waiting), None);
     let blame = Some(handfast_queue::Blame::Message { error: "no such account".to_owned() });
     world.get(handfast_state_machine::Request::Rollback { id, blame }).unwrap();
-    let served = world.answer(waiting);
+    let served = world.response(waiting);
     assert!(
-        matches!(served, Some(Ok(handfast_state_machine::Answer::Queue(leader::Answer::Received(_))))),
+        matches!(served, Some(Ok(handfast_state_machine::Response::Queue(leader::Response::Received(_))))),
         "{served:?}"
     );
     world.check();
@@ -175,9 +179,9 @@ fn p11_nobody_else_can_give_it_back() {
     let (mut world, id) = delegated();
     let asked = world.ask_on(ConnectionId(77), handfast_state_machine::Request::Rollback { id, blame: None });
     world.settle();
-    assert!(matches!(world.answer(asked), Some(Err(Refusal::Coordinator(_)))));
+    assert!(matches!(world.response(asked), Some(Err(Refusal::Coordinator(_)))));
     let report = Request::Report { id, report: Report::Committed };
-    assert_eq!(world.coordinator(report), Ok(Answer::Outcome(KnownOutcome::Committed)));
+    assert_eq!(world.coordinator(report), Ok(Response::Outcome(KnownOutcome::Committed)));
     world.check();
 }
 
@@ -187,7 +191,7 @@ fn p22_a_client_that_vanishes_after_go_abandons_what_comes_back() {
     let (mut world, _) = delegated();
     world.step(Event::Disconnected { connection: CONNECTION });
     world.settle();
-    world.told(is_fence, Ok(Told::Fenced(Outcome::RolledBack)));
+    world.told(is_fence, Ok(ResourceResponse::Fenced(Outcome::RolledBack)));
     assert_eq!(failures(&mut world), (0, 1));
     world.check();
 }
@@ -198,13 +202,14 @@ fn p16_a_forced_decision_names_the_message() {
     let (mut world, id) = delegated();
     world.step(Event::Disconnected { connection: CONNECTION });
     let resolve = Request::Resolve { id, outcome: Outcome::Committed, force: true };
-    let asked = world.ask(handfast_state_machine::Request::Coordinator(resolve));
+    let asked = world.send_request(handfast_state_machine::Request::Coordinator(resolve));
     let ledger = ResourceName::new("ledger").unwrap();
     let gone = CallFailed::Unreachable { resource: ledger.clone(), cause: "it is gone".to_owned() };
     world.told(is_fence, Err(gone));
-    let answer = world.answer(asked);
-    let Some(Ok(handfast_state_machine::Answer::Coordinator(Answer::Untold { outcome, branches }))) = answer else {
-        panic!("{answer:?}")
+    let reply = world.response(asked);
+    let Some(Ok(handfast_state_machine::Response::Coordinator(Response::Unnotified { outcome, branches }))) = reply
+    else {
+        panic!("{reply:?}")
     };
     assert_eq!((outcome, &branches[0].resource), (Outcome::Committed, &ledger));
     let forced = Note::Forced { id, outcome: Outcome::Committed, resource: ledger };
@@ -212,20 +217,20 @@ fn p16_a_forced_decision_names_the_message() {
     let received = noted.and_then(|(_, received)| received.clone()).expect("it is told with the message");
     assert!(received.ends_with(" in queue orders"), "{received}");
     let mut world = world.crash(usize::MAX);
-    let Ok(Answer::Transaction(view)) = world.coordinator(Request::ShowTransaction { id }) else { panic!() };
+    let Ok(Response::Transaction(view)) = world.coordinator(Request::ShowTransaction { id }) else { panic!() };
     assert!(view.suggestion.contains(&received), "{}", view.suggestion);
 }
 
 /// Recovery needs no application (D9). The coordinator finds the delegated transaction and queries the database,
 /// whatever the store lost.
 #[test]
-fn d9_recovery_asks_the_database_by_itself() {
+fn d9_recovery_queries_the_database_automatically() {
     let writes = delegated().0.node.store().unflushed();
     for kept in 0..=writes {
         let mut world = delegated().0.crash(kept);
         assert_eq!(world.receive(None, "orders"), None, "locked while in doubt");
         world.attach();
-        world.told(is_fence, Ok(Told::Fenced(Outcome::RolledBack)));
+        world.told(is_fence, Ok(ResourceResponse::Fenced(Outcome::RolledBack)));
         assert_eq!((world.count("orders"), world.count("shipments")), (1, 0));
         assert_eq!(world.receive(None, "orders").as_deref(), Some("one"));
         world.check();
@@ -234,7 +239,7 @@ fn d9_recovery_asks_the_database_by_itself() {
 
 /// A response to a previous leadership decides nothing, whatever the new leader has requested since (P2).
 #[test]
-fn p2_an_answer_to_an_ended_leadership_decides_nothing() {
+fn p2_a_response_to_an_ended_leadership_decides_nothing() {
     let mut world = World::new();
     world.create("orders");
     world.add(resource("ledger", ResourceKind::SqliteMarker));
@@ -242,13 +247,16 @@ fn p2_an_answer_to_an_ended_leadership_decides_nothing() {
         let id = world.begin();
         world.enlist(id, "ledger");
         world.send(Some(id), "orders", body);
-        assert_eq!(world.coordinator(Request::Commit { id, votes: Votes::default() }), Ok(Answer::Go));
+        assert_eq!(world.coordinator(Request::Commit { id, votes: Votes::default() }), Ok(Response::Go));
         id
     };
     let (first, second) = (go("first"), go("second"));
     // The next leadership finds them in another order.
     for id in [second, first] {
-        world.ask(handfast_state_machine::Request::Coordinator(Request::Report { id, report: Report::Uncertain }));
+        world.send_request(handfast_state_machine::Request::Coordinator(Request::Report {
+            id,
+            report: Report::Uncertain,
+        }));
     }
     world.settle();
     let asked_before = std::mem::take(&mut world.calls);
@@ -256,16 +264,16 @@ fn p2_an_answer_to_an_ended_leadership_decides_nothing() {
     world.lead();
     world.settle();
     world.attach();
-    for (call, _, ask) in asked_before {
-        assert!(is_fence(&ask));
-        world.step(Event::Called { call, result: Ok(Told::Fenced(Outcome::Committed)) });
+    for (call, _, request) in asked_before {
+        assert!(is_fence(&request));
+        world.step(Event::Called { call, result: Ok(ResourceResponse::Fenced(Outcome::Committed)) });
     }
     world.settle();
     assert_eq!(world.receive(None, "orders"), None, "no row was read in this epoch");
 
     for id in [first, second] {
         let outcome = if id == second { Outcome::Committed } else { Outcome::RolledBack };
-        world.told(|ask| *ask == Ask::Fence { id }, Ok(Told::Fenced(outcome)));
+        world.told(|request| *request == ResourceRequest::Fence { id }, Ok(ResourceResponse::Fenced(outcome)));
     }
     assert_eq!(world.receive(None, "orders").as_deref(), Some("second"));
     assert_eq!(world.receive(None, "orders"), None, "the first one's row says that it was rolled back");

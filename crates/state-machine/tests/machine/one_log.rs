@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_coordinator::{Answer, Ask, KnownOutcome, Request, Told, Votes};
+use handfast_coordinator::{KnownOutcome, Request, ResourceRequest, ResourceResponse, Response, Votes};
 use handfast_protocol::{GlobalId, Heuristic, ResourceKind, ResourceName, RollbackReason};
 use handfast_queue::leader;
 use handfast_state_machine::local_branch;
@@ -10,8 +10,8 @@ use handfast_store::{Family, Overlay};
 
 use crate::world::{World, queue, resource};
 
-fn committed() -> Answer {
-    Answer::Outcome(KnownOutcome::Committed)
+fn committed() -> Response {
+    Response::Outcome(KnownOutcome::Committed)
 }
 
 fn commit(id: GlobalId, prepared: &[&str]) -> Request {
@@ -54,12 +54,15 @@ fn a_heuristic_outcome_names_its_message_over_restarts_until_it_is_forgotten() {
     let (world, id) = decided();
     let mut world = world.crash(0).crash(usize::MAX);
     world.attach();
-    world.told(|ask| matches!(ask, Ask::Scan { .. }), Ok(Told::Scanned(Vec::new())));
-    world.told(|ask| matches!(ask, Ask::Commit { .. }), Ok(Told::Heuristic(Heuristic::Hazard)));
+    world.told(|request| matches!(request, ResourceRequest::Scan { .. }), Ok(ResourceResponse::Scanned(Vec::new())));
+    world.told(
+        |request| matches!(request, ResourceRequest::Commit { .. }),
+        Ok(ResourceResponse::Heuristic(Heuristic::Hazard)),
+    );
     let (_, received) = world.notes.last().unwrap();
     assert!(received.as_ref().unwrap().contains("in queue orders"), "{received:?}");
     let mut world = world.crash(usize::MAX);
-    let Ok(Answer::Transaction(shown)) = world.coordinator(Request::ShowTransaction { id }) else { panic!() };
+    let Ok(Response::Transaction(shown)) = world.coordinator(Request::ShowTransaction { id }) else { panic!() };
     assert!(shown.suggestion.contains("in queue orders"), "{}", shown.suggestion);
     assert_eq!(stored_names(&world), 1);
     world.coordinator(Request::Forget { id }).unwrap();
@@ -70,7 +73,7 @@ fn a_heuristic_outcome_names_its_message_over_restarts_until_it_is_forgotten() {
 fn a_transaction_that_ends_well_leaves_no_names() {
     let (mut world, _) = decided();
     assert_eq!(stored_names(&world), 1);
-    world.told(|ask| matches!(ask, Ask::Commit { .. }), Ok(Told::Done));
+    world.told(|request| matches!(request, ResourceRequest::Commit { .. }), Ok(ResourceResponse::Done));
     assert_eq!(stored_names(&world), 0);
 }
 
@@ -108,7 +111,7 @@ fn p10_sends_beside_a_two_phase_branch_wait_for_its_acknowledgment() {
     let mut world = world.crash(0);
     world.attach();
     assert_eq!(world.receive(None, "shipments"), None);
-    world.told(|ask| matches!(ask, Ask::Commit { .. }), Ok(Told::Done));
+    world.told(|request| matches!(request, ResourceRequest::Commit { .. }), Ok(ResourceResponse::Done));
     assert_eq!(world.receive(None, "shipments").as_deref(), Some("one"));
     world.check();
 }
@@ -132,13 +135,14 @@ fn p10_sends_released_in_one_entry_are_handed_out_in_their_order() {
     world.queues(leader::Request::OpenExclusive { queue: name.clone(), wait: Duration::ZERO }).unwrap();
     let reader = Some(local_branch(world.begin()));
     let receive = leader::Request::Receive { xid: reader, queue: name, wait: Duration::from_secs(5) };
-    let receive = world.ask(handfast_state_machine::Request::Queue(receive));
+    let receive = world.send_request(handfast_state_machine::Request::Queue(receive));
     for id in [second, first] {
-        let of = |ask: &Ask| matches!(ask, Ask::Commit { xid } if GlobalId::try_from(xid) == Ok(id));
-        world.told_unsettled(of, Ok(Told::Done));
+        let of = |request: &ResourceRequest| matches!(request, ResourceRequest::Commit { xid } if GlobalId::try_from(xid) == Ok(id));
+        world.told_unsettled(of, Ok(ResourceResponse::Done));
     }
     assert!(world.commit_one());
-    let Some(Ok(handfast_state_machine::Answer::Queue(leader::Answer::Received(received)))) = world.answer(receive)
+    let Some(Ok(handfast_state_machine::Response::Queue(leader::Response::Received(received)))) =
+        world.response(receive)
     else {
         panic!("both are free, and nothing is handed out");
     };
@@ -156,14 +160,22 @@ fn p17_a_conflict_at_apply_rolls_everything_back() {
     world.send(Some(id), "shipments", "one");
     let delete = leader::Request::DeleteQueue { name: queue("shipments"), discard: true, journal: false };
     let (deleting, deciding) = (
-        world.ask(handfast_state_machine::Request::Queue(delete)),
-        world.ask(handfast_state_machine::Request::Coordinator(commit(id, &["ledger"]))),
+        world.send_request(handfast_state_machine::Request::Queue(delete)),
+        world.send_request(handfast_state_machine::Request::Coordinator(commit(id, &["ledger"]))),
     );
     world.settle();
-    assert!(world.answer(deleting).unwrap().is_ok());
-    let rolled_back = Answer::Outcome(KnownOutcome::RolledBack(RollbackReason::Conflict));
-    assert_eq!(world.answer(deciding), Some(Ok(handfast_state_machine::Answer::Coordinator(rolled_back))));
-    assert!(world.calls.iter().any(|(_, _, ask)| matches!(ask, Ask::Rollback { .. })), "{:?}", world.calls);
-    assert!(!world.calls.iter().any(|(_, _, ask)| matches!(ask, Ask::Commit { .. })), "{:?}", world.calls);
+    assert!(world.response(deleting).unwrap().is_ok());
+    let rolled_back = Response::Outcome(KnownOutcome::RolledBack(RollbackReason::Conflict));
+    assert_eq!(world.response(deciding), Some(Ok(handfast_state_machine::Response::Coordinator(rolled_back))));
+    assert!(
+        world.calls.iter().any(|(_, _, request)| matches!(request, ResourceRequest::Rollback { .. })),
+        "{:?}",
+        world.calls
+    );
+    assert!(
+        !world.calls.iter().any(|(_, _, request)| matches!(request, ResourceRequest::Commit { .. })),
+        "{:?}",
+        world.calls
+    );
     world.check();
 }

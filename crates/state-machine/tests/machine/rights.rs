@@ -12,7 +12,7 @@ use handfast_protocol::{
 };
 use handfast_queue::leader::{self, QueueSearch, RequestRefused};
 use handfast_queue::{Blame, BodyId, Load};
-use handfast_state_machine::{Answer, Approach, Refusal, Request, local_branch};
+use handfast_state_machine::{Approach, Refusal, Request, Response, local_branch};
 use uuid::Uuid;
 
 use crate::world::{World, message, queue, resource};
@@ -59,7 +59,7 @@ fn belongings(world: &mut World, owner: UserId) -> Things {
     world.get_as(owner, Request::Queue(send("bad"))).unwrap();
     let begin = Request::BeginReceive { timeout: Duration::from_secs(60), queue: queue("orders"), wait: WAIT };
     let id = match world.get_as(owner, begin) {
-        Ok(Answer::Begun { id, .. }) => id,
+        Ok(Response::Begun { id, .. }) => id,
         other => panic!("{other:?}"),
     };
     let blame = Some(Blame::Reject { error: "no".to_owned() });
@@ -67,13 +67,13 @@ fn belongings(world: &mut World, owner: UserId) -> Things {
     let peek =
         leader::Request::Peek { queue: QueueName::dead_letter(), after: None, limit: 1, body_bytes: 9, held: false };
     let letter = match world.queues(peek) {
-        Ok(leader::Answer::Peeked(page)) => page[0].message.id,
+        Ok(leader::Response::Peeked(page)) => page[0].message.id,
         other => panic!("{other:?}"),
     };
     world.get_as(owner, Request::Queue(send("good"))).unwrap();
     let begin = coordinator::Request::Begin { timeout: Duration::from_secs(60) };
     let id = match world.get_as(owner, Request::Coordinator(begin)) {
-        Ok(Answer::Coordinator(coordinator::Answer::Begun { id, .. })) => id,
+        Ok(Response::Coordinator(coordinator::Response::Begun { id, .. })) => id,
         other => panic!("{other:?}"),
     };
     let xid = Xid { format_id: 9, gtrid: Gtrid::new(&b"java"[..]).unwrap(), bqual: Bqual::new(&b"1"[..]).unwrap() };
@@ -205,7 +205,7 @@ fn of_coordinator(things: &Things) -> Vec<Row> {
 fn of_machine(things: &Things) -> Vec<Row> {
     let id = things.id;
     let coordinator = CoordinatorId(Uuid::from_u128(3));
-    let visitor = Identity { coordinator, incarnation: Incarnation(1), epoch: 1 };
+    let coordinator_identity = Identity { coordinator, incarnation: Incarnation(1), epoch: 1 };
     let (timeout, messages) = (WAIT, vec![message("orders", "x")]);
     vec![
         (
@@ -222,7 +222,12 @@ fn of_machine(things: &Things) -> Vec<Row> {
         ),
         ("report-ahead", Given::Nothing, Request::ReportAhead { id }, OWN),
         ("rollback with blame", Given::Nothing, Request::Rollback { id, blame: None }, OWN),
-        ("attach", Given::Manager(Rights::COORDINATE), Request::Attach { visitor, approach: Approach::First }, GIVEN),
+        (
+            "attach",
+            Given::Manager(Rights::COORDINATE),
+            Request::Attach { coordinator_identity, approach: Approach::First },
+            GIVEN,
+        ),
         ("recover", Given::Manager(Rights::COORDINATE), Request::Recover { coordinator, after: None, limit: 1 }, GIVEN),
         ("list-foreign", Given::Manager(Rights::GET_PROPERTIES), Request::ListForeign { after: None, limit: 1 }, GIVEN),
     ]
@@ -261,8 +266,8 @@ fn rows(things: &Things) -> Vec<Row> {
 }
 
 /// Whether the request was authorized. It may still have been refused for another reason.
-fn judged(answer: &Result<Answer, Refusal>) -> &'static str {
-    match answer {
+fn authorization_result(response: &Result<Response, Refusal>) -> &'static str {
+    match response {
         Err(Refusal::Denied(_) | Refusal::OtherUsers) => "no",
         Err(Refusal::NoUser) => "gone",
         Err(Refusal::Queue(
@@ -292,7 +297,7 @@ fn ask(row: usize, who: &str) -> &'static str {
         Given::Nothing => {}
     }
     let user = [("ann", ann), ("bob", bob), ("eve", eve), ("gone", gone)].into_iter().find(|(name, _)| *name == who);
-    judged(&world.get_as(user.unwrap().1, ask))
+    authorization_result(&world.get_as(user.unwrap().1, ask))
 }
 
 #[test]

@@ -10,7 +10,7 @@ use handfast_protocol::{
     Rights, SENDER_HEADER, UserId, UserName, Xid,
 };
 use handfast_queue::leader::{self, RequestRefused};
-use handfast_state_machine::{Answer, Approach, Attached, Refusal, Request};
+use handfast_state_machine::{Approach, Attached, Refusal, Request, Response};
 use uuid::Uuid;
 
 use crate::rights::{add, grant};
@@ -20,9 +20,9 @@ fn receive(wait: Duration) -> Request {
     Request::Queue(leader::Request::Receive { xid: None, queue: queue("orders"), wait })
 }
 
-fn bodies(answer: Result<Answer, Refusal>) -> Vec<String> {
-    match answer {
-        Ok(Answer::Queue(leader::Answer::Peeked(page))) => {
+fn bodies(reply: Result<Response, Refusal>) -> Vec<String> {
+    match reply {
+        Ok(Response::Queue(leader::Response::Peeked(page))) => {
             page.iter().map(|found| String::from_utf8(found.message.body.to_vec()).unwrap()).collect()
         }
         other => panic!("{other:?}"),
@@ -47,7 +47,7 @@ fn s6_revoking_a_permission_ends_waiting_receives() {
         }
         world.send(None, "orders", "late");
         for request in waiting {
-            assert_eq!(world.answer(request), Some(Ok(Answer::Queue(leader::Answer::NoMessage))));
+            assert_eq!(world.response(request), Some(Ok(Response::Queue(leader::Response::NoMessage))));
         }
         assert_eq!(world.receive(None, "orders").as_deref(), Some("late"));
     }
@@ -63,7 +63,7 @@ fn s7_a_queue_without_any_permission_appears_not_to_exist() {
     let not_there = RequestRefused::QueueNotFound { name: queue("orders") };
     assert_eq!(world.get_as(ann, receive(Duration::ZERO)), Err(Refusal::Queue(not_there)));
     let queues = world.get_as(ann, Request::Queue(leader::Request::ListQueues));
-    assert_eq!(queues, Ok(Answer::Queue(leader::Answer::Queues(Vec::new()))));
+    assert_eq!(queues, Ok(Response::Queue(leader::Response::Queues(Vec::new()))));
     grant(&mut world, Some("orders"), "ann", Rights::WRITE_MESSAGE, Rights::NONE);
     let denied = world.get_as(ann, receive(Duration::ZERO)).unwrap_err().to_string();
     let expected = "ann may not receive from orders: ReceiveMessage is missing; an administrator grants it with: handfast \
@@ -102,7 +102,7 @@ fn a_message_names_the_user_who_sent_it_whatever_it_says_itself() {
     let send = leader::Request::Send { xid: None, producer: None, messages: vec![forged] };
     world.get_as(ann, Request::Queue(send)).unwrap();
     let received = match world.get_as(ann, receive(Duration::ZERO)) {
-        Ok(Answer::Queue(leader::Answer::Received(received))) => received.message.properties.extension,
+        Ok(Response::Queue(leader::Response::Received(received))) => received.message.properties.extension,
         other => panic!("{other:?}"),
     };
     assert_eq!(received, [("till".to_owned(), "4".into()), (SENDER_HEADER.to_owned(), "ann".into())]);
@@ -116,7 +116,7 @@ fn s9_nobody_ends_a_branch_of_the_servers_own_coordinator() {
     grant(&mut world, None, "ann", Rights::COORDINATE, Rights::NONE);
     let begin = handfast_coordinator::Request::Begin { timeout: Duration::from_secs(60) };
     let id = match world.get(Request::Coordinator(begin)) {
-        Ok(Answer::Coordinator(handfast_coordinator::Answer::Begun { id, .. })) => id,
+        Ok(Response::Coordinator(handfast_coordinator::Response::Begun { id, .. })) => id,
         other => panic!("{other:?}"),
     };
     let rollback = leader::Request::Rollback { xid: handfast_state_machine::local_branch(id), blame: None };
@@ -143,7 +143,7 @@ fn s11_an_administrators_stream_is_not_taken_over() {
     world.get(send(2)).unwrap();
     let show = Request::Queue(leader::Request::ShowQueue { name: queue("orders") });
     match world.get(show) {
-        Ok(Answer::Queue(leader::Answer::Queue(shown))) => assert_eq!(shown.messages, 4),
+        Ok(Response::Queue(leader::Response::Queue(shown))) => assert_eq!(shown.messages, 4),
         other => panic!("{other:?}"),
     }
 }
@@ -173,7 +173,7 @@ fn rights_are_as_durable_as_queues() {
         let owners = ["old", "orders"].map(|name| {
             let show = access::Request::ShowRights { on: Some(queue(name)) };
             match world.get(Request::Access(show)) {
-                Ok(Answer::Access(access::Answer::Rights(lines))) => (lines[0].name.to_string(), lines[0].owns),
+                Ok(Response::Access(access::Response::Rights(lines))) => (lines[0].name.to_string(), lines[0].owns),
                 other => panic!("{other:?}"),
             }
         });
@@ -194,9 +194,9 @@ fn s9_a_coordinator_belongs_to_the_first_user_who_attached_as_it() {
         grant(&mut world, None, name, Rights::COORDINATE, Rights::NONE);
     }
     let coordinator = CoordinatorId(Uuid::from_u128(3));
-    let visitor = Identity { coordinator, incarnation: Incarnation(1), epoch: 1 };
-    let attach = |approach| Request::Attach { visitor, approach };
-    assert_eq!(world.get_as(north, attach(Approach::First)), Ok(Answer::Attached(Attached::Recorded)));
+    let coordinator_identity = Identity { coordinator, incarnation: Incarnation(1), epoch: 1 };
+    let attach = |approach| Request::Attach { coordinator_identity, approach };
+    assert_eq!(world.get_as(north, attach(Approach::First)), Ok(Response::Attached(Attached::Recorded)));
     world = world.crash(0);
     assert_eq!(world.get_as(thief, attach(Approach::Adopt)), Err(Refusal::OtherUsers));
     let id = GlobalId { coordinator, incarnation: Incarnation(1), epoch: 1, sequence: 1 };
@@ -242,7 +242,7 @@ fn s10_a_body_is_read_through_its_message() {
     world.queues(send).unwrap();
     let peek = leader::Request::Peek { queue: queue("orders"), after: None, limit: 1, body_bytes: 0, held: false };
     let body = match world.queues(peek.clone()) {
-        Ok(leader::Answer::Peeked(page)) => page[0].apart.unwrap().0,
+        Ok(leader::Response::Peeked(page)) => page[0].apart.unwrap().0,
         other => panic!("{other:?}"),
     };
     let read = Request::Queue(leader::Request::ReadBody { body, part: 0 });

@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 use handfast_coordinator as coordinator;
-use handfast_coordinator::{Ask, CallFailed, CallId, Note, Resource, Told};
+use handfast_coordinator::{CallFailed, CallId, Note, Resource, ResourceRequest, ResourceResponse};
 use handfast_protocol::{
     Caller, ConnectionId, GlobalId, Incarnation, Properties, QueueName, RequestId, ResourceKind, ResourceName,
     Timestamp, UserId,
 };
 use handfast_queue::leader::{self, NewBody, NewMessage};
-use handfast_state_machine::{Action, Answer, Entry, Event, Node, Refusal, Request, Sizes, local_branch};
+use handfast_state_machine::{Action, Entry, Event, Node, Refusal, Request, Response, Sizes, local_branch};
 use handfast_store::MemStore;
 use uuid::Uuid;
 
@@ -21,8 +21,8 @@ pub struct World {
     pub log: Vec<Bytes>,
     /// Proposed, not committed.
     pub proposed: Vec<Bytes>,
-    pub answers: Vec<(RequestId, Result<Answer, Refusal>)>,
-    pub calls: Vec<(CallId, ResourceName, Ask)>,
+    pub responses: Vec<(RequestId, Result<Response, Refusal>)>,
+    pub calls: Vec<(CallId, ResourceName, ResourceRequest)>,
     barriers: Vec<u64>,
     /// For the server's log, with the messages concerned.
     pub notes: Vec<(Note, Option<String>)>,
@@ -69,7 +69,7 @@ impl World {
             now: Timestamp(1_000),
             log,
             proposed: Vec::new(),
-            answers: Vec::new(),
+            responses: Vec::new(),
             calls: Vec::new(),
             barriers: Vec::new(),
             notes: Vec::new(),
@@ -123,8 +123,8 @@ impl World {
         for action in actions {
             match action {
                 Action::Propose(entry) => self.proposed.push(entry),
-                Action::Answer { request, answer } => self.answers.push((request, answer)),
-                Action::Call { call, resource, ask } => self.calls.push((call, resource.name, ask)),
+                Action::Response { request, response: reply } => self.responses.push((request, reply)),
+                Action::Call { call, resource, request: req } => self.calls.push((call, resource.name, req)),
                 Action::Barrier { barrier } => self.barriers.push(barrier),
                 Action::Note { note, received } => self.notes.push((note, received)),
                 Action::Remote { .. } => unreachable!("there are no remotes"),
@@ -150,51 +150,51 @@ impl World {
         while self.commit_one() {}
     }
 
-    pub fn ask(&mut self, ask: Request) -> RequestId {
-        self.ask_on(CONNECTION, ask)
+    pub fn send_request(&mut self, req: Request) -> RequestId {
+        self.ask_on(CONNECTION, req)
     }
 
-    pub fn ask_on(&mut self, connection: ConnectionId, ask: Request) -> RequestId {
-        self.ask_as(UserId::ADMINISTRATOR, connection, ask)
+    pub fn ask_on(&mut self, connection: ConnectionId, req: Request) -> RequestId {
+        self.ask_as(UserId::ADMINISTRATOR, connection, req)
     }
 
-    pub fn ask_as(&mut self, user: UserId, connection: ConnectionId, ask: Request) -> RequestId {
+    pub fn ask_as(&mut self, user: UserId, connection: ConnectionId, req: Request) -> RequestId {
         let request = RequestId(self.next_request);
         self.next_request += 1;
-        self.step(Event::Request { caller: Caller { request, connection, user }, ask });
+        self.step(Event::Request { caller: Caller { request, connection, user }, request: req });
         request
     }
 
     /// Makes a request as this user on a separate connection, and commits entries until there is a response.
-    pub fn get_as(&mut self, user: UserId, ask: Request) -> Result<Answer, Refusal> {
-        let request = self.ask_as(user, ConnectionId(u64::from(user.0)), ask);
+    pub fn get_as(&mut self, user: UserId, req: Request) -> Result<Response, Refusal> {
+        let request = self.ask_as(user, ConnectionId(u64::from(user.0)), req);
         self.settle();
-        self.answer(request).expect("answered once everything is committed")
+        self.response(request).expect("answered once everything is committed")
     }
 
     /// Returns the response to a request, if there is one yet.
-    pub fn answer(&mut self, request: RequestId) -> Option<Result<Answer, Refusal>> {
-        let at = self.answers.iter().position(|(answered, _)| *answered == request)?;
-        Some(self.answers.remove(at).1)
+    pub fn response(&mut self, request: RequestId) -> Option<Result<Response, Refusal>> {
+        let at = self.responses.iter().position(|(answered, _)| *answered == request)?;
+        Some(self.responses.remove(at).1)
     }
 
     /// Makes a request and commits entries until there is a response.
-    pub fn get(&mut self, ask: Request) -> Result<Answer, Refusal> {
-        let request = self.ask(ask);
+    pub fn get(&mut self, req: Request) -> Result<Response, Refusal> {
+        let request = self.send_request(req);
         self.settle();
-        self.answer(request).expect("answered once everything is committed")
+        self.response(request).expect("answered once everything is committed")
     }
 
-    pub fn queues(&mut self, ask: leader::Request) -> Result<leader::Answer, Refusal> {
-        match self.get(Request::Queue(ask))? {
-            Answer::Queue(answer) => Ok(answer),
+    pub fn queues(&mut self, req: leader::Request) -> Result<leader::Response, Refusal> {
+        match self.get(Request::Queue(req))? {
+            Response::Queue(reply) => Ok(reply),
             other => panic!("not a queue's answer: {other:?}"),
         }
     }
 
-    pub fn coordinator(&mut self, ask: coordinator::Request) -> Result<coordinator::Answer, Refusal> {
-        match self.get(Request::Coordinator(ask))? {
-            Answer::Coordinator(answer) => Ok(answer),
+    pub fn coordinator(&mut self, req: coordinator::Request) -> Result<coordinator::Response, Refusal> {
+        match self.get(Request::Coordinator(req))? {
+            Response::Coordinator(reply) => Ok(reply),
             other => panic!("not the coordinator's answer: {other:?}"),
         }
     }
@@ -206,7 +206,7 @@ impl World {
 
     pub fn begin(&mut self) -> GlobalId {
         match self.coordinator(coordinator::Request::Begin { timeout: std::time::Duration::ZERO }) {
-            Ok(coordinator::Answer::Begun { id, .. }) => id,
+            Ok(coordinator::Response::Begun { id, .. }) => id,
             other => panic!("not begun: {other:?}"),
         }
     }
@@ -221,16 +221,16 @@ impl World {
     pub fn receive(&mut self, id: Option<GlobalId>, name: &str) -> Option<String> {
         let receive =
             leader::Request::Receive { xid: id.map(local_branch), queue: queue(name), wait: std::time::Duration::ZERO };
-        let request = self.ask(Request::Queue(receive));
+        let request = self.send_request(Request::Queue(receive));
         self.settle();
         self.now = Timestamp(self.now.0 + 1);
         self.step(Event::Tick);
         self.settle();
-        match self.answer(request) {
-            Some(Ok(Answer::Queue(leader::Answer::Received(received)))) => {
+        match self.response(request) {
+            Some(Ok(Response::Queue(leader::Response::Received(received)))) => {
                 Some(String::from_utf8(received.message.body.to_vec()).unwrap())
             }
-            Some(Ok(Answer::Queue(leader::Answer::NoMessage))) => None,
+            Some(Ok(Response::Queue(leader::Response::NoMessage))) => None,
             other => panic!("neither a message nor none: {other:?}"),
         }
     }
@@ -238,20 +238,24 @@ impl World {
     /// Messages in the queue, locked ones included.
     pub fn count(&mut self, name: &str) -> u64 {
         match self.queues(leader::Request::ShowQueue { name: queue(name) }) {
-            Ok(leader::Answer::Queue(view)) => view.messages,
+            Ok(leader::Response::Queue(view)) => view.messages,
             other => panic!("no queue: {other:?}"),
         }
     }
 
     /// Responds to the oldest open call that `wanted` selects.
-    pub fn told(&mut self, wanted: impl Fn(&Ask) -> bool, result: Result<Told, CallFailed>) {
+    pub fn told(&mut self, wanted: impl Fn(&ResourceRequest) -> bool, result: Result<ResourceResponse, CallFailed>) {
         self.told_unsettled(wanted, result);
         self.settle();
     }
 
     /// The same, but commits nothing afterwards.
-    pub fn told_unsettled(&mut self, wanted: impl Fn(&Ask) -> bool, result: Result<Told, CallFailed>) {
-        let at = self.calls.iter().position(|(_, _, ask)| wanted(ask));
+    pub fn told_unsettled(
+        &mut self,
+        wanted: impl Fn(&ResourceRequest) -> bool,
+        result: Result<ResourceResponse, CallFailed>,
+    ) {
+        let at = self.calls.iter().position(|(_, _, req)| wanted(req));
         let (call, ..) = self.calls.remove(at.unwrap_or_else(|| panic!("not asked: {:?}", self.calls)));
         self.step(Event::Called { call, result });
     }
@@ -263,13 +267,13 @@ impl World {
     }
 
     pub fn attach(&mut self) {
-        self.told(|ask| matches!(ask, Ask::Attach { .. }), Ok(Told::Attached { slots: None }));
+        self.told(|req| matches!(req, ResourceRequest::Attach { .. }), Ok(ResourceResponse::Attached { slots: None }));
     }
 
     pub fn enlist(&mut self, id: GlobalId, name: &str) {
         let resource = ResourceName::new(name).unwrap();
         let enlisted = self.coordinator(coordinator::Request::Enlist { id, resource });
-        assert!(matches!(enlisted, Ok(coordinator::Answer::Enlisted(_))), "{enlisted:?}");
+        assert!(matches!(enlisted, Ok(coordinator::Response::Enlisted(_))), "{enlisted:?}");
     }
 
     pub fn check(&self) {

@@ -50,7 +50,8 @@ pub fn seeds() -> Vec<Seed> {
 }
 
 fn machine_commands() -> Vec<Command> {
-    let visitor = coordinator::Identity { coordinator: id().coordinator, incarnation: Incarnation(8), epoch: 9 };
+    let coordinator_identity =
+        coordinator::Identity { coordinator: id().coordinator, incarnation: Incarnation(8), epoch: 9 };
     vec![
         Command::BeginEpoch {
             leadership: Uuid::from_u128(1),
@@ -58,7 +59,7 @@ fn machine_commands() -> Vec<Command> {
             incarnation: Incarnation(3),
             level: 1,
         },
-        Command::Attach { visitor, approach: Approach::Again },
+        Command::Attach { coordinator_identity, approach: Approach::Again },
         Command::Together {
             queue: queue::Command::Commit { xid: local_branch(id()), work: work(), hold: true },
             coordinator: coordinator::Command::Decide { id: id(), branches: Vec::new() },
@@ -67,7 +68,7 @@ fn machine_commands() -> Vec<Command> {
 }
 
 fn key(sequence: u64) -> MessageKey {
-    MessageKey { queue: QueueId(1), band: 3, sequence }
+    MessageKey { queue: QueueId(1), priority_level: 3, sequence }
 }
 
 fn message(body: queue::Body) -> OutgoingMessage {

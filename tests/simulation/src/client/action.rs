@@ -57,14 +57,14 @@ impl Role {
 #[derive(Debug, Clone)]
 pub enum ClientAction {
     /// A request whose answer the client waits for.
-    Ask {
+    Request {
         server: ServerId,
-        ask: Request,
+        request: Request,
     },
     /// A request whose answer the client ignores.
     Tell {
         server: ServerId,
-        ask: Request,
+        request: Request,
     },
     Execute(Statement),
     /// Closes the connection to the database.
@@ -98,7 +98,7 @@ pub enum ClientOutcome {
 /// The result of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RequestResult {
-    Answer(Result<handfast_state_machine::Answer, handfast_state_machine::Refusal>),
+    Response(Result<handfast_state_machine::Response, handfast_state_machine::Refusal>),
     /// The session broke. The server may have carried out the request.
     Lost,
     /// The server was not there, so it did not carry out the request.

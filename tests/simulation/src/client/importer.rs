@@ -5,7 +5,7 @@
 use handfast_protocol::ProducerSequence;
 use handfast_queue::leader::{self, NewBody, NewMessage, RequestRefused};
 use handfast_queue::{Load, Refused};
-use handfast_state_machine::{Answer, Refusal, Request};
+use handfast_state_machine::{Refusal, Request, Response};
 
 use super::action::{ClientAction, RequestResult};
 use crate::limits::{CLIENT_PAUSE, CLIENT_PAUSE_DOUBLINGS, CLIENT_WAIT};
@@ -39,7 +39,7 @@ impl Importer {
 
     pub fn wake(&mut self) {
         let Some(sequence) = self.next else {
-            return self.ask(leader::Request::ShowProducer { producer: names::importer() });
+            return self.send_request(leader::Request::ShowProducer { producer: names::importer() });
         };
         match self.messages.get(sequence as usize).cloned() {
             Some(message) => self.send(sequence, sequence + 1, message),
@@ -52,7 +52,7 @@ impl Importer {
 
     fn send(&mut self, sequence: u64, mark: u64, message: NewMessage) {
         let producer = Some(ProducerSequence { producer: names::importer(), epoch: 0, sequence, mark });
-        self.ask(leader::Request::Send { xid: None, producer, messages: vec![message] });
+        self.send_request(leader::Request::Send { xid: None, producer, messages: vec![message] });
     }
 
     pub fn on_result(&mut self, heard: &RequestResult) {
@@ -60,7 +60,7 @@ impl Importer {
         match (heard, self.next) {
             // If the queue manager accepts the message of the other file, `World::record_importer_result` reports it.
             (
-                RequestResult::Answer(
+                RequestResult::Response(
                     Ok(_) | Err(Refusal::Queue(RequestRefused::Refused(Refused::ProducerDiverged { .. }))),
                 ),
                 _,
@@ -68,24 +68,26 @@ impl Importer {
                 self.is_finished = true;
                 self.actions.push(ClientAction::Leave);
             }
-            (RequestResult::Answer(Ok(Answer::Queue(leader::Answer::Sent { .. }))), Some(sequence)) => {
+            (RequestResult::Response(Ok(Response::Queue(leader::Response::Sent { .. }))), Some(sequence)) => {
                 self.goes_on(sequence + 1);
             }
-            (RequestResult::Answer(Ok(Answer::Queue(leader::Answer::Producer(place)))), None) => {
+            (RequestResult::Response(Ok(Response::Queue(leader::Response::Producer(place)))), None) => {
                 self.goes_on(place.next)
             }
-            (RequestResult::Answer(Ok(Answer::Queue(leader::Answer::UnknownProducer))), None) => self.goes_on(0),
-            (RequestResult::Answer(Err(Refusal::Queue(refused))), Some(sequence)) if refused.is_full() => {
+            (RequestResult::Response(Ok(Response::Queue(leader::Response::UnknownProducer))), None) => self.goes_on(0),
+            (RequestResult::Response(Err(Refusal::Queue(refused))), Some(sequence)) if refused.is_full() => {
                 let NewMessage { queue, properties, body, deliver: _ } = &self.messages[sequence as usize];
                 let NewBody::Inline(body) = body else { unreachable!("an importer stages no bodies") };
                 let load = Load::of(properties.size() + body.len() as u64);
-                self.ask(leader::Request::ReserveCapacity { queue: queue.clone(), load, wait: CLIENT_WAIT });
+                self.send_request(leader::Request::ReserveCapacity { queue: queue.clone(), load, wait: CLIENT_WAIT });
             }
             // The queue has capacity again.
-            (RequestResult::Answer(Ok(Answer::Queue(leader::Answer::Done))), Some(_)) => self.wake(),
-            (RequestResult::Answer(Err(refusal)), _) if !may_pass(refusal) => panic!("P24: {refusal}"),
-            (RequestResult::Answer(Err(_)) | RequestResult::Lost | RequestResult::Unreachable, _) => self.pause(),
-            (RequestResult::Answer(Ok(answer)), next) => panic!("{answer:?} does not answer the importer at {next:?}"),
+            (RequestResult::Response(Ok(Response::Queue(leader::Response::Done))), Some(_)) => self.wake(),
+            (RequestResult::Response(Err(refusal)), _) if !may_pass(refusal) => panic!("P24: {refusal}"),
+            (RequestResult::Response(Err(_)) | RequestResult::Lost | RequestResult::Unreachable, _) => self.pause(),
+            (RequestResult::Response(Ok(response)), next) => {
+                panic!("{response:?} does not answer the importer at {next:?}")
+            }
         }
     }
 
@@ -100,8 +102,8 @@ impl Importer {
         self.retries += 1;
     }
 
-    fn ask(&mut self, ask: leader::Request) {
-        self.actions.push(ClientAction::Ask { server: ServerId::Queues, ask: Request::Queue(ask) });
+    fn send_request(&mut self, request: leader::Request) {
+        self.actions.push(ClientAction::Request { server: ServerId::Queues, request: Request::Queue(request) });
     }
 }
 

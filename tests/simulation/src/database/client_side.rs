@@ -2,7 +2,7 @@
 
 use handfast_protocol::{GlobalId, Xid};
 
-use super::{Answered, Block, Blocked, Change, Connection, Database, OrderRow, Undone, Written};
+use super::{Block, Blocked, Change, Completion, Connection, Database, OrderRow, Undone, Written};
 use crate::payload;
 use crate::plan::Mutant;
 use crate::probes::Probe;
@@ -93,7 +93,7 @@ impl Database {
             }
             Statement::Commit => match self.blocks.remove(&connection) {
                 Some(Block { rows, marker: Some(id), .. }) => {
-                    let waiting = Answered::Client { connection, reply: Reply::Done };
+                    let waiting = Completion::Client { connection, reply: Reply::Done };
                     self.write(Change::Decide { id, rows }, Some(waiting));
                 }
                 Some(_) | None => self.reply(connection, Reply::NoTransaction),
@@ -125,7 +125,7 @@ impl Database {
         if (row.id.sequence / 2).is_multiple_of(2) {
             self.blocks.insert(connection, Block { is_another: true, ..Block::default() });
         } else if self.mutant == Mutant::WritesOutside {
-            let waiting = Answered::Client { connection, reply: Reply::Done };
+            let waiting = Completion::Client { connection, reply: Reply::Done };
             return self.write(Change::Insert(row), Some(waiting));
         }
         self.reply(connection, Reply::Done);
@@ -150,7 +150,7 @@ impl Database {
         self.seen[Probe::NoSlot] += u64::from(!has_slot);
         match self.blocks.remove(&connection) {
             Some(Block { rows, .. }) if has_slot && !is_taken => {
-                let waiting = Answered::Client { connection, reply: Reply::Done };
+                let waiting = Completion::Client { connection, reply: Reply::Done };
                 self.write(Change::Prepare { xid, rows }, Some(waiting));
             }
             Some(_) | None => self.reply(connection, Reply::NoTransaction),
@@ -221,7 +221,7 @@ impl Database {
             self.seen[Probe::Unflushed] += 1;
             return self.reply(connection, Reply::Refused);
         }
-        let waiting = Answered::Client { connection, reply: Reply::Done };
+        let waiting = Completion::Client { connection, reply: Reply::Done };
         let change = Change::Decide { id, rows };
         if !self.flushes || self.mutant == Mutant::DecidesWithoutFlush {
             self.live.apply(&change);
@@ -242,7 +242,7 @@ impl Database {
     }
 
     fn reply(&mut self, connection: Connection, reply: Reply) {
-        self.answered.push(Answered::Client { connection, reply });
+        self.answered.push(Completion::Client { connection, reply });
     }
 
     /// The client is gone, and its open transaction is rolled back. A PostgreSQL backend first finishes the commit that it was
@@ -250,24 +250,24 @@ impl Database {
     pub fn hang_up(&mut self, connection: Connection) {
         self.end_block(connection);
         self.leave_written(
-            |answered| matches!(answered, Answered::Client { connection: waiting, .. } if *waiting == connection),
+            |answered| matches!(answered, Completion::Client { connection: waiting, .. } if *waiting == connection),
         );
     }
 
     /// The client whose process is flushing a commit in SQLite.
     pub fn flushing_client(&self) -> Option<Connection> {
         self.written.iter().find_map(|written| match &written.waiting {
-            Some(Answered::Client { connection, .. }) => Some(*connection),
-            Some(Answered::Caller { .. }) | None => None,
+            Some(Completion::Client { connection, .. }) => Some(*connection),
+            Some(Completion::Caller { .. }) | None => None,
         })
     }
 
     /// A server that had the SQLite file open is gone.
     pub fn server_gone(&mut self, server: ServerId) {
-        self.leave_written(|answered| matches!(answered, Answered::Caller { caller, .. } if caller.server == server));
+        self.leave_written(|answered| matches!(answered, Completion::Caller { caller, .. } if caller.server == server));
     }
 
-    fn leave_written(&mut self, is_of: impl Fn(&Answered) -> bool) {
+    fn leave_written(&mut self, is_of: impl Fn(&Completion) -> bool) {
         if !self.profile.is_embedded {
             return;
         }

@@ -6,7 +6,7 @@
 use std::sync::{Mutex, MutexGuard};
 
 use async_trait::async_trait;
-use handfast_coordinator::{Ask, CallFailed, CallId, Identity, Resource, Told};
+use handfast_coordinator::{CallFailed, CallId, Identity, Resource, ResourceRequest, ResourceResponse};
 use handfast_db::Driver;
 use handfast_db::conformance::{self, Case, Client, Written};
 use handfast_protocol::{Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, Outcome, ResourceKind, ResourceName, Xid};
@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::driver::BUSY;
 use super::image::Change;
-use super::{Answered, Connection, Database, OrderRow, Reply, Statement};
+use super::{Completion, Connection, Database, OrderRow, Reply, Statement};
 use crate::payload;
 use crate::plan::Mutant;
 use crate::server::{Caller, ServerId};
@@ -34,7 +34,7 @@ struct World {
     database: Database,
     calls: u64,
     /// The database's answers that no caller has taken yet.
-    answers: Vec<Answered>,
+    responses: Vec<Completion>,
 }
 
 impl World {
@@ -42,19 +42,19 @@ impl World {
         if self.database.flush_is_due {
             self.database.flush();
         }
-        self.answers.extend(self.database.take_answered());
+        self.responses.extend(self.database.take_answered());
     }
 
-    fn answer(&mut self, is_it: impl Fn(&Answered) -> bool) -> Option<Answered> {
-        let at = self.answers.iter().position(is_it)?;
-        Some(self.answers.remove(at))
+    fn answer(&mut self, is_it: impl Fn(&Completion) -> bool) -> Option<Completion> {
+        let at = self.responses.iter().position(is_it)?;
+        Some(self.responses.remove(at))
     }
 
     fn execute(&mut self, statement: Statement) -> Reply {
         self.database.execute(CLIENT, statement);
         self.settle();
-        match self.answer(|answered| matches!(answered, Answered::Client { .. })) {
-            Some(Answered::Client { reply, .. }) => reply,
+        match self.answer(|answered| matches!(answered, Completion::Client { .. })) {
+            Some(Completion::Client { reply, .. }) => reply,
             _ => panic!("a client of these cases never waits"),
         }
     }
@@ -73,7 +73,7 @@ impl Simulated {
         let resource =
             Resource { name, kind, address, id: resource_id, schema, foreign_keys: false, passwords_bound: true };
         let database = Database { slots: SLOTS, ..Database::new(resource, IDENTITY, Mutant::None) };
-        Simulated(Mutex::new(World { database, calls: 0, answers: Vec::new() }))
+        Simulated(Mutex::new(World { database, calls: 0, responses: Vec::new() }))
     }
 
     fn world(&self) -> MutexGuard<'_, World> {
@@ -84,21 +84,21 @@ impl Simulated {
 #[async_trait]
 impl Driver for Simulated {
     /// Waits while SQLite's file is locked, as the real driver does.
-    async fn call(&self, ask: Ask) -> Result<Told, CallFailed> {
+    async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
         loop {
             let caller = {
                 let mut world = self.world();
                 world.calls += 1;
                 let caller = Caller { server: ServerId::Queues, generation: 1, call: CallId(world.calls) };
-                world.database.ask(caller, &ask);
+                world.database.send_request(caller, &request);
                 caller
             };
             let result = loop {
                 {
                     let mut world = self.world();
                     world.settle();
-                    let is_it = |answered: &Answered| matches!(answered, Answered::Caller { caller: asked, .. } if *asked == caller);
-                    if let Some(Answered::Caller { result, .. }) = world.answer(is_it) {
+                    let is_it = |answered: &Completion| matches!(answered, Completion::Caller { caller: asked, .. } if *asked == caller);
+                    if let Some(Completion::Caller { result, .. }) = world.answer(is_it) {
                         break result;
                     }
                 }
@@ -190,7 +190,7 @@ impl Client for Simulated {
         world.database.execute(CLIENT, Statement::Prepare { xid: xid.clone() });
         world.database.hang_up(CLIENT);
         world.settle();
-        world.answers.clear();
+        world.responses.clear();
         assert!(world.database.image().has_prepared(xid));
     }
 

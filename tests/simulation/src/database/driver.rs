@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use handfast_coordinator::{Ask, CallFailed, Identity, Told};
+use handfast_coordinator::{CallFailed, Identity, ResourceRequest, ResourceResponse};
 use handfast_protocol::{CoordinatorId, GlobalId, Heuristic, Outcome, ResourceKind, Xid};
 
-use super::{Answered, Blocked, Change, Database};
+use super::{Blocked, Change, Completion, Database};
 use crate::plan::Mutant;
 use crate::probes::Probe;
 use crate::server::Caller;
@@ -17,7 +17,7 @@ pub(super) const BUSY: &str = "database is locked";
 pub(super) const SLOTS: u32 = 3;
 
 impl Database {
-    pub fn ask(&mut self, caller: Caller, ask: &Ask) {
+    pub fn send_request(&mut self, caller: Caller, request: &ResourceRequest) {
         if !self.is_up {
             let result = Err(self.unreachable());
             return self.respond(caller, result);
@@ -27,24 +27,29 @@ impl Database {
             return self.refuse(caller, BUSY);
         }
         let is_last = self.resource.kind != ResourceKind::PostgresTwoPhase;
-        match ask {
-            Ask::Commit { xid } | Ask::Rollback { xid } if is_last || GlobalId::try_from(xid).is_err() => {
+        match request {
+            ResourceRequest::Commit { xid } | ResourceRequest::Rollback { xid }
+                if is_last || GlobalId::try_from(xid).is_err() =>
+            {
                 self.refuse(caller, "it has no branch of that name");
             }
-            Ask::Fence { .. } if !is_last => self.refuse(caller, "it is no last resource"),
-            Ask::Attach { identity, adopt } => self.attach(caller, *identity, *adopt),
-            Ask::Scan { coordinator } => self.scan(caller, *coordinator),
-            Ask::Commit { xid } => self.finish(caller, ask, xid, Outcome::Committed),
-            Ask::Rollback { xid } => self.finish(caller, ask, xid, Outcome::RolledBack),
-            Ask::Fence { id } => self.fence(caller, *id),
-            Ask::ClearMarkers { from, through } => {
+            ResourceRequest::Fence { .. } if !is_last => self.refuse(caller, "it is no last resource"),
+            ResourceRequest::Attach { identity, adopt } => self.attach(caller, *identity, *adopt),
+            ResourceRequest::Scan { coordinator } => self.scan(caller, *coordinator),
+            ResourceRequest::Commit { xid } => self.finish(caller, request, xid, Outcome::Committed),
+            ResourceRequest::Rollback { xid } => self.finish(caller, request, xid, Outcome::RolledBack),
+            ResourceRequest::Fence { id } => self.fence(caller, *id),
+            ResourceRequest::ClearMarkers { from, through } => {
                 let within = self.live.markers.range(*from..=*through);
                 let committed = within.filter(|(_, outcome)| **outcome == Outcome::Committed);
                 let ids: BTreeSet<GlobalId> = committed.map(|(id, _)| *id).collect();
                 self.seen[Probe::MarkersCleared] += ids.len() as u64;
-                self.write(Change::Clear { ids }, Some(Answered::Caller { caller, result: Ok(Told::Done) }));
+                self.write(
+                    Change::Clear { ids },
+                    Some(Completion::Caller { caller, result: Ok(ResourceResponse::Done) }),
+                );
             }
-            Ask::Prepare { .. } | Ask::Forget { .. } => {
+            ResourceRequest::Prepare { .. } | ResourceRequest::Forget { .. } => {
                 self.refuse(caller, "a database is prepared by its client");
             }
         }
@@ -55,12 +60,12 @@ impl Database {
         self.respond(caller, Err(CallFailed::Refused { resource, cause: cause.to_owned() }));
     }
 
-    fn respond(&mut self, caller: Caller, result: Result<Told, CallFailed>) {
-        self.answered.push(Answered::Caller { caller, result });
+    fn respond(&mut self, caller: Caller, result: Result<ResourceResponse, CallFailed>) {
+        self.answered.push(Completion::Caller { caller, result });
     }
 
-    fn write_and_tell(&mut self, caller: Caller, change: Change, told: Told) {
-        self.write(change, Some(Answered::Caller { caller, result: Ok(told) }));
+    fn write_and_respond(&mut self, caller: Caller, change: Change, told: ResourceResponse) {
+        self.write(change, Some(Completion::Caller { caller, result: Ok(told) }));
     }
 
     /// Lets the coordinator in, or answers that the database does not know it, or has seen a later epoch or another incarnation
@@ -72,11 +77,11 @@ impl Database {
                 && (found.incarnation != identity.incarnation || found.epoch > identity.epoch)
         };
         match found {
-            Some(found) if !adopt && is_ahead(&found) => self.respond(caller, Ok(Told::Ahead { found })),
-            None if !adopt => self.respond(caller, Ok(Told::UnknownCoordinator)),
+            Some(found) if !adopt && is_ahead(&found) => self.respond(caller, Ok(ResourceResponse::Ahead { found })),
+            None if !adopt => self.respond(caller, Ok(ResourceResponse::UnknownCoordinator)),
             Some(_) | None => {
                 let slots = (self.resource.kind == ResourceKind::PostgresTwoPhase).then_some(self.slots);
-                self.write_and_tell(caller, Change::Attach(identity), Told::Attached { slots });
+                self.write_and_respond(caller, Change::Attach(identity), ResourceResponse::Attached { slots });
                 if self.mutant == Mutant::SweepsEverything {
                     let prepared: Vec<Xid> = self.live.prepared.iter().map(|(xid, _)| xid.clone()).collect();
                     prepared.into_iter().for_each(|xid| self.write(Change::RollbackPrepared { xid }, None));
@@ -88,40 +93,40 @@ impl Database {
     fn scan(&mut self, caller: Caller, coordinator: CoordinatorId) {
         let is_ours = |xid: &&Xid| GlobalId::try_from(*xid).is_ok_and(|id| id.coordinator == coordinator);
         let xids = self.live.prepared.iter().map(|(xid, _)| xid).filter(is_ours).cloned().collect();
-        self.respond(caller, Ok(Told::Scanned(xids)));
+        self.respond(caller, Ok(ResourceResponse::Scanned(xids)));
     }
 
     /// Completes a prepared branch. If the branch is gone, a marker row shows that it already committed; without a row
     /// it was rolled back (P7).
-    fn finish(&mut self, caller: Caller, ask: &Ask, xid: &Xid, outcome: Outcome) {
+    fn finish(&mut self, caller: Caller, request: &ResourceRequest, xid: &Xid, outcome: Outcome) {
         let id = GlobalId::try_from(xid).expect("only branches of our own are asked about");
         if self.is_held(id) {
             self.seen[Probe::Blocked] += 1;
-            return self.blocked.push(Blocked::Ask { caller, ask: ask.clone() });
+            return self.blocked.push(Blocked::Request { caller, request: request.clone() });
         }
         let is_prepared = self.live.has_prepared(xid);
         match (outcome, is_prepared) {
             (Outcome::Committed, true) if self.mutant == Mutant::AcknowledgesUndone => {
-                self.respond(caller, Ok(Told::Done));
+                self.respond(caller, Ok(ResourceResponse::Done));
             }
             (Outcome::Committed, true) => {
                 let change = Change::CommitPrepared { xid: xid.clone(), id };
-                self.write_and_tell(caller, change, Told::Done);
+                self.write_and_respond(caller, change, ResourceResponse::Done);
             }
             (Outcome::RolledBack, true) => {
                 self.seen[Probe::PreparedRolledBack] += 1;
-                self.write_and_tell(caller, Change::RollbackPrepared { xid: xid.clone() }, Told::Done);
+                self.write_and_respond(caller, Change::RollbackPrepared { xid: xid.clone() }, ResourceResponse::Done);
             }
             (outcome, false) => {
                 let told = match (outcome, self.live.markers.get(&id)) {
                     (Outcome::Committed, Some(Outcome::Committed)) => {
                         self.seen[Probe::CommittedBefore] += 1;
-                        Told::Done
+                        ResourceResponse::Done
                     }
-                    (Outcome::Committed, None) => Told::Heuristic(Heuristic::Hazard),
-                    (Outcome::Committed, Some(Outcome::RolledBack)) => Told::Heuristic(Heuristic::Rollback),
-                    (Outcome::RolledBack, None | Some(Outcome::RolledBack)) => Told::Done,
-                    (Outcome::RolledBack, Some(Outcome::Committed)) => Told::Heuristic(Heuristic::Commit),
+                    (Outcome::Committed, None) => ResourceResponse::Heuristic(Heuristic::Hazard),
+                    (Outcome::Committed, Some(Outcome::RolledBack)) => ResourceResponse::Heuristic(Heuristic::Rollback),
+                    (Outcome::RolledBack, None | Some(Outcome::RolledBack)) => ResourceResponse::Done,
+                    (Outcome::RolledBack, Some(Outcome::Committed)) => ResourceResponse::Heuristic(Heuristic::Commit),
                 };
                 self.respond(caller, Ok(told));
             }
@@ -153,14 +158,14 @@ impl Database {
     /// that it reads (P12).
     fn fence(&mut self, caller: Caller, id: GlobalId) {
         if self.mutant == Mutant::PresumesDelegated {
-            return self.respond(caller, Ok(Told::Fenced(Outcome::RolledBack)));
+            return self.respond(caller, Ok(ResourceResponse::Fenced(Outcome::RolledBack)));
         }
         if !self.flushes {
             return self.refuse(caller, "it does not flush each commit (P49)");
         }
         if self.is_held(id) {
             self.seen[Probe::Blocked] += 1;
-            return self.blocked.push(Blocked::Ask { caller, ask: Ask::Fence { id } });
+            return self.blocked.push(Blocked::Request { caller, request: ResourceRequest::Fence { id } });
         }
         let outcome = self.live.markers.get(&id).copied().unwrap_or(Outcome::RolledBack);
         match outcome {
@@ -169,8 +174,8 @@ impl Database {
         }
         let is_trusted = self.mutant == Mutant::TrustsVisibleRow && outcome == Outcome::Committed;
         if self.mutant == Mutant::LooksWithoutFence || is_trusted {
-            return self.respond(caller, Ok(Told::Fenced(outcome)));
+            return self.respond(caller, Ok(ResourceResponse::Fenced(outcome)));
         }
-        self.write_and_tell(caller, Change::Fence { id }, Told::Fenced(outcome));
+        self.write_and_respond(caller, Change::Fence { id }, ResourceResponse::Fenced(outcome));
     }
 }

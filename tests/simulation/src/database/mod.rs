@@ -20,7 +20,7 @@ mod profile;
 use std::collections::BTreeMap;
 
 use handfast_checker::history::State as Stage;
-use handfast_coordinator::{Ask, CallFailed, Identity, Resource, Told};
+use handfast_coordinator::{CallFailed, Identity, Resource, ResourceRequest, ResourceResponse};
 use handfast_protocol::GlobalId;
 
 use crate::plan::Mutant;
@@ -40,9 +40,9 @@ pub struct Connection(pub u64);
 
 /// An answer, and the client or the coordinator that it goes to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answered {
+pub enum Completion {
     Client { connection: Connection, reply: Reply },
-    Caller { caller: Caller, result: Result<Told, CallFailed> },
+    Caller { caller: Caller, result: Result<ResourceResponse, CallFailed> },
 }
 
 /// A record of the write-ahead log that is not flushed yet.
@@ -52,7 +52,7 @@ struct Written {
     /// Others can already see the change, although it is not durable (P12).
     is_visible: bool,
     /// The answer to give when the record is flushed.
-    waiting: Option<Answered>,
+    waiting: Option<Completion>,
 }
 
 /// The open transaction of a connection.
@@ -71,7 +71,7 @@ struct Block {
 /// A question or a statement that waits for another commit on the same key.
 #[derive(Debug, Clone)]
 enum Blocked {
-    Ask { caller: Caller, ask: Ask },
+    Request { caller: Caller, request: ResourceRequest },
     Statement { connection: Connection, statement: Statement },
 }
 
@@ -92,7 +92,7 @@ pub struct Database {
     pub flushes: bool,
     /// The write-ahead log has to be flushed.
     pub flush_is_due: bool,
-    answered: Vec<Answered>,
+    answered: Vec<Completion>,
     /// Steps of transactions that have become durable and are not reported yet.
     steps: Vec<(GlobalId, Stage)>,
     pub seen: Probes,
@@ -127,7 +127,7 @@ impl Database {
     }
 
     /// The answers since the last call.
-    pub fn take_answered(&mut self) -> Vec<Answered> {
+    pub fn take_answered(&mut self) -> Vec<Completion> {
         std::mem::take(&mut self.answered)
     }
 
@@ -142,7 +142,7 @@ impl Database {
     }
 
     /// Writes a change to the log. `waiting` is answered when the change is flushed.
-    fn write(&mut self, change: Change, waiting: Option<Answered>) {
+    fn write(&mut self, change: Change, waiting: Option<Completion>) {
         self.written.push(Written { change, is_visible: false, waiting });
         self.flush_is_due = true;
     }
@@ -176,7 +176,7 @@ impl Database {
     fn unblock(&mut self) {
         for blocked in std::mem::take(&mut self.blocked) {
             match blocked {
-                Blocked::Ask { caller, ask } => self.ask(caller, &ask),
+                Blocked::Request { caller, request } => self.send_request(caller, &request),
                 Blocked::Statement { connection, statement } => self.execute(connection, statement),
             }
         }
@@ -185,7 +185,7 @@ impl Database {
     /// The client whose commit is being flushed.
     pub fn flushing(&self) -> Option<Connection> {
         self.written.iter().find_map(|written| match written.waiting {
-            Some(Answered::Client { connection, .. }) => Some(connection),
+            Some(Completion::Client { connection, .. }) => Some(connection),
             _ => None,
         })
     }
@@ -217,19 +217,19 @@ impl Database {
         self.flush_is_due = false;
         self.blocks.clear();
         let unreachable = self.unreachable();
-        let told = |answered: Option<Answered>| match answered {
-            Some(Answered::Client { connection, .. }) => Some(Answered::Client { connection, reply: Reply::Lost }),
-            Some(Answered::Caller { caller, .. }) => {
-                Some(Answered::Caller { caller, result: Err(unreachable.clone()) })
+        let told = |answered: Option<Completion>| match answered {
+            Some(Completion::Client { connection, .. }) => Some(Completion::Client { connection, reply: Reply::Lost }),
+            Some(Completion::Caller { caller, .. }) => {
+                Some(Completion::Caller { caller, result: Err(unreachable.clone()) })
             }
             None => None,
         };
-        let lost: Vec<Answered> = written.into_iter().filter_map(|written| told(written.waiting)).collect();
+        let lost: Vec<Completion> = written.into_iter().filter_map(|written| told(written.waiting)).collect();
         self.answered.extend(lost);
         for blocked in std::mem::take(&mut self.blocked) {
             self.answered.push(match blocked {
-                Blocked::Ask { caller, .. } => Answered::Caller { caller, result: Err(self.unreachable()) },
-                Blocked::Statement { connection, .. } => Answered::Client { connection, reply: Reply::Lost },
+                Blocked::Request { caller, .. } => Completion::Caller { caller, result: Err(self.unreachable()) },
+                Blocked::Statement { connection, .. } => Completion::Client { connection, reply: Reply::Lost },
             });
         }
         self.is_up = false;

@@ -26,7 +26,7 @@ impl TwoServers {
         self.plant.crash(self.now, 0, kept);
         let peek = leader::Request::Peek { queue: payroll(), after: None, limit: 1, body_bytes: 1, held: false };
         let purge = leader::Request::Purge { name: payroll(), to_dead_letter: false };
-        let later = [send(), Request::Queue(peek), Request::Queue(purge)].map(|ask| self.is_accepted(guest, ask));
+        let later = [send(), Request::Queue(peek), Request::Queue(purge)].map(|req| self.is_accepted(guest, req));
         if first && later == [true, false, false] {
             return Ok(());
         }
@@ -36,8 +36,8 @@ impl TwoServers {
         })
     }
 
-    fn is_accepted(&mut self, user: UserId, ask: Request) -> bool {
-        let request = self.plant.ask_as(user, self.now, ConnectionId(2), ask);
+    fn is_accepted(&mut self, user: UserId, req: Request) -> bool {
+        let request = self.plant.ask_as(user, self.now, ConnectionId(2), req);
         while self.plant.commit(self.now) {}
         matches!(self.plant.answer(request), Some(Ok(_)))
     }

@@ -15,7 +15,7 @@ use handfast_protocol::{Bqual, ConnectionId, Gtrid, Properties, QueueName, Remot
 use handfast_protocol::{Settings, SettingsInForce, Timestamp, Xid};
 use handfast_queue::Body;
 use handfast_queue::leader::{self, Incoming, IncomingBundle, IncomingMessage, NewBody, NewMessage, Taken};
-use handfast_state_machine::{Answer, Event, LinkAction, LinkEvent, RemoteRequest, Request};
+use handfast_state_machine::{Event, LinkAction, LinkEvent, RemoteRequest, Request, Response};
 use uuid::Uuid;
 
 use crate::member::Member;
@@ -91,7 +91,7 @@ impl TwoServers {
             set_backs: u64::from(seed % 5 == 4),
         };
         let add = RemoteRequest::Add { name: berlin(), address: String::new() };
-        world.plant.ask(now, ConnectionId(1), Request::Remote(add));
+        world.plant.send_request(now, ConnectionId(1), Request::Remote(add));
         while world.plant.commit(now) {}
         if !seed.is_multiple_of(3) {
             world.create_queue();
@@ -265,9 +265,9 @@ impl TwoServers {
     /// `berlin` reads the next words of any connection, also of one that `plant` has given up.
     fn read_at_berlin(&mut self) {
         let Some(link) = self.pick(|wire| !wire.to_berlin.is_empty()) else { return };
-        let ask = self.wires.get_mut(&link).and_then(|wire| wire.to_berlin.pop_front());
-        if let Some(ask) = ask {
-            let request = self.berlin.ask(self.now, ConnectionId(1_000 + link), Request::Remote(ask));
+        let req = self.wires.get_mut(&link).and_then(|wire| wire.to_berlin.pop_front());
+        if let Some(req) = req {
+            let request = self.berlin.send_request(self.now, ConnectionId(1_000 + link), Request::Remote(req));
             self.open.insert(request, link);
         }
     }
@@ -286,8 +286,8 @@ impl TwoServers {
                     wire.is_open = true;
                     wire.to_plant.push_back(LinkEvent::Met { manager: Uuid::from_u128(2) });
                 }
-                LinkAction::Attach { visitor, approach } => {
-                    wire.to_berlin.push_back(RemoteRequest::Attach { visitor, approach });
+                LinkAction::Attach { coordinator_identity, approach } => {
+                    wire.to_berlin.push_back(RemoteRequest::Attach { coordinator_identity, approach });
                 }
                 LinkAction::Deliver(outbound) => {
                     wire.to_berlin.push_back(RemoteRequest::TakeIn(Box::new(incoming(*outbound))));
@@ -298,11 +298,11 @@ impl TwoServers {
     }
 
     fn carry_answers(&mut self) {
-        for (request, answer) in std::mem::take(&mut self.berlin.answers) {
+        for (request, response) in std::mem::take(&mut self.berlin.responses) {
             let Some(wire) = self.open.remove(&request).and_then(|link| self.wires.get_mut(&link)) else { continue };
-            wire.to_plant.push_back(match answer {
-                Ok(Answer::Attached(attached)) => LinkEvent::Attached(attached),
-                Ok(Answer::Queue(leader::Answer::Taken(taken))) => {
+            wire.to_plant.push_back(match response {
+                Ok(Response::Attached(attached)) => LinkEvent::Attached(attached),
+                Ok(Response::Queue(leader::Response::Taken(taken))) => {
                     let Taken { arrived, waits } = *taken;
                     let (through, refused, gap) = (arrived.through, arrived.refused, arrived.gap);
                     LinkEvent::Answered { through, refused, gap, waits }
@@ -312,8 +312,8 @@ impl TwoServers {
             });
         }
         for sent in &mut self.sent {
-            let answer = sent.request.and_then(|request| self.plant.answer(request));
-            sent.is_certain |= matches!(answer, Some(Ok(_)));
+            let response = sent.request.and_then(|request| self.plant.answer(request));
+            sent.is_certain |= matches!(response, Some(Ok(_)));
         }
     }
 
@@ -339,7 +339,7 @@ impl TwoServers {
             }
             if self.is_stopped() {
                 let adopt = RemoteRequest::Adopt { name: berlin() };
-                self.plant.ask(self.now, ConnectionId(1), Request::Remote(adopt));
+                self.plant.send_request(self.now, ConnectionId(1), Request::Remote(adopt));
             }
             self.pass(40);
         }
@@ -347,7 +347,7 @@ impl TwoServers {
     }
 
     fn is_stopped(&mut self) -> bool {
-        let request = self.plant.ask(self.now, ConnectionId(1), Request::Remote(RemoteRequest::List));
+        let request = self.plant.send_request(self.now, ConnectionId(1), Request::Remote(RemoteRequest::List));
         format!("{:?}", self.plant.answer(request)).contains("Stopped")
     }
 }
@@ -373,7 +373,7 @@ fn incoming(outbound: handfast_state_machine::Outbound) -> Incoming {
     Incoming {
         source: outbound.source,
         queue: outbound.queue,
-        band: outbound.band,
+        priority_level: outbound.priority_level,
         leadership: outbound.leadership,
         follows: outbound.follows,
         written: outbound.written,

@@ -1,11 +1,11 @@
 //! Lets a queue manager act as a resource of another coordinator. Translates the coordinator's requests into state
 //! machine requests and the responses back, as the real driver and server do together.
 
-use handfast_coordinator::{Ask, CallFailed, Identity, Told};
+use handfast_coordinator::{CallFailed, Identity, ResourceRequest, ResourceResponse};
 use handfast_protocol::{CoordinatorId, GlobalId, Outcome, PrepareVote, Xid};
 use handfast_queue::leader::{self, RequestRefused};
 use handfast_state_machine::participant::{NoVote, ended_before, prepare_refused};
-use handfast_state_machine::{Answer, Approach, Attached, Attachment, Refusal, Request};
+use handfast_state_machine::{Approach, Attached, Attachment, Refusal, Request, Response};
 
 use crate::limits::SCAN_PAGE;
 use crate::names;
@@ -23,23 +23,23 @@ pub enum Progress {
 /// The next step after the answer to a request: the answer to the question, or another request.
 #[derive(Debug)]
 pub enum Next {
-    Told(Result<Told, CallFailed>),
+    Respond(Result<ResourceResponse, CallFailed>),
     Request(Request, Progress),
 }
 
 /// The first request for a question. `None` means that the question is not for queue managers.
-pub fn asked_of_queues(ask: &Ask) -> Option<Request> {
-    let verb = match ask {
-        Ask::Prepare { xid } => leader::Request::Prepare { xid: xid.clone() },
-        Ask::Commit { xid } => leader::Request::Commit { xid: xid.clone(), one_phase: false },
-        Ask::Rollback { xid } => leader::Request::Rollback { xid: xid.clone(), blame: None },
-        Ask::Forget { xid } => leader::Request::Forget { xid: xid.clone() },
-        Ask::Scan { coordinator } => return Some(recover(*coordinator, None)),
-        Ask::Attach { identity, adopt } => {
+pub fn asked_of_queues(request: &ResourceRequest) -> Option<Request> {
+    let verb = match request {
+        ResourceRequest::Prepare { xid } => leader::Request::Prepare { xid: xid.clone() },
+        ResourceRequest::Commit { xid } => leader::Request::Commit { xid: xid.clone(), one_phase: false },
+        ResourceRequest::Rollback { xid } => leader::Request::Rollback { xid: xid.clone(), blame: None },
+        ResourceRequest::Forget { xid } => leader::Request::Forget { xid: xid.clone() },
+        ResourceRequest::Scan { coordinator } => return Some(recover(*coordinator, None)),
+        ResourceRequest::Attach { identity, adopt } => {
             let approach = if *adopt { Approach::Adopt } else { Approach::Again };
-            return Some(Request::Attach { visitor: *identity, approach });
+            return Some(Request::Attach { coordinator_identity: *identity, approach });
         }
-        Ask::Fence { .. } | Ask::ClearMarkers { .. } => return None,
+        ResourceRequest::Fence { .. } | ResourceRequest::ClearMarkers { .. } => return None,
     };
     Some(Request::Participant(verb))
 }
@@ -49,35 +49,45 @@ fn recover(coordinator: CoordinatorId, after: Option<Xid>) -> Request {
 }
 
 /// Translates the answer to a request for the coordinator that asked the question.
-pub fn next(ask: &Ask, progress: Progress, answer: Result<Answer, Refusal>) -> Next {
+pub fn next(request: &ResourceRequest, progress: Progress, response: Result<Response, Refusal>) -> Next {
     if progress == Progress::RollingBack {
-        return Next::Told(Ok(Told::Voted(PrepareVote::Rollback)));
+        return Next::Respond(Ok(ResourceResponse::Voted(PrepareVote::Rollback)));
     }
-    match (ask, answer) {
+    match (request, response) {
         (_, Err(Refusal::NotLeader)) => {
             let cause = "the server is starting".to_owned();
-            Next::Told(Err(CallFailed::Unreachable { resource: names::queues(), cause }))
+            Next::Respond(Err(CallFailed::Unreachable { resource: names::queues(), cause }))
         }
         // The server's leadership ended while it worked on the question.
         (_, Err(Refusal::Queue(RequestRefused::Unknown))) => {
-            Next::Told(Err(CallFailed::TimedOut { resource: names::queues() }))
+            Next::Respond(Err(CallFailed::TimedOut { resource: names::queues() }))
         }
-        (Ask::Prepare { .. }, Ok(Answer::Queue(leader::Answer::Voted(vote)))) => Next::Told(Ok(Told::Voted(vote))),
-        (Ask::Prepare { xid }, Err(Refusal::Queue(refused))) => match prepare_refused(&refused) {
-            NoVote::RolledBack => Next::Told(Ok(Told::Voted(PrepareVote::Rollback))),
+        (ResourceRequest::Prepare { .. }, Ok(Response::Queue(leader::Response::Voted(vote)))) => {
+            Next::Respond(Ok(ResourceResponse::Voted(vote)))
+        }
+        (ResourceRequest::Prepare { xid }, Err(Refusal::Queue(refused))) => match prepare_refused(&refused) {
+            NoVote::RolledBack => Next::Respond(Ok(ResourceResponse::Voted(PrepareVote::Rollback))),
             NoVote::RollBackFirst => {
                 let rollback = leader::Request::Rollback { xid: xid.clone(), blame: None };
                 Next::Request(Request::Participant(rollback), Progress::RollingBack)
             }
-            NoVote::Unknown => Next::Told(Err(refused_by(&refused))),
+            NoVote::Unknown => Next::Respond(Err(refused_by(&refused))),
         },
-        (Ask::Commit { .. }, Err(Refusal::Queue(refused))) => Next::Told(ended(Outcome::Committed, &refused)),
-        (Ask::Rollback { .. }, Err(Refusal::Queue(refused))) => Next::Told(ended(Outcome::RolledBack, &refused)),
-        (Ask::Commit { .. } | Ask::Rollback { .. } | Ask::Forget { .. }, Ok(_)) => Next::Told(Ok(Told::Done)),
-        (Ask::Scan { coordinator }, Ok(Answer::Recovered(page))) => scanned(*coordinator, progress, page),
-        (Ask::Attach { identity, .. }, Ok(Answer::Attached(attached))) => Next::Told(let_in(*identity, attached)),
-        (_, Err(refusal)) => Next::Told(Err(refused_by(&refusal))),
-        (_, Ok(answer)) => panic!("{answer:?} does not answer {ask:?}"),
+        (ResourceRequest::Commit { .. }, Err(Refusal::Queue(refused))) => {
+            Next::Respond(ended(Outcome::Committed, &refused))
+        }
+        (ResourceRequest::Rollback { .. }, Err(Refusal::Queue(refused))) => {
+            Next::Respond(ended(Outcome::RolledBack, &refused))
+        }
+        (ResourceRequest::Commit { .. } | ResourceRequest::Rollback { .. } | ResourceRequest::Forget { .. }, Ok(_)) => {
+            Next::Respond(Ok(ResourceResponse::Done))
+        }
+        (ResourceRequest::Scan { coordinator }, Ok(Response::Recovered(page))) => scanned(*coordinator, progress, page),
+        (ResourceRequest::Attach { identity, .. }, Ok(Response::Attached(attached))) => {
+            Next::Respond(let_in(*identity, attached))
+        }
+        (_, Err(refusal)) => Next::Respond(Err(refused_by(&refusal))),
+        (_, Ok(response)) => panic!("{response:?} does not answer {request:?}"),
     }
 }
 
@@ -85,9 +95,9 @@ fn refused_by(refusal: &dyn std::fmt::Display) -> CallFailed {
     CallFailed::Refused { resource: names::queues(), cause: refusal.to_string() }
 }
 
-fn ended(told: Outcome, refused: &RequestRefused) -> Result<Told, CallFailed> {
+fn ended(told: Outcome, refused: &RequestRefused) -> Result<ResourceResponse, CallFailed> {
     match ended_before(told, refused) {
-        Some(ended) => Ok(ended.map_or_else(Told::Heuristic, |()| Told::Done)),
+        Some(ended) => Ok(ended.map_or_else(ResourceResponse::Heuristic, |()| ResourceResponse::Done)),
         None => Err(refused_by(refused)),
     }
 }
@@ -99,20 +109,20 @@ fn scanned(coordinator: CoordinatorId, progress: Progress, page: Vec<Xid>) -> Ne
     let is_ours = |xid: &Xid| GlobalId::try_from(xid).is_ok_and(|id| id.coordinator == coordinator);
     found.extend(page.into_iter().filter(is_ours));
     if is_last {
-        Next::Told(Ok(Told::Scanned(found)))
+        Next::Respond(Ok(ResourceResponse::Scanned(found)))
     } else {
         Next::Request(recover(coordinator, after), Progress::Scanned(found))
     }
 }
 
 /// Translates the queue manager's answer to a coordinator that attaches (P3).
-fn let_in(identity: Identity, attached: Attached) -> Result<Told, CallFailed> {
+fn let_in(identity: Identity, attached: Attached) -> Result<ResourceResponse, CallFailed> {
     match attached {
-        Attached::Recorded => Ok(Told::Attached { slots: None }),
+        Attached::Recorded => Ok(ResourceResponse::Attached { slots: None }),
         Attached::Ahead(Attachment { incarnation, epoch }) => {
-            Ok(Told::Ahead { found: Identity { incarnation, epoch, ..identity } })
+            Ok(ResourceResponse::Ahead { found: Identity { incarnation, epoch, ..identity } })
         }
-        Attached::Unknown => Ok(Told::UnknownCoordinator),
+        Attached::Unknown => Ok(ResourceResponse::UnknownCoordinator),
         Attached::TooMany => Err(refused_by(&"too many coordinators have attached")),
     }
 }

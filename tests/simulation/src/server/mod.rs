@@ -8,9 +8,9 @@ mod process;
 
 use std::hash::{Hash, Hasher};
 
-use handfast_coordinator::{Ask, CallId, Resource};
+use handfast_coordinator::{CallId, Resource, ResourceRequest};
 use handfast_protocol::{Incarnation, Timestamp};
-use handfast_state_machine::{Answer, Refusal};
+use handfast_state_machine::{Refusal, Response};
 use handfast_wal::disk::{Crash, Disk, DiskFile, Fault, SimulatedDisk, Survival};
 use uuid::Uuid;
 
@@ -64,7 +64,7 @@ pub enum Waiter {
     /// The coordinator on another server, for which this server is a resource.
     Caller {
         caller: Caller,
-        ask: Ask,
+        request: ResourceRequest,
         progress: Progress,
     },
     /// A requester that ignores the response: an operator or an impostor.
@@ -86,8 +86,8 @@ pub enum Task {
 
 #[derive(Debug)]
 pub enum Effect {
-    Answer { waiter: Waiter, answer: Result<Answer, Refusal> },
-    Call { call: CallId, resource: Resource, ask: Ask },
+    Response { waiter: Waiter, response: Result<Response, Refusal> },
+    Call { call: CallId, resource: Resource, request: ResourceRequest },
     Barrier { barrier: u64 },
     Task(Task),
 }

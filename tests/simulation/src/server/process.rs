@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use handfast_protocol::{Caller, ConnectionId, Incarnation, RequestId, Timestamp, UserId, Xid};
 use handfast_queue::leader;
-use handfast_state_machine::{Action, Answer, Clock, Entry, Event, Node, Refusal, Request};
+use handfast_state_machine::{Action, Clock, Entry, Event, Node, Refusal, Request, Response};
 use handfast_store::Store;
 use handfast_wal::disk::{Cause, SimulatedDisk};
 use handfast_wal::{LogError, LogOptions, OpenError, Record};
@@ -155,10 +155,10 @@ impl Process {
         &mut self,
         now: Timestamp,
         connection: ConnectionId,
-        ask: Request,
+        req: Request,
         waiter: Waiter,
     ) -> Result<(), Failure> {
-        self.request_of(UserId::ADMINISTRATOR, now, connection, ask, waiter)
+        self.request_of(UserId::ADMINISTRATOR, now, connection, req, waiter)
     }
 
     pub fn request_of(
@@ -166,13 +166,13 @@ impl Process {
         user: UserId,
         now: Timestamp,
         connection: ConnectionId,
-        ask: Request,
+        req: Request,
         waiter: Waiter,
     ) -> Result<(), Failure> {
         self.last_request.0 += 1;
         let request = self.last_request;
         self.waiters.insert(request, waiter);
-        self.step(now, Event::Request { caller: Caller { request, connection, user }, ask })
+        self.step(now, Event::Request { caller: Caller { request, connection, user }, request: req })
     }
 
     pub fn step(&mut self, now: Timestamp, event: Event) -> Result<(), Failure> {
@@ -277,8 +277,10 @@ impl Process {
         for action in std::mem::take(&mut self.actions) {
             match action {
                 Action::Propose(entry) => self.proposed.push(Some(entry)),
-                Action::Answer { request, answer } => effects.push(self.answer(request, answer)),
-                Action::Call { call, resource, ask } => effects.push(Effect::Call { call, resource, ask }),
+                Action::Response { request, response } => effects.push(self.answer(request, response)),
+                Action::Call { call, resource, request: req } => {
+                    effects.push(Effect::Call { call, resource, request: req })
+                }
                 Action::Barrier { barrier } => effects.push(Effect::Barrier { barrier }),
                 // Remotes have a world of their own.
                 Action::Note { .. } | Action::Remote { .. } => {}
@@ -300,9 +302,9 @@ impl Process {
         effects
     }
 
-    fn answer(&mut self, request: RequestId, answer: Result<Answer, Refusal>) -> Effect {
+    fn answer(&mut self, request: RequestId, response: Result<Response, Refusal>) -> Effect {
         let waiter = self.waiters.remove(&request).expect("every request is answered once");
-        Effect::Answer { waiter, answer }
+        Effect::Response { waiter, response }
     }
 
     /// Does one task. Returns the next one, if it follows on the same thread.

@@ -4,7 +4,7 @@ use handfast_checker::history::{DeadLetter, EventKind, Fact, Finding, Journaled,
 use handfast_coordinator::{self as coordinator, KnownOutcome};
 use handfast_protocol::{self as protocol, GlobalId, QueueName, QueuePart};
 use handfast_queue::leader;
-use handfast_state_machine::{Answer, Request};
+use handfast_state_machine::{Request, Response};
 
 use super::setup::queues;
 use super::{RunResult, World, recording};
@@ -101,7 +101,7 @@ impl World {
     fn look(&mut self, name: QueueName) -> Option<(Vec<protocol::Message>, u64, u64)> {
         let show = Request::Queue(leader::Request::ShowQueue { name: name.clone() });
         match self.audit_request(ServerId::Queues, show) {
-            Ok(Answer::Queue(leader::Answer::Queue(view))) => {
+            Ok(Response::Queue(leader::Response::Queue(view))) => {
                 Some((self.peek(name), view.locked + view.in_doubt, view.messages))
             }
             _ => None,
@@ -127,7 +127,7 @@ impl World {
     fn peeked(&mut self, queue: QueueName) -> Vec<leader::Received> {
         let peek = leader::Request::Peek { queue, after: None, limit: ALL, body_bytes: BODY_BYTES, held: false };
         match self.audit_request(ServerId::Queues, Request::Queue(peek)) {
-            Ok(Answer::Queue(leader::Answer::Peeked(messages))) => messages,
+            Ok(Response::Queue(leader::Response::Peeked(messages))) => messages,
             other => panic!("a queue of the scene can be peeked at: {other:?}"),
         }
     }
@@ -137,7 +137,7 @@ impl World {
         if let Some((body, _)) = received.apart {
             let read = leader::Request::ReadBody { body, part: 0 };
             message.body = match self.audit_request(ServerId::Queues, Request::Queue(read)) {
-                Ok(Answer::Queue(leader::Answer::BodyPart(part))) => part,
+                Ok(Response::Queue(leader::Response::BodyPart(part))) => part,
                 other => panic!("the body of a message can be read: {other:?}"),
             };
         }
@@ -161,9 +161,9 @@ impl World {
         for transaction in begun.collect::<Vec<String>>() {
             let id: GlobalId = transaction.parse().expect("it is the name that the coordinator gave");
             let coordinator = self.who_named(id);
-            let ask = coordinator::Request::Outcome { id, wait: std::time::Duration::ZERO };
-            let outcome = match self.audit_request(coordinator, Request::Coordinator(ask)) {
-                Ok(Answer::Coordinator(coordinator::Answer::Outcome(known))) => known_of(&known),
+            let request = coordinator::Request::Outcome { id, wait: std::time::Duration::ZERO };
+            let outcome = match self.audit_request(coordinator, Request::Coordinator(request)) {
+                Ok(Response::Coordinator(coordinator::Response::Outcome(known))) => known_of(&known),
                 Ok(other) => Known::Open(format!("{other:?}")),
                 Err(refusal) => Known::Open(refusal.to_string()),
             };
@@ -177,8 +177,8 @@ impl World {
             // A planned fault of the disk may come only now. The server then starts again, and gets the request a second time.
             for id in self.forced_at(server).into_iter().chain(self.forced_at(server)) {
                 let forget = Request::Coordinator(coordinator::Request::Forget { id });
-                let answer = self.audit_tries(server, forget);
-                self.probes[Probe::HeuristicsForgotten] += u64::from(matches!(answer, Some(Ok(_))));
+                let response = self.audit_tries(server, forget);
+                self.probes[Probe::HeuristicsForgotten] += u64::from(matches!(response, Some(Ok(_))));
             }
             for id in self.forced_at(server) {
                 self.found(server.name(), Finding::Broken { what: format!("{id} was forgotten, and is there") });
@@ -195,7 +195,7 @@ impl World {
     fn transactions_at(&mut self, server: ServerId) -> Vec<coordinator::TransactionView> {
         let list = coordinator::Request::ListTransactions { in_doubt: false, after: None, limit: ALL };
         match self.audit_request(server, Request::Coordinator(list)) {
-            Ok(Answer::Coordinator(coordinator::Answer::Transactions(views))) => views,
+            Ok(Response::Coordinator(coordinator::Response::Transactions(views))) => views,
             other => panic!("a coordinator lists its transactions: {other:?}"),
         }
     }

@@ -1,7 +1,7 @@
 //! Starts a copy of the coordinator's data directory while the original keeps running, like a staging host that can
 //! reach production (P3). The copy must not touch the original's resources.
 
-use handfast_coordinator::{CallFailed, Told};
+use handfast_coordinator::{CallFailed, ResourceResponse};
 
 use super::World;
 use crate::plan::CommitMode;
@@ -26,8 +26,8 @@ impl World {
     }
 
     /// Counts the answers with which resources turn the copy away.
-    pub(super) fn copy_is_told(&mut self, result: &Result<Told, CallFailed>) {
-        if let Ok(Told::Ahead { .. } | Told::UnknownCoordinator) = result {
+    pub(super) fn copy_receives_response(&mut self, result: &Result<ResourceResponse, CallFailed>) {
+        if let Ok(ResourceResponse::Ahead { .. } | ResourceResponse::UnknownCoordinator) = result {
             self.probes[Probe::CopiesBarred] += 1;
         }
     }

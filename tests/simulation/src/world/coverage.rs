@@ -1,10 +1,10 @@
 //! Updates the coverage probes for rare states that are visible only from outside a server. Nothing here affects the
 //! run.
 
-use handfast_coordinator::{self as coordinator, Ask, CallFailed, KnownOutcome, Told};
+use handfast_coordinator::{self as coordinator, CallFailed, KnownOutcome, ResourceRequest, ResourceResponse};
 use handfast_protocol::{PrepareVote, RollbackReason, Xid};
 use handfast_queue::leader::RequestRefused;
-use handfast_state_machine::{Answer, Refusal};
+use handfast_state_machine::{Refusal, Response};
 
 use super::World;
 use super::event::SimEvent;
@@ -37,28 +37,27 @@ impl World {
     }
 
     /// The branch that this answer votes to commit, if it does.
-    pub(super) fn prepared_by(&mut self, caller: Caller, result: &Result<Told, CallFailed>) -> Option<Xid> {
+    pub(super) fn prepared_by(&mut self, caller: Caller, result: &Result<ResourceResponse, CallFailed>) -> Option<Xid> {
         let at = self.preparing.iter().position(|(asker, _)| *asker == caller)?;
         let (_, xid) = self.preparing.swap_remove(at);
-        (*result == Ok(Told::Voted(PrepareVote::Commit))).then_some(xid)
+        (*result == Ok(ResourceResponse::Voted(PrepareVote::Commit))).then_some(xid)
     }
 
     /// Counts the vote if its coordinator has already given up the transaction, and so rolls back the branch.
     pub(super) fn notice_late_vote(&mut self, prepared: Option<Xid>) {
         let Some(prepared) = prepared else { return };
-        let undoes =
-            |event: &SimEvent| matches!(event, SimEvent::Call { ask: Ask::Rollback { xid }, .. } if *xid == prepared);
+        let undoes = |event: &SimEvent| matches!(event, SimEvent::Call { request: ResourceRequest::Rollback { xid }, .. } if *xid == prepared);
         self.probes[Probe::LateVotes] += u64::from(self.pending.values().any(undoes));
     }
 
-    pub(super) fn notice_answer(&mut self, waiter: &Waiter, answer: &Result<Answer, Refusal>) {
+    pub(super) fn notice_answer(&mut self, waiter: &Waiter, response: &Result<Response, Refusal>) {
         let presumed = KnownOutcome::RolledBack(RollbackReason::EpochEnded);
-        match (waiter, answer) {
-            (Waiter::Session { .. }, Ok(Answer::Coordinator(coordinator::Answer::Outcome(known)))) => {
+        match (waiter, response) {
+            (Waiter::Session { .. }, Ok(Response::Coordinator(coordinator::Response::Outcome(known)))) => {
                 self.probes[Probe::Presumed] += u64::from(*known == presumed);
             }
             (
-                Waiter::Caller { ask: Ask::Commit { .. }, .. },
+                Waiter::Caller { request: ResourceRequest::Commit { .. }, .. },
                 Err(Refusal::Queue(RequestRefused::TransactionNotActive { .. })),
             ) => self.probes[Probe::LateCommits] += 1,
             _ => {}

@@ -1,15 +1,15 @@
 //! Dispatches each event to its server, database or client, and schedules the resulting events.
 
 use handfast_checker::history::{EventKind, Fact, Op};
-use handfast_coordinator::{self as coordinator, Ask, CallFailed, Resource, Told};
+use handfast_coordinator::{self as coordinator, CallFailed, Resource, ResourceRequest, ResourceResponse};
 use handfast_protocol::{ConnectionId, PrepareVote};
 use handfast_queue::leader::Space;
-use handfast_state_machine::{Answer, Event, Refusal, Request};
+use handfast_state_machine::{Event, Refusal, Request, Response};
 
 use super::event::SimEvent;
 use super::{ClientId, FrameId, RunError, Session, SessionId, World};
 use crate::client::{Client, ClientAction, Job, RequestResult, Role};
-use crate::database::{Answered, Connection, Reply};
+use crate::database::{Completion, Connection, Reply};
 use crate::limits::KEEP_ALIVE;
 use crate::names;
 use crate::plan::Mutant;
@@ -25,7 +25,7 @@ impl World {
             return Ok(());
         }
         match event {
-            SimEvent::Frame { session, frame, ask } => self.frame_arrived(session, frame, ask)?,
+            SimEvent::Frame { session, frame, request: req } => self.frame_arrived(session, frame, req)?,
             SimEvent::KeepAlive { session } => {
                 let connection = ConnectionId(session.0);
                 self.step_server_of(session, Event::KeepAlive { connection })?;
@@ -38,15 +38,15 @@ impl World {
                 self.step_server_of(session, Event::Disconnected { connection })?;
                 self.close(session);
             }
-            SimEvent::Answer { session, frame, answer } => self.answer_arrived(session, frame, answer),
+            SimEvent::Response { session, frame, response } => self.answer_arrived(session, frame, response),
             SimEvent::SessionLost { session, was_there } => self.session_lost(session, was_there),
             SimEvent::Task { server, task } => self.carry_out(server, task)?,
             SimEvent::Tick { server } => self.step_server(server, Event::Tick)?,
             SimEvent::Barrier { server, barrier } => self.barrier(server, barrier)?,
             SimEvent::Guest(guest_step) => self.guest_goes_on(guest_step)?,
-            SimEvent::Call { caller, resource, ask } => self.call_arrived(caller, &resource, ask)?,
-            SimEvent::CallGoesOn { caller, ask, progress, request } => {
-                self.ask_queues(Waiter::Caller { caller, ask, progress }, request)?;
+            SimEvent::Call { caller, resource, request: req } => self.call_arrived(caller, &resource, req)?,
+            SimEvent::CallGoesOn { caller, request: req, progress, next: request } => {
+                self.request_queues(Waiter::Caller { caller, request: req, progress }, request)?;
             }
             SimEvent::Called { caller, result, .. } => self.called(caller, result)?,
             SimEvent::Statement { connection, statement } => {
@@ -82,9 +82,9 @@ impl World {
         Ok(())
     }
 
-    fn called(&mut self, caller: Caller, result: Result<Told, CallFailed>) -> Result<(), RunError> {
+    fn called(&mut self, caller: Caller, result: Result<ResourceResponse, CallFailed>) -> Result<(), RunError> {
         if caller.server == ServerId::Copy {
-            self.copy_is_told(&result);
+            self.copy_receives_response(&result);
         }
         // The copy may have been switched off meanwhile.
         if self.servers.get(&caller.server).is_some_and(|server| server.generation == caller.generation) {
@@ -95,7 +95,7 @@ impl World {
         Ok(())
     }
 
-    fn frame_arrived(&mut self, id: SessionId, frame: FrameId, ask: Request) -> Result<(), RunError> {
+    fn frame_arrived(&mut self, id: SessionId, frame: FrameId, req: Request) -> Result<(), RunError> {
         let Some(session) = self.sessions.get(&id).copied().filter(|session| session.is_open) else { return Ok(()) };
         let now = self.now;
         let Some(process) = self.server(session.server).process.as_mut() else {
@@ -103,7 +103,7 @@ impl World {
             self.push(SimEvent::SessionLost { session: id, was_there: false });
             return Ok(());
         };
-        let result = process.request(now, ConnectionId(id.0), ask, Waiter::Session { session: id, frame });
+        let result = process.request(now, ConnectionId(id.0), req, Waiter::Session { session: id, frame });
         self.settle(session.server, result)
     }
 
@@ -168,50 +168,52 @@ impl World {
             match effect {
                 Effect::Task(task) => self.push(SimEvent::Task { server: id, task }),
                 Effect::Barrier { barrier } => self.push(SimEvent::Barrier { server: id, barrier }),
-                Effect::Call { call, resource, ask } => {
-                    self.call(Caller { server: id, generation, call }, resource, ask)
+                Effect::Call { call, resource, request: req } => {
+                    self.call(Caller { server: id, generation, call }, resource, req)
                 }
-                Effect::Answer { waiter, answer } => self.answer(waiter, answer),
+                Effect::Response { waiter, response } => self.answer(waiter, response),
             }
         }
         Ok(())
     }
 
-    fn call(&mut self, caller: Caller, resource: Resource, ask: Ask) {
-        if let Ask::Prepare { xid } = &ask {
+    fn call(&mut self, caller: Caller, resource: Resource, req: ResourceRequest) {
+        if let ResourceRequest::Prepare { xid } = &req {
             self.preparing.push((caller, xid.clone()));
         }
-        self.push(SimEvent::Call { caller, resource, ask });
+        self.push(SimEvent::Call { caller, resource, request: req });
     }
 
-    fn answer(&mut self, waiter: Waiter, answer: Result<Answer, Refusal>) {
-        self.notice_answer(&waiter, &answer);
+    fn answer(&mut self, waiter: Waiter, response: Result<Response, Refusal>) {
+        self.notice_answer(&waiter, &response);
         match waiter {
             Waiter::Session { session, frame } => {
                 if self.sessions.get(&session).is_some_and(|session| session.is_open) {
-                    self.push(SimEvent::Answer { session, frame, answer });
+                    self.push(SimEvent::Response { session, frame, response });
                 }
             }
-            Waiter::Caller { caller, ask, progress } => match next(&ask, progress, answer) {
-                Next::Told(result) => {
-                    if let (Ask::Prepare { xid }, Ok(Told::Voted(PrepareVote::ReadOnly))) = (&ask, &result) {
+            Waiter::Caller { caller, request: req, progress } => match next(&req, progress, response) {
+                Next::Respond(result) => {
+                    if let (ResourceRequest::Prepare { xid }, Ok(ResourceResponse::Voted(PrepareVote::ReadOnly))) =
+                        (&req, &result)
+                    {
                         self.has_only_read(xid);
                     }
                     self.push(SimEvent::Called { from: names::QUEUES, caller, result });
                 }
                 Next::Request(request, progress) => {
-                    self.push(SimEvent::CallGoesOn { caller, ask, progress, request });
+                    self.push(SimEvent::CallGoesOn { caller, request: req, progress, next: request });
                 }
             },
             Waiter::Operator => {}
-            Waiter::Guest(guest_step) => self.guest_is_answered(guest_step, &answer),
-            Waiter::Auditor => self.auditor_response = Some(answer),
+            Waiter::Guest(guest_step) => self.guest_is_answered(guest_step, &response),
+            Waiter::Auditor => self.auditor_response = Some(response),
         }
     }
 
-    fn call_arrived(&mut self, caller: Caller, resource: &Resource, ask: Ask) -> Result<(), RunError> {
+    fn call_arrived(&mut self, caller: Caller, resource: &Resource, req: ResourceRequest) -> Result<(), RunError> {
         if resource.name.as_str() == names::LEDGER {
-            self.database_mut().ask(caller, &ask);
+            self.database_mut().send_request(caller, &req);
             self.collect_database();
             return Ok(());
         }
@@ -220,24 +222,26 @@ impl World {
             self.push(SimEvent::Called { from: names::QUEUES, caller, result });
             return Ok(());
         }
-        let early = match (&ask, self.plan.scenario.mutant) {
-            (Ask::Rollback { .. }, Mutant::ForgetsToRollBack) => Some(Told::Done),
-            (Ask::Prepare { .. }, Mutant::VotesBeforeSync) => Some(Told::Voted(PrepareVote::Commit)),
+        let early = match (&req, self.plan.scenario.mutant) {
+            (ResourceRequest::Rollback { .. }, Mutant::ForgetsToRollBack) => Some(ResourceResponse::Done),
+            (ResourceRequest::Prepare { .. }, Mutant::VotesBeforeSync) => {
+                Some(ResourceResponse::Voted(PrepareVote::Commit))
+            }
             _ => None,
         };
-        let is_over = early == Some(Told::Done);
+        let is_over = early == Some(ResourceResponse::Done);
         if let Some(told) = early {
             self.push(SimEvent::Called { from: names::QUEUES, caller, result: Ok(told) });
         }
-        match asked_of_queues(&ask) {
+        match asked_of_queues(&req) {
             Some(request) if !is_over => {
-                self.ask_queues(Waiter::Caller { caller, ask, progress: Progress::Begun }, request)
+                self.request_queues(Waiter::Caller { caller, request: req, progress: Progress::Begun }, request)
             }
             Some(_) | None => Ok(()),
         }
     }
 
-    fn ask_queues(&mut self, waiter: Waiter, request: Request) -> Result<(), RunError> {
+    fn request_queues(&mut self, waiter: Waiter, request: Request) -> Result<(), RunError> {
         let now = self.now;
         let Some(process) = self.server(ServerId::Queues).process.as_mut() else { return Ok(()) };
         let result = process.request(now, CALLS, request, waiter);
@@ -253,8 +257,8 @@ impl World {
         }
         for answered in answered {
             match answered {
-                Answered::Client { connection, reply } => self.push(SimEvent::Reply { connection, reply }),
-                Answered::Caller { caller, result } => {
+                Completion::Client { connection, reply } => self.push(SimEvent::Reply { connection, reply }),
+                Completion::Caller { caller, result } => {
                     self.push(SimEvent::Called { from: names::LEDGER, caller, result });
                 }
             }
@@ -272,12 +276,12 @@ impl World {
         self.database.as_mut().expect("only a scene with a database names one")
     }
 
-    fn answer_arrived(&mut self, session: SessionId, frame: FrameId, answer: Result<Answer, Refusal>) {
+    fn answer_arrived(&mut self, session: SessionId, frame: FrameId, response: Result<Response, Refusal>) {
         let Some(client) = self.sessions.get(&session).map(|session| session.client) else { return };
         let slot = &mut self.slots[client.0];
         if slot.awaited == Some((session, frame)) {
             slot.awaited = None;
-            self.deliver_result(client, RequestResult::Answer(answer));
+            self.deliver_result(client, RequestResult::Response(response));
         }
     }
 
@@ -353,19 +357,21 @@ impl World {
     }
 
     fn perform(&mut self, id: ClientId, action: ClientAction) {
-        if matches!(&action, ClientAction::Ask { ask: Request::Coordinator(coordinator::Request::Outcome { .. }), .. })
-        {
+        if matches!(
+            &action,
+            ClientAction::Request { request: Request::Coordinator(coordinator::Request::Outcome { .. }), .. }
+        ) {
             self.probes[Probe::OutcomesAsked] += 1;
         }
         let generation = self.slots[id.0].generation;
         match action {
-            ClientAction::Ask { server, ask } => {
-                self.record_request(id, &ask);
-                let sent = self.send(id, server, ask);
+            ClientAction::Request { server, request: req } => {
+                self.record_request(id, &req);
+                let sent = self.send(id, server, req);
                 self.slots[id.0].awaited = Some(sent);
             }
-            ClientAction::Tell { server, ask } => {
-                self.send(id, server, ask);
+            ClientAction::Tell { server, request: req } => {
+                self.send(id, server, req);
             }
             ClientAction::Execute(statement) => {
                 self.executes(id, &statement);
@@ -392,13 +398,13 @@ impl World {
         }
     }
 
-    fn send(&mut self, id: ClientId, server: ServerId, ask: Request) -> (SessionId, FrameId) {
+    fn send(&mut self, id: ClientId, server: ServerId, req: Request) -> (SessionId, FrameId) {
         let (fresh, frame) = (SessionId(self.number()), FrameId(self.number()));
         let session = *self.slots[id.0].links.entry(server).or_insert(fresh);
         if session == fresh {
             self.sessions.insert(session, Session { client: id, server, is_open: true });
         }
-        self.push(SimEvent::Frame { session, frame, ask });
+        self.push(SimEvent::Frame { session, frame, request: req });
         (session, frame)
     }
 

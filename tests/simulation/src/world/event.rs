@@ -1,7 +1,7 @@
 //! The simulator's events. Each event is one step, and a fault can be injected before any of them.
 
-use handfast_coordinator::{Ask, CallFailed, Resource, Told};
-use handfast_state_machine::{Answer, Refusal, Request};
+use handfast_coordinator::{CallFailed, Resource, ResourceRequest, ResourceResponse};
+use handfast_state_machine::{Refusal, Request, Response};
 
 use super::links::Cut;
 use super::{ClientId, FrameId, GuestStep, SessionId};
@@ -14,7 +14,7 @@ pub enum SimEvent {
     Frame {
         session: SessionId,
         frame: FrameId,
-        ask: Request,
+        request: Request,
     },
     /// A keep-alive reaches the server.
     KeepAlive {
@@ -26,10 +26,10 @@ pub enum SimEvent {
         after: u32,
     },
     /// An answer reaches its client.
-    Answer {
+    Response {
         session: SessionId,
         frame: FrameId,
-        answer: Result<Answer, Refusal>,
+        response: Result<Response, Refusal>,
     },
     /// The client learns that its server is gone, or that it was not there at all.
     SessionLost {
@@ -51,21 +51,21 @@ pub enum SimEvent {
     Call {
         caller: Caller,
         resource: Resource,
-        ask: Ask,
+        request: ResourceRequest,
     },
     /// The queue manager has more to do before it can answer another coordinator's question.
     CallGoesOn {
         caller: Caller,
-        ask: Ask,
+        request: ResourceRequest,
         progress: Progress,
-        request: Request,
+        next: Request,
     },
     /// The resource's answer reaches the coordinator that asked.
     Called {
         /// The resource's name.
         from: &'static str,
         caller: Caller,
-        result: Result<Told, CallFailed>,
+        result: Result<ResourceResponse, CallFailed>,
     },
     /// A statement reaches the database.
     Statement {
@@ -128,7 +128,7 @@ impl SimEvent {
             SimEvent::Frame { session, .. }
             | SimEvent::KeepAlive { session }
             | SimEvent::Disconnected { session, .. } => Channel::ToServer(*session),
-            SimEvent::Answer { session, .. } | SimEvent::SessionLost { session, .. } => Channel::ToClient(*session),
+            SimEvent::Response { session, .. } | SimEvent::SessionLost { session, .. } => Channel::ToClient(*session),
             SimEvent::Statement { connection, .. } | SimEvent::HungUp { connection } => {
                 Channel::ToDatabase(*connection)
             }

@@ -75,8 +75,8 @@ impl Exposure {
     /// Whether the fault has an effect, and a different one from all faults that are listed before it.
     pub fn is_distinct(&self, fault: &InjectedFault, turn: FaultOrder) -> bool {
         if self.living.contains(&fault.victim) {
-            let is_heard = fault.messages == Messages::Arrive || self.talking.contains(&fault.victim);
-            return is_heard && self.is_distinct_mode(fault.victim, fault.mode, turn);
+            let is_received = fault.messages == Messages::Arrive || self.talking.contains(&fault.victim);
+            return is_received && self.is_distinct_mode(fault.victim, fault.mode, turn);
         }
         // The process has ended and will restart. Only a power loss still matters, so other faults are left out.
         let is_machine = matches!(fault.victim, Victim::Server | Victim::Coordinator);
@@ -188,13 +188,13 @@ impl World {
         let server = |session: &SessionId| self.sessions.get(session).map(|session| session.server);
         let is_first = |session: &SessionId| self.slots[0].links.values().any(|link| link == session);
         self.pending.values().any(|event| match (victim, event) {
-            (Victim::Session, SimEvent::Answer { session, .. }) => is_first(session),
+            (Victim::Session, SimEvent::Response { session, .. }) => is_first(session),
             (Victim::Client | Victim::Session, SimEvent::Frame { session, .. } | SimEvent::KeepAlive { session }) => {
                 is_first(session)
             }
             (Victim::Client, SimEvent::Statement { connection, .. }) => self.slots[0].connection == Some(*connection),
-            (Victim::Server, SimEvent::Answer { session, .. }) => server(session) == Some(ServerId::Queues),
-            (Victim::Coordinator, SimEvent::Answer { session, .. }) => server(session) == Some(ServerId::Coordinator),
+            (Victim::Server, SimEvent::Response { session, .. }) => server(session) == Some(ServerId::Queues),
+            (Victim::Coordinator, SimEvent::Response { session, .. }) => server(session) == Some(ServerId::Coordinator),
             (Victim::Server, SimEvent::Call { caller, .. }) => caller.server == ServerId::Queues,
             (Victim::Coordinator, SimEvent::Call { caller, .. }) => caller.server == ServerId::Coordinator,
             (Victim::Database, SimEvent::Reply { .. }) => true,

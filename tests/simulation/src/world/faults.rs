@@ -147,7 +147,7 @@ impl World {
             self.close(session);
             if messages == Messages::Lost {
                 let is_answer =
-                    |event: &SimEvent| matches!(event, SimEvent::Answer { session: of, .. } if *of == session);
+                    |event: &SimEvent| matches!(event, SimEvent::Response { session: of, .. } if *of == session);
                 self.pending.retain(|event| !is_answer(event));
             }
             self.push(SimEvent::SessionLost { session, was_there: true });
@@ -238,7 +238,7 @@ impl World {
                 self.push(queues_lost(caller));
             }
         }
-        let on_the_way = |event: &SimEvent| match event {
+        let in_flight = |event: &SimEvent| match event {
             SimEvent::Call { caller, resource, .. } if resource.name.as_str() == names::QUEUES => Some(*caller),
             SimEvent::CallGoesOn { caller, .. } => Some(*caller),
             _ => None,
@@ -246,7 +246,7 @@ impl World {
         let cut: Vec<(u64, _)> = self
             .pending
             .iter()
-            .filter_map(|(number, event)| on_the_way(event).map(|caller| (*number, caller)))
+            .filter_map(|(number, event)| in_flight(event).map(|caller| (*number, caller)))
             .collect();
         for (number, caller) in cut {
             self.pending.insert(number, queues_lost(caller));
@@ -284,7 +284,7 @@ impl World {
         let is_lost = fault.messages == Messages::Lost;
         let is_embedded = self.is_embedded();
         self.pending.retain(|event| match event {
-            SimEvent::Answer { session, .. } => !links.contains(session),
+            SimEvent::Response { session, .. } => !links.contains(session),
             SimEvent::Frame { session, .. } | SimEvent::KeepAlive { session } => !(is_lost && links.contains(session)),
             // SQLite runs in its client's process, so its statements end with the client.
             SimEvent::Statement { connection: of, .. } => !((is_lost || is_embedded) && Some(*of) == connection),
@@ -361,7 +361,7 @@ impl World {
             self.pending.retain(|event| match event {
                 SimEvent::Frame { session, .. }
                 | SimEvent::KeepAlive { session }
-                | SimEvent::Answer { session, .. } => *session != broken,
+                | SimEvent::Response { session, .. } => *session != broken,
                 _ => true,
             });
         }

@@ -7,7 +7,7 @@ use handfast_access as access;
 use handfast_checker::history::Finding;
 use handfast_protocol::{ConnectionId, UserId, UserName};
 use handfast_queue::leader;
-use handfast_state_machine::{Answer, Refusal, Request};
+use handfast_state_machine::{Refusal, Request, Response};
 
 use super::event::SimEvent;
 use super::setup::AUDITOR;
@@ -43,7 +43,7 @@ impl World {
         let now = self.now;
         let Some(process) = self.server(ServerId::Queues).process.as_mut() else { return Ok(()) };
         let guest = process.node().state().access.id_of(&name());
-        let (user, ask) = match (guest_step, guest) {
+        let (user, req) = match (guest_step, guest) {
             (GuestStep::Invited, _) => (UserId::ADMINISTRATOR, Request::Access(invite())),
             (GuestStep::Dismissed, _) => {
                 let leave = access::Request::Leave { name: name(), group: administrators() };
@@ -54,22 +54,25 @@ impl World {
             (GuestStep::Receives, None) => return Ok(()),
         };
         let connection = if user == UserId::ADMINISTRATOR { AUDITOR } else { GUEST };
-        let result = process.request_of(user, now, connection, ask, Waiter::Guest(guest_step));
+        let result = process.request_of(user, now, connection, req, Waiter::Guest(guest_step));
         self.settle(ServerId::Queues, result)
     }
 
-    pub(super) fn guest_is_answered(&mut self, guest_step: GuestStep, answer: &Result<Answer, Refusal>) {
-        let is_known = matches!(answer, Ok(_) | Err(Refusal::Access(access::Refused::NameTaken { .. })));
+    pub(super) fn guest_is_answered(&mut self, guest_step: GuestStep, response: &Result<Response, Refusal>) {
+        let is_known = matches!(response, Ok(_) | Err(Refusal::Access(access::Refused::NameTaken { .. })));
         match guest_step {
             // An earlier round may already have added the guest.
             GuestStep::Invited if is_known => self.push(SimEvent::Guest(GuestStep::Dismissed)),
-            GuestStep::Dismissed if answer.is_ok() => self.push(SimEvent::Guest(GuestStep::Receives)),
+            GuestStep::Dismissed if response.is_ok() => self.push(SimEvent::Guest(GuestStep::Receives)),
             // The server was not ready, or cannot say what it did.
             GuestStep::Invited | GuestStep::Dismissed => {}
             GuestStep::Receives => {
                 self.probes[Probe::UnauthorizedRequests] += 1;
                 let (user, request) = (name().to_string(), "receive".to_owned());
-                self.found(ServerId::Queues.name(), Finding::Unauthorized { user, request, refused: answer.is_err() });
+                self.found(
+                    ServerId::Queues.name(),
+                    Finding::Unauthorized { user, request, refused: response.is_err() },
+                );
             }
         }
     }

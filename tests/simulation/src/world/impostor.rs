@@ -23,8 +23,8 @@ impl World {
         let prepared = if is_two_phase { vec![names::ledger()] } else { Vec::new() };
         let commit = coordinator::Request::Commit { id, votes: Votes { prepared, joining: None } };
         let claims = (report == Report::Committed).then_some(commit);
-        for ask in claims.into_iter().chain([coordinator::Request::Report { id, report }]) {
-            self.impostor_sends(self.coordinator(), Request::Coordinator(ask));
+        for req in claims.into_iter().chain([coordinator::Request::Report { id, report }]) {
+            self.impostor_sends(self.coordinator(), Request::Coordinator(req));
         }
     }
 
@@ -38,13 +38,13 @@ impl World {
         }
     }
 
-    fn impostor_sends(&mut self, server: ServerId, ask: Request) {
+    fn impostor_sends(&mut self, server: ServerId, req: Request) {
         let now = self.now;
         if self.stalled.contains(&server) {
             return;
         }
         let Some(process) = self.server(server).process.as_mut() else { return };
-        let result = process.request(now, IMPOSTOR, ask, Waiter::Operator);
+        let result = process.request(now, IMPOSTOR, req, Waiter::Operator);
         self.probes[Probe::ImpostorRequests] += 1;
         self.settle(server, result).expect("nothing fails when a stranger speaks");
     }

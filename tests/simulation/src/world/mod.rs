@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use handfast_checker::history::{History, Op};
 use handfast_protocol::{Timestamp, Xid};
-use handfast_state_machine::{Answer, Refusal};
+use handfast_state_machine::{Refusal, Response};
 use handfast_wal::disk::SplitMix64;
 
 use crate::client::{Client, Role};
@@ -146,7 +146,7 @@ pub struct World {
     /// For each of the plan's faults that have been injected: the number of steps before it.
     injected_at: Vec<u64>,
     last_fault_at: Timestamp,
-    auditor_response: Option<Result<Answer, Refusal>>,
+    auditor_response: Option<Result<Response, Refusal>>,
     pub history: History,
     pub probes: Probes,
     trace: Option<String>,

@@ -130,10 +130,10 @@ impl World {
         self.operator_request(leader::Request::SetQueue { name: queue, changes });
     }
 
-    fn operator_request(&mut self, ask: leader::Request) {
+    fn operator_request(&mut self, req: leader::Request) {
         let now = self.now;
         let process = self.server(ServerId::Queues).process.as_mut().expect("he asks who is up");
-        let result = process.request(now, AUDITOR, Request::Queue(ask), Waiter::Operator);
+        let result = process.request(now, AUDITOR, Request::Queue(req), Waiter::Operator);
         self.settle(ServerId::Queues, result).expect("nothing fails when an operator asks for something");
     }
 }

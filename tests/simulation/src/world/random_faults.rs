@@ -112,7 +112,7 @@ impl World {
     /// A client with an answer of the database or a request to commit in flight.
     fn committing_client(&self) -> Option<ClientId> {
         let of = |event: &SimEvent| match event {
-            SimEvent::Frame { session, ask: Request::Coordinator(coordinator::Request::Commit { .. }), .. } => {
+            SimEvent::Frame { session, request: Request::Coordinator(coordinator::Request::Commit { .. }), .. } => {
                 self.sessions.get(session).map(|session| session.client)
             }
             SimEvent::Reply { connection, .. } => {
@@ -312,8 +312,8 @@ impl World {
         let seconds = nemesis.generator.below(FORGOTTEN.as_secs());
         let admit_fault = nemesis.admit_fault();
         let Some(number) = calls.get(at).filter(|_| admit_fault) else { return };
-        let Some(SimEvent::Call { caller, resource, ask }) = self.pending.get(number).cloned() else { return };
-        self.note(|| format!("      {how:?}: {ask:?} of {caller:?}"));
+        let Some(SimEvent::Call { caller, resource, request }) = self.pending.get(number).cloned() else { return };
+        self.note(|| format!("      {how:?}: {request:?} of {caller:?}"));
         self.record_brief_outage(resource.name.as_str());
         let from = names::of(&resource);
         let of_nobody = Caller { call: NOBODYS_CALL, ..caller };
@@ -321,7 +321,7 @@ impl World {
         if !matches!(how, CallFault::Twice) {
             self.pending.insert(*number, SimEvent::Called { from, caller, result: unheard });
         }
-        let late = SimEvent::Call { caller: of_nobody, resource, ask };
+        let late = SimEvent::Call { caller: of_nobody, resource, request };
         match how {
             CallFault::Lost => {}
             CallFault::Late | CallFault::Twice => self.push(late),

@@ -4,7 +4,7 @@ use handfast_checker::history::{Event, EventKind, Fact, Finding, Message, Op, St
 use handfast_coordinator::{self as coordinator, KnownOutcome};
 use handfast_protocol::{RollbackReason, Xid};
 use handfast_queue::leader::{self, NewBody, NewMessage};
-use handfast_state_machine::{Answer, Refusal, Request};
+use handfast_state_machine::{Refusal, Request, Response};
 
 use super::{ClientId, ClientSlot, World};
 use crate::client::{ClientOutcome, RequestResult, Role};
@@ -76,9 +76,9 @@ impl World {
         }
     }
 
-    pub(super) fn record_request(&mut self, id: ClientId, ask: &Request) {
+    pub(super) fn record_request(&mut self, id: ClientId, request: &Request) {
         let transaction = self.slots[id.0].client.open_attempt().map(|attempt| attempt.id.to_string());
-        let op = match ask {
+        let op = match request {
             Request::Coordinator(coordinator::Request::Begin { .. }) => Op::Begin { transaction: String::new() },
             Request::Coordinator(coordinator::Request::Commit { id, .. }) => Op::Commit { transaction: id.to_string() },
             // The messages exist only if the transaction commits. So the history may record the sends as done.
@@ -170,40 +170,40 @@ impl World {
     /// Records how a client's request ended. The result of a commit follows later, when the client knows the outcome.
     pub(super) fn record_result(&mut self, id: ClientId, heard: &RequestResult) {
         self.record_timeout(id, heard);
-        let is_full = matches!(heard, RequestResult::Answer(Err(Refusal::Queue(refused))) if refused.is_full());
+        let is_full = matches!(heard, RequestResult::Response(Err(Refusal::Queue(refused))) if refused.is_full());
         self.probes[Probe::QueueFull] += u64::from(is_full);
         if let Role::Import(_) = self.slots[id.0].role {
             return self.record_importer_result(id, heard);
         }
         let Some(op) = self.slots[id.0].asked.clone() else { return };
-        if let RequestResult::Answer(Err(Refusal::Queue(leader::RequestRefused::NoSpace { .. }))) = heard {
+        if let RequestResult::Response(Err(Refusal::Queue(leader::RequestRefused::NoSpace { .. }))) = heard {
             let sends =
                 matches!(op, Op::Send { .. }) || matches!(op, Op::Commit { .. }) && self.plan.scenario.combined > 0;
             assert!(sends, "P18: {op:?} needs no space");
             self.probes[Probe::NoSpace] += 1;
         }
         let what = match (op, heard) {
-            (Op::Commit { .. }, RequestResult::Answer(Ok(Answer::Coordinator(coordinator::Answer::Go))))
+            (Op::Commit { .. }, RequestResult::Response(Ok(Response::Coordinator(coordinator::Response::Go))))
                 if self.joins(id) =>
             {
                 self.probes[Probe::JoinedWithCommit] += 1;
                 return;
             }
             (Op::Commit { .. }, _) => return,
-            (_, RequestResult::Answer(Ok(Answer::Coordinator(coordinator::Answer::Begun { id, .. })))) => {
+            (_, RequestResult::Response(Ok(Response::Coordinator(coordinator::Response::Begun { id, .. })))) => {
                 EventKind::Ok(Op::Begin { transaction: id.to_string() })
             }
-            (Op::Receive { queue, .. }, RequestResult::Answer(Ok(Answer::Begun { id: begun, received, .. }))) => {
+            (Op::Receive { queue, .. }, RequestResult::Response(Ok(Response::Begun { id: begun, received, .. }))) => {
                 self.probes[Probe::BegunWithMessage] += 1;
                 let (transaction, name) = (begun.to_string(), self.client_name(id));
                 self.record(&name, EventKind::Ok(Op::Begin { transaction: transaction.clone() }));
                 return self.has_message(id, Some(transaction), queue, received);
             }
-            (Op::Receive { transaction, queue, .. }, RequestResult::Answer(Ok(answer))) => match answer {
-                Answer::Queue(leader::Answer::Received(received)) => {
+            (Op::Receive { transaction, queue, .. }, RequestResult::Response(Ok(response))) => match response {
+                Response::Queue(leader::Response::Received(received)) => {
                     return self.has_message(id, transaction, queue, received);
                 }
-                Answer::Queue(leader::Answer::BodyPart(body)) => {
+                Response::Queue(leader::Response::BodyPart(body)) => {
                     let label = self.slots[id.0].awaiting_body.take().expect("the message came before its body");
                     self.probes[Probe::BodiesRead] += 1;
                     EventKind::Ok(Op::Receive { transaction, queue, message: Some(message(body, &label)) })
@@ -211,8 +211,8 @@ impl World {
                 _ => EventKind::Ok(Op::Receive { transaction, queue, message: None }),
             },
             (op @ Op::Receive { .. }, _) if self.slots[id.0].awaiting_body.take().is_some() => EventKind::Unknown(op),
-            (op, RequestResult::Answer(Ok(_))) => EventKind::Ok(op),
-            (op, RequestResult::Answer(Err(_)) | RequestResult::Unreachable) => EventKind::Fail(op),
+            (op, RequestResult::Response(Ok(_))) => EventKind::Ok(op),
+            (op, RequestResult::Response(Err(_)) | RequestResult::Unreachable) => EventKind::Fail(op),
             (op, RequestResult::Lost) => EventKind::Unknown(op),
         };
         self.answered(id, what);
@@ -234,22 +234,22 @@ impl World {
     /// manager's answers about the importer's position are checked here, because the history does not contain them
     /// (P24).
     fn record_importer_result(&mut self, id: ClientId, heard: &RequestResult) {
-        let RequestResult::Answer(Ok(Answer::Queue(answer))) = heard else { return };
+        let RequestResult::Response(Ok(Response::Queue(response))) = heard else { return };
         let ClientSlot { imports_recorded: told, asked, .. } = &self.slots[id.0];
         let (told, open) = (*told, asked.clone());
-        let next = match answer {
-            leader::Answer::Sent { .. } if open.is_none() => {
+        let next = match response {
+            leader::Response::Sent { .. } if open.is_none() => {
                 let what = "P24: another file under the same name passes for sent".to_owned();
                 return self.found(names::IMPORTER, Finding::Broken { what });
             }
-            leader::Answer::Sent { repeated, .. } => {
+            leader::Response::Sent { repeated, .. } => {
                 self.probes[Probe::Repeated] += u64::from(*repeated);
                 told
             }
-            leader::Answer::Producer(place) => place.next,
-            leader::Answer::UnknownProducer => 0,
+            leader::Response::Producer(place) => place.next,
+            leader::Response::UnknownProducer => 0,
             // A full queue has capacity again.
-            leader::Answer::Done => return,
+            leader::Response::Done => return,
             other => panic!("{other:?} answers no importer"),
         };
         let done = told - u64::from(open.is_some());
@@ -262,14 +262,14 @@ impl World {
     /// Records it if the coordinator has given up the client's transaction because of its timeout.
     fn record_timeout(&mut self, id: ClientId, heard: &RequestResult) {
         let reason = match heard {
-            RequestResult::Answer(Ok(Answer::Coordinator(coordinator::Answer::Outcome(KnownOutcome::RolledBack(
-                reason,
-            ))))) => reason,
-            RequestResult::Answer(Err(Refusal::Coordinator(refused))) => match &**refused {
+            RequestResult::Response(Ok(Response::Coordinator(coordinator::Response::Outcome(
+                KnownOutcome::RolledBack(reason),
+            )))) => reason,
+            RequestResult::Response(Err(Refusal::Coordinator(refused))) => match &**refused {
                 coordinator::RequestRefused::RolledBack { reason, .. } => reason,
                 _ => return,
             },
-            RequestResult::Answer(_) | RequestResult::Lost | RequestResult::Unreachable => return,
+            RequestResult::Response(_) | RequestResult::Lost | RequestResult::Unreachable => return,
         };
         let Some(attempt) = self.slots[id.0].client.open_attempt() else { return };
         if *reason == RollbackReason::TimedOut {
@@ -371,7 +371,7 @@ pub(super) fn message(body: &[u8], label: &str) -> Message {
 }
 
 /// The events of a send by the driver, which sets up the scenario.
-pub(super) fn plain_send(queue: String, message: Message, answer: &Result<Answer, Refusal>) -> [EventKind; 2] {
+pub(super) fn plain_send(queue: String, message: Message, response: &Result<Response, Refusal>) -> [EventKind; 2] {
     let op = Op::Send { transaction: None, queue, message };
-    [EventKind::Invoke(op.clone()), if answer.is_ok() { EventKind::Ok(op) } else { EventKind::Fail(op) }]
+    [EventKind::Invoke(op.clone()), if response.is_ok() { EventKind::Ok(op) } else { EventKind::Fail(op) }]
 }

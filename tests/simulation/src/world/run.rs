@@ -154,7 +154,7 @@ impl World {
 
     fn waits_for_client(&self, event: &SimEvent) -> bool {
         let client = match event {
-            SimEvent::Answer { session, .. } | SimEvent::SessionLost { session, .. } => {
+            SimEvent::Response { session, .. } | SimEvent::SessionLost { session, .. } => {
                 self.sessions.get(session).map(|session| session.client.0)
             }
             SimEvent::Reply { connection, .. } => {

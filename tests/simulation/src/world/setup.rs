@@ -11,7 +11,7 @@ use handfast_coordinator::{self as coordinator, Identity, Resource};
 use handfast_protocol::{ConnectionId, Properties, QueueName, ResourceKind, ResourceName, Timestamp};
 use handfast_queue::SettingsInForce;
 use handfast_queue::leader::{self, NewBody, NewMessage};
-use handfast_state_machine::{Answer, Approach, Refusal, Request};
+use handfast_state_machine::{Approach, Refusal, Request, Response};
 use handfast_wal::disk::SplitMix64;
 use uuid::Uuid;
 
@@ -159,11 +159,11 @@ impl World {
                 continue;
             }
             let send = leader::Request::Send { xid: None, producer: None, messages: vec![new] };
-            let answer = self.audit_request(ServerId::Queues, Request::Queue(send));
-            for what in plain_send(names::orders().to_string(), message, &answer) {
+            let response = self.audit_request(ServerId::Queues, Request::Queue(send));
+            for what in plain_send(names::orders().to_string(), message, &response) {
                 self.record(DRIVER, what);
             }
-            answer.expect("nothing is refused while the scene is set");
+            response.expect("nothing is refused while the scene is set");
         }
         imported
     }
@@ -178,8 +178,8 @@ impl World {
         let body = NewBody::Inline(Bytes::from_static(b"note"));
         let message = NewMessage { queue: names::narrow(), properties: Properties::default(), body, deliver: None };
         let taken = [1, 2, 1].map(|count| {
-            let ask = leader::Request::SendPipelined { line: 1, messages: vec![message.clone(); count] };
-            self.audit_request(ServerId::Queues, Request::Queue(ask)).is_ok()
+            let req = leader::Request::SendPipelined { line: 1, messages: vec![message.clone(); count] };
+            self.audit_request(ServerId::Queues, Request::Queue(req)).is_ok()
         });
         if taken != [true, false, false] {
             let what = format!("Q5: of three sends in a line these were taken: {taken:?}");
@@ -198,8 +198,8 @@ impl World {
         let coordinator = self.coordinator();
         if coordinator != ServerId::Queues {
             // An operator who adds a queue manager also introduces the coordinator there (P3).
-            let visitor = self.identity(coordinator);
-            self.demand(ServerId::Queues, Request::Attach { visitor, approach: Approach::First });
+            let coordinator_identity = self.identity(coordinator);
+            self.demand(ServerId::Queues, Request::Attach { coordinator_identity, approach: Approach::First });
             self.add(coordinator, resource(names::queues(), ResourceKind::Service));
         }
         if let Some(kind) = self.plan.scenario.commit_mode.database() {
@@ -228,23 +228,23 @@ impl World {
     }
 
     /// Sends a request of the auditor, and returns the answer.
-    pub(super) fn audit_request(&mut self, id: ServerId, ask: Request) -> Result<Answer, Refusal> {
-        self.audit_tries(id, ask).expect("the auditor asks nothing that waits")
+    pub(super) fn audit_request(&mut self, id: ServerId, req: Request) -> Result<Response, Refusal> {
+        self.audit_tries(id, req).expect("the auditor asks nothing that waits")
     }
 
     /// The same, but returns `None` if the server ended instead because its disk failed.
-    pub(super) fn audit_tries(&mut self, id: ServerId, ask: Request) -> Option<Result<Answer, Refusal>> {
+    pub(super) fn audit_tries(&mut self, id: ServerId, req: Request) -> Option<Result<Response, Refusal>> {
         let now = self.now;
         let process = self.server(id).process.as_mut().expect("the auditor asks who is up");
-        let result = process.request(now, AUDITOR, ask, Waiter::Auditor);
+        let result = process.request(now, AUDITOR, req, Waiter::Auditor);
         self.settle(id, result).expect("nothing fails while the scene is set or looked at");
         self.drain();
         self.auditor_response.take()
     }
 
-    fn demand(&mut self, id: ServerId, ask: Request) {
-        let answer = self.audit_request(id, ask);
-        answer.expect("nothing is refused while the scene is set");
+    fn demand(&mut self, id: ServerId, req: Request) {
+        let response = self.audit_request(id, req);
+        response.expect("nothing is refused while the scene is set");
     }
 }
 

@@ -10,13 +10,13 @@ use handfast_queue::leader::limits::{
     STAGED_BODY_TTL, STAGED_BYTES_MAX, STAGED_RECORD_BYTES, TIMERS_PER_TICK, TRANSACTION_BYTES_MAX,
     WAITING_PER_QUEUE_MAX,
 };
-use handfast_queue::leader::{Action, Answer, Event, NewBody, NewMessage, Request, RequestRefused};
+use handfast_queue::leader::{Action, Event, NewBody, NewMessage, Request, RequestRefused, Response};
 use handfast_queue::{Blame, Command};
 
 use crate::leader::script::xid;
 use crate::leader::world::World;
 
-type RequestResult = Result<Answer, RequestRefused>;
+type RequestResult = Result<Response, RequestRefused>;
 
 /// A world with one queue, and its requests.
 struct Fixture {
@@ -34,10 +34,10 @@ impl Fixture {
     }
 
     /// Sends a request, and returns the immediate responses.
-    fn ask(&mut self, ask: Request) -> Vec<RequestResult> {
+    fn send_request(&mut self, request: Request) -> Vec<RequestResult> {
         self.requests += 1;
         let caller = Caller::administrator(RequestId(self.requests), ConnectionId(1));
-        let event = Event::Request { caller, ask };
+        let event = Event::Request { caller, request };
         answers(self.world.step(event))
     }
 
@@ -58,7 +58,7 @@ impl Fixture {
         let body = NewBody::Inline(Bytes::from(vec![0; size]));
         let message = NewMessage { queue: orders(), properties: Properties::default(), body, deliver: None };
         let messages = vec![message; count];
-        self.ask(Request::Send { xid: branch.map(xid), producer: None, messages })
+        self.send_request(Request::Send { xid: branch.map(xid), producer: None, messages })
     }
 
     fn fill(&mut self, count: usize) {
@@ -69,11 +69,11 @@ impl Fixture {
     }
 
     fn start(&mut self, branch: &str) -> Vec<RequestResult> {
-        self.ask(Request::Start { xid: xid(branch), timeout: Duration::from_secs(600) })
+        self.send_request(Request::Start { xid: xid(branch), timeout: Duration::from_secs(600) })
     }
 
     fn receive(&mut self, branch: &str, wait: Duration) -> Vec<RequestResult> {
-        self.ask(Request::Receive { xid: Some(xid(branch)), queue: orders(), wait })
+        self.send_request(Request::Receive { xid: Some(xid(branch)), queue: orders(), wait })
     }
 
     /// Receives up to `count` messages in a branch, and returns their positions.
@@ -81,8 +81,8 @@ impl Fixture {
         let mut places = Vec::new();
         while places.len() < count {
             match self.receive(branch, Duration::ZERO).remove(0) {
-                Ok(Answer::Received(received)) => places.push(received.key.sequence),
-                Ok(Answer::NoMessage) => break,
+                Ok(Response::Received(received)) => places.push(received.key.sequence),
+                Ok(Response::NoMessage) => break,
                 other => panic!("{other:?}"),
             }
         }
@@ -90,17 +90,17 @@ impl Fixture {
     }
 
     fn roll_back(&mut self, branch: &str, blame: Option<Blame>) {
-        self.ask(Request::Rollback { xid: xid(branch), blame });
+        self.send_request(Request::Rollback { xid: xid(branch), blame });
         self.apply_all();
     }
 }
 
 fn answers(actions: Vec<Action>) -> Vec<RequestResult> {
-    let answer = |action| match action {
-        Action::Answer { answer, .. } => Some(answer),
+    let response = |action| match action {
+        Action::Response { response, .. } => Some(response),
         Action::Propose { .. } => None,
     };
-    actions.into_iter().filter_map(answer).collect()
+    actions.into_iter().filter_map(response).collect()
 }
 
 fn orders() -> QueueName {
@@ -165,7 +165,7 @@ fn a_queue_with_too_many_delayed_messages_waits_for_the_first_of_them() {
     assert_eq!(fixture.receive("t2", Duration::from_secs(5)), vec![], "the last message lies beyond the window");
     assert_eq!(fixture.world.manager.next_tick(), Some(fixture.world.now.after(Duration::from_millis(100))));
     let answered = fixture.pass(Duration::from_millis(100));
-    assert!(matches!(&answered[..], [Ok(Answer::Received(first))] if first.key.sequence == 0), "{answered:?}");
+    assert!(matches!(&answered[..], [Ok(Response::Received(first))] if first.key.sequence == 0), "{answered:?}");
     assert_eq!(fixture.drain("t2", usize::MAX).len(), DELAYED_KEYS_MAX);
 }
 
@@ -177,8 +177,8 @@ fn a_long_search_goes_on_in_the_next_tick() {
     fixture.fill(held + 1);
     fixture.start("t1");
     fixture.drain("t1", held);
-    fixture.ask(Request::End { xid: xid("t1") });
-    fixture.ask(Request::Prepare { xid: xid("t1") });
+    fixture.send_request(Request::End { xid: xid("t1") });
+    fixture.send_request(Request::Prepare { xid: xid("t1") });
     fixture.apply_all();
     fixture.world.crash();
 
@@ -189,8 +189,11 @@ fn a_long_search_goes_on_in_the_next_tick() {
     for _ in 0..4 {
         answered.extend(fixture.pass(Duration::ZERO));
     }
-    assert!(matches!(&answered[..], [Ok(Answer::Received(last))] if last.key.sequence == held as u64), "{answered:?}");
-    assert_eq!(fixture.receive("t2", Duration::ZERO), vec![Ok(Answer::NoMessage)]);
+    assert!(
+        matches!(&answered[..], [Ok(Response::Received(last))] if last.key.sequence == held as u64),
+        "{answered:?}"
+    );
+    assert_eq!(fixture.receive("t2", Duration::ZERO), vec![Ok(Response::NoMessage)]);
 }
 
 #[test]
@@ -199,14 +202,14 @@ fn expired_messages_at_the_head_are_removed_in_batches() {
     let properties = Properties { time_to_be_received: Some(Duration::from_millis(10)), ..Properties::default() };
     let body = NewBody::Inline(Bytes::new());
     let message = NewMessage { queue: orders(), properties, body, deliver: None };
-    fixture.ask(Request::Send { xid: None, producer: None, messages: vec![message; 1_000] });
+    fixture.send_request(Request::Send { xid: None, producer: None, messages: vec![message; 1_000] });
     fixture.send(None, 1, 8);
     fixture.apply_all();
     fixture.world.now = fixture.world.now.after(Duration::from_millis(10));
     fixture.start("t1");
     assert_eq!(fixture.receive("t1", Duration::ZERO), vec![], "it is not known yet");
     let answered = fixture.apply_all();
-    assert!(matches!(&answered[..], [Ok(Answer::Received(last))] if last.key.sequence == 1_000), "{answered:?}");
+    assert!(matches!(&answered[..], [Ok(Response::Received(last))] if last.key.sequence == 1_000), "{answered:?}");
     fixture.pass(Duration::from_secs(1));
     fixture.apply_all();
     assert_eq!(fixture.world.state.queue_named(&QueueName::dead_letter()).unwrap().messages, 1_000);
@@ -234,15 +237,15 @@ fn purges_of_one_queue_are_bounded() {
     fixture.fill(1);
     let purge = Request::Purge { name: orders(), to_dead_letter: false };
     for _ in 0..REMOVALS_PER_QUEUE_MAX {
-        assert_eq!(fixture.ask(purge.clone()), vec![]);
+        assert_eq!(fixture.send_request(purge.clone()), vec![]);
     }
     let refused = RequestRefused::TooManyRemovals { name: orders(), limit: REMOVALS_PER_QUEUE_MAX };
-    assert_eq!(fixture.ask(purge), vec![Err(refused)]);
+    assert_eq!(fixture.send_request(purge), vec![Err(refused)]);
     // Deletes have a limit of their own.
-    assert_eq!(fixture.ask(Request::DeleteQueue { name: orders(), discard: true, journal: false }), vec![]);
-    let purged =
-        (0..REMOVALS_PER_QUEUE_MAX).map(|earlier| Answer::Purged { removed: u64::from(earlier == 0), on_their_way: 0 });
-    let expected: Vec<RequestResult> = purged.chain([Answer::Done]).map(Ok).collect();
+    assert_eq!(fixture.send_request(Request::DeleteQueue { name: orders(), discard: true, journal: false }), vec![]);
+    let purged = (0..REMOVALS_PER_QUEUE_MAX)
+        .map(|earlier| Response::Purged { removed: u64::from(earlier == 0), on_their_way: 0 });
+    let expected: Vec<RequestResult> = purged.chain([Response::Done]).map(Ok).collect();
     assert_eq!(fixture.apply_all(), expected);
     fixture.world.manager.check_idle().unwrap();
 }
@@ -253,15 +256,15 @@ fn purges_of_one_queue_are_bounded() {
 fn bodies_without_a_send_are_bounded() {
     let mut fixture = Fixture::new();
     let large = Bytes::from(vec![0; BODY_BYTES_DEFAULT + 1]);
-    let answered = fixture.ask(Request::StageBody { body: None, bytes: large });
+    let answered = fixture.send_request(Request::StageBody { body: None, bytes: large });
     assert!(matches!(answered[..], [Err(RequestRefused::BodyTooLarge { .. })]), "{answered:?}");
     fixture.world.manager.check_idle().unwrap();
 
     let begin = || Request::StageBody { body: None, bytes: Bytes::new() };
     for _ in 0..STAGED_BYTES_MAX / STAGED_RECORD_BYTES {
-        assert!(matches!(fixture.ask(begin())[..], [Ok(Answer::Staged { .. })]));
+        assert!(matches!(fixture.send_request(begin())[..], [Ok(Response::Staged { .. })]));
     }
-    assert_eq!(fixture.ask(begin()), vec![Err(RequestRefused::TooMuchStaged { limit: STAGED_BYTES_MAX })]);
+    assert_eq!(fixture.send_request(begin()), vec![Err(RequestRefused::TooMuchStaged { limit: STAGED_BYTES_MAX })]);
     answers(fixture.world.step(Event::Disconnected { connection: ConnectionId(1) }));
     fixture.world.manager.check_idle().unwrap();
 }
@@ -270,12 +273,12 @@ fn bodies_without_a_send_are_bounded() {
 #[test]
 fn a_body_that_lacks_a_piece_is_gone() {
     let mut fixture = Fixture::new();
-    let answered = fixture.ask(Request::StageBody { body: None, bytes: Bytes::from_static(b"one") });
-    let [Ok(Answer::Staged { body })] = answered[..] else { panic!("{answered:?}") };
+    let answered = fixture.send_request(Request::StageBody { body: None, bytes: Bytes::from_static(b"one") });
+    let [Ok(Response::Staged { body })] = answered[..] else { panic!("{answered:?}") };
     let piece = |bytes| Request::StageBody { body: Some(body), bytes };
-    let refused = fixture.ask(piece(Bytes::from(vec![0; BODY_BYTES_DEFAULT])));
+    let refused = fixture.send_request(piece(Bytes::from(vec![0; BODY_BYTES_DEFAULT])));
     assert!(matches!(refused[..], [Err(RequestRefused::BodyTooLarge { .. })]), "{refused:?}");
-    let behind = fixture.ask(piece(Bytes::from_static(b"three")));
+    let behind = fixture.send_request(piece(Bytes::from_static(b"three")));
     assert_eq!(behind, vec![Err(RequestRefused::BodyNotStaged { body })]);
     fixture.world.manager.check_idle().unwrap();
 }
@@ -287,11 +290,11 @@ fn a_refused_send_leaves_no_body() {
     fixture.start("t1");
     let nowhere = QueueName::new("nowhere").unwrap();
     for xid in [None, Some(xid("t1"))] {
-        let answered = fixture.ask(Request::StageBody { body: None, bytes: Bytes::from_static(b"large") });
-        let [Ok(Answer::Staged { body })] = answered[..] else { panic!("{answered:?}") };
+        let answered = fixture.send_request(Request::StageBody { body: None, bytes: Bytes::from_static(b"large") });
+        let [Ok(Response::Staged { body })] = answered[..] else { panic!("{answered:?}") };
         let body = NewBody::Staged(body);
         let message = NewMessage { queue: nowhere.clone(), properties: Properties::default(), body, deliver: None };
-        let refused = fixture.ask(Request::Send { xid, producer: None, messages: vec![message] });
+        let refused = fixture.send_request(Request::Send { xid, producer: None, messages: vec![message] });
         assert_eq!(refused, vec![Err(RequestRefused::QueueNotFound { name: nowhere.clone() })]);
         assert_eq!(fixture.world.manager.gauges().map(|gauge| (gauge.name, gauge.value))[3], ("staged_bodies", 0));
     }
@@ -304,11 +307,11 @@ fn a_refused_send_leaves_no_body() {
 fn a_body_that_no_send_names_is_forgotten() {
     let mut fixture = Fixture::new();
     let bytes = Bytes::from(vec![0; 300 << 10]);
-    fixture.ask(Request::StageBody { body: None, bytes });
+    fixture.send_request(Request::StageBody { body: None, bytes });
     let answered = fixture.apply_all();
-    let [Ok(Answer::Staged { body })] = answered[..] else { panic!("{answered:?}") };
+    let [Ok(Response::Staged { body })] = answered[..] else { panic!("{answered:?}") };
     fixture.pass(STAGED_BODY_TTL / 2);
-    fixture.ask(Request::StageBody { body: Some(body), bytes: Bytes::from_static(b"more") });
+    fixture.send_request(Request::StageBody { body: Some(body), bytes: Bytes::from_static(b"more") });
     fixture.pass(STAGED_BODY_TTL / 2);
     assert!(fixture.world.manager.check_idle().is_err(), "its last piece came just now");
     fixture.pass(STAGED_BODY_TTL / 2);
@@ -332,9 +335,9 @@ fn a_transaction_is_bounded_and_needs_no_memory_of_its_size() {
     assert_eq!(refused, RequestRefused::TransactionTooLarge { xid: xid("t1"), limit: TRANSACTION_BYTES_MAX });
     assert!(sent > TRANSACTION_BYTES_MAX / 10 * 9, "{sent} bytes");
     fixture.world.manager.check_invariants().unwrap();
-    assert_eq!(fixture.ask(Request::End { xid: xid("t1") }), vec![Ok(Answer::Done)]);
-    assert_eq!(fixture.ask(Request::Commit { xid: xid("t1"), one_phase: true }), vec![]);
-    assert_eq!(fixture.apply_all(), vec![Ok(Answer::Done)]);
+    assert_eq!(fixture.send_request(Request::End { xid: xid("t1") }), vec![Ok(Response::Done)]);
+    assert_eq!(fixture.send_request(Request::Commit { xid: xid("t1"), one_phase: true }), vec![]);
+    assert_eq!(fixture.apply_all(), vec![Ok(Response::Done)]);
     assert_eq!(fixture.world.state.queue_named(&orders()).unwrap().bytes, sent as u64);
     fixture.world.manager.check_idle().unwrap();
 }
@@ -355,7 +358,7 @@ fn active_branches_share_one_budget() {
     assert_eq!(refused, RequestRefused::TooMuchActive { limit: ACTIVE_BYTES_MAX });
     fixture.world.manager.check_invariants().unwrap();
     for branch in 0..branches {
-        fixture.ask(Request::Rollback { xid: xid(&format!("t{branch}")), blame: None });
+        fixture.send_request(Request::Rollback { xid: xid(&format!("t{branch}")), blame: None });
     }
     fixture.apply_all();
     fixture.world.manager.check_idle().unwrap();
@@ -366,7 +369,7 @@ fn active_branches_share_one_budget() {
 fn ending_a_missing_branch_returns_the_reason() {
     let mut fixture = Fixture::new();
     fixture.start("t1");
-    fixture.ask(Request::Rollback { xid: xid("t1"), blame: None });
+    fixture.send_request(Request::Rollback { xid: xid("t1"), blame: None });
     let now = fixture.world.now;
     let mut ended = Vec::new();
     fixture.world.work(|manager, state, store, out| {

@@ -14,7 +14,7 @@ use std::time::Duration;
 use handfast_protocol::{
     Caller, ConnectionId, MessageId, Priority, Properties, QueueName, RequestId, Settings, Timestamp, Xid,
 };
-use handfast_queue::leader::{Action, Answer, Event, NewBody, NewMessage, Received, Request, RequestRefused};
+use handfast_queue::leader::{Action, Event, NewBody, NewMessage, Received, Request, RequestRefused, Response};
 use handfast_queue::{Command, Done, Load, MessageKey, QueueId, SettingsInForce};
 use proptest::prelude::*;
 
@@ -85,25 +85,25 @@ impl Oracle {
             Op::Send { connection, queue, branch, count, priority, lives } => {
                 let messages = vec![message(QUEUES[queue], priority, lives); count];
                 let xid = branch.map(|branch| xid(XIDS[branch]));
-                self.ask(connection, Request::Send { xid, producer: None, messages });
+                self.send_request(connection, Request::Send { xid, producer: None, messages });
             }
             Op::Receive { connection, queue, branch, wait } => {
                 let (branch, wait) = (branch.map(|branch| xid(XIDS[branch])), Duration::from_millis(wait));
                 let until = self.world.now.after(wait);
                 let pending = PendingReceive { connection, queue: self.queues[queue], branch: branch.clone(), until };
                 self.receives.insert(self.requests + 1, pending);
-                self.ask(connection, Request::Receive { xid: branch, queue: name_of(QUEUES[queue]), wait });
+                self.send_request(connection, Request::Receive { xid: branch, queue: name_of(QUEUES[queue]), wait });
             }
             Op::Start { connection, branch, timeout } => {
                 let (xid, timeout) = (xid(XIDS[branch]), Duration::from_millis(timeout));
                 let known = self.world.manager.is_active(&xid);
-                self.ask(connection, Request::Start { xid: xid.clone(), timeout });
+                self.send_request(connection, Request::Start { xid: xid.clone(), timeout });
                 if !known && self.world.manager.is_active(&xid) {
                     // A foreign xid may be reused (P1). The new branch does not hold the previous branch's messages.
                     self.held.retain(|_, holder| *holder != xid);
                 }
             }
-            Op::End { branch } => self.ask(1, Request::End { xid: xid(XIDS[branch]) }),
+            Op::End { branch } => self.send_request(1, Request::End { xid: xid(XIDS[branch]) }),
             Op::Prepare { branch, early } => {
                 self.end_unless(early, branch);
                 self.decide(branch, Request::Prepare { xid: xid(XIDS[branch]) });
@@ -113,35 +113,35 @@ impl Oracle {
                 self.decide(branch, Request::Commit { xid: xid(XIDS[branch]), one_phase });
             }
             Op::Rollback { branch, blame } => {
-                self.ask(1, Request::Rollback { xid: xid(XIDS[branch]), blame });
+                self.send_request(1, Request::Rollback { xid: xid(XIDS[branch]), blame });
             }
             Op::Purge { queue, to_dead_letter } => {
                 self.purges.insert(self.requests + 1, self.queues[queue]);
-                self.ask(1, Request::Purge { name: name_of(QUEUES[queue]), to_dead_letter });
+                self.send_request(1, Request::Purge { name: name_of(QUEUES[queue]), to_dead_letter });
             }
             Op::Set { queue, quota } => {
                 let quota = quota.map_or_else(|| "none".to_owned(), |quota| quota.to_string());
                 let changes = Settings::new().set("quota-messages", &quota).unwrap();
-                self.ask(1, Request::SetQueue { name: name_of(QUEUES[queue]), changes });
+                self.send_request(1, Request::SetQueue { name: name_of(QUEUES[queue]), changes });
             }
             Op::ReserveCapacity { connection, queue, wait } => {
                 let (queue, wait) = (name_of(QUEUES[queue]), Duration::from_millis(wait));
-                self.ask(connection, Request::ReserveCapacity { queue, load: Load::of(4), wait });
+                self.send_request(connection, Request::ReserveCapacity { queue, load: Load::of(4), wait });
             }
             Op::Return { count } => {
                 let first = self.keys(QueueId::DEAD_LETTER).into_iter().take(count);
                 let message = |key| self.world.state.message(&self.world.store, &key).unwrap().unwrap();
                 let ids = first.map(message).map(|message| message.id).collect();
-                self.ask(1, Request::ReturnDeadLetters { ids, to: None });
+                self.send_request(1, Request::ReturnDeadLetters { ids, to: None });
             }
             Op::Open { connection, queue, wait } => {
                 self.openers.insert(self.requests + 1, (connection, self.queues[queue]));
                 let wait = Duration::from_millis(wait);
-                self.ask(connection, Request::OpenExclusive { queue: name_of(QUEUES[queue]), wait });
+                self.send_request(connection, Request::OpenExclusive { queue: name_of(QUEUES[queue]), wait });
             }
             Op::Close { connection, queue } => {
                 self.no_longer_reads(connection, Some(self.queues[queue]));
-                self.ask(connection, Request::CloseExclusive { queue: name_of(QUEUES[queue]) });
+                self.send_request(connection, Request::CloseExclusive { queue: name_of(QUEUES[queue]) });
             }
             Op::KeepAlive { connection } => self.step(Event::KeepAlive { connection: ConnectionId(connection) }),
             Op::Disconnect { connection } => {
@@ -163,24 +163,24 @@ impl Oracle {
         self.nobody_waits_in_vain();
     }
 
-    fn ask(&mut self, connection: u64, ask: Request) {
+    fn send_request(&mut self, connection: u64, req: Request) {
         self.requests += 1;
         self.open.insert(self.requests);
         let request = RequestId(self.requests);
-        self.step(Event::Request { caller: Caller::administrator(request, ConnectionId(connection)), ask });
+        self.step(Event::Request { caller: Caller::administrator(request, ConnectionId(connection)), request: req });
     }
 
     fn end_unless(&mut self, early: bool, branch: usize) {
         if !early {
-            self.ask(1, Request::End { xid: xid(XIDS[branch]) });
+            self.send_request(1, Request::End { xid: xid(XIDS[branch]) });
         }
     }
 
-    fn decide(&mut self, branch: usize, ask: Request) {
+    fn decide(&mut self, branch: usize, req: Request) {
         if self.world.manager.is_active(&xid(XIDS[branch])) {
             self.deciding.insert(self.requests + 1, xid(XIDS[branch]));
         }
-        self.ask(1, ask);
+        self.send_request(1, req);
     }
 
     fn no_longer_reads(&mut self, connection: u64, queue: Option<QueueId>) {
@@ -228,21 +228,21 @@ impl Oracle {
 
     fn step(&mut self, event: Event) {
         for action in self.world.step(event) {
-            if let Action::Answer { request, answer } = action {
-                self.answered(request.0, answer);
+            if let Action::Response { request, response } = action {
+                self.answered(request.0, response);
             }
         }
     }
 
-    fn answered(&mut self, request: u64, answer: Result<Answer, RequestRefused>) {
-        assert!(self.open.remove(&request), "request {request} was answered twice: {answer:?}");
+    fn answered(&mut self, request: u64, response: Result<Response, RequestRefused>) {
+        assert!(self.open.remove(&request), "request {request} was answered twice: {response:?}");
         self.purges.remove(&request);
         self.deciding.remove(&request);
         let pending = self.receives.remove(&request);
         let opener = self.openers.remove(&request);
-        match answer {
-            Ok(Answer::Received(received)) => self.received(&pending.unwrap(), &received),
-            Ok(Answer::Done) => {
+        match response {
+            Ok(Response::Received(received)) => self.received(&pending.unwrap(), &received),
+            Ok(Response::Done) => {
                 if let Some((connection, queue)) = opener {
                     self.readers.insert(queue, (connection, self.world.now));
                 }
@@ -353,7 +353,7 @@ impl Oracle {
     /// Ends all branches and connections.
     fn finish(&mut self) {
         for name in XIDS {
-            self.ask(1, Request::Rollback { xid: xid(name), blame: None });
+            self.send_request(1, Request::Rollback { xid: xid(name), blame: None });
         }
         (1..4).for_each(|connection| self.step(Event::Disconnected { connection: ConnectionId(connection) }));
         for _ in 0..40 {
@@ -366,7 +366,7 @@ impl Oracle {
             self.step(Event::Tick);
         }
         for name in XIDS {
-            self.ask(1, Request::Rollback { xid: xid(name), blame: None });
+            self.send_request(1, Request::Rollback { xid: xid(name), blame: None });
         }
         while self.world.in_flight() > 0 {
             self.apply();

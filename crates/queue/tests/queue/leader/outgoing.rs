@@ -32,8 +32,8 @@ fn commit(world: &mut World, ordinal: u64, hold: bool) {
 
 /// Returns the ordinals of the messages that can be forwarded now.
 fn leaving(world: &World) -> Vec<u64> {
-    let band = 4;
-    let departing = world.state.departing(&world.store, QUEUE, band, 0, (10, 1 << 20)).unwrap();
+    let priority_level = 4;
+    let departing = world.state.departing(&world.store, QUEUE, priority_level, 0, (10, 1 << 20)).unwrap();
     departing.messages.iter().map(|(_, message)| message.id.ordinal).collect()
 }
 
@@ -92,15 +92,15 @@ fn a_delivery_is_bounded() {
     let incoming = Incoming {
         source: Uuid::from_u128(9),
         queue: QueueName::new("none").unwrap(),
-        band: 4,
+        priority_level: 4,
         leadership: Uuid::from_u128(8),
         follows: None,
         written: None,
         bundles: vec![IncomingBundle { first: 0, last: 139, messages: (0..140).map(message).collect() }],
     };
-    let ask = Request::TakeIn { incoming: Box::new(incoming), denied: None };
+    let request = Request::TakeIn { incoming: Box::new(incoming), denied: None };
     let caller = Caller::administrator(RequestId(1), ConnectionId(1));
-    let actions = world.step(Event::Request { caller, ask });
-    let refused = |answer: &Result<_, RequestRefused>| matches!(answer, Err(RequestRefused::SendTooLarge { .. }));
-    assert!(matches!(&actions[..], [Action::Answer { answer, .. }] if refused(answer)), "{actions:?}");
+    let actions = world.step(Event::Request { caller, request });
+    let refused = |response: &Result<_, RequestRefused>| matches!(response, Err(RequestRefused::SendTooLarge { .. }));
+    assert!(matches!(&actions[..], [Action::Response { response, .. }] if refused(response)), "{actions:?}");
 }

@@ -24,14 +24,14 @@ use crate::leader::world::{MANAGER_ID, World};
 pub struct Script {
     world: World,
     requests: u64,
-    told_later: VecDeque<(Proposal, Result<Done, Refused>)>,
+    deferred_results: VecDeque<(Proposal, Result<Done, Refused>)>,
     /// The work of branches that the coordinator ended.
     ended: Vec<(String, Work)>,
 }
 
 impl Script {
     pub fn new() -> Script {
-        Script { world: World::new(), requests: 0, told_later: VecDeque::new(), ended: Vec::new() }
+        Script { world: World::new(), requests: 0, deferred_results: VecDeque::new(), ended: Vec::new() }
     }
 
     pub fn run(&mut self, line: &str, out: &mut Vec<String>) {
@@ -50,7 +50,7 @@ impl Script {
                 return out.push(next.map_or_else(|| "never".to_owned(), |millis| format!("in {millis} ms")));
             }
             ["crash"] => {
-                self.told_later.clear();
+                self.deferred_results.clear();
                 return self.world.crash();
             }
             ["space", space] => {
@@ -73,7 +73,7 @@ impl Script {
             ["apply", count] => return self.apply(number(count), out),
             ["apply-quietly"] => {
                 while let Some(result) = self.world.apply() {
-                    self.told_later.push_back(result);
+                    self.deferred_results.push_back(result);
                 }
                 return;
             }
@@ -86,7 +86,10 @@ impl Script {
             [connection, ref rest @ ..] => {
                 self.requests += 1;
                 let request = RequestId(self.requests);
-                Event::Request { caller: Caller::administrator(request, connection_id(connection)), ask: parse(rest) }
+                Event::Request {
+                    caller: Caller::administrator(request, connection_id(connection)),
+                    request: parse(rest),
+                }
             }
             [] => return,
         };
@@ -97,13 +100,13 @@ impl Script {
     fn apply(&mut self, count: u64, out: &mut Vec<String>) {
         for _ in 0..count {
             let Some((proposal, result)) = self.world.apply() else { return };
-            self.told_later.push_back((proposal, result));
+            self.deferred_results.push_back((proposal, result));
             self.report_results(out);
         }
     }
 
     fn report_results(&mut self, out: &mut Vec<String>) {
-        while let Some((proposal, result)) = self.told_later.pop_front() {
+        while let Some((proposal, result)) = self.deferred_results.pop_front() {
             out.push(format!("applied {}: {}", proposal.0, self.world.show_result(&result)));
             let actions = self.world.step(Event::Applied { proposal, result });
             self.show(&actions, out);
@@ -173,7 +176,9 @@ impl Script {
             Action::Propose { proposal, command } => {
                 format!("propose {}: {}", proposal.0, self.world.show_command(command))
             }
-            Action::Answer { request, answer } => format!("answer {}: {}", request.0, self.world.show_answer(answer)),
+            Action::Response { request, response } => {
+                format!("answer {}: {}", request.0, self.world.show_answer(response))
+            }
         }));
     }
 }
@@ -273,10 +278,10 @@ fn parse_place_or_group(words: &[&str]) -> Request {
         "pass" => {
             // pass MESSAGE QUEUE/BAND.SEQUENCE in XID to QUEUE | rejected ERROR
             let (queue, place) = words[2].split_once('/').unwrap();
-            let (band, sequence) = place.split_once('.').unwrap();
+            let (priority_level, sequence) = place.split_once('.').unwrap();
             let from = MessageKey {
                 queue: QueueId(queue.parse().unwrap()),
-                band: band.parse().unwrap(),
+                priority_level: priority_level.parse().unwrap(),
                 sequence: sequence.parse().unwrap(),
             };
             let way = match option("to") {
@@ -286,13 +291,13 @@ fn parse_place_or_group(words: &[&str]) -> Request {
             Request::MoveReceived { xid: xid(option("in").unwrap()), id: message_id(words[1]), from, way }
         }
         "receive-at" => {
-            let (band, sequence) = words[2].split_once('.').unwrap();
-            let place = (band.parse().unwrap(), sequence.parse().unwrap());
+            let (priority_level, sequence) = words[2].split_once('.').unwrap();
+            let place = (priority_level.parse().unwrap(), sequence.parse().unwrap());
             Request::ReceiveAt { xid: xid(option("in").unwrap()), queue: name(1), place }
         }
         "peek-back" => {
-            let (band, sequence) = words[2].split_once('.').unwrap();
-            let before = (band.parse().unwrap(), sequence.parse().unwrap());
+            let (priority_level, sequence) = words[2].split_once('.').unwrap();
+            let before = (priority_level.parse().unwrap(), sequence.parse().unwrap());
             let (queue, limit) = (name(1), number("limit").unwrap() as usize);
             Request::PeekBack { queue, before, limit, body_bytes: 8, held: false }
         }

@@ -2,7 +2,7 @@
 
 use handfast_protocol::{MessageId, QueueName, Xid};
 use handfast_queue::command::RemovalFate;
-use handfast_queue::leader::{Answer, Received, RequestRefused};
+use handfast_queue::leader::{Received, RequestRefused, Response};
 use handfast_queue::state::DeadLetterGroup;
 use handfast_queue::{Blame, Body, Command, Done, GroupId, MessageKey, OutgoingMessage, QueueId, Refused, Work};
 
@@ -84,10 +84,12 @@ impl World {
         }
     }
 
-    pub fn show_answer(&self, answer: &Result<Answer, RequestRefused>) -> String {
-        match answer {
-            Ok(Answer::Queues(queues)) => queues.iter().map(|view| view.name.to_string()).collect::<Vec<_>>().join(" "),
-            Ok(Answer::Queue(view)) => format!(
+    pub fn show_answer(&self, response: &Result<Response, RequestRefused>) -> String {
+        match response {
+            Ok(Response::Queues(queues)) => {
+                queues.iter().map(|view| view.name.to_string()).collect::<Vec<_>>().join(" ")
+            }
+            Ok(Response::Queue(view)) => format!(
                 "{} messages {} bytes {} locked {} in_doubt {} waiting {} exclusive {}{}",
                 view.name,
                 view.messages,
@@ -98,16 +100,16 @@ impl World {
                 view.exclusive_reader,
                 if view.full { " full" } else { "" }
             ),
-            Ok(Answer::Sent { ids, repeated }) => {
+            Ok(Response::Sent { ids, repeated }) => {
                 format!("Sent {}{}", show_ids(ids), if *repeated { " repeated" } else { "" })
             }
-            Ok(Answer::Staged { body }) => format!("Staged {}", ordinal(body.0)),
-            Ok(Answer::Received(received)) => format!("Received {}", self.received(received)),
-            Ok(Answer::Peeked(page)) => {
+            Ok(Response::Staged { body }) => format!("Staged {}", ordinal(body.0)),
+            Ok(Response::Received(received)) => format!("Received {}", self.received(received)),
+            Ok(Response::Peeked(page)) => {
                 let page: Vec<String> = page.iter().map(|received| self.received(received)).collect();
                 format!("Peeked [{}]", page.join(", "))
             }
-            Ok(Answer::Groups { groups, older }) => {
+            Ok(Response::Groups { groups, older }) => {
                 let show = |(id, group, rests_in): &(GroupId, DeadLetterGroup, QueueName)| {
                     let place =
                         if group.rests_in == QueueId::DEAD_LETTER { String::new() } else { format!(" in {rests_in}") };
@@ -115,11 +117,11 @@ impl World {
                 };
                 format!("Groups [{}] older {older}", groups.iter().map(show).collect::<Vec<_>>().join(", "))
             }
-            Ok(Answer::BodyPart(bytes)) => format!("BodyPart of {} bytes", bytes.len()),
-            Ok(Answer::Branches(xids)) => {
+            Ok(Response::BodyPart(bytes)) => format!("BodyPart of {} bytes", bytes.len()),
+            Ok(Response::Branches(xids)) => {
                 format!("Branches [{}]", xids.iter().map(show_xid).collect::<Vec<_>>().join(" "))
             }
-            Ok(answer) => format!("{answer:?}"),
+            Ok(response) => format!("{response:?}"),
             Err(RequestRefused::BodyNotStaged { body }) => format!("refused: body {} is not staged", ordinal(body.0)),
             Err(refused) => format!("refused: {refused}"),
         }
@@ -181,7 +183,12 @@ impl World {
 
     fn key(&self, key: &MessageKey) -> String {
         let part = |value: u64, max: u64| if value == max { "max".to_owned() } else { value.to_string() };
-        format!("{}/{}.{}", self.queue(key.queue), part(key.band.into(), u8::MAX.into()), part(key.sequence, u64::MAX))
+        format!(
+            "{}/{}.{}",
+            self.queue(key.queue),
+            part(key.priority_level.into(), u8::MAX.into()),
+            part(key.sequence, u64::MAX)
+        )
     }
 
     fn show_fate(&self, fate: RemovalFate) -> String {

@@ -149,7 +149,7 @@ impl Model {
     /// Highest priority first, and within one priority in the order of arrival (P25).
     pub fn in_order(&self, queue: QueueId) -> Vec<&ModelMessage> {
         let mut letters: Vec<&ModelMessage> = self.queues[&queue].letters.iter().collect();
-        letters.sort_by_key(|stored| stored.key.band);
+        letters.sort_by_key(|stored| stored.key.priority_level);
         letters
     }
 
@@ -159,13 +159,13 @@ impl Model {
 
     pub fn arrive(&mut self, queue: QueueId, mut stored: ModelMessage) -> MessageKey {
         let is_plain = stored.dead.is_none() && queue.part().is_none();
-        let band = if is_plain { 7 - stored.properties.priority.get() } else { 4 };
+        let priority_level = if is_plain { 7 - stored.properties.priority.get() } else { 4 };
         let queue_of = self.queues.get_mut(&queue).unwrap();
-        let sequence = queue_of.arrived[usize::from(band)];
-        queue_of.arrived[usize::from(band)] += 1;
-        stored.key = MessageKey { queue, band, sequence };
+        let sequence = queue_of.arrived[usize::from(priority_level)];
+        queue_of.arrived[usize::from(priority_level)] += 1;
+        stored.key = MessageKey { queue, priority_level, sequence };
         queue_of.letters.push(stored);
-        MessageKey { queue, band, sequence }
+        MessageKey { queue, priority_level, sequence }
     }
 
     pub fn remove(&mut self, key: &MessageKey) -> ModelMessage {

@@ -315,7 +315,7 @@ impl Model {
             return self.shift(send.queue, *moved);
         }
         let stored = ModelMessage {
-            key: MessageKey { queue: send.queue, band: 0, sequence: 0 },
+            key: MessageKey { queue: send.queue, priority_level: 0, sequence: 0 },
             id: send.id,
             properties: send.properties,
             body,

@@ -36,7 +36,7 @@ pub enum CommandOp {
     Create { name: u8, strict: bool },
     Set { queue: u8, setting: u8 },
     Delete { queue: u8, fate: RemovalFate },
-    Sweep { queue: u8, band: Option<u8>, from: u8, limit: u32, locked: Vec<Index>, fate: RemovalFate },
+    Sweep { queue: u8, priority_level: Option<u8>, from: u8, limit: u32, locked: Vec<Index>, fate: RemovalFate },
     Expire { messages: Vec<Index> },
     Send { sends: Vec<Draft> },
     Produce { name: u8, epoch: Epoch, back: u8, sends: Vec<Draft> },
@@ -116,7 +116,7 @@ fn command_op() -> impl Strategy<Value = CommandOp> {
         1 => (0..5u8, fate()).prop_map(|(queue, fate)| CommandOp::Delete { queue, fate }),
         2 => (0..5u8, 0..6u8).prop_map(|(queue, setting)| CommandOp::Set { queue, setting }),
         2 => (0..5u8, prop::option::of(0..8u8), 0..3u8, 0..5u32, indexes(), sweep_fate()).prop_map(
-            |(queue, band, from, limit, locked, fate)| CommandOp::Sweep { queue, band, from, limit, locked, fate }
+            |(queue, priority_level, from, limit, locked, fate)| CommandOp::Sweep { queue, priority_level, from, limit, locked, fate }
         ),
         2 => indexes().prop_map(|messages| CommandOp::Expire { messages }),
         6 => drafts().prop_map(|sends| CommandOp::Send { sends }),
@@ -209,14 +209,14 @@ impl Drawer {
                 Command::SetQueue { queue: pick_queue(model, queue), changes }
             }
             CommandOp::Delete { queue, fate } => Command::DeleteQueue { queue: pick_queue(model, queue), fate },
-            CommandOp::Sweep { queue, band, from, limit, locked, fate } => {
+            CommandOp::Sweep { queue, priority_level, from, limit, locked, fate } => {
                 let whole = pick_queue(model, queue);
                 let later = whole.with(QueuePart::Later);
                 let queue = if from == 2 && model.queues.contains_key(&later) { later } else { whole };
                 // A move from a queue to itself is never requested.
                 let fate = if fate == RemovalFate::MoveTo(queue) { RemovalFate::Discard } else { fate };
-                let low = MessageKey { queue, band: band.unwrap_or(0), sequence: u64::from(from) };
-                let high = MessageKey { queue, band: band.unwrap_or(7), sequence: u64::MAX };
+                let low = MessageKey { queue, priority_level: priority_level.unwrap_or(0), sequence: u64::from(from) };
+                let high = MessageKey { queue, priority_level: priority_level.unwrap_or(7), sequence: u64::MAX };
                 let locked = pick_keys(model, &locked);
                 Command::Sweep { queue, from: low, through: high, limit, locked, fate }
             }
@@ -356,6 +356,6 @@ fn pick_xid(model: &Model, number: u8) -> Xid {
 /// Usually picks existing messages, and occasionally a missing one.
 fn pick_keys(model: &Model, at: &[Index]) -> Vec<MessageKey> {
     let mut keys = model.all_keys();
-    keys.push(MessageKey { queue: QueueId(1), band: 4, sequence: 0 });
+    keys.push(MessageKey { queue: QueueId(1), priority_level: 4, sequence: 0 });
     at.iter().map(|at| *at.get(&keys)).collect()
 }

@@ -13,7 +13,7 @@ fn later(queue: QueueId, ordinal: u64, at: u64) -> OutgoingMessage {
 }
 
 fn sweep(queue: QueueId) -> Command {
-    let place = |band, sequence| MessageKey { queue, band, sequence };
+    let place = |priority_level, sequence| MessageKey { queue, priority_level, sequence };
     let (from, through) = (place(0, 0), place(7, u64::MAX));
     Command::Sweep { queue, from, through, limit: 10, locked: Vec::new(), fate: RemovalFate::Discard }
 }

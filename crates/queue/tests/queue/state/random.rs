@@ -43,9 +43,9 @@ fn run(ops: &[Op]) -> World {
             }
             Entry::Commands(commands) => commands.iter().map(|command| model.apply(command.clone())).collect(),
         };
-        let answers = world.apply_entry(entry);
-        assert_eq!(answers, expected);
-        world.answers.extend(answers);
+        let responses = world.apply_entry(entry);
+        assert_eq!(responses, expected);
+        world.responses.extend(responses);
         model.compare(&world, at % 16 == 0);
     }
     model.compare(&world, true);
@@ -59,14 +59,14 @@ fn histories_cover_every_kind_of_result() {
     let mut reached: BTreeMap<String, u32> = BTreeMap::new();
     for _ in 0..256 {
         let world = run(&ops().new_tree(&mut runner).unwrap().current());
-        for answer in world.answers {
-            let (Ok(Some(answer)) | Err(answer)) = answer
+        for response in world.responses {
+            let (Ok(Some(response)) | Err(response)) = response
                 .map(|done| kind_of_done(&done))
                 .map_err(|refused| format!("{refused:?}").split([' ', '(']).next().unwrap().to_owned())
             else {
                 continue;
             };
-            *reached.entry(answer).or_default() += 1;
+            *reached.entry(response).or_default() += 1;
         }
     }
     let expected = [

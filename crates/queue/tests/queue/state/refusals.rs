@@ -30,14 +30,14 @@ fn fixture() -> Fixture {
     let mut world = World::new();
     let [orders, shipments, going] = ["orders", "shipments", "going"].map(|name| world.queue(name));
     let keys = world.send(vec![small(orders, 1), small(orders, 2), small(orders, 3), small(going, 4), small(going, 5)]);
-    let [free, locked, to_die, left, to_die_too] = keys.try_into().unwrap();
+    let [free, locked, to_dead_letter, left, also_to_dead_letter] = keys.try_into().unwrap();
     let stage = Work { stage: None, ..sends(vec![small(shipments, 6)]) };
     world.apply(Command::StageWork { stage: StageId(50), part: 0, work: stage }).unwrap();
     let work = Work { stage: Some(StageId(50)), ..receives(vec![locked]) };
     world.apply(Command::Prepare { xid: xid(1), work }).unwrap();
     world.apply(Command::Commit { xid: xid(2), work: sends(vec![small(shipments, 7)]), hold: true }).unwrap();
     let blame = Blame::Reject { error: "no".to_owned() };
-    world.apply(Command::Return { messages: vec![to_die, to_die_too], blame }).unwrap();
+    world.apply(Command::Return { messages: vec![to_dead_letter, also_to_dead_letter], blame }).unwrap();
     world.apply(Command::DeleteQueue { queue: going, fate: RemovalFate::Discard }).unwrap();
     world.apply(Command::StageBody { body: BodyId(60), part: 0, bytes: Bytes::from_static(b"three") }).unwrap();
     for (epoch, sequence) in [(4, 0), (5, 0), (5, 1)] {
@@ -84,7 +84,7 @@ fn of_queues() {
     let delete = |queue| Command::DeleteQueue { queue, fate: RemovalFate::Discard };
     let nowhere = QueueId(99);
     let sweep = |queue: QueueId, fate| {
-        let from = MessageKey { queue, band: 0, sequence: 0 };
+        let from = MessageKey { queue, priority_level: 0, sequence: 0 };
         Command::Sweep { queue, from, through: from, limit: 1, locked: vec![], fate }
     };
     check(
@@ -117,7 +117,7 @@ fn of_sends_and_branches() {
     let fixture = fixture();
     let Fixture { orders, going, free, locked, left, held, .. } = fixture;
     let gone = MessageKey { sequence: 999, ..free };
-    let outside = MessageKey { band: 200, ..free };
+    let outside = MessageKey { priority_level: 200, ..free };
     let unknown = || Refused::UnknownXid { xid: xid(9) };
     let duplicate = || Refused::DuplicateXid { xid: xid(1) };
     let staged = |stage| Work { stage: Some(StageId(stage)), ..Work::default() };

@@ -19,8 +19,8 @@ fn expiring(queue: QueueId, ordinal: u64, drop_expired: bool) -> OutgoingMessage
 }
 
 fn sweep(queue: QueueId, locked: Vec<MessageKey>, fate: RemovalFate) -> Command {
-    let from = MessageKey { queue, band: 0, sequence: 0 };
-    let through = MessageKey { queue, band: 7, sequence: u64::MAX };
+    let from = MessageKey { queue, priority_level: 0, sequence: 0 };
+    let through = MessageKey { queue, priority_level: 7, sequence: u64::MAX };
     Command::Sweep { queue, from, through, limit: 1_000, locked, fate }
 }
 

@@ -284,8 +284,8 @@ fn p27_a_purge_is_bounded_steps_and_a_delete_ends_with_the_queue() {
     let orders = world.queue("orders");
     let count = u64::from(SWEEP_MESSAGES_MAX) * 2 + 500;
     world.send(batch(orders, 0..count));
-    let first = MessageKey { queue: orders, band: 0, sequence: 0 };
-    let last = MessageKey { queue: orders, band: 7, sequence: u64::MAX };
+    let first = MessageKey { queue: orders, priority_level: 0, sequence: 0 };
+    let last = MessageKey { queue: orders, priority_level: 7, sequence: u64::MAX };
     let step = |from| Command::Sweep {
         queue: orders,
         from,
@@ -296,7 +296,7 @@ fn p27_a_purge_is_bounded_steps_and_a_delete_ends_with_the_queue() {
     };
     let Ok(Done::Swept { removed, next: Some(next) }) = world.apply(step(first)) else { panic!() };
     assert_eq!(removed, u64::from(SWEEP_MESSAGES_MAX));
-    assert_eq!(next, MessageKey { queue: orders, band: 4, sequence: u64::from(SWEEP_MESSAGES_MAX) });
+    assert_eq!(next, MessageKey { queue: orders, priority_level: 4, sequence: u64::from(SWEEP_MESSAGES_MAX) });
 
     // The delete has its own `RemovalFate`, which survives the leader that started it.
     let fate = RemovalFate::DeadLetter(DeadLetterReason::QueueDeleted);
@@ -317,7 +317,7 @@ fn p27_an_empty_queue_goes_with_its_first_sweep() {
     let before = dump(&world.store);
     let orders = world.queue("orders");
     world.apply(Command::DeleteQueue { queue: orders, fate: RemovalFate::Discard }).unwrap();
-    let key = MessageKey { queue: orders, band: 0, sequence: 0 };
+    let key = MessageKey { queue: orders, priority_level: 0, sequence: 0 };
     let step =
         Command::Sweep { queue: orders, from: key, through: key, limit: 1, locked: vec![], fate: RemovalFate::Discard };
     assert_eq!(world.apply(step), Ok(Done::Swept { removed: 0, next: None }));

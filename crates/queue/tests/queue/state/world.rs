@@ -27,7 +27,7 @@ pub struct World {
     pub now: Timestamp,
     pub log: Vec<(Timestamp, Entry)>,
     /// Filled only by tests that count the results.
-    pub answers: Vec<Result<Done, Refused>>,
+    pub responses: Vec<Result<Done, Refused>>,
 }
 
 impl World {
@@ -35,7 +35,7 @@ impl World {
     pub fn new() -> World {
         let store = MemStore::default();
         let state = State::open(&store).unwrap();
-        let mut world = World { store, state, now: Timestamp(1_000), log: Vec::new(), answers: Vec::new() };
+        let mut world = World { store, state, now: Timestamp(1_000), log: Vec::new(), responses: Vec::new() };
         world.apply_entry(Entry::BeginEpoch);
         world
     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use handfast_coordinator::{self as coordinator, KnownOutcome};
 use handfast_protocol::{Caller, ConnectionId, GlobalId, Properties, QueueName, RequestId};
 use handfast_queue::leader::{self, NewBody, NewMessage, RequestRefused};
-use handfast_state_machine::{Answer, Event, Refusal, Request, local_branch};
+use handfast_state_machine::{Event, Refusal, Request, Response, local_branch};
 use handfast_wal::disk::SplitMix64;
 
 use super::checker::{Checker, Violation};
@@ -96,7 +96,7 @@ impl Client {
         let Some((connection, step)) = self.next.take() else { return };
         self.requests += 1;
         let request = RequestId(self.number << 32 | self.requests);
-        shell.step(Event::Request { caller: Caller::administrator(request, connection), ask: request_of(&step) });
+        shell.step(Event::Request { caller: Caller::administrator(request, connection), request: request_of(&step) });
         self.pending = Some(PendingRequest { request, connection, member: self.member, process, at: now, step });
     }
 
@@ -126,7 +126,7 @@ impl Client {
     pub fn on_response(
         &mut self,
         request: RequestId,
-        answer: Result<Answer, Refusal>,
+        response: Result<Response, Refusal>,
         shell: &Shell,
         checker: &mut Checker,
     ) -> Result<(), Violation> {
@@ -134,9 +134,9 @@ impl Client {
         else {
             return Ok(());
         };
-        match answer {
-            Ok(answer) => {
-                self.next = after(step, answer, checker)?.map(|step| (connection, step));
+        match response {
+            Ok(response) => {
+                self.next = after(step, response, checker)?.map(|step| (connection, step));
                 self.done += u64::from(self.next.is_none());
             }
             Err(Refusal::NotLeader) => self.member = (self.member + 1) % super::MEMBERS.len(),
@@ -179,29 +179,29 @@ fn request_of(step: &Step) -> Request {
 }
 
 /// Reports the response to the checker, and returns the next step.
-fn after(step: Step, answer: Answer, checker: &mut Checker) -> Result<Option<Step>, Violation> {
-    use coordinator::Answer::{Begun, Outcome};
-    use leader::Answer::{Done, NoMessage, Received, Sent};
-    Ok(match (step, answer) {
-        (Step::Create(_), Answer::Queue(Done)) => None,
-        (Step::Send(body), Answer::Queue(Sent { .. })) => {
+fn after(step: Step, response: Response, checker: &mut Checker) -> Result<Option<Step>, Violation> {
+    use coordinator::Response::{Begun, Outcome};
+    use leader::Response::{Done, NoMessage, Received, Sent};
+    Ok(match (step, response) {
+        (Step::Create(_), Response::Queue(Done)) => None,
+        (Step::Send(body), Response::Queue(Sent { .. })) => {
             checker.sent(body);
             None
         }
-        (Step::Receive, Answer::Queue(Received(received))) => {
+        (Step::Receive, Response::Queue(Received(received))) => {
             checker.received(&text(&received.message.body))?;
             None
         }
-        (Step::Receive, Answer::Queue(NoMessage)) => None,
-        (Step::Begin, Answer::Coordinator(Begun { id, .. })) => Some(Step::Take(id)),
-        (Step::Take(id), Answer::Queue(Received(received))) => Some(Step::Put(id, text(&received.message.body))),
-        (Step::Take(id), Answer::Queue(NoMessage)) => Some(Step::Commit(id, None)),
-        (Step::Put(id, body), Answer::Queue(Sent { .. })) => Some(Step::Commit(id, Some(body))),
-        (Step::Commit(_, moved), Answer::Coordinator(Outcome(outcome))) => {
+        (Step::Receive, Response::Queue(NoMessage)) => None,
+        (Step::Begin, Response::Coordinator(Begun { id, .. })) => Some(Step::Take(id)),
+        (Step::Take(id), Response::Queue(Received(received))) => Some(Step::Put(id, text(&received.message.body))),
+        (Step::Take(id), Response::Queue(NoMessage)) => Some(Step::Commit(id, None)),
+        (Step::Put(id, body), Response::Queue(Sent { .. })) => Some(Step::Commit(id, Some(body))),
+        (Step::Commit(_, moved), Response::Coordinator(Outcome(outcome))) => {
             moved.filter(|_| outcome == KnownOutcome::Committed).into_iter().for_each(|body| checker.moved(body));
             None
         }
-        (step, answer) => return Err(Violation(format!("{step:?} is answered {answer:?}"))),
+        (step, response) => return Err(Violation(format!("{step:?} is answered {response:?}"))),
     })
 }
 
@@ -213,9 +213,9 @@ pub(super) fn left(leader: &Shell) -> Result<Vec<(&'static str, String)>, Violat
         loop {
             let peek = leader::Request::Peek { queue: queue(name), after, limit: PAGE, body_bytes: PAGE, held: false };
             let caller = Caller::administrator(RequestId(0), ConnectionId(0));
-            leader.step(Event::Request { caller, ask: Request::Queue(peek) });
-            let page = match leader.state().answers.pop() {
-                Some((_, Ok(Answer::Queue(leader::Answer::Peeked(page))))) => page,
+            leader.step(Event::Request { caller, request: Request::Queue(peek) });
+            let page = match leader.state().responses.pop() {
+                Some((_, Ok(Response::Queue(leader::Response::Peeked(page))))) => page,
                 Some((_, Err(Refusal::Queue(RequestRefused::QueueNotFound { .. })))) => break,
                 other => return Err(Violation(format!("a look into {name} is answered {other:?}"))),
             };

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::{Incarnation, RequestId, Timestamp};
-use handfast_state_machine::{Action, Answer, Entry, Event, Fatal, Node, Refusal};
+use handfast_state_machine::{Action, Entry, Event, Fatal, Node, Refusal, Response};
 use handfast_store::MemStore;
 use handfast_wal::LogWriter;
 use openraft::async_runtime::WatchReceiver;
@@ -65,7 +65,7 @@ pub(super) struct ShellState {
     // Events that the world has not taken yet.
     pub applied: Vec<Applied>,
     pub terms_led: Vec<u64>,
-    pub answers: Vec<(RequestId, Result<Answer, Refusal>)>,
+    pub responses: Vec<(RequestId, Result<Response, Refusal>)>,
     pub replies: Vec<(u64, Reply)>,
     proposals: mpsc::UnboundedSender<Bytes>,
     barriers: mpsc::UnboundedSender<u64>,
@@ -114,7 +114,7 @@ impl Shell {
             last,
             applied: Vec::new(),
             terms_led: Vec::new(),
-            answers: Vec::new(),
+            responses: Vec::new(),
             replies: Vec::new(),
             proposals,
             barriers,
@@ -305,7 +305,7 @@ impl ShellState {
                 }
                 Action::Barrier { barrier } => drop(self.barriers.send(barrier)),
                 Action::Note { .. } | Action::Remote { .. } => {}
-                Action::Answer { request, answer } => self.answers.push((request, answer)),
+                Action::Response { request, response } => self.responses.push((request, response)),
                 Action::Call { .. } => unreachable!("there are no resources"),
             }
         }

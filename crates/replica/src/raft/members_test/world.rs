@@ -207,7 +207,7 @@ impl World {
         let Some(process) = &self.members[at].process else { return Ok(()) };
         let mut state = process.shell.state();
         let (applied, terms) = (std::mem::take(&mut state.applied), std::mem::take(&mut state.terms_led));
-        let answers = std::mem::take(&mut state.answers);
+        let responses = std::mem::take(&mut state.responses);
         drop(state);
         let shell = process.shell.clone();
         for term in terms {
@@ -222,16 +222,16 @@ impl World {
             self.checker.applied(at as u64 + 1, self.last_checked[at], &entry)?;
             self.last_checked[at] = entry.index;
         }
-        for (request, answer) in answers {
+        for (request, response) in responses {
             for client in &mut self.clients {
-                client.on_response(request, answer.clone(), &shell, &mut self.checker)?;
+                client.on_response(request, response.clone(), &shell, &mut self.checker)?;
             }
         }
         Ok(())
     }
 
     fn clients_act(&mut self) {
-        self.callers.retain(|_, (.., answer)| !answer.is_closed());
+        self.callers.retain(|_, (.., response)| !response.is_closed());
         for at in 0..self.clients.len() {
             let client = &mut self.clients[at];
             if let Some((member, process)) = client.waits_for() {

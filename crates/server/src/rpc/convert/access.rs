@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_access::{Answer, KeyView, Kind, MemberView, Refused, Request, RightsView};
+use handfast_access::{KeyView, Kind, MemberView, Refused, Request, Response, RightsView};
 use handfast_protocol::{QueueName, Rights, UserName};
 use handfast_state_machine::Request as StateMachine;
 use handfast_wire::v1::refusal::Code;
@@ -61,11 +61,11 @@ fn users(names: &[String]) -> Result<Vec<UserName>, Malformed> {
     names.iter().map(|name| user(name)).collect()
 }
 
-pub fn encode_response(answer: Answer) -> Wire {
-    match answer {
-        Answer::Done => Wire::Done(v1::Done::default()),
-        Answer::Members(members) => Wire::Users(v1::Users { users: members.into_iter().map(member).collect() }),
-        Answer::Rights(lines) => Wire::Rights(v1::RightsLines { lines: lines.into_iter().map(line).collect() }),
+pub fn encode_response(response: Response) -> Wire {
+    match response {
+        Response::Done => Wire::Done(v1::Done::default()),
+        Response::Members(members) => Wire::Users(v1::Users { users: members.into_iter().map(member).collect() }),
+        Response::Rights(lines) => Wire::Rights(v1::RightsLines { lines: lines.into_iter().map(line).collect() }),
     }
 }
 

@@ -69,8 +69,8 @@ mod tests {
         let told = |version| {
             let resource = v1::Resource { kind: "mysql-marker".to_owned(), ..v1::Resource::default() };
             let resources = vec![v1::ResourceState { resource: Some(resource), ..v1::ResourceState::default() }];
-            let answer = Answer::Resources(v1::Resources { resources });
-            match for_version(version, v1::Reply { answer: Some(answer) }).answer {
+            let response = Answer::Resources(v1::Resources { resources });
+            match for_version(version, v1::Reply { answer: Some(response) }).answer {
                 Some(Answer::Resources(listed)) => listed.resources[0].resource.clone().unwrap().kind,
                 other => panic!("{other:?}"),
             }
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_client_is_told_codes_that_it_knows() {
+    fn an_older_client_receives_codes_that_it_knows() {
         let codes: Vec<Code> = (0..=1000).filter_map(|code| Code::try_from(code).ok()).collect();
         assert!(codes.len() > 23);
         for code in codes {

@@ -33,9 +33,9 @@ pub fn receive(wire: v1::Receive) -> Result<Request, Malformed> {
 }
 
 pub fn receive_at(wire: v1::ReceiveAt) -> Result<leader::Request, Malformed> {
-    let MessageKey { band, sequence, .. } = message_key(wire.place.ok_or(Malformed::Missing("place"))?);
+    let MessageKey { priority_level, sequence, .. } = message_key(wire.place.ok_or(Malformed::Missing("place"))?);
     let xid = required_transaction(wire.transaction)?;
-    Ok(leader::Request::ReceiveAt { xid, queue: QueueName::to_read(wire.queue)?, place: (band, sequence) })
+    Ok(leader::Request::ReceiveAt { xid, queue: QueueName::to_read(wire.queue)?, place: (priority_level, sequence) })
 }
 
 pub fn peek(wire: v1::Peek) -> Result<leader::Request, Malformed> {
@@ -49,10 +49,10 @@ pub fn peek(wire: v1::Peek) -> Result<leader::Request, Malformed> {
 }
 
 pub fn peek_back(wire: v1::PeekBack) -> Result<leader::Request, Malformed> {
-    let MessageKey { band, sequence, .. } = message_key(wire.before.ok_or(Malformed::Missing("before"))?);
+    let MessageKey { priority_level, sequence, .. } = message_key(wire.before.ok_or(Malformed::Missing("before"))?);
     Ok(leader::Request::PeekBack {
         queue: QueueName::to_read(wire.queue)?,
-        before: (band, sequence),
+        before: (priority_level, sequence),
         limit: (wire.limit as usize).min(PEEK_MAX),
         body_bytes: (wire.body_bytes as usize).min(CHUNK_BYTES_MAX),
         held: wire.held,
@@ -86,8 +86,8 @@ pub fn move_received(wire: v1::MoveMessage) -> Result<leader::Request, Malformed
 }
 
 fn message_key(wire: v1::MessageKey) -> MessageKey {
-    let band = u8::try_from(wire.band).unwrap_or(u8::MAX);
-    MessageKey { queue: QueueId(wire.queue), band, sequence: wire.sequence }
+    let priority_level = u8::try_from(wire.band).unwrap_or(u8::MAX);
+    MessageKey { queue: QueueId(wire.queue), priority_level, sequence: wire.sequence }
 }
 
 pub fn encode_received(received: Received) -> v1::Received {
@@ -118,5 +118,5 @@ pub fn encode_received(received: Received) -> v1::Received {
 }
 
 fn encode_key(key: MessageKey) -> v1::MessageKey {
-    v1::MessageKey { queue: key.queue.0, band: u32::from(key.band), sequence: key.sequence }
+    v1::MessageKey { queue: key.queue.0, band: u32::from(key.priority_level), sequence: key.sequence }
 }

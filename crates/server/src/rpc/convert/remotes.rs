@@ -5,7 +5,7 @@ use std::time::Duration;
 use handfast_coordinator::Identity;
 use handfast_protocol::{CoordinatorId, DeliveryPlace, Incarnation, MessageId, QueueName, RemoteName};
 use handfast_queue::leader::{Incoming, IncomingBundle, IncomingMessage, Taken};
-use handfast_state_machine::{Approach, Attached, RemoteAnswer, RemoteRequest, RemoteView};
+use handfast_state_machine::{Approach, Attached, RemoteRequest, RemoteResponse, RemoteView};
 use handfast_wire::v1::change_remote::Change;
 use handfast_wire::v1::reply::Answer as Wire;
 use handfast_wire::v1::{attach_source, source_attached};
@@ -22,8 +22,8 @@ pub fn attach(wire: &v1::AttachSource) -> Result<RemoteRequest, Malformed> {
         attach_source::Approach::Adopt => Approach::Adopt,
     };
     let coordinator = CoordinatorId(uuid(&wire.manager_id)?);
-    let visitor = Identity { coordinator, incarnation: Incarnation(wire.incarnation), epoch: wire.epoch };
-    Ok(RemoteRequest::Attach { visitor, approach })
+    let coordinator_identity = Identity { coordinator, incarnation: Incarnation(wire.incarnation), epoch: wire.epoch };
+    Ok(RemoteRequest::Attach { coordinator_identity, approach })
 }
 
 pub fn deliver(wire: v1::Deliver) -> Result<RemoteRequest, Malformed> {
@@ -78,11 +78,14 @@ fn incoming(wire: v1::Deliver) -> Result<Incoming, Malformed> {
         let messages = wire.messages.into_iter().map(message).collect::<Result<_, Malformed>>()?;
         Ok(IncomingBundle { first: wire.first, last: wire.last, messages })
     };
-    let band = u8::try_from(wire.band).ok().filter(|band| *band < 8).ok_or(Malformed::Priority(wire.band))?;
+    let priority_level = u8::try_from(wire.band)
+        .ok()
+        .filter(|priority_level| *priority_level < 8)
+        .ok_or(Malformed::Priority(wire.band))?;
     Ok(Incoming {
         source: uuid(&wire.manager_id)?,
         queue: QueueName::new(wire.queue)?,
-        band,
+        priority_level,
         leadership: uuid(&wire.leadership)?,
         follows: wire.follows.map(place).transpose()?,
         written: wire.written.map(place).transpose()?,
@@ -117,10 +120,12 @@ pub fn encode_delivered(Taken { arrived, waits }: Taken) -> Wire {
     })
 }
 
-pub fn encode_response(answer: RemoteAnswer) -> Wire {
-    match answer {
-        RemoteAnswer::Done => Wire::Done(v1::Done::default()),
-        RemoteAnswer::Remotes(views) => Wire::Remotes(v1::Remotes { remotes: views.into_iter().map(state).collect() }),
+pub fn encode_response(response: RemoteResponse) -> Wire {
+    match response {
+        RemoteResponse::Done => Wire::Done(v1::Done::default()),
+        RemoteResponse::Remotes(views) => {
+            Wire::Remotes(v1::Remotes { remotes: views.into_iter().map(state).collect() })
+        }
     }
 }
 
@@ -129,7 +134,7 @@ fn state(view: RemoteView) -> v1::RemoteState {
     let queue = |queue: handfast_state_machine::RemoteQueueView| v1::RemoteQueue {
         name: queue.name.as_str().to_owned(),
         waiting: queue.waiting,
-        on_the_way: queue.on_the_way,
+        on_the_way: queue.in_flight,
         oldest_age_ms: queue.oldest.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
         reason: queue.reason.unwrap_or_default(),
     };

@@ -2,7 +2,7 @@
 
 use handfast_queue::leader;
 use handfast_queue::state::ProducerPlace;
-use handfast_state_machine::Answer;
+use handfast_state_machine::Response;
 use handfast_wire::v1;
 use handfast_wire::v1::reply::Answer as Wire;
 
@@ -13,53 +13,53 @@ use super::transactions::{encode_begun, encode_foreign};
 use super::{access, branches, remotes, transactions};
 
 /// Encodes a response from the state machine.
-pub fn reply(answer: Answer) -> v1::Reply {
-    let answer = match answer {
-        Answer::Queue(answer) => encode_queue_response(answer),
-        Answer::Coordinator(answer) => transactions::encode_response(answer),
-        Answer::Access(answer) => access::encode_response(answer),
-        Answer::Begun { id, deadline, received: message } => Wire::Received(Box::new(v1::Received {
+pub fn reply(response: Response) -> v1::Reply {
+    let response = match response {
+        Response::Queue(response) => encode_queue_response(response),
+        Response::Coordinator(response) => transactions::encode_response(response),
+        Response::Access(response) => access::encode_response(response),
+        Response::Begun { id, deadline, received: message } => Wire::Received(Box::new(v1::Received {
             begun: Some(encode_begun(id, deadline)),
             ..encode_received(*message)
         })),
-        Answer::Recovered(xids) => Wire::Branches(branches::encode_xids(&xids)),
-        Answer::Foreign(branches) => {
+        Response::Recovered(xids) => Wire::Branches(branches::encode_xids(&xids)),
+        Response::Foreign(branches) => {
             Wire::Transactions(v1::Transactions { transactions: branches.iter().map(encode_foreign).collect() })
         }
-        Answer::Attached(attached) => remotes::encode_attached(attached),
-        Answer::Remote(answer) => remotes::encode_response(answer),
+        Response::Attached(attached) => remotes::encode_attached(attached),
+        Response::Remote(response) => remotes::encode_response(response),
     };
-    v1::Reply { answer: Some(answer) }
+    v1::Reply { answer: Some(response) }
 }
 
-fn encode_queue_response(answer: leader::Answer) -> Wire {
-    use leader::Answer;
-    match answer {
-        Answer::Done => Wire::Done(v1::Done::default()),
-        Answer::Queues(queues) | Answer::Found { page: queues, .. } => {
+fn encode_queue_response(response: leader::Response) -> Wire {
+    use leader::Response;
+    match response {
+        Response::Done => Wire::Done(v1::Done::default()),
+        Response::Queues(queues) | Response::Found { page: queues, .. } => {
             Wire::Queues(v1::Queues { queues: queues.iter().map(encode_queue).collect() })
         }
-        Answer::Queue(view) => Wire::Queues(v1::Queues { queues: vec![encode_queue(&view)] }),
-        Answer::Purged { removed, on_their_way } => Wire::Purged(v1::Purged { removed, on_their_way }),
-        Answer::Moved { moved, held } => Wire::Moved(v1::Moved { moved, held }),
-        Answer::Sent { ids, repeated } => Wire::Sent(v1::Sent::of(&ids, repeated)),
-        Answer::Staged { body } => Wire::Staged(v1::Staged { body: body.0 }),
-        Answer::Producer(ProducerPlace { epoch, next, mark }) => {
+        Response::Queue(view) => Wire::Queues(v1::Queues { queues: vec![encode_queue(&view)] }),
+        Response::Purged { removed, on_their_way } => Wire::Purged(v1::Purged { removed, on_their_way }),
+        Response::Moved { moved, held } => Wire::Moved(v1::Moved { moved, held }),
+        Response::Sent { ids, repeated } => Wire::Sent(v1::Sent::of(&ids, repeated)),
+        Response::Staged { body } => Wire::Staged(v1::Staged { body: body.0 }),
+        Response::Producer(ProducerPlace { epoch, next, mark }) => {
             Wire::Producer(v1::Producer { known: true, epoch, next, mark })
         }
-        Answer::UnknownProducer => Wire::Producer(v1::Producer::default()),
-        Answer::Received(message) => Wire::Received(Box::new(encode_received(*message))),
-        Answer::NoMessage => Wire::NoMessage(v1::NoMessage {}),
-        Answer::Peeked(messages) => {
+        Response::UnknownProducer => Wire::Producer(v1::Producer::default()),
+        Response::Received(message) => Wire::Received(Box::new(encode_received(*message))),
+        Response::NoMessage => Wire::NoMessage(v1::NoMessage {}),
+        Response::Peeked(messages) => {
             Wire::Peeked(v1::Peeked { messages: messages.into_iter().map(encode_received).collect() })
         }
-        Answer::Groups { groups, older } => Wire::DeadLetterGroups(v1::DeadLetterGroups {
+        Response::Groups { groups, older } => Wire::DeadLetterGroups(v1::DeadLetterGroups {
             groups: groups.into_iter().map(encode_group).collect(),
             older,
         }),
-        Answer::BodyPart(bytes) => Wire::BodyPart(v1::BodyPart { bytes }),
-        Answer::Voted(vote) => Wire::Voted(v1::Voted { vote: v1::PrepareVote::from(vote).into() }),
-        Answer::Branches(xids) => Wire::Branches(branches::encode_xids(&xids)),
-        Answer::Taken(taken) => remotes::encode_delivered(*taken),
+        Response::BodyPart(bytes) => Wire::BodyPart(v1::BodyPart { bytes }),
+        Response::Voted(vote) => Wire::Voted(v1::Voted { vote: v1::PrepareVote::from(vote).into() }),
+        Response::Branches(xids) => Wire::Branches(branches::encode_xids(&xids)),
+        Response::Taken(taken) => remotes::encode_delivered(*taken),
     }
 }

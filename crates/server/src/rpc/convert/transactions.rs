@@ -81,25 +81,25 @@ pub fn forget(wire: &v1::ForgetTransaction) -> Result<coordinator::Request, Malf
     Ok(coordinator::Request::Forget { id: wire.gtrid.parse()? })
 }
 
-pub fn encode_response(answer: coordinator::Answer) -> Wire {
-    use coordinator::Answer;
-    match answer {
-        Answer::Done => Wire::Done(v1::Done::default()),
-        Answer::Begun { id, deadline } => Wire::Begun(encode_begun(id, deadline)),
-        Answer::Enlisted(enlisted) => Wire::Enlisted(v1::Enlisted {
+pub fn encode_response(response: coordinator::Response) -> Wire {
+    use coordinator::Response;
+    match response {
+        Response::Done => Wire::Done(v1::Done::default()),
+        Response::Begun { id, deadline } => Wire::Begun(encode_begun(id, deadline)),
+        Response::Enlisted(enlisted) => Wire::Enlisted(v1::Enlisted {
             xid: Some((&enlisted.xid).into()),
             resource: Some((&enlisted.resource).into()),
         }),
-        Answer::Go => Wire::Go(v1::Go {}),
-        Answer::Outcome(outcome) => Wire::Outcome(encode_outcome(outcome)),
-        Answer::Untold { outcome, branches } => Wire::Outcome(encode_untold(outcome, branches)),
-        Answer::Resources(resources) => Wire::Resources(v1::Resources {
+        Response::Go => Wire::Go(v1::Go {}),
+        Response::Outcome(outcome) => Wire::Outcome(encode_outcome(outcome)),
+        Response::Unnotified { outcome, branches } => Wire::Outcome(encode_unnotified(outcome, branches)),
+        Response::Resources(resources) => Wire::Resources(v1::Resources {
             resources: resources.into_iter().map(resources::encode_resource).collect(),
         }),
-        Answer::Transactions(transactions) => Wire::Transactions(v1::Transactions {
+        Response::Transactions(transactions) => Wire::Transactions(v1::Transactions {
             transactions: transactions.into_iter().map(encode_transaction).collect(),
         }),
-        Answer::Transaction(view) => {
+        Response::Transaction(view) => {
             Wire::Transactions(v1::Transactions { transactions: vec![encode_transaction(view)] })
         }
     }
@@ -123,7 +123,7 @@ fn encode_outcome(outcome: KnownOutcome) -> v1::TransactionOutcome {
 }
 
 /// An older client reads the outcome, and ignores `untold`.
-fn encode_untold(outcome: Outcome, branches: Vec<coordinator::BranchView>) -> v1::TransactionOutcome {
+fn encode_unnotified(outcome: Outcome, branches: Vec<coordinator::BranchView>) -> v1::TransactionOutcome {
     use v1::transaction_outcome::Kind;
     let kind = match outcome {
         Outcome::Committed => Kind::Committed,

@@ -2,7 +2,7 @@
 
 use handfast_coordinator::{self as coordinator, KnownOutcome, Remembered, Report, RequestRefused, Votes};
 use handfast_protocol::{Heuristic, ResourceKind};
-use handfast_state_machine::{Answer, Refusal, Request};
+use handfast_state_machine::{Refusal, Request, Response};
 
 use super::Worker;
 use super::step::{Attempt, Known, Step};
@@ -24,26 +24,26 @@ impl Worker {
         let votes = Votes { prepared, joining: joining.map(Remembered::from) };
         if self.job.combines {
             let messages = self.messages_to_send();
-            let ask = Request::SendCommit { id, votes, messages };
-            return self.actions.push(ClientAction::Ask { server: ServerId::Queues, ask });
+            let request = Request::SendCommit { id, votes, messages };
+            return self.actions.push(ClientAction::Request { server: ServerId::Queues, request });
         }
-        self.ask_coordinator(coordinator::Request::Commit { id, votes });
+        self.request_coordinator(coordinator::Request::Commit { id, votes });
     }
 
     pub(super) fn on_commit_result(&mut self, heard: RequestResult) {
         match self.step {
             Step::Committing => self.on_commit_response(heard),
             Step::Reporting { committed } => self.on_report_response(committed, heard),
-            Step::Asking => match outcome_in(heard) {
-                Some(KnownOutcome::Undecided(_)) | None => self.pause(Step::AskingAgain),
+            Step::Querying => match outcome_in(heard) {
+                Some(KnownOutcome::Undecided(_)) | None => self.pause(Step::QueryingAgain),
                 Some(KnownOutcome::Forgotten) => self.told(ClientOutcome::Unknown),
                 Some(known) => self.told(told_of(&known)),
             },
             // If the queue manager did not get the request, it learns from the coordinator that the branch is over.
             Step::RollingBackBranch => {
                 self.step = Step::RollingBack;
-                let ask = Request::Rollback { id: self.attempt().id, blame: None };
-                self.actions.push(ClientAction::Ask { server: self.coordinator(), ask });
+                let request = Request::Rollback { id: self.attempt().id, blame: None };
+                self.actions.push(ClientAction::Request { server: self.coordinator(), request });
             }
             // Even if the request was lost, the transaction can no longer commit, because no commit will be requested.
             Step::RollingBack | Step::ClearingUp => self.told(ClientOutcome::RolledBack),
@@ -53,26 +53,22 @@ impl Worker {
 
     fn on_commit_response(&mut self, heard: RequestResult) {
         match heard {
-            RequestResult::Answer(Ok(Answer::Coordinator(coordinator::Answer::Go))) => {
-                if self.attempt().is_delegated {
-                    self.insert()
-                } else {
-                    self.decide()
-                }
+            RequestResult::Response(Ok(Response::Coordinator(coordinator::Response::Go))) => {
+                if self.attempt().is_delegated { self.insert() } else { self.decide() }
             }
-            RequestResult::Answer(Ok(Answer::Coordinator(coordinator::Answer::Outcome(known)))) => match known {
+            RequestResult::Response(Ok(Response::Coordinator(coordinator::Response::Outcome(known)))) => match known {
                 KnownOutcome::Committed => self.let_go(Known::Committed),
                 KnownOutcome::RolledBack(_) => self.let_go(Known::RolledBack),
                 KnownOutcome::Undecided(_) => self.let_go(Known::NotYet),
                 KnownOutcome::Heuristic(heuristic) => self.told(ClientOutcome::Heuristic(heuristic)),
                 KnownOutcome::Forgotten => self.told(ClientOutcome::Unknown),
             },
-            RequestResult::Answer(Err(refusal)) if may_have_happened(&refusal) => self.let_go(Known::NotYet),
+            RequestResult::Response(Err(refusal)) if may_have_happened(&refusal) => self.let_go(Known::NotYet),
             RequestResult::Lost if self.mutant == Mutant::TakesUnknownForRolledBack => self.let_go(Known::RolledBack),
             RequestResult::Lost => self.let_go(Known::NotYet),
             // This was the only request to commit, and it had no effect.
-            RequestResult::Answer(Err(_)) | RequestResult::Unreachable => self.roll_back(),
-            RequestResult::Answer(Ok(answer)) => panic!("{answer:?} does not answer a commit"),
+            RequestResult::Response(Err(_)) | RequestResult::Unreachable => self.roll_back(),
+            RequestResult::Response(Ok(response)) => panic!("{response:?} does not answer a commit"),
         }
     }
 
@@ -108,8 +104,9 @@ impl Worker {
             Reply::Done => self.report(true),
             Reply::Fenced => {
                 // The coordinator wrote the opposite marker row, which decides that the transaction rolls back.
-                let ask = coordinator::Request::Report { id: self.attempt().id, report: Report::Uncertain };
-                self.actions.push(ClientAction::Tell { server: self.coordinator(), ask: Request::Coordinator(ask) });
+                let request = coordinator::Request::Report { id: self.attempt().id, report: Report::Uncertain };
+                self.actions
+                    .push(ClientAction::Tell { server: self.coordinator(), request: Request::Coordinator(request) });
                 self.told(ClientOutcome::RolledBack);
             }
             Reply::Lost if self.mutant == Mutant::TakesUnknownForRolledBack => self.roll_back(),
@@ -122,8 +119,8 @@ impl Worker {
 
     /// Reports the commit and does not wait for an answer. If the report is lost, the coordinator asks the database.
     fn go_on(&mut self) {
-        let ask = Request::ReportAhead { id: self.attempt().id };
-        self.actions.push(ClientAction::Tell { server: ServerId::Queues, ask });
+        let request = Request::ReportAhead { id: self.attempt().id };
+        self.actions.push(ClientAction::Tell { server: ServerId::Queues, request });
         self.told(ClientOutcome::Decided);
     }
 
@@ -131,7 +128,7 @@ impl Worker {
         self.step = Step::Reporting { committed };
         let report = if committed { Report::Committed } else { Report::Uncertain };
         let id = self.attempt().id;
-        self.ask_coordinator(coordinator::Request::Report { id, report });
+        self.request_coordinator(coordinator::Request::Report { id, report });
     }
 
     fn on_report_response(&mut self, committed: bool, heard: RequestResult) {
@@ -147,9 +144,9 @@ impl Worker {
     }
 
     pub(super) fn ask_outcome(&mut self) {
-        self.step = Step::Asking;
+        self.step = Step::Querying;
         let id = self.attempt().id;
-        self.ask_coordinator(coordinator::Request::Outcome { id, wait: CLIENT_WAIT });
+        self.request_coordinator(coordinator::Request::Outcome { id, wait: CLIENT_WAIT });
     }
 
     /// Rolls back the database first. So the order's row is free when the order is back in its queue.
@@ -165,7 +162,8 @@ impl Worker {
             return self.roll_back_branch();
         }
         self.step = Step::RollingBack;
-        self.actions.push(ClientAction::Ask { server: self.coordinator(), ask: Request::Rollback { id, blame } });
+        self.actions
+            .push(ClientAction::Request { server: self.coordinator(), request: Request::Rollback { id, blame } });
     }
 }
 
@@ -181,8 +179,8 @@ fn may_have_happened(refusal: &Refusal) -> bool {
 
 fn outcome_in(heard: RequestResult) -> Option<KnownOutcome> {
     match heard {
-        RequestResult::Answer(Ok(Answer::Coordinator(coordinator::Answer::Outcome(known)))) => Some(known),
-        RequestResult::Answer(_) | RequestResult::Lost | RequestResult::Unreachable => None,
+        RequestResult::Response(Ok(Response::Coordinator(coordinator::Response::Outcome(known)))) => Some(known),
+        RequestResult::Response(_) | RequestResult::Lost | RequestResult::Unreachable => None,
     }
 }
 

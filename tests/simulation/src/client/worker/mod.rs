@@ -71,7 +71,7 @@ impl Worker {
         match self.step {
             Step::Pausing => self.begin_anew(),
             Step::ReportingAgain { committed } => self.report(committed),
-            Step::AskingAgain => self.ask_outcome(),
+            Step::QueryingAgain => self.ask_outcome(),
             // The client sleeps only in the steps above. A wake-up in another step comes from before a crash.
             _ => {}
         }
@@ -93,7 +93,7 @@ impl Worker {
             | Step::Looking => self.on_work_result(heard),
             Step::Committing
             | Step::Reporting { .. }
-            | Step::Asking
+            | Step::Querying
             | Step::RollingBackBranch
             | Step::RollingBack
             | Step::ClearingUp => self.on_commit_result(heard),
@@ -103,7 +103,7 @@ impl Worker {
             | Step::Preparing
             | Step::Deciding
             | Step::ReportingAgain { .. }
-            | Step::AskingAgain
+            | Step::QueryingAgain
             | Step::LettingGo { .. }
             | Step::RollingBackRows
             | Step::Finished => {}
@@ -172,17 +172,17 @@ impl Worker {
     fn begin_anew(&mut self) {
         if self.job.reads_alone && !self.holds {
             self.step = Step::Opening;
-            let ask = leader::Request::OpenExclusive { queue: self.job.from.clone(), wait: CLIENT_WAIT };
-            return self.ask_queues(ask);
+            let request = leader::Request::OpenExclusive { queue: self.job.from.clone(), wait: CLIENT_WAIT };
+            return self.request_queues(request);
         }
         let timeout = self.job.timeout;
         if self.job.combines {
             self.step = Step::BeginReceiving;
-            let ask = Request::BeginReceive { timeout, queue: self.job.from.clone(), wait: CLIENT_WAIT };
-            return self.actions.push(ClientAction::Ask { server: ServerId::Queues, ask });
+            let request = Request::BeginReceive { timeout, queue: self.job.from.clone(), wait: CLIENT_WAIT };
+            return self.actions.push(ClientAction::Request { server: ServerId::Queues, request });
         }
         self.step = Step::Beginning;
-        self.ask_coordinator(coordinator::Request::Begin { timeout });
+        self.request_coordinator(coordinator::Request::Begin { timeout });
     }
 
     fn pause(&mut self, step: Step) {
@@ -232,21 +232,21 @@ impl Worker {
     fn look(&mut self) {
         self.step = Step::Looking;
         self.was_last = self.is_last;
-        self.ask_queues(leader::Request::ShowQueue { name: self.job.from.clone() });
+        self.request_queues(leader::Request::ShowQueue { name: self.job.from.clone() });
     }
 
     fn roll_back_branch(&mut self) {
         let attempt = self.attempt.as_mut().expect("only an open transaction has a branch");
         attempt.has_branch = false;
         let (xid, blame) = (attempt.xid.clone(), attempt.blame.clone());
-        self.ask_queues(leader::Request::Rollback { xid, blame });
+        self.request_queues(leader::Request::Rollback { xid, blame });
     }
 
-    fn ask_queues(&mut self, ask: leader::Request) {
-        self.actions.push(ClientAction::Ask { server: ServerId::Queues, ask: Request::Queue(ask) });
+    fn request_queues(&mut self, request: leader::Request) {
+        self.actions.push(ClientAction::Request { server: ServerId::Queues, request: Request::Queue(request) });
     }
 
-    fn ask_coordinator(&mut self, ask: coordinator::Request) {
-        self.actions.push(ClientAction::Ask { server: self.coordinator(), ask: Request::Coordinator(ask) });
+    fn request_coordinator(&mut self, request: coordinator::Request) {
+        self.actions.push(ClientAction::Request { server: self.coordinator(), request: Request::Coordinator(request) });
     }
 }

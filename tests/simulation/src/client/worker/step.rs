@@ -33,9 +33,9 @@ pub enum Step {
     ReportingAgain {
         committed: bool,
     },
-    Asking,
+    Querying,
     /// The end of a pause. Then the client asks again.
-    AskingAgain,
+    QueryingAgain,
     /// The rollback at the database. Then the client ends the transaction with the known outcome, or asks the coordinator for it.
     LettingGo {
         known: Known,

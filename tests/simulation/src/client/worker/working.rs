@@ -4,7 +4,7 @@ use bytes::Bytes;
 use handfast_coordinator as coordinator;
 use handfast_protocol::{Properties, ResourceKind};
 use handfast_queue::leader::{self, MoveTarget, NewBody, NewMessage, RequestRefused};
-use handfast_state_machine::{Answer, Refusal, Request};
+use handfast_state_machine::{Refusal, Request, Response};
 
 use super::Worker;
 use super::step::{Attempt, Step};
@@ -17,59 +17,61 @@ use crate::server::ServerId;
 
 impl Worker {
     pub(super) fn on_work_result(&mut self, heard: RequestResult) {
-        let answer = match heard {
-            RequestResult::Answer(Ok(answer)) => answer,
-            RequestResult::Answer(Err(Refusal::Queue(RequestRefused::SharingViolation { .. }))) => {
+        let response = match heard {
+            RequestResult::Response(Ok(response)) => response,
+            RequestResult::Response(Err(Refusal::Queue(RequestRefused::SharingViolation { .. }))) => {
                 self.lost_exclusivity();
                 return self.refused();
             }
-            RequestResult::Answer(Err(_)) | RequestResult::Lost | RequestResult::Unreachable => return self.refused(),
+            RequestResult::Response(Err(_)) | RequestResult::Lost | RequestResult::Unreachable => {
+                return self.refused();
+            }
         };
-        match (self.step, answer) {
-            (Step::Opening, Answer::Queue(leader::Answer::Done)) => {
+        match (self.step, response) {
+            (Step::Opening, Response::Queue(leader::Response::Done)) => {
                 self.holds = true;
                 self.actions.push(ClientAction::KeepAlive);
                 self.begin_anew();
             }
-            (Step::Beginning, Answer::Coordinator(coordinator::Answer::Begun { id, .. })) => {
+            (Step::Beginning, Response::Coordinator(coordinator::Response::Begun { id, .. })) => {
                 self.attempt = Some(Attempt::new(id));
                 if self.job.commit_mode.is_standalone() {
                     self.step = Step::EnlistingQueues;
-                    self.ask_coordinator(coordinator::Request::Enlist { id, resource: names::queues() });
+                    self.request_coordinator(coordinator::Request::Enlist { id, resource: names::queues() });
                 } else {
                     self.receive();
                 }
             }
-            (Step::EnlistingQueues, Answer::Coordinator(coordinator::Answer::Enlisted(enlisted))) => {
+            (Step::EnlistingQueues, Response::Coordinator(coordinator::Response::Enlisted(enlisted))) => {
                 self.step = Step::StartingBranch;
                 let xid = enlisted.xid;
                 self.attempt.as_mut().expect("it has begun").xid = xid.clone();
-                self.ask_queues(leader::Request::Start { xid, timeout: self.job.timeout });
+                self.request_queues(leader::Request::Start { xid, timeout: self.job.timeout });
             }
-            (Step::StartingBranch, Answer::Queue(leader::Answer::Done)) => {
+            (Step::StartingBranch, Response::Queue(leader::Response::Done)) => {
                 self.attempt.as_mut().expect("it has begun").has_branch = true;
                 self.receive();
             }
-            (Step::BeginReceiving, Answer::Begun { id, received, .. }) => {
+            (Step::BeginReceiving, Response::Begun { id, received, .. }) => {
                 self.attempt = Some(Attempt::new(id));
                 self.has_message(&received);
             }
-            (Step::BeginReceiving, Answer::Queue(leader::Answer::NoMessage)) => {
+            (Step::BeginReceiving, Response::Queue(leader::Response::NoMessage)) => {
                 self.retries = 0;
                 self.look();
             }
-            (Step::Receiving, Answer::Queue(leader::Answer::Received(received))) => self.has_message(&received),
-            (Step::ReadingBody, Answer::Queue(leader::Answer::BodyPart(body))) => self.received(&body),
-            (Step::Receiving, Answer::Queue(leader::Answer::NoMessage)) => self.found_nothing(),
-            (Step::EnlistingDatabase, Answer::Coordinator(coordinator::Answer::Enlisted(_))) => {
+            (Step::Receiving, Response::Queue(leader::Response::Received(received))) => self.has_message(&received),
+            (Step::ReadingBody, Response::Queue(leader::Response::BodyPart(body))) => self.received(&body),
+            (Step::Receiving, Response::Queue(leader::Response::NoMessage)) => self.found_nothing(),
+            (Step::EnlistingDatabase, Response::Coordinator(coordinator::Response::Enlisted(_))) => {
                 self.insert();
             }
-            (Step::Sending, Answer::Queue(leader::Answer::Sent { .. } | leader::Answer::Done)) => {
+            (Step::Sending, Response::Queue(leader::Response::Sent { .. } | leader::Response::Done)) => {
                 self.attempt.as_mut().expect("it has begun").sent += 1;
                 self.send();
             }
-            (Step::EndingBranch, Answer::Queue(leader::Answer::Done)) => self.make_ready(),
-            (Step::Looking, Answer::Queue(leader::Answer::Queue(view))) => {
+            (Step::EndingBranch, Response::Queue(leader::Response::Done)) => self.make_ready(),
+            (Step::Looking, Response::Queue(leader::Response::Queue(view))) => {
                 if view.messages == 0 && self.was_last {
                     self.step = Step::Finished;
                     self.actions.push(ClientAction::Leave);
@@ -77,7 +79,7 @@ impl Worker {
                     self.pause(Step::Pausing);
                 }
             }
-            (step, answer) => panic!("{answer:?} answers nothing that was asked in {step:?}"),
+            (step, response) => panic!("{response:?} answers nothing that was asked in {step:?}"),
         }
     }
 
@@ -86,7 +88,7 @@ impl Worker {
         if self.holds {
             self.holds = false;
             let close = Request::Queue(leader::Request::CloseExclusive { queue: self.job.from.clone() });
-            self.actions.push(ClientAction::Tell { server: ServerId::Queues, ask: close });
+            self.actions.push(ClientAction::Tell { server: ServerId::Queues, request: close });
         }
     }
 
@@ -98,7 +100,7 @@ impl Worker {
     fn receive(&mut self) {
         self.step = Step::Receiving;
         let xid = Some(self.attempt().xid.clone());
-        self.ask_queues(leader::Request::Receive { xid, queue: self.job.from.clone(), wait: CLIENT_WAIT });
+        self.request_queues(leader::Request::Receive { xid, queue: self.job.from.clone(), wait: CLIENT_WAIT });
     }
 
     fn has_message(&mut self, received: &leader::Received) {
@@ -108,7 +110,7 @@ impl Worker {
         match received.apart {
             Some((body, _)) => {
                 self.step = Step::ReadingBody;
-                self.ask_queues(leader::Request::ReadBody { body, part: 0 });
+                self.request_queues(leader::Request::ReadBody { body, part: 0 });
             }
             None => self.received(&received.message.body),
         }
@@ -132,7 +134,7 @@ impl Worker {
             self.insert();
         } else if self.job.commit_mode.database().is_some() {
             self.step = Step::EnlistingDatabase;
-            self.ask_coordinator(coordinator::Request::Enlist { id, resource: names::ledger() });
+            self.request_coordinator(coordinator::Request::Enlist { id, resource: names::ledger() });
         } else if payload::is_poison(self.attempt().order.as_deref().unwrap_or_default()) {
             self.give_up("nobody can do it");
         } else {
@@ -163,10 +165,10 @@ impl Worker {
         let Attempt { id, xid, sent, received, .. } = self.attempt();
         if let Some((id, from, _)) = received.clone().filter(|_| self.job.moves && *sent == 0 && id.sequence % 4 < 2) {
             let (xid, way) = (xid.clone(), MoveTarget::To(self.job.to.clone()));
-            return self.ask_queues(leader::Request::MoveReceived { xid, id, from, way });
+            return self.request_queues(leader::Request::MoveReceived { xid, id, from, way });
         }
         let (xid, messages) = (Some(xid.clone()), vec![next]);
-        self.ask_queues(leader::Request::Send { xid, producer: None, messages });
+        self.request_queues(leader::Request::Send { xid, producer: None, messages });
     }
 
     /// The messages to send for the order: the shipment, and the invoice if the client sends one.
@@ -191,7 +193,7 @@ impl Worker {
         }
         self.step = Step::EndingBranch;
         let xid = self.attempt().xid.clone();
-        self.ask_queues(leader::Request::End { xid });
+        self.request_queues(leader::Request::End { xid });
     }
 
     fn make_ready(&mut self) {

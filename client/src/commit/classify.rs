@@ -13,7 +13,7 @@ use crate::pool::Pool;
 impl Ending {
     /// Blames the messages if the database is otherwise healthy. Applies to unclassified error codes, and to work that
     /// the database cancelled for the second time.
-    pub(super) async fn judge(&self, failure: BranchFailure) -> BranchFailure {
+    pub(super) async fn classify_failure(&self, failure: BranchFailure) -> BranchFailure {
         let Some(refused) = failure.pending_refusal() else { return failure };
         let may_count = refused.fault != Fault::Cut || self.counts_cuts;
         let is_to_blame = may_count && is_healthy(&self.pool, &refused.by).await;
@@ -34,6 +34,6 @@ impl Ending {
 /// Returns whether the database accepts a new connection.
 async fn is_healthy(pool: &Pool, resource: &Arc<Resource>) -> bool {
     let Some(database) = handfast_drivers::databases::of(resource.kind) else { return false };
-    let site = pool.site(database, &resource.name);
-    timeout(DATABASE_CONNECT_WITHIN, site.is_healthy(resource)).await.unwrap_or(false)
+    let connection_pool = pool.connection_pool(database, &resource.name);
+    timeout(DATABASE_CONNECT_WITHIN, connection_pool.is_healthy(resource)).await.unwrap_or(false)
 }
