@@ -2,15 +2,15 @@
 //! cannot interrupt it (P21).
 //!
 //! 1. The client finishes every branch. Two-phase databases prepare. The last resource is checked if there are signs of
-//! a failure. Branches at other queue managers are ended, and the coordinator prepares them. Any failure rolls
-//! everything back.
+//!    a failure. Branches at other queue managers are ended, and the coordinator prepares them. Any failure rolls
+//!    everything back.
 //! 2. The client sends the commit request with the names of the prepared branches. Without a last resource, the
-//! response is the outcome. A delegated transaction sent this request before its database work.
+//!    response is the outcome. A delegated transaction sent this request before its database work.
 //! 3. With a last resource, the coordinator durably records that the last resource decides, and responds `go` (P11).
-//! The client writes the marker row (for SQLite, while it waits for `go`) and commits the database transaction, which
-//! decides the outcome.
+//!    The client writes the marker row (for SQLite, while it waits for `go`) and commits the database transaction,
+//!    which decides the outcome.
 //! 4. The client reports the result and receives the outcome. If the client is unsure of the result, the coordinator
-//! queries the database (P12).
+//!    queries the database (P12).
 
 mod classify;
 mod ready;

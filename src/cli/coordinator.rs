@@ -50,7 +50,7 @@ are ignored.
 
 Examples:
   handfast-coordinator serve
-  handfast-coordinator serve --data /var/lib/handfast-coordinator --listen 127.0.0.1:1802 --log-format json")]
+  handfast-coordinator serve --data /var/lib/handfast-coordinator --log-format json")]
 struct Args {
     /// Data directory, created if missing [default: $XDG_DATA_HOME/handfast-coordinator or
     /// ~/.local/share/handfast-coordinator]

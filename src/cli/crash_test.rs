@@ -32,10 +32,11 @@ drops it if all checks pass.
 Examples:
   handfast crash-test
   handfast crash-test --kills 500 --seed 7
-  handfast crash-test --trigger orders.toml --csv orders.csv --postgres postgres://test@localhost/ledger
+  handfast crash-test --trigger orders.toml --csv orders.csv --postgres postgres://test@db/ledger
   handfast crash-test --remote --kills 200
   handfast crash-test --program 'python worker.py' --workers 4
-  handfast crash-test --postgres postgres://test@localhost/ledger --two-phase --crash-database 'docker restart -t 0 ledger'")]
+  handfast crash-test --postgres postgres://test@db/ledger --two-phase \\
+      --crash-database 'docker restart -t 0 ledger'")]
 pub struct Args {
     /// Trigger file to test instead of the built-in order workload
     #[arg(long, value_name = "FILE", requires = "csv")]

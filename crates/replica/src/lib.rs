@@ -10,7 +10,7 @@
 //! 2. Raft assigns an index, and the log writes it in a group commit with one fsync.
 //! 3. It is committed and passed to [`StateMachine::apply`]. Only now may the client get a response (G2).
 //! 4. Later the store is flushed, and the server calls [`Replica::flushed`]. That position becomes the *flush mark*,
-//! which serves as the Raft snapshot: the log below it is purged, and a restart replays the log above it.
+//!    which serves as the Raft snapshot: the log below it is purged, and a restart replays the log above it.
 
 mod backup_log;
 mod codec;

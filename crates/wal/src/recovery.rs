@@ -2,14 +2,14 @@
 //! new segment.
 //!
 //! 1. Each segment links to its predecessor. Files outside this chain were left by an interrupted operation, and are
-//! deleted.
+//!    deleted.
 //! 2. Each older segment was fsynced up to the offset at which its successor takes over, so bad bytes there are
-//! corruption.
+//!    corruption.
 //! 3. The newest segment is read up to the first bad batch. If any batch header records a synced position beyond that
-//! batch, it is corrupt. Otherwise it is a torn write, and the log ends there, whatever bytes follow (P28).
+//!    batch, it is corrupt. Otherwise it is a torn write, and the log ends there, whatever bytes follow (P28).
 //! 4. Records above the synced position may exist only in the page cache, even after a failed fsync. They are copied
-//! into a new segment and fsynced before they are used (P28, D12). A new process never appends to an old segment, so
-//! discarded bytes cannot reappear after a new batch.
+//!    into a new segment and fsynced before they are used (P28, D12). A new process never appends to an old segment, so
+//!    discarded bytes cannot reappear after a new batch.
 
 mod inventory;
 mod stored_segment;

@@ -318,7 +318,7 @@ impl Kind for Letters {
 
     fn check(value: &Option<String>) -> Result<(), SettingInvalid> {
         let is_home = value.as_ref().is_some_and(|name| name.eq_ignore_ascii_case(HOME));
-        if is_home { invalid("no queue of dead letters can be called home") } else { Ok(()) }
+        if is_home { invalid("the name home is reserved and cannot name a dead-letter queue") } else { Ok(()) }
     }
 
     fn text(value: &Option<String>) -> String {

@@ -373,7 +373,7 @@ mod tests {
             ("retry", "500d", "retry: at most 400d"),
             ("label", &"x".repeat(125), "label: at most 124 characters"),
             ("closed", "yes", "closed: sends, receives, both or none"),
-            ("dead-letter", "Home", "dead-letter: no queue of dead letters can be called home"),
+            ("dead-letter", "Home", "dead-letter: the name home is reserved and cannot name a dead-letter queue"),
             ("base-priority", "40000", "base-priority: not a number from -32768 to 32767"),
             ("ttbr", "5", "ttbr: \"5\" is not a duration such as 200ms, 5s, 2m or 1h"),
             ("colour", "red", "no setting of a queue is called \"colour\""),

@@ -158,7 +158,7 @@ fn operators_see_what_was_delivered_and_why_the_rest_waits() {
     wait_until(&plant, |remote| remote["state"] == "stopped");
     assert_series(&[("connected", 0), ("stopped", 1)]);
     assert!(http_get(plant.address(), "/").contains("Delivery to berlin is stopped"));
-    until("the log says so", || plant.log().contains("remote berlin is stopped: another queue manager"));
+    until("the log says so", || plant.log().contains("remote berlin is stopped: the address now belongs to"));
 }
 
 #[test]

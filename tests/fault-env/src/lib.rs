@@ -4,7 +4,7 @@
 //! A test simulates a power loss without ending the process:
 //!
 //! 1. It calls [`FaultEnv::cut`], or schedules a failure with [`FaultEnv::fail_after`] or [`FaultEnv::cut_short`]. From
-//! then on nothing reaches a file.
+//!    then on nothing reaches a file.
 //! 2. It closes the store.
 //! 3. It calls [`FaultEnv::restore`] to choose which unsynced data survives, and reopens the store.
 

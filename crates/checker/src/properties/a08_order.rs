@@ -6,7 +6,7 @@
 //! - the order among concurrent readers while responses are in flight, or after a receive with an unknown result
 //! - a transaction whose client skipped waiting for phase two and then lost its session, because the client's next
 //!   transaction may overtake it
-//! - messages that a purge had reserved and that returned when its leadership ended
+//! - messages that an unfinished purge had locked and that became available again after a restart
 //! - priorities, and the order of rows
 //! - queues from which an operator has moved messages
 

@@ -219,7 +219,7 @@ impl Connections {
             http: http(listener_kind),
             pages,
             full: Router::new().fallback(too_many_connections),
-            connections: UnauthenticatedConnections::new(),
+            connections: UnauthenticatedConnections::default(),
             warnings: Arc::default(),
             graceful: GracefulShutdown::new(),
         }

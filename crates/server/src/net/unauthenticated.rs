@@ -31,12 +31,14 @@ struct Address {
     progress: Arc<AtomicU64>,
 }
 
-impl UnauthenticatedConnections {
-    pub fn new() -> UnauthenticatedConnections {
+impl Default for UnauthenticatedConnections {
+    fn default() -> UnauthenticatedConnections {
         let turns = Arc::new(Semaphore::new(UNAUTHENTICATED_SLOTS));
         UnauthenticatedConnections { turns, addresses: Arc::default(), shortage: watch::Sender::new(()) }
     }
+}
 
+impl UnauthenticatedConnections {
     /// Registers a connection from another host. Returns `None` if its address already has `connections_max`.
     pub fn remote(&self, from: IpAddr, connections_max: u64) -> Option<UnauthenticatedConnection> {
         let from = from.to_canonical();
@@ -185,7 +187,7 @@ mod tests {
 
     #[tokio::test]
     async fn s17_unauthenticated_connections_are_bounded_and_further_ones_wait() {
-        let (connections, most) = (UnauthenticatedConnections::new(), UNAUTHENTICATED_SLOTS_PER_ADDRESS as u64 + 1);
+        let (connections, most) = (UnauthenticatedConnections::default(), UNAUTHENTICATED_SLOTS_PER_ADDRESS as u64 + 1);
         let one: IpAddr = "192.0.2.1".parse().unwrap();
         let from_one: Vec<UnauthenticatedConnection> = std::iter::from_fn(|| connections.remote(one, most)).collect();
         assert_eq!(from_one.len() as u64, most);
