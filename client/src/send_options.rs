@@ -215,5 +215,5 @@ async fn wait_for_room(
     let messages = messages.len() as u64;
     let ask = v1::AskRoom { queue: queue.to_owned(), messages, bytes, wait_ms: millis(wait) };
     let answer = session.send_request(Ask::AskRoom(ask)).await?;
-    expect_response!(session, answer, Done, "ask for room").map(drop)
+    expect_response!(session, answer, Done, "reserve capacity").map(drop)
 }

@@ -86,12 +86,12 @@ async fn run(session: Session, queue: String, mut taken: mpsc::Receiver<Placed>)
     let mut connection = None;
     let line = session.begin_line();
     while !(is_closed && waiting.is_empty() && under_way.is_empty()) {
-        let room = SENDER_REQUEST_MESSAGES.saturating_sub(waiting.len());
+        let free_slots = SENDER_REQUEST_MESSAGES.saturating_sub(waiting.len());
         tokio::select! {
             // A failure must be seen before more is sent.
             biased;
             Some(sent) = under_way.next() => failed = failed.or(Result::err(sent)),
-            count = taken.recv_many(&mut waiting, room), if room > 0 && !is_closed => is_closed = count == 0,
+            count = taken.recv_many(&mut waiting, free_slots), if free_slots > 0 && !is_closed => is_closed = count == 0,
         }
         while !waiting.is_empty() && (under_way.len() < SENDER_REQUESTS_MAX || failed.is_some()) {
             if under_way.is_empty() {

@@ -111,8 +111,8 @@ impl Link {
             if closed && self.pending.is_empty() {
                 return self.finish().await;
             }
-            let room = FRAMES_PER_MESSAGE_MAX.saturating_sub(self.pending.len());
-            let has_capacity = room > 0 && self.open.len() < REQUESTS_OPEN_MAX && !closed;
+            let free_slots = FRAMES_PER_MESSAGE_MAX.saturating_sub(self.pending.len());
+            let has_capacity = free_slots > 0 && self.open.len() < REQUESTS_OPEN_MAX && !closed;
             // New requests come last. So not even a flood of them holds up the pending requests and the answers.
             tokio::select! {
                 biased;
@@ -130,7 +130,7 @@ impl Link {
                     Ok(None) => return self.lose(Cause::Ended, shared),
                     Err(status) => return self.lose(Cause::Status(Arc::new(status)), shared),
                 },
-                count = orders.recv_many(&mut taken, room), if has_capacity => closed = count == 0,
+                count = orders.recv_many(&mut taken, free_slots), if has_capacity => closed = count == 0,
             }
         }
     }

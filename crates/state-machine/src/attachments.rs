@@ -44,10 +44,10 @@ impl Attachments {
 
     /// Returns the result that an attach would have now. Incarnations are random and unordered, so any other
     /// incarnation counts as ahead.
-    pub fn check(&self, visitor: Identity, approach: Approach) -> Attached {
-        match (self.last.get(&visitor.coordinator), approach) {
+    pub fn check(&self, identity_of: Identity, approach: Approach) -> Attached {
+        match (self.last.get(&identity_of.coordinator), approach) {
             (Some(_), Approach::Adopt) => Attached::Recorded,
-            (Some(last), _) if last.incarnation != visitor.incarnation || last.epoch > visitor.epoch => {
+            (Some(last), _) if last.incarnation != identity_of.incarnation || last.epoch > identity_of.epoch => {
                 Attached::Ahead(*last)
             }
             (Some(_), _) => Attached::Recorded,
@@ -63,24 +63,24 @@ impl Attachments {
     }
 
     /// Whether exactly this attachment is already recorded.
-    pub fn knows(&self, visitor: Identity) -> bool {
-        self.last.get(&visitor.coordinator) == Some(&attachment_of(visitor))
+    pub fn knows(&self, identity_of: Identity) -> bool {
+        self.last.get(&identity_of.coordinator) == Some(&attachment_of(identity_of))
     }
 
     /// Applies an attach. It is checked again, because two attaches may have been in flight.
-    pub fn attach(&mut self, overlay: &mut Overlay<'_>, visitor: Identity, approach: Approach) -> Attached {
-        let checked = self.check(visitor, approach);
+    pub fn attach(&mut self, overlay: &mut Overlay<'_>, identity_of: Identity, approach: Approach) -> Attached {
+        let checked = self.check(identity_of, approach);
         if checked == Attached::Recorded {
-            let attachment = attachment_of(visitor);
-            overlay.put(Family::State, key_of(visitor.coordinator), encode_attachment(&attachment));
-            self.last.insert(visitor.coordinator, attachment);
+            let attachment = attachment_of(identity_of);
+            overlay.put(Family::State, key_of(identity_of.coordinator), encode_attachment(&attachment));
+            self.last.insert(identity_of.coordinator, attachment);
         }
         checked
     }
 }
 
-fn attachment_of(visitor: Identity) -> Attachment {
-    Attachment { incarnation: visitor.incarnation, epoch: visitor.epoch }
+fn attachment_of(identity_of: Identity) -> Attachment {
+    Attachment { incarnation: identity_of.incarnation, epoch: identity_of.epoch }
 }
 
 fn key_of(coordinator: CoordinatorId) -> Bytes {
@@ -100,7 +100,7 @@ mod tests {
 
     use super::*;
 
-    fn visitor(coordinator: u128, incarnation: u64, epoch: u64) -> Identity {
+    fn identity_of(coordinator: u128, incarnation: u64, epoch: u64) -> Identity {
         let coordinator = CoordinatorId(Uuid::from_u128(coordinator));
         Identity { coordinator, incarnation: Incarnation(incarnation), epoch }
     }
@@ -116,18 +116,18 @@ mod tests {
         use Approach::{Adopt, Again, First};
         let ahead = Attached::Ahead(Attachment { incarnation: Incarnation(7), epoch: 5 });
         let table = [
-            (visitor(1, 7, 5), Again, Attached::Recorded),
-            (visitor(1, 7, 6), Again, Attached::Recorded),
-            (visitor(1, 7, 4), Again, ahead),
-            (visitor(1, 7, 4), First, ahead),
-            (visitor(1, 8, 6), Again, ahead),
-            (visitor(1, 8, 1), Adopt, Attached::Recorded),
-            (visitor(9, 7, 5), Again, Attached::Unknown),
-            (visitor(9, 7, 5), First, Attached::Recorded),
-            (visitor(9, 7, 5), Adopt, Attached::Recorded),
+            (identity_of(1, 7, 5), Again, Attached::Recorded),
+            (identity_of(1, 7, 6), Again, Attached::Recorded),
+            (identity_of(1, 7, 4), Again, ahead),
+            (identity_of(1, 7, 4), First, ahead),
+            (identity_of(1, 8, 6), Again, ahead),
+            (identity_of(1, 8, 1), Adopt, Attached::Recorded),
+            (identity_of(9, 7, 5), Again, Attached::Unknown),
+            (identity_of(9, 7, 5), First, Attached::Recorded),
+            (identity_of(9, 7, 5), Adopt, Attached::Recorded),
         ];
-        for (visitor, approach, expected) in table {
-            assert_eq!(attachments(1).check(visitor, approach), expected, "{visitor:?} {approach:?}");
+        for (identity_of, approach, expected) in table {
+            assert_eq!(attachments(1).check(identity_of, approach), expected, "{identity_of:?} {approach:?}");
         }
     }
 
@@ -146,9 +146,9 @@ mod tests {
     #[test]
     fn one_more_coordinator_than_is_remembered_is_refused() {
         let full = attachments(ATTACHMENTS_MAX);
-        let stranger = visitor(u128::MAX, 1, 1);
-        assert_eq!(full.check(stranger, Approach::First), Attached::TooMany);
-        assert_eq!(full.check(stranger, Approach::Adopt), Attached::TooMany);
-        assert_eq!(full.check(visitor(1, 7, 6), Approach::Again), Attached::Recorded);
+        let newcomer = identity_of(u128::MAX, 1, 1);
+        assert_eq!(full.check(newcomer, Approach::First), Attached::TooMany);
+        assert_eq!(full.check(newcomer, Approach::Adopt), Attached::TooMany);
+        assert_eq!(full.check(identity_of(1, 7, 6), Approach::Again), Attached::Recorded);
     }
 }

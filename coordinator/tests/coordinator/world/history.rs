@@ -14,7 +14,7 @@ const WEIGHTS: [(Choice, u16); 16] = [
     (Choice::Tick, 7),
     (Choice::Barrier, 6),
     (Choice::Vanish, 2),
-    (Choice::Stranger, 4),
+    (Choice::Interfere, 4),
     (Choice::LateDeed, 4),
     (Choice::LoseAnswer, 2),
     (Choice::LoseCall, 2),
@@ -34,7 +34,7 @@ enum Choice {
     Tick,
     Barrier,
     Vanish,
-    Stranger,
+    Interfere,
     LateDeed,
     LoseAnswer,
     LoseCall,
@@ -100,7 +100,7 @@ impl World {
             Choice::Barrier => self.pass_barrier(),
             Choice::Tick => self.pass_time([1, 40, 400, 400, 400, 2_000, 2_000, 6_000, 35_000][which % 9]),
             Choice::Vanish => self.vanish(which % self.clients.len()),
-            Choice::Stranger => self.interfere(which),
+            Choice::Interfere => self.interfere(which),
             Choice::LateDeed => self.run_late_statement(which),
             Choice::UpOrDown => {
                 let database = self.databases.values_mut().nth(which % 3).unwrap();

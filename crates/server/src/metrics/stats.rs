@@ -80,8 +80,8 @@ impl ServerStats {
         let free = free_bytes(log).ok();
         let taken = |name, what, directory: &Path| {
             let gauge = Gauge::new(name, what, allocated(directory).ok()?);
-            let room = free.map(|free| gauge.value + free.saturating_sub(self.reserve));
-            Some(Gauge { limit: room, ..gauge })
+            let available_bytes = free.map(|free| gauge.value + free.saturating_sub(self.reserve));
+            Some(Gauge { limit: available_bytes, ..gauge })
         };
         let log = taken("log_disk_bytes", "Size of the log, including preallocation", log);
         let store = taken("store_disk_bytes", "The store on disk", store);

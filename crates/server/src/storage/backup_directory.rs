@@ -18,9 +18,9 @@ pub enum Unfit {
     NotEmpty { path: PathBuf },
     #[error(
         "the backup needs {} MiB, but only {} MiB are free in {}; choose a directory on another disk",
-        .needed.div_ceil(1 << 20), .room >> 20, .path.display()
+        .needed.div_ceil(1 << 20), .available_bytes >> 20, .path.display()
     )]
-    NoSpace { path: PathBuf, needed: u64, room: u64 },
+    NoSpace { path: PathBuf, needed: u64, available_bytes: u64 },
     #[error(transparent)]
     Directory(#[from] DirectoryError),
     #[error("{}: {cause}", .path.display())]
@@ -89,9 +89,9 @@ impl BackupDirectory {
         let device = |path: &Path| fs::metadata(path).map(|metadata| metadata.dev());
         let is_same_disk = device(store).map_err(failed)? == device(&self.path).map_err(failed)?;
         let free = free_bytes(&self.path).map_err(failed)?;
-        let room = if is_same_disk { free.saturating_sub(reserve) } else { free };
-        if needed > room {
-            return Err(Unfit::NoSpace { path: self.path.clone(), needed, room });
+        let available_bytes = if is_same_disk { free.saturating_sub(reserve) } else { free };
+        if needed > available_bytes {
+            return Err(Unfit::NoSpace { path: self.path.clone(), needed, available_bytes });
         }
         Ok(())
     }

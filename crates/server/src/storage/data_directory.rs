@@ -62,8 +62,8 @@ impl DataDirectory {
                 write_identity(path, role, Uuid::now_v7(), marks)?
             }
         };
-        for room in ["log", "store"] {
-            make_private(&path.join(room))?;
+        for subdirectory in ["log", "store"] {
+            make_private(&path.join(subdirectory))?;
         }
         Ok(DataDirectory { path: path.to_owned(), identity, _lock: lock })
     }

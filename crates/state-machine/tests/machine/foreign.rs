@@ -12,12 +12,12 @@ use uuid::Uuid;
 
 use crate::world::{World, queue, resource};
 
-fn visitor(coordinator: u128, incarnation: u64, epoch: u64) -> Identity {
+fn identity_of(coordinator: u128, incarnation: u64, epoch: u64) -> Identity {
     Identity { coordinator: CoordinatorId(Uuid::from_u128(coordinator)), incarnation: Incarnation(incarnation), epoch }
 }
 
-fn attach(world: &mut World, visitor: Identity, approach: Approach) -> Result<Response, Refusal> {
-    world.get(Request::Attach { coordinator_identity: visitor, approach })
+fn attach(world: &mut World, identity_of: Identity, approach: Approach) -> Result<Response, Refusal> {
+    world.get(Request::Attach { coordinator_identity: identity_of, approach })
 }
 
 fn branch(coordinator: u128, sequence: u64) -> Xid {
@@ -49,7 +49,7 @@ fn recover(world: &mut World, coordinator: u128, after: Option<&Xid>, limit: usi
 fn p3_an_attachment_is_durable_before_the_response() {
     let mut world = World::new();
     let request =
-        world.send_request(Request::Attach { coordinator_identity: visitor(3, 1, 4), approach: Approach::First });
+        world.send_request(Request::Attach { coordinator_identity: identity_of(3, 1, 4), approach: Approach::First });
     assert_eq!(world.response(request), None, "it is only proposed");
     world.settle();
     assert_eq!(world.response(request), Some(Ok(Response::Attached(Attached::Recorded))));
@@ -57,12 +57,12 @@ fn p3_an_attachment_is_durable_before_the_response() {
         world = world.crash(kept);
         let ahead = Attached::Ahead(Attachment { incarnation: Incarnation(1), epoch: 4 });
         let table = [
-            (visitor(3, 1, 3), Approach::Again, ahead),
-            (visitor(3, 2, 9), Approach::Again, ahead),
-            (visitor(4, 1, 1), Approach::Again, Attached::Unknown),
+            (identity_of(3, 1, 3), Approach::Again, ahead),
+            (identity_of(3, 2, 9), Approach::Again, ahead),
+            (identity_of(4, 1, 1), Approach::Again, Attached::Unknown),
         ];
-        for (visitor, approach, expected) in table {
-            assert_eq!(attach(&mut world, visitor, approach), Ok(Response::Attached(expected)), "{visitor:?}");
+        for (identity_of, approach, expected) in table {
+            assert_eq!(attach(&mut world, identity_of, approach), Ok(Response::Attached(expected)), "{identity_of:?}");
         }
     }
 }
@@ -70,13 +70,13 @@ fn p3_an_attachment_is_durable_before_the_response() {
 #[test]
 fn a_recorded_attachment_needs_no_entry() {
     let mut world = World::new();
-    attach(&mut world, visitor(3, 1, 4), Approach::First).unwrap();
+    attach(&mut world, identity_of(3, 1, 4), Approach::First).unwrap();
     let entries = world.log.len();
-    assert_eq!(attach(&mut world, visitor(3, 1, 4), Approach::Again), Ok(Response::Attached(Attached::Recorded)));
+    assert_eq!(attach(&mut world, identity_of(3, 1, 4), Approach::Again), Ok(Response::Attached(Attached::Recorded)));
     assert_eq!(world.log.len(), entries);
-    assert_eq!(attach(&mut world, visitor(3, 1, 5), Approach::Again), Ok(Response::Attached(Attached::Recorded)));
+    assert_eq!(attach(&mut world, identity_of(3, 1, 5), Approach::Again), Ok(Response::Attached(Attached::Recorded)));
     assert_eq!(world.log.len(), entries + 1);
-    let own = visitor(7, 1, 1);
+    let own = identity_of(7, 1, 1);
     assert_eq!(attach(&mut world, own, Approach::First), Err(Refusal::OwnCoordinator));
 }
 
@@ -84,12 +84,12 @@ fn a_recorded_attachment_needs_no_entry() {
 fn an_attach_in_flight_gets_a_response_when_the_leadership_ends() {
     let mut world = World::new();
     let request =
-        world.send_request(Request::Attach { coordinator_identity: visitor(3, 1, 4), approach: Approach::First });
+        world.send_request(Request::Attach { coordinator_identity: identity_of(3, 1, 4), approach: Approach::First });
     world.lead();
     assert_eq!(world.response(request), Some(Err(Refusal::NotLeader)));
     world.settle();
     assert_eq!(
-        attach(&mut world, visitor(3, 1, 4), Approach::Again),
+        attach(&mut world, identity_of(3, 1, 4), Approach::Again),
         Ok(Response::Attached(Attached::Unknown)),
         "what an older epoch proposed has no effect (P2)"
     );
