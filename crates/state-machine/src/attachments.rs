@@ -44,10 +44,10 @@ impl Attachments {
 
     /// Returns the result that an attach would have now. Incarnations are random and unordered, so any other
     /// incarnation counts as ahead.
-    pub fn check(&self, identity_of: Identity, approach: Approach) -> Attached {
-        match (self.last.get(&identity_of.coordinator), approach) {
+    pub fn check(&self, identity: Identity, approach: Approach) -> Attached {
+        match (self.last.get(&identity.coordinator), approach) {
             (Some(_), Approach::Adopt) => Attached::Recorded,
-            (Some(last), _) if last.incarnation != identity_of.incarnation || last.epoch > identity_of.epoch => {
+            (Some(last), _) if last.incarnation != identity.incarnation || last.epoch > identity.epoch => {
                 Attached::Ahead(*last)
             }
             (Some(_), _) => Attached::Recorded,
@@ -63,24 +63,24 @@ impl Attachments {
     }
 
     /// Whether exactly this attachment is already recorded.
-    pub fn knows(&self, identity_of: Identity) -> bool {
-        self.last.get(&identity_of.coordinator) == Some(&attachment_of(identity_of))
+    pub fn knows(&self, identity: Identity) -> bool {
+        self.last.get(&identity.coordinator) == Some(&attachment_of(identity))
     }
 
     /// Applies an attach. It is checked again, because two attaches may have been in flight.
-    pub fn attach(&mut self, overlay: &mut Overlay<'_>, identity_of: Identity, approach: Approach) -> Attached {
-        let checked = self.check(identity_of, approach);
+    pub fn attach(&mut self, overlay: &mut Overlay<'_>, identity: Identity, approach: Approach) -> Attached {
+        let checked = self.check(identity, approach);
         if checked == Attached::Recorded {
-            let attachment = attachment_of(identity_of);
-            overlay.put(Family::State, key_of(identity_of.coordinator), encode_attachment(&attachment));
-            self.last.insert(identity_of.coordinator, attachment);
+            let attachment = attachment_of(identity);
+            overlay.put(Family::State, key_of(identity.coordinator), encode_attachment(&attachment));
+            self.last.insert(identity.coordinator, attachment);
         }
         checked
     }
 }
 
-fn attachment_of(identity_of: Identity) -> Attachment {
-    Attachment { incarnation: identity_of.incarnation, epoch: identity_of.epoch }
+fn attachment_of(identity: Identity) -> Attachment {
+    Attachment { incarnation: identity.incarnation, epoch: identity.epoch }
 }
 
 fn key_of(coordinator: CoordinatorId) -> Bytes {
@@ -126,8 +126,8 @@ mod tests {
             (identity_of(9, 7, 5), First, Attached::Recorded),
             (identity_of(9, 7, 5), Adopt, Attached::Recorded),
         ];
-        for (identity_of, approach, expected) in table {
-            assert_eq!(attachments(1).check(identity_of, approach), expected, "{identity_of:?} {approach:?}");
+        for (identity, approach, expected) in table {
+            assert_eq!(attachments(1).check(identity, approach), expected, "{identity:?} {approach:?}");
         }
     }
 

@@ -16,8 +16,8 @@ fn identity_of(coordinator: u128, incarnation: u64, epoch: u64) -> Identity {
     Identity { coordinator: CoordinatorId(Uuid::from_u128(coordinator)), incarnation: Incarnation(incarnation), epoch }
 }
 
-fn attach(world: &mut World, identity_of: Identity, approach: Approach) -> Result<Response, Refusal> {
-    world.get(Request::Attach { coordinator_identity: identity_of, approach })
+fn attach(world: &mut World, identity: Identity, approach: Approach) -> Result<Response, Refusal> {
+    world.get(Request::Attach { coordinator_identity: identity, approach })
 }
 
 fn branch(coordinator: u128, sequence: u64) -> Xid {
@@ -61,8 +61,8 @@ fn p3_an_attachment_is_durable_before_the_response() {
             (identity_of(3, 2, 9), Approach::Again, ahead),
             (identity_of(4, 1, 1), Approach::Again, Attached::Unknown),
         ];
-        for (identity_of, approach, expected) in table {
-            assert_eq!(attach(&mut world, identity_of, approach), Ok(Response::Attached(expected)), "{identity_of:?}");
+        for (identity, approach, expected) in table {
+            assert_eq!(attach(&mut world, identity, approach), Ok(Response::Attached(expected)), "{identity:?}");
         }
     }
 }

@@ -63,7 +63,7 @@ fn a_foreign_transaction_manager_ends_none_of_our_branches() {
 /// The test must detect a coordinator that trusts the impostor, whose report would replace the database's result or end
 /// a running commit.
 #[test]
-#[cfg_attr(not(feature = "mutants"), ignore = "the mistakes are made in a build with --features mutants alone")]
+#[cfg_attr(not(feature = "mutants"), ignore = "needs --features mutants")]
 fn mutants_that_trust_an_impostor_are_detected() {
     use handfast_mutants::Mutant as Core;
     let sees =

@@ -139,7 +139,7 @@ fn is_caught(mutant: Mutant) -> bool {
 }
 
 #[test]
-#[cfg_attr(not(feature = "mutants"), ignore = "most are made in a build with --features mutants alone")]
+#[cfg_attr(not(feature = "mutants"), ignore = "needs --features mutants")]
 fn every_mutant_is_detected_for_the_expected_reason() {
     let missed: Vec<Mutant> =
         Mutant::every().filter(|mutant| !OF_OTHERS.contains(&mutant.name()) && !is_caught(*mutant)).collect();
