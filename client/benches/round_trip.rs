@@ -80,7 +80,7 @@ fn serve(what: &str) {
     serve_sessions(&listener);
 }
 
-/// Serves one session after another. Messages that come during a forced write share the next one and are answered together.
+/// Serves one session after another. Messages that come during an fsync share the next one and are answered together.
 fn serve_sessions(listener: &TcpListener) {
     const UPGRADED: &[u8] = b"HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: handfast\r\n\r\n";
     let mut ring = Ring::create();
@@ -185,7 +185,7 @@ fn main() {
     let (tcp, tcp_address) = start("serve-tcp");
     let (session, session_address) = start("serve-session");
     let (mut ring, runtime) = (Ring::create(), runtime());
-    println!("microseconds a round, medians of {TURNS} turns; times the forced write; and a message beyond it");
+    println!("microseconds a round, medians of {TURNS} turns; times the fsync; and a message beyond it");
     for count in AT_A_TIME {
         let mut spans = [const { Vec::new() }; 3];
         for _ in 0..TURNS {
@@ -200,7 +200,7 @@ fn main() {
         });
         let beside = |span: f64| format!("{span:>5.0} {:>5.2} {:>5.1}", span / disk, (span - disk) / count as f64);
         println!(
-            "{count:>3} at a time   forced write {disk:>4.0}   over TCP {}   in a session {}",
+            "{count:>3} at a time   fsync {disk:>4.0}   over TCP {}   in a session {}",
             beside(over_tcp),
             beside(in_a_session)
         );

@@ -111,7 +111,7 @@ async fn p11_a_commit_without_go_is_no_commit_of_the_database() {
     assert_eq!(world.rows(), "");
 }
 
-/// The coordinator judges a second resource by the first, so it is told of the first one before. If it refuses the second,
+/// The coordinator validates a second resource against the first, so it learns of the first one earlier. If it refuses the second,
 /// nothing changes.
 #[tokio::test]
 async fn a_known_database_is_requested_before_a_second_one() {

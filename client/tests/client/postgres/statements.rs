@@ -144,7 +144,7 @@ async fn rows_come_back_and_are_counted() {
     let none = ledger.query_one("select 1 from orders where id = 4", &[]).await.unwrap_err();
     assert!(matches!(none, PostgresStatementError::Rows { found: 0, .. }), "{none}");
     assert_eq!(ledger.query("select id from orders", &[]).await.unwrap().len(), 1);
-    // The application judges a wrong number of rows, so the transaction goes on.
+    // The application handles a wrong number of rows, so the transaction goes on.
     let (_, end) = tokio::join!(decided(&mut world.peer, gtrid(3)), tx.commit());
     assert!(matches!(end, CommitOutcome::Committed), "{end:?}");
 }

@@ -77,7 +77,7 @@ impl Manager {
     /// Claims a staged body for a send and proposes its last part. Returns the body and its share of the staging
     /// budget.
     pub(super) fn claim_body(&mut self, cx: &mut StepContext<'_>, id: BodyId) -> (Body, usize) {
-        let staged = self.bodies.remove(id).expect("the send was judged: the body is staged");
+        let staged = self.bodies.remove(id).expect("the send was validated: the body is staged");
         self.timers.cancel(staged.until, Timer::Body(id));
         self.connections.close(staged.connection, |connection| {
             connection.bodies.remove(&id);

@@ -120,7 +120,7 @@ impl Producers {
         if is(Mutant::TakesRepeatedForNew) && at.sequence < record.next {
             return Ok(());
         }
-        assert_eq!(record.next, at.sequence, "the send was judged to be the next one");
+        assert_eq!(record.next, at.sequence, "the send was validated to be the next one");
         records::put(
             overlay,
             &Key::ProducerResult(at.producer.clone(), at.sequence),

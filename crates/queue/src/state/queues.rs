@@ -173,7 +173,7 @@ impl Queues {
     ) -> QueueId {
         let id = queue.with(part);
         if !self.by_id.contains_key(&id) {
-            let whole = &self.by_id.get(&queue).expect("a judged command names a queue that exists").record;
+            let whole = &self.by_id.get(&queue).expect("a validated command names a queue that exists").record;
             let (name, owner) = (whole.name.with(part), whole.owner.clone());
             self.parts += 1;
             self.add(overlay, now, id, name, Arc::default(), owner);
@@ -263,7 +263,7 @@ impl Queues {
     /// Panics if the queue does not exist. The caller must have validated the command.
     pub(super) fn change(&mut self, id: QueueId) -> &mut QueueEntry {
         self.changed.insert(id);
-        self.by_id.get_mut(&id).expect("a judged command names a queue that exists")
+        self.by_id.get_mut(&id).expect("a validated command names a queue that exists")
     }
 
     /// Assigns a new message the next position in its queue and priority level, and updates the counters.
@@ -282,12 +282,12 @@ impl Queues {
 
     /// Returns the queue's tally for updating. The queue must exist, as for [`Queues::change`].
     pub(super) fn tally(&mut self, id: QueueId) -> &mut Tally {
-        &mut self.by_id.get_mut(&id).expect("a judged command names a queue that exists").tally.0
+        &mut self.by_id.get_mut(&id).expect("a validated command names a queue that exists").tally.0
     }
 
     /// Counts a committed receive. Returns whether the message goes to a journal.
     pub(super) fn received_from(&mut self, id: QueueId) -> bool {
-        let entry = self.by_id.get_mut(&id).expect("a judged command names a queue that exists");
+        let entry = self.by_id.get_mut(&id).expect("a validated command names a queue that exists");
         entry.tally.0.received += 1;
         entry.record.has_journal()
     }

@@ -166,7 +166,7 @@ impl State {
         through: MessageKey,
         limit: usize,
     ) -> Result<Vec<(MessageKey, StoredMessage)>, StoreError> {
-        let entry = self.queues.get(queue).expect("the step was judged");
+        let entry = self.queues.get(queue).expect("the step was validated");
         let mut found = Vec::new();
         for priority_level in from.priority_level..=through.priority_level.min(PRIORITY_LEVELS - 1) {
             let first = if priority_level == from.priority_level { from.sequence } else { 0 };

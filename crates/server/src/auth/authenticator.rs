@@ -290,23 +290,23 @@ mod tests {
             authenticator.admit(&connection_info(listener_kind), headers).map(|principal| principal.user)
         };
         let administrator = Ok(UserId::ADMINISTRATOR);
-        let doors = [ListenerKind::Own, ListenerKind::Loopback, ListenerKind::Network];
+        let listeners = [ListenerKind::Own, ListenerKind::Loopback, ListenerKind::Network];
         let before = [administrator.clone(), administrator.clone(), Err(AuthError::NoUsers)];
-        assert_eq!(doors.map(|listener_kind| user(listener_kind, &none)), before);
-        assert_eq!(doors.map(|listener_kind| user(listener_kind, &with(&key))), before);
+        assert_eq!(listeners.map(|listener_kind| user(listener_kind, &none)), before);
+        assert_eq!(listeners.map(|listener_kind| user(listener_kind, &with(&key))), before);
         let shop = world.add("shop", &key, None);
         let nameless = Err(AuthError::MissingCredentials);
         assert_eq!(
-            doors.map(|listener_kind| user(listener_kind, &none)),
+            listeners.map(|listener_kind| user(listener_kind, &none)),
             [administrator.clone(), nameless.clone(), nameless]
         );
-        assert_eq!(doors.map(|listener_kind| user(listener_kind, &with(&key))), [Ok(shop), Ok(shop), Ok(shop)]);
+        assert_eq!(listeners.map(|listener_kind| user(listener_kind, &with(&key))), [Ok(shop), Ok(shop), Ok(shop)]);
         let wrong = || Err(AuthError::WrongKey);
-        assert_eq!(doors.map(|listener_kind| user(listener_kind, &with("guest"))), [wrong(), wrong(), wrong()]);
+        assert_eq!(listeners.map(|listener_kind| user(listener_kind, &with("guest"))), [wrong(), wrong(), wrong()]);
         // Removing the last key does not disable authentication.
         world.apply(Command::RemoveKey { key: KeyHash(sha256(key.as_bytes())) });
         let nameless = || Err(AuthError::MissingCredentials);
-        assert_eq!(doors.map(|listener_kind| user(listener_kind, &none)), [administrator, nameless(), nameless()]);
+        assert_eq!(listeners.map(|listener_kind| user(listener_kind, &none)), [administrator, nameless(), nameless()]);
     }
 
     #[test]

@@ -128,9 +128,9 @@ mod tests {
     fn s3_s20_only_its_own_user_and_root_are_administrators_without_a_key() {
         let own = Guests::Own { port: ListenerKind::Network };
         let seen = [(1000, 1000), (1000, ROOT), (1000, 1001), (ROOT, ROOT), (ROOT, 1001)];
-        let doors = seen.map(|(server, client)| own.listener_kind(server, client));
+        let listeners = seen.map(|(server, client)| own.listener_kind(server, client));
         assert_eq!(
-            doors,
+            listeners,
             [
                 Some(ListenerKind::Own),
                 Some(ListenerKind::Own),

@@ -18,7 +18,7 @@ const REFUSALS: [DeadLetterReason; 3] =
 impl Leader {
     pub(super) fn view_remote(&self, context: StepContext<'_>, name: &RemoteName) -> Result<RemoteView, StoreError> {
         let state = &context.state.queue;
-        let mut line = self.forwarder.view(name).expect("the courier has every remote");
+        let mut line = self.forwarder.view(name).expect("the forwarder has every remote");
         let (mut queues, mut delivered, mut refused) = (Vec::new(), 0, 0);
         for id in outgoing_of(context, name) {
             let (Some(record), Some(outgoing)) = (state.queue(id), state.outgoing(id)) else { continue };

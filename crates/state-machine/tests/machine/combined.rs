@@ -49,7 +49,7 @@ fn two_requests_and_one_entry_move_a_message() {
     assert_eq!(body, "one");
     let committed = Ok(Response::Coordinator(coordinator::Response::Outcome(KnownOutcome::Committed)));
     assert_eq!(world.get(send_commit(id, "shipments")), committed);
-    assert_eq!(world.log.len(), before + 1, "one forced write");
+    assert_eq!(world.log.len(), before + 1, "one fsync");
     assert_eq!((world.count("orders"), world.count("shipments")), (0, 1));
     // The response may have been lost. A retried request sends nothing again.
     assert_eq!(world.get(send_commit(id, "shipments")), committed);

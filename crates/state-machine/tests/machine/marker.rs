@@ -27,7 +27,7 @@ fn delegated() -> (World, GlobalId) {
     world.send(Some(id), "shipments", "one");
     let before = world.log.len();
     assert_eq!(world.coordinator(Request::Commit { id, votes: Votes::default() }), Ok(Response::Go));
-    assert_eq!(world.log.len(), before + 1, "prepare and delegation are one forced write");
+    assert_eq!(world.log.len(), before + 1, "prepare and delegation are one fsync");
     (world, id)
 }
 

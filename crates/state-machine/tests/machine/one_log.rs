@@ -31,7 +31,7 @@ fn a_local_transaction_is_one_entry() {
     world.send(Some(id), "shipments", "one");
     assert_eq!(world.count("shipments"), 0, "invisible before commit");
     assert_eq!(world.coordinator(commit(id, &[])), Ok(committed()));
-    assert_eq!(world.log.len(), before + 1, "one forced write");
+    assert_eq!(world.log.len(), before + 1, "one fsync");
     assert_eq!((world.count("orders"), world.count("shipments")), (0, 1));
     world.check();
 }

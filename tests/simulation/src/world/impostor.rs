@@ -46,6 +46,6 @@ impl World {
         let Some(process) = self.server(server).process.as_mut() else { return };
         let result = process.request(now, IMPOSTOR, req, Waiter::Operator);
         self.probes[Probe::ImpostorRequests] += 1;
-        self.settle(server, result).expect("nothing fails when a stranger speaks");
+        self.settle(server, result).expect("nothing fails when an impostor sends a request");
     }
 }

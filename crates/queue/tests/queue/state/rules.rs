@@ -270,7 +270,11 @@ fn q10_a_dead_letter_always_has_a_queue() {
     assert_eq!(world.ordinals(bad), [1, 2]);
     world.now = Timestamp(99_999);
     let letters = world.keys(bad);
-    assert_eq!(world.apply(Command::Expire { messages: letters.clone() }), Ok(Done::Removed(vec![])), "it died before");
+    assert_eq!(
+        world.apply(Command::Expire { messages: letters.clone() }),
+        Ok(Done::Removed(vec![])),
+        "it was already dead-lettered"
+    );
 
     // The message is dead-lettered again, and keeps its original reason.
     reject(&mut world, letters[0]);
