@@ -137,6 +137,8 @@ impl MariadbServer {
             "--character-set-server=utf8mb4",
         ]);
         command.arg(format!("--datadir={}", at("data"))).arg(format!("--socket={}", at("socket")));
+        // A starting server deletes the temporary tables in its tmpdir, including those of other servers.
+        command.arg(format!("--tmpdir={}", self.dir.path().display()));
         command.arg(format!("--pid-file={}", at("pid"))).arg(format!("--init-file={}", at("init.sql")));
         command.arg(format!("--port={}", self.port)).args(BINARIES.server_args).args(&self.settings);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
