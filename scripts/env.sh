@@ -9,7 +9,7 @@ HANDFAST_CACHE=${HANDFAST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/handfast}
 CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$HANDFAST_CACHE/target}
 export HANDFAST_CACHE CARGO_TARGET_DIR
 
-if ! handfast_variables=$(scripts/rocksdb.sh "${handfast_rocksdb:-optimised}"); then
+if ! handfast_variables=$(scripts/rocksdb.sh); then
     return 1
 fi
 eval "$handfast_variables"

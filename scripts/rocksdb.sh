@@ -1,8 +1,7 @@
 #!/bin/sh
 # Builds RocksDB's static library once per host, outside the checkout, and prints the variables that make cargo link it:
 #
-#     eval "$(scripts/rocksdb.sh)"        # optimised: about four minutes on two cores
-#     eval "$(scripts/rocksdb.sh quick)"  # for ./demo: unoptimised, unless the optimised library exists already
+#     eval "$(scripts/rocksdb.sh)"  # about four minutes on two cores
 #
 # The sources and settings are those of the librocksdb-sys version in Cargo.lock. This is a unity build, which RocksDB tests
 # too ("make unity_test"): each unit includes about twenty sources, so the compiler parses the headers 17 times, not 342.
@@ -36,10 +35,6 @@ version() {
 rocksdb=librocksdb-sys-$(version librocksdb-sys)
 lz4=lz4-sys-$(version lz4-sys)
 built=$cache/rocksdb/$rocksdb-$(printf '%s' "$settings" | cksum | cut -d ' ' -f 1)
-if [ "${1:-}" = quick ] && [ ! -f "$built/librocksdb.a" ]; then
-    settings="$settings -O0"
-    built=$built-quick
-fi
 
 # build DIRECTORY: leaves librocksdb.a there.
 build() {
