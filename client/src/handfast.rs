@@ -12,6 +12,7 @@ use crate::message::{Message, Received};
 use crate::outcome::{CommitOutcome, InDoubt, KnownOutcome};
 use crate::pool::Pool;
 use crate::producer::{Producer, ProducerError};
+use crate::receive_options::ReceiveOptions;
 use crate::send::{self, Envelope, Outgoing, SendError};
 use crate::sender::Sender;
 use crate::session::{EntryKey, InProcess, Session};
@@ -75,6 +76,16 @@ impl Handfast {
         wait: Duration,
     ) -> Result<Option<(Transaction, Received)>, RequestError> {
         Transaction::begin_receive(self.session.clone(), Arc::clone(&self.pool), queue, wait).await
+    }
+
+    /// Like [`Self::begin_receive`], for several messages or for one key. A transaction is begun only with at least one
+    /// message.
+    pub async fn begin_receive_with(
+        &self,
+        queue: &str,
+        options: ReceiveOptions,
+    ) -> Result<Option<(Transaction, Vec<Received>)>, RequestError> {
+        Transaction::begin_receive_with(self.session.clone(), Arc::clone(&self.pool), queue, options).await
     }
 
     /// Sends one message in its own transaction. The message is durable when this returns.

@@ -65,6 +65,7 @@ mod producer;
 mod queue_work;
 mod queues;
 mod receive;
+mod receive_options;
 mod remotes;
 mod send;
 mod send_options;
@@ -92,6 +93,7 @@ pub use position::{QueuePosition, QueuePositionError};
 pub use producer::{Producer, ProducerError};
 pub use queues::QueuesBranch;
 pub use receive::ReceiveError;
+pub use receive_options::ReceiveOptions;
 pub use remotes::{QueuePurge, RemoteChange, RemoteQueueView, RemoteView};
 pub use send::{SendError, Sent};
 pub use send_options::{SendOptions, WhenFull};
@@ -100,8 +102,8 @@ pub use session::{InProcess, ServerFrames};
 pub use transaction::Transaction;
 pub use users::{MadeKey, NewKey, RightsView, UserKeyView, UserView};
 pub use view::{
-    BackupView, BranchView, DeadLetterGroup, DeadLetterGroups, Finding, GaugeView, PeekedMessage, QueueView,
-    ResourceView, ServerView, TransactionView,
+    BackupView, BranchView, DeadLetterGroup, DeadLetterGroups, Finding, GaugeView, KeyPage, KeyState, KeyView,
+    PeekedMessage, QueueView, ResourceView, ServerView, TransactionView,
 };
 
 // Re-exports of the types in this crate's API, so that applications always get the matching versions.
@@ -113,7 +115,7 @@ pub use handfast_db_postgres::{PostgresBranch, PostgresStatementError, blame_of}
 pub use handfast_db_sqlite::{SqliteBranch, SqliteRow, SqliteStatementError, blame_of_sqlite};
 pub use handfast_protocol::{
     Blame, Closed, CoordinatorId, DeadLetter, DeadLetterReason, GlobalId, Heuristic, Incarnation, MessageId,
-    MessageInvalid, Outcome, Priority, ProducerName, ProducerNameError, ProducerSequence, Properties, QueueName,
+    MessageInvalid, Order, Outcome, Priority, ProducerName, ProducerNameError, ProducerSequence, Properties, QueueName,
     QueueNameError, Resource, ResourceKind, ResourceName, ResourceNameError, RetryDelays, Rights, RightsOn,
     SettingInvalid, Settings, SettingsInForce, Timestamp, UnknownRight, Xid, settings,
 };

@@ -104,6 +104,8 @@ pub struct Received {
     pub message: handfast_protocol::Message,
     /// Set only for a message read from a journal.
     pub journaled: Option<Journaled>,
+    /// The key that the sender gave with [`SendOptions::key`](crate::SendOptions::key).
+    pub order_key: Option<String>,
 }
 
 /// When and by which transaction a journaled message was originally received.

@@ -9,7 +9,7 @@ use handfast_wire::v1;
 use crate::error::RequestError;
 use crate::limits::{PRODUCER_PAUSE_MAX, PRODUCER_PAUSE_MIN};
 use crate::message::Message;
-use crate::send::{self, Envelope, Outgoing, Schedule, SendError, Sent};
+use crate::send::{self, Envelope, Outgoing, SendError, Sent};
 use crate::send_options::SendOptions;
 use crate::session::{Ask, Session, expect_response};
 
@@ -95,7 +95,7 @@ impl Producer {
         queue: &str,
         messages: Vec<Message>,
     ) -> Result<Sent, SendError> {
-        self.send_at(sequence, mark, queue, messages, &Schedule::Now).await
+        self.send_at(sequence, mark, queue, messages, &SendOptions::new()).await
     }
 
     async fn send_at(
@@ -104,14 +104,14 @@ impl Producer {
         mark: u64,
         queue: &str,
         messages: Vec<Message>,
-        deliver: &Schedule,
+        options: &SendOptions,
     ) -> Result<Sent, SendError> {
         let mut pause = PRODUCER_PAUSE_MIN;
         loop {
             let producer = ProducerSequence { producer: self.name.clone(), epoch: self.epoch, sequence, mark };
             let envelope = Envelope { producer: Some(producer), ..Envelope::default() };
             let copies = messages.iter().map(|message| (queue, message.clone()));
-            match send::send(&self.session, envelope, Outgoing::of(copies)?.deliver(deliver)).await {
+            match send::send(&self.session, envelope, options.apply(Outgoing::of(copies)?)?).await {
                 Err(SendError::Request(error)) if error.is_indefinite() => {
                     tracing::debug!(producer = %self.name, sequence, %error, "tried again");
                 }
@@ -131,8 +131,8 @@ impl Producer {
         messages: Vec<Message>,
         options: SendOptions,
     ) -> Result<Sent, SendError> {
-        let deliver = options.without_id("a producer", &self.session).await?;
-        let send = || self.send_at(sequence, mark, queue, messages.clone(), deliver);
+        options.without_id("a producer", &self.session).await?;
+        let send = || self.send_at(sequence, mark, queue, messages.clone(), &options);
         options.send(&self.session, queue, &messages, send).await
     }
 }

@@ -14,6 +14,7 @@ use crate::limits::WAITS_END_AHEAD;
 use crate::message::Received;
 use crate::position::QueuePosition;
 use crate::receive::{self, ReceiveError};
+use crate::receive_options::{ReceiveOptions, with_bodies};
 use crate::send::{self, Envelope, Outgoing, SendError, Sent};
 use crate::send_options::OLDER_THAN_TIMES;
 use crate::session::{Ask, Session, expect_response};
@@ -79,6 +80,21 @@ impl QueueWork {
         let received = result?;
         self.received = self.received.or(received.as_ref().map(|received| received.id));
         Ok(received)
+    }
+
+    pub async fn receive_with(&mut self, queue: &str, options: ReceiveOptions) -> Result<Vec<Received>, ReceiveError> {
+        options.validate(false)?;
+        self.enter("a receive").map_err(ReceiveError::RollbackOnly)?;
+        let wait = options.wait.min(self.time_left());
+        let result = match options.wait(wait).request(&self.session, Some(self.transaction.clone()), queue).await {
+            Ok(batch) => with_bodies(&self.session, batch.messages).await,
+            Err(error) => Err(error),
+        };
+        self.leave();
+        // The server may have locked messages that nobody has seen. A commit would remove them.
+        let messages = result.inspect_err(|error| self.fail(RollbackCause::Server { reason: error.to_string() }))?;
+        self.received = self.received.or(messages.first().map(|first| first.id));
+        Ok(messages)
     }
 
     pub async fn receive_at(&mut self, queue: &str, place: QueuePosition) -> Result<Received, ReceiveError> {

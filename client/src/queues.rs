@@ -18,6 +18,7 @@ use crate::pool::Pool;
 use crate::position::QueuePosition;
 use crate::queue_work::QueueWork;
 use crate::receive::{ReceiveError, millis};
+use crate::receive_options::ReceiveOptions;
 use crate::send::{self, Outgoing, SendError};
 use crate::send_options::SendOptions;
 use crate::session::{Ask, EntryKey, Session, expect_response};
@@ -77,6 +78,21 @@ impl QueuesBranch {
     /// ends.
     pub async fn receive_within(&mut self, queue: &str, wait: Duration) -> Result<Option<Received>, ReceiveError> {
         self.work.receive_within(queue, wait).await
+    }
+
+    /// See [`Transaction::receive_many`](crate::Transaction::receive_many).
+    pub async fn receive_many(
+        &mut self,
+        queue: &str,
+        max: usize,
+        wait: Duration,
+    ) -> Result<Vec<Received>, ReceiveError> {
+        self.receive_with(queue, ReceiveOptions::new().max(max).wait(wait)).await
+    }
+
+    /// Like [`Self::receive_many`], with options.
+    pub async fn receive_with(&mut self, queue: &str, options: ReceiveOptions) -> Result<Vec<Received>, ReceiveError> {
+        self.work.receive_with(queue, options).await
     }
 
     /// Sends a message to `queue` and returns its id. The message becomes visible when the transaction commits.

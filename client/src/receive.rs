@@ -47,7 +47,7 @@ pub async fn receive(
     let ask =
         v1::Receive { transaction: Some(transaction), queue: queue.to_owned(), wait_ms: millis(wait), begin: None };
     match ask_for(session, ask).await? {
-        Some(wire) => whole(session, wire).await.map(Some),
+        Some(wire) => whole(session, *wire).await.map(Some),
         None => Ok(None),
     }
 }
@@ -62,7 +62,7 @@ pub async fn receive_at(
     let ask = v1::ReceiveAt { transaction: Some(transaction), queue: queue.to_owned(), place: Some(place.0) };
     let older = "this server is too old to receive by position; upgrade the server";
     let answer = session.send_request(Ask::ReceiveAt(ask)).await.map_err(|error| or_older(error, older))?;
-    whole(session, expect_response!(session, answer, Received, "receive at")?).await
+    whole(session, *expect_response!(session, answer, Received, "receive at")?).await
 }
 
 /// Receives a message; `None` if none came. A body that the server keeps apart is still missing.
@@ -74,12 +74,12 @@ pub async fn ask_for(session: &Session, ask: v1::Receive) -> Result<Option<Box<v
 }
 
 /// The message with its body.
-pub async fn whole(session: &Session, mut wire: Box<v1::Received>) -> Result<Received, RequestError> {
+pub async fn whole(session: &Session, mut wire: v1::Received) -> Result<Received, RequestError> {
     if wire.apart_body != 0 {
         // Boxed because it is rare: a future needs room for the largest future that it may wait for.
         wire.body = Box::pin(body::read(session, wire.apart_body, wire.body_length)).await?;
     }
-    received(*wire).map_err(|malformed| session.unreadable(malformed))
+    received(wire).map_err(|malformed| session.unreadable(malformed))
 }
 
 pub fn received(mut wire: v1::Received) -> Result<Received, Malformed> {
@@ -88,7 +88,8 @@ pub fn received(mut wire: v1::Received) -> Result<Received, Malformed> {
     let transaction = std::mem::take(&mut wire.transaction);
     let journaled = wire.received_at_ms.map(|at| Journaled { received_at: Timestamp(at), transaction });
     let deliver_at = wire.deliver_at_ms.map(Timestamp);
-    Ok(Received { queue, place, deliver_at, journaled, message: wire.try_into()? })
+    let order_key = Some(std::mem::take(&mut wire.order_key)).filter(|key| !key.is_empty());
+    Ok(Received { queue, place, deliver_at, journaled, order_key, message: wire.try_into()? })
 }
 
 pub fn millis(span: Duration) -> u64 {

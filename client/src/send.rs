@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use handfast_db::RollbackCause;
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
-use handfast_protocol::{MessageId, MessageInvalid, ProducerSequence, Timestamp};
+use handfast_protocol::{MessageId, MessageInvalid, ProducerSequence, Timestamp, check_order_key};
 use handfast_wire::v1::new_message::Deliver;
 use handfast_wire::{Malformed, v1};
 
@@ -27,6 +27,8 @@ pub enum SendError {
         "the messages of one send have {bytes} bytes; at most {SEND_BYTES_MAX} are allowed. Send fewer at a time, or send them one by one in a transaction"
     )]
     TooLarge { bytes: usize },
+    #[error("the send has {messages} messages, but {keys} keys; give one key or None for each message")]
+    KeyCount { keys: usize, messages: usize },
     #[error("the transaction can only be rolled back: {0}")]
     RollbackOnly(RollbackCause),
 }
@@ -38,7 +40,7 @@ impl SendError {
             SendError::Request(error @ RequestError::Refused(_)) => error.is_retryable() && !error.may_have_happened(),
             SendError::Request(error) => error.is_retryable(),
             SendError::RollbackOnly(cause) => cause.is_retryable(),
-            SendError::Message { .. } | SendError::TooLarge { .. } => false,
+            SendError::Message { .. } | SendError::TooLarge { .. } | SendError::KeyCount { .. } => false,
         }
     }
 
@@ -92,6 +94,16 @@ pub enum Schedule {
     Each(Vec<Option<Timestamp>>),
 }
 
+/// The order keys of the messages of one send.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub enum Keys {
+    #[default]
+    None,
+    All(String),
+    /// In the order of the messages.
+    Each(Vec<Option<String>>),
+}
+
 /// Messages in the form of one request. They are converted before the first await, which keeps the futures small.
 #[derive(Debug)]
 pub struct Outgoing {
@@ -114,7 +126,8 @@ impl Outgoing {
                 v1::new_message::Content::StagedBody(0)
             };
             let properties = Some(message.properties.into());
-            let message = v1::NewMessage { queue: queue.into(), properties, content: Some(content), deliver: None };
+            let (queue, content) = (queue.into(), Some(content));
+            let message = v1::NewMessage { queue, properties, content, deliver: None, order_key: String::new() };
             bytes += message_weight(&message);
             wire.push(message);
         }
@@ -133,6 +146,28 @@ impl Outgoing {
             };
         }
         self
+    }
+
+    /// Gives the messages their keys. The caller has checked that the server knows keys.
+    pub fn keys(mut self, keys: &Keys) -> Result<Outgoing, SendError> {
+        if let Keys::Each(keys) = keys
+            && keys.len() != self.wire.len()
+        {
+            return Err(SendError::KeyCount { keys: keys.len(), messages: self.wire.len() });
+        }
+        for (index, message) in self.wire.iter_mut().enumerate() {
+            let key = match keys {
+                Keys::None => break,
+                Keys::All(key) => key,
+                Keys::Each(keys) => match &keys[index] {
+                    Some(key) => key,
+                    None => continue,
+                },
+            };
+            check_order_key(key).map_err(|cause| SendError::Message { index, cause })?;
+            message.order_key.clone_from(key);
+        }
+        Ok(self)
     }
 
     /// The messages, if no body has to be staged.

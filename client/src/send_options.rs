@@ -1,4 +1,4 @@
-//! Send options: scheduling, idempotency and backpressure. The content of a send is a [`Message`](crate::Message).
+//! Send options: keys, scheduling, idempotency and backpressure. The content of a send is a [`Message`](crate::Message).
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::message::Message;
 use crate::outcome::NotCommitted;
 use crate::queue_work::QueueWork;
 use crate::receive::millis;
-use crate::send::{self, Envelope, Outgoing, Schedule, SendError, Sent};
+use crate::send::{self, Envelope, Keys, Outgoing, Schedule, SendError, Sent};
 use crate::session::{Ask, Session, expect_response};
 
 /// Options for [`Handfast::send_with`] and related methods.
@@ -22,6 +22,7 @@ use crate::session::{Ask, Session, expect_response};
 pub struct SendOptions {
     when_full: WhenFull,
     deliver: Schedule,
+    keys: Keys,
     /// The idempotency key, or an empty string.
     once: String,
 }
@@ -42,6 +43,11 @@ pub(crate) const OLDER_THAN_TIMES: &str =
 
 /// The first protocol version with scheduling and idempotency keys. Older servers silently ignore both.
 const TIMES_SINCE: u32 = 6;
+
+pub(crate) const OLDER_THAN_KEYS: &str = "this server is too old for keys; upgrade the server";
+
+/// The first protocol version with keys and batch receives. Older servers silently ignore the key of a send.
+pub(crate) const KEYS_SINCE: u32 = 8;
 
 impl SendOptions {
     pub fn new() -> SendOptions {
@@ -72,6 +78,19 @@ impl SendOptions {
     pub fn each_at(self, times: &[Option<Timestamp>]) -> SendOptions {
         let deliver = if times.iter().any(Option::is_some) { Schedule::Each(times.to_vec()) } else { Schedule::Now };
         SendOptions { deliver, ..self }
+    }
+
+    /// Sets the key of the messages, of 1 to 128 bytes. In a queue with [`Order::Key`](crate::Order::Key), only one
+    /// transaction at a time holds messages of a key, in commit order. Other queues store the key and ignore it.
+    #[must_use]
+    pub fn key(self, key: impl Into<String>) -> SendOptions {
+        SendOptions { keys: Keys::All(key.into()), ..self }
+    }
+
+    /// Like [`Self::key`], with one entry for each message of a batch, in order.
+    #[must_use]
+    pub fn each_key(self, keys: Vec<Option<String>>) -> SendOptions {
+        SendOptions { keys: if keys.iter().any(Option::is_some) { Keys::Each(keys) } else { Keys::None }, ..self }
     }
 
     /// Makes the send idempotent, with `id` as its idempotency key.
@@ -113,7 +132,7 @@ impl Handfast {
         let send = || async {
             let copies = Outgoing::of(messages.iter().map(|message| (queue, message.clone())))?;
             let envelope = Envelope { once: options.once.clone(), ..Envelope::default() };
-            send::send(&self.session, envelope, copies.deliver(&options.deliver)).await
+            send::send(&self.session, envelope, options.apply(copies)?).await
         };
         options.send(&self.session, queue, &messages, send).await
     }
@@ -141,22 +160,29 @@ fn not_cancelled(error: &NotCommitted) -> RequestError {
 impl SendOptions {
     /// Fails if the server would ignore an option.
     pub(crate) async fn validate(&self, session: &Session) -> Result<(), RequestError> {
-        let is_plain = self.deliver == Schedule::Now && self.once.is_empty();
-        if is_plain || session.connection().await?.version >= TIMES_SINCE {
+        let (since, older) = if self.keys != Keys::None {
+            (KEYS_SINCE, OLDER_THAN_KEYS)
+        } else if self.deliver != Schedule::Now || !self.once.is_empty() {
+            (TIMES_SINCE, OLDER_THAN_TIMES)
+        } else {
+            return Ok(());
+        };
+        if session.connection().await?.version >= since {
             return Ok(());
         }
-        Err(RequestError::Refused(Refused {
-            code: RefusalCode::Invalid,
-            text: OLDER_THAN_TIMES.to_owned(),
-            expected: 0,
-        }))
+        Err(RequestError::Refused(Refused { code: RefusalCode::Invalid, text: older.to_owned(), expected: 0 }))
     }
 
-    /// Returns the schedule. Fails if an idempotency key is set, since `who` already sends exactly once.
-    pub(crate) async fn without_id(&self, who: &str, session: &Session) -> Result<&Schedule, RequestError> {
+    /// Gives the messages their delivery times and keys.
+    pub(crate) fn apply(&self, messages: Outgoing) -> Result<Outgoing, SendError> {
+        messages.deliver(&self.deliver).keys(&self.keys)
+    }
+
+    /// Like [`Self::validate`], but also fails if an idempotency key is set, since `who` already sends exactly once.
+    pub(crate) async fn without_id(&self, who: &str, session: &Session) -> Result<(), RequestError> {
         self.validate(session).await?;
         if self.once.is_empty() {
-            return Ok(&self.deliver);
+            return Ok(());
         }
         let text = format!("{who} already sends exactly once; send without an id");
         Err(RequestError::Refused(Refused { code: RefusalCode::Invalid, text, expected: 0 }))
@@ -169,11 +195,11 @@ impl SendOptions {
         queue: &str,
         messages: Vec<Message>,
     ) -> Result<Outgoing, SendError> {
-        let deliver = self.without_id("a transaction", &work.session).await?;
+        self.without_id("a transaction", &work.session).await?;
         if let WhenFull::Wait(wait) = self.when_full {
             wait_for_room(&work.session, queue, &messages, wait.min(work.patience())).await?;
         }
-        Ok(Outgoing::of(messages.into_iter().map(|message| (queue, message)))?.deliver(deliver))
+        self.apply(Outgoing::of(messages.into_iter().map(|message| (queue, message)))?)
     }
 
     /// Calls `send`, which sends the messages: once, or until there is room for them. A send that was refused has had no effect, so

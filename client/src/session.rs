@@ -232,6 +232,7 @@ impl Drop for Pending {
 fn unheard(answer: &Answer) -> Option<Ask> {
     let begun = match answer {
         Answer::Received(received) => received.begun.as_ref()?,
+        Answer::ReceivedMany(batch) => batch.begun.as_ref()?,
         Answer::Begun(begun) => begun,
         _ => return None,
     };

@@ -33,6 +33,7 @@ use crate::position::QueuePosition;
 use crate::queue_work::QueueWork;
 use crate::queues::QueuesBranch;
 use crate::receive::{self, ReceiveError, millis};
+use crate::receive_options::{ReceiveOptions, with_bodies};
 use crate::send::{self, Outgoing, SendError};
 use crate::send_options::SendOptions;
 use crate::session::{Ask, Session, expect_response};
@@ -87,9 +88,30 @@ impl Transaction {
         let begun = wire.begun.take().ok_or_else(|| session.unreadable(Malformed::Missing("begun")))?;
         // From here on a drop rolls the transaction back.
         let mut transaction = Transaction::begun(session, pool, &begun, Instant::now() + timeout)?;
-        let received = receive::whole(&transaction.own.session, wire).await?;
+        let received = receive::whole(&transaction.own.session, *wire).await?;
         transaction.own.received = Some(received.id);
         Ok(Some((transaction, received)))
+    }
+
+    /// Like [`Self::begin_receive`], for a batch.
+    pub(crate) async fn begin_receive_with(
+        session: Session,
+        pool: Arc<Pool>,
+        queue: &str,
+        options: ReceiveOptions,
+    ) -> Result<Option<(Transaction, Vec<Received>)>, RequestError> {
+        options.validate(true)?;
+        let timeout = options.timeout.unwrap_or(TRANSACTION_TIMEOUT_DEFAULT);
+        let v1::ReceivedMany { messages, begun } = options.request(&session, None, queue).await?;
+        if messages.is_empty() {
+            return Ok(None);
+        }
+        let begun = begun.ok_or_else(|| session.unreadable(Malformed::Missing("begun")))?;
+        // From here on a drop rolls the transaction back.
+        let mut transaction = Transaction::begun(session, pool, &begun, Instant::now() + timeout)?;
+        let messages = with_bodies(&transaction.own.session, messages).await?;
+        transaction.own.received = messages.first().map(|first| first.id);
+        Ok(Some((transaction, messages)))
     }
 
     fn begun(
@@ -124,6 +146,25 @@ impl Transaction {
     /// ends.
     pub async fn receive_within(&mut self, queue: &str, wait: Duration) -> Result<Option<Received>, ReceiveError> {
         self.own.receive_within(queue, wait).await
+    }
+
+    /// Receives up to `max` messages from `queue`, waiting up to `wait` for the first one. Returns no messages if none
+    /// arrives. See [`ReceiveOptions::max`] for the limits.
+    ///
+    /// A rollback blames all messages of its transaction. They are then redelivered one at a time, so a bad message costs
+    /// each of the others one attempt at most. Roll back with [`Blame::None`] to count nothing.
+    pub async fn receive_many(
+        &mut self,
+        queue: &str,
+        max: usize,
+        wait: Duration,
+    ) -> Result<Vec<Received>, ReceiveError> {
+        self.receive_with(queue, ReceiveOptions::new().max(max).wait(wait)).await
+    }
+
+    /// Like [`Self::receive_many`], with options.
+    pub async fn receive_with(&mut self, queue: &str, options: ReceiveOptions) -> Result<Vec<Received>, ReceiveError> {
+        self.own.receive_with(queue, options).await
     }
 
     /// Sends a message to `queue` and returns its id. The message becomes visible when the transaction commits.

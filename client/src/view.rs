@@ -1,12 +1,14 @@
 //! Read-only snapshots of server state, decoded from the responses to administrative requests.
 
 mod dead_letters;
+mod keys;
 mod queues;
 mod resources;
 mod server;
 mod transactions;
 
 pub use dead_letters::{DeadLetterGroup, DeadLetterGroups};
+pub use keys::{KeyPage, KeyState, KeyView};
 pub use queues::{PeekedMessage, QueueView};
 pub use resources::{Finding, ResourceView};
 pub use server::{BackupView, GaugeView, ServerView};

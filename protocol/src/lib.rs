@@ -47,7 +47,9 @@ pub use gauge::Gauge;
 pub use gtrid::{CoordinatorId, GlobalId, GlobalIdError, Incarnation};
 #[expect(deprecated, reason = "exported for compatibility")]
 pub use message::Destination;
-pub use message::{Message, MessageId, MessageIdError, MessageInvalid, Priority, Properties, SENDER_HEADER};
+pub use message::{
+    Message, MessageId, MessageIdError, MessageInvalid, Priority, Properties, SENDER_HEADER, check_order_key,
+};
 pub use outcome::{Heuristic, Outcome, PrepareVote, RollbackReason};
 pub use producer::{MARK_OF_REFUSED, ProducerName, ProducerNameError, ProducerSequence};
 pub use queue_name::{QueueName, QueueNameError, QueuePart};
@@ -56,6 +58,6 @@ pub use resource::{
     ForeignName, PreparedName, Resource, ResourceKind, ResourceName, ResourceNameError, UnknownKind, marker,
 };
 pub use rights::{Rights, RightsOn, UnknownRight};
-pub use settings::{Closed, RetryDelays, SettingInvalid, Settings, SettingsInForce};
+pub use settings::{Closed, Order, RetryDelays, SettingInvalid, Settings, SettingsInForce};
 pub use timestamp::{Timestamp, TimestampError};
 pub use xid::{Bqual, Gtrid, IdTooLong, Xid, XidInvalid};

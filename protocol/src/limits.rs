@@ -31,6 +31,16 @@ pub const EXTENSION_BYTES_MAX: usize = 32 << 10;
 /// The maximum length of a correlation id. It fits a message id, an xid part or a UUID in text form.
 pub const CORRELATION_BYTES_MAX: usize = 64;
 
+/// The maximum length of an order key. It fits an account number, a UUID or most e-mail addresses.
+pub const ORDER_KEY_BYTES_MAX: usize = 128;
+
+/// The maximum number of messages that one receive returns. Larger batches would not commit measurably faster.
+pub const RECEIVE_MESSAGES_MAX: usize = 1_000;
+
+/// The maximum total size of the messages that one receive returns, unless it returns only one. This stays below gRPC's
+/// default limit of 4 MiB.
+pub const RECEIVE_BYTES_MAX: usize = 3 << 20;
+
 /// The maximum length of a producer name. The server stores the name of every producer as a key.
 pub const PRODUCER_NAME_BYTES_MAX: usize = 128;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use uuid::Uuid;
 
-use crate::limits::{BODY_BYTES_MAX, CORRELATION_BYTES_MAX, EXTENSION_BYTES_MAX, LABEL_CHARS_MAX};
+use crate::limits::{BODY_BYTES_MAX, CORRELATION_BYTES_MAX, EXTENSION_BYTES_MAX, LABEL_CHARS_MAX, ORDER_KEY_BYTES_MAX};
 use crate::{DeadLetter, QueueName, Timestamp, text};
 
 /// A globally unique message id, made of the queue manager that accepted the message and an ordinal that is never
@@ -104,6 +104,16 @@ pub enum MessageInvalid {
     ExtensionTooLong { bytes: usize },
     #[error("the body has {bytes} bytes; at most {BODY_BYTES_MAX} are allowed")]
     BodyTooLong { bytes: usize },
+    #[error("the key has {bytes} bytes; 1 to {ORDER_KEY_BYTES_MAX} are allowed")]
+    OrderKeyLength { bytes: usize },
+}
+
+/// Validates the length of an order key.
+pub fn check_order_key(key: impl AsRef<[u8]>) -> Result<(), MessageInvalid> {
+    match key.as_ref().len() {
+        1..=ORDER_KEY_BYTES_MAX => Ok(()),
+        bytes => Err(MessageInvalid::OrderKeyLength { bytes }),
+    }
 }
 
 impl Properties {

@@ -6,8 +6,9 @@ use handfast_wire::v1;
 use super::or_older;
 use crate::error::RequestError;
 use crate::handfast::Handfast;
+use crate::send_options::OLDER_THAN_KEYS;
 use crate::session::{Ask, expect_response};
-use crate::view::QueueView;
+use crate::view::{KeyPage, KeyView, QueueView};
 
 /// The basic settings of a new queue. `None` selects the server's default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -90,6 +91,32 @@ impl Handfast {
     pub async fn queue(&self, name: &str) -> Result<QueueView, RequestError> {
         let views = self.queue_views(Ask::ShowQueue(v1::ShowQueue { name: name.to_owned() })).await?;
         self.only(views, "queues")
+    }
+
+    /// Lists up to `limit` keys of a keyed queue, in the order of their first messages. With `blocked`, keys whose first
+    /// message can be received are omitted. `after` is the [`KeyPage::next`] of the previous page.
+    pub async fn keys(
+        &self,
+        queue: &str,
+        blocked: bool,
+        after: Option<u64>,
+        limit: u32,
+    ) -> Result<KeyPage, RequestError> {
+        let mut page = KeyPage { keys: Vec::new(), next: after };
+        // The server examines a bounded number of messages for each request, so its pages can be short.
+        while page.keys.len() < limit as usize {
+            let (after, limit) = (page.next, limit - page.keys.len() as u32);
+            let request = Ask::ListKeys(v1::ListKeys { queue: queue.to_owned(), blocked, after, limit });
+            let response =
+                self.session.send_request(request).await.map_err(|error| or_older(error, OLDER_THAN_KEYS))?;
+            let found = expect_response!(self.session, response, Keys, "list keys")?;
+            page.keys.extend(found.keys.into_iter().map(KeyView::from));
+            page.next = found.next;
+            if found.next <= after {
+                break;
+            }
+        }
+        Ok(page)
     }
 
     async fn queue_views(&self, ask: Ask) -> Result<Vec<QueueView>, RequestError> {

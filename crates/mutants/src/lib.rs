@@ -143,6 +143,20 @@ mutants! {
     RefusesPreparedWhenFull = "refuses-prepared-when-full",
     /// A pipelined send is accepted although an earlier send of the same pipeline was refused (Q5).
     OvertakesRefusal = "overtakes-refusal",
+    /// An exclusive reader is served while its previous transaction is prepared but not known to have committed (P23).
+    ReadsPastUndecided = "reads-past-undecided",
+    /// A message with a counted failure is handed out together with others (Q30).
+    BatchesFailed = "batches-failed",
+    /// A message is handed out although another transaction holds an earlier message of its key (Q16).
+    PassesLockedKey = "passes-locked-key",
+    /// A failed message leaves its key until its retry (Q17).
+    PassesRetryingKey = "passes-retrying-key",
+    /// The next message of a key does not move up when the first is dead-lettered (Q18).
+    StallsKey = "stalls-key",
+    /// The order of a queue changes while the queue has messages (Q19).
+    ReordersNonEmpty = "reorders-non-empty",
+    /// The next message of a key is handed out before the databases of the previous transaction have committed (Q27).
+    ReleasesKeyEarly = "releases-key-early",
 
     // Delivery to other queue managers.
     /// A message may expire or be purged while it is in flight (P32).

@@ -21,7 +21,7 @@ pub enum Command {
     /// -> [`Done::Created`]
     CreateQueue { name: QueueName, settings: Arc<SettingsInForce>, principal: String },
     /// Changes the settings listed in `changes`. Messages that were already accepted are not validated again (Q1). ->
-    /// [`Done::Set`]
+    /// [`Done::Set`]. A change of `order` is refused unless the queue is empty (Q19).
     SetQueue { queue: QueueId, changes: Settings },
     /// Marks the queue as being deleted. [`Command::Sweep`] then removes its messages, and the last sweep removes the
     /// queue. Refused while a prepared branch or a held send uses the queue (P17). `fate` is stored with the queue, so
@@ -40,7 +40,8 @@ pub enum Command {
     },
     /// Removes messages whose time-to-be-received has expired. They are dead-lettered, or discarded if the sender
     /// requested that. Messages that no longer exist, are locked by a prepared branch or have not expired yet are
-    /// skipped. The leader never lists a message that an active branch has locked (P17). -> [`Done::Removed`]
+    /// skipped. The leader never lists a message that an active branch has locked (P17). In a keyed queue, the command
+    /// also ends the retry delays that have elapsed. -> [`Done::Removed`]
     Expire { messages: Vec<MessageKey> },
 
     /// Sends all of `sends` atomically, outside a transaction. -> [`Done::Sent`]. A retry by the same producer gets the
@@ -235,6 +236,11 @@ pub enum Refused {
     DeadLetterQueue,
     #[error("transaction {xid} is in doubt on queue {name}; resolve it first")]
     QueueInDoubt { name: QueueName, xid: Xid },
+    #[error(
+        "the order of queue {name} can change only while it is empty and no transaction is in doubt there; wait until \
+         its messages are received, or create a new queue and move them: handfast queue move {name} NEW"
+    )]
+    OrderInUse { name: QueueName },
     /// A received message is gone or locked by another branch, or a queue that was sent to is gone (P17).
     #[error("a message or queue used by the transaction no longer exists")]
     Conflict,

@@ -14,6 +14,7 @@ mod ids;
 pub mod leader;
 pub mod limits;
 mod load;
+mod order_key;
 mod record;
 pub mod remote;
 pub mod state;
@@ -24,5 +25,6 @@ pub use command::{Blame, Body, Command, Done, Moved, Once, OutgoingMessage, Refu
 pub use handfast_protocol::SettingsInForce;
 pub use ids::{BodyId, GroupId, MessageKey, QueueId, StageId};
 pub use load::{Load, Loads};
+pub use order_key::{KeyHash, QueueKey};
 pub use record::{Grouping, More, QueueRecord, Status, StoredMessage};
 pub use tally::Tally;

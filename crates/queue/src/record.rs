@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use handfast_protocol::{DeadLetter, MessageId, Properties, QueueName, SettingsInForce, Timestamp};
+use handfast_protocol::{DeadLetter, MessageId, Order, Properties, QueueName, SettingsInForce, Timestamp};
 
 use crate::command::RemovalFate;
 use crate::remote::Departure;
@@ -41,6 +41,11 @@ impl QueueRecord {
     pub(crate) fn has_journal(&self) -> bool {
         self.settings.journal.is_some() && self.id.part().is_none()
     }
+
+    /// The order in force. A part is never keyed, although it has its queue's settings during a delete.
+    pub(crate) fn order(&self) -> Order {
+        if self.id.part().is_none() { self.settings.order } else { Order::Queue }
+    }
 }
 
 /// A message's failed receives and pending purge. Most messages have no status.
@@ -73,6 +78,8 @@ pub struct More {
     /// The grouping rules of a dead letter. They are fixed when the message is dead-lettered, so an upgrade never moves
     /// it to another group.
     pub grouping: Grouping,
+    /// The key that the sender gave. It stays with the message in every queue, and orders it in a keyed one.
+    pub order_key: Option<String>,
 }
 
 /// Which parts of a dead letter's error text are ignored for grouping.

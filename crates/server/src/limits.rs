@@ -29,6 +29,10 @@ pub const SESSION_UNITS_MAX: usize = 16 << 10;
 /// waiting.
 pub const RECEIVES_OPEN_MAX: usize = 4096;
 
+/// The number of batch receives of 3 MiB that would fill a session's window, with the same bytes per unit as single
+/// receives. Beyond half of the window, batches are limited to the size of a single receive.
+pub const BATCHES_OPEN_MAX: usize = 85;
+
 /// The number of body parts that a session can read concurrently: 32 MiB in total.
 pub const BODY_PARTS_OPEN_MAX: usize = 128;
 

@@ -11,6 +11,7 @@ use handfast_forwarder::Forwarder;
 use handfast_protocol::{Caller, ConnectionId, Gauge, GlobalId, Outcome, RemoteName, RequestId, Timestamp, UserId};
 use handfast_queue as queue;
 use handfast_queue::leader::{self, Manager, Resolved, Space};
+use handfast_queue::state::Promoted;
 use handfast_store::StoreError;
 use uuid::Uuid;
 
@@ -142,7 +143,12 @@ impl Leader {
             Request::Coordinator(req) => self.handle_coordinator(context, caller, req, out),
             Request::Access(req) => self.handle_access(context, caller, req, out),
             Request::BeginReceive { timeout, queue, wait } => {
-                self.begin_receive(context, caller, timeout, queue, wait, out)
+                let receive = |xid| leader::Request::Receive { xid: Some(xid), queue, wait };
+                self.begin_receive(context, caller, timeout, receive, out)
+            }
+            Request::BeginReceiveMany { timeout, queue, wait, batch } => {
+                let receive = |xid| leader::Request::ReceiveMany { xid, queue, wait, batch };
+                self.begin_receive(context, caller, timeout, receive, out)
             }
             Request::SendCommit { id, votes, messages } => {
                 self.send_commit(context, caller, (id, votes), messages, out)
@@ -293,9 +299,14 @@ impl Leader {
         self.manager.falls_behind();
     }
 
-    pub fn caught_up(&mut self, context: StepContext<'_>, out: &mut Vec<Action>) -> Result<(), StoreError> {
+    pub fn caught_up(
+        &mut self,
+        context: StepContext<'_>,
+        promoted: Promoted,
+        out: &mut Vec<Action>,
+    ) -> Result<(), StoreError> {
         let mut actions = Vec::new();
-        self.manager.caught_up(&context.state.queue, context.store, context.now, &mut actions)?;
+        self.manager.caught_up(&context.state.queue, context.store, context.now, promoted, &mut actions)?;
         self.carry_manager(context, actions, out)?;
         self.drive(context, out)
     }

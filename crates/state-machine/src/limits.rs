@@ -5,7 +5,7 @@ use std::time::Duration;
 /// The highest feature level whose commands this binary can apply (P31). A new command, or a new meaning of an existing
 /// one, takes the next level. The cluster's level is part of the state, and no command above it is proposed. A binary
 /// with a lower level stops rather than misinterpret the data.
-pub const FEATURE_LEVEL: u16 = 8;
+pub const FEATURE_LEVEL: u16 = 9;
 
 /// The size at which a log entry is sealed; a single larger command gets an entry of its own. Writing 1 MiB takes a few
 /// milliseconds, which amortizes an fsync without noticeably delaying the next entry.
@@ -36,8 +36,9 @@ pub const MESSAGES_NAMED_MAX: usize = 10;
 /// head office with its branch offices; more would indicate forged ids.
 pub const ATTACHMENTS_MAX: usize = 10_000;
 
-/// The number of recently returned bodies that a user's session may read: one page of peeked messages.
-pub const BODIES_SHOWN_MAX: usize = 1_000;
+/// The number of recently returned bodies that a user's session may read: a page of peeked messages, or the batches
+/// that the session can have open, with at most 48 such bodies each.
+pub const BODIES_SHOWN_MAX: usize = 4_096;
 
 /// The number of branches in one page of a response to a coordinator or an operator.
 pub const FOREIGN_PAGE_MAX: usize = 1_000;

@@ -201,7 +201,7 @@ impl<S: Store> Node<S> {
             let leader = leader.as_mut().filter(|leader| leader.epoch() == epoch);
             leader.and_then(|leader| leader.commands(number))
         };
-        let batches = self.state.apply_knowing(&mut self.store, entries, &mut own)?;
+        let (batches, promoted) = self.state.apply_knowing(&mut self.store, entries, &mut own)?;
         if let Some(leader) = &mut self.leader {
             leader.falls_behind();
         }
@@ -218,7 +218,7 @@ impl<S: Store> Node<S> {
             }
         }
         if let Some(leader) = &mut self.leader {
-            leader.caught_up(StepContext { state: &self.state, store: &self.store, now }, out)?;
+            leader.caught_up(StepContext { state: &self.state, store: &self.store, now }, promoted, out)?;
         }
         Ok(())
     }

@@ -15,6 +15,7 @@ use handfast_coordinator as coordinator;
 use handfast_protocol::{CoordinatorId, GlobalId, MessageId, QueueName, Rights, Xid};
 use handfast_queue::BodyId;
 use handfast_queue::leader::{self, MoveTarget, NewMessage};
+use handfast_queue::limits::INLINE_BODY_BYTES_MAX;
 
 use crate::remotes::RemoteRequest;
 use crate::request::Request;
@@ -129,7 +130,9 @@ pub(crate) fn required_permissions(request: &Request) -> Requirements<'_> {
         Request::Queue(request) | Request::Participant(request) => queue_permissions(request),
         Request::Coordinator(request) => coordinator_permissions(request),
         Request::Access(request) => access_permissions(request),
-        Request::BeginReceive { queue: name, .. } => queue(name, Rights::RECEIVE_MESSAGE, "receive from"),
+        Request::BeginReceive { queue: name, .. } | Request::BeginReceiveMany { queue: name, .. } => {
+            queue(name, Rights::RECEIVE_MESSAGE, "receive from")
+        }
         Request::SendCommit { id, messages, .. } => {
             Requirements { permission: Permission::Send(messages), ownership: Ownership::Transaction(*id) }
         }
@@ -192,7 +195,7 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         Request::Receive { xid, queue: name, .. } => {
             Requirements { ownership: branch(xid.as_ref()), ..queue(name, Rights::RECEIVE_MESSAGE, "receive from") }
         }
-        Request::ReceiveAt { xid, queue: name, .. } => {
+        Request::ReceiveAt { xid, queue: name, .. } | Request::ReceiveMany { xid, queue: name, .. } => {
             Requirements { ownership: Ownership::Branch(xid), ..queue(name, Rights::RECEIVE_MESSAGE, "receive from") }
         }
         Request::Cancel { xid, queue, id } => {
@@ -201,9 +204,10 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         Request::PeekBack { queue: name, .. } if *name == QueueName::dead_letter() => {
             on_manager(Rights::PEEK_DEAD_LETTER, "see all dead letters")
         }
-        Request::Peek { queue: name, .. } | Request::PeekBack { queue: name, .. } => {
-            queue(name, Rights::PEEK_MESSAGE, "peek into")
-        }
+        // Keys are part of the messages' content.
+        Request::Peek { queue: name, .. }
+        | Request::PeekBack { queue: name, .. }
+        | Request::ListKeys { queue: name, .. } => queue(name, Rights::PEEK_MESSAGE, "peek into"),
         // Only the leader itself makes this request, after authorizing the delivery.
         Request::TakeIn { .. } => ANY_USER,
         Request::ListGroups => on_manager(Rights::PEEK_DEAD_LETTER, "see all dead letters"),
@@ -285,6 +289,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
     match request {
         Request::Queue(request) => match request {
             leader::Request::Receive { .. }
+            | leader::Request::ReceiveMany { .. }
             | leader::Request::ReceiveAt { .. }
             | leader::Request::Cancel { .. }
             | leader::Request::MoveReceived { .. }
@@ -306,6 +311,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
             | leader::Request::Peek { .. }
             | leader::Request::PeekBack { .. }
             | leader::Request::TakeIn { .. }
+            | leader::Request::ListKeys { .. }
             | leader::Request::ListGroups
             | leader::Request::ReturnGroup { .. }
             | leader::Request::DiscardGroup { .. }
@@ -338,7 +344,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
             | coordinator::Request::Resolve { .. }
             | coordinator::Request::Forget { .. } => false,
         },
-        Request::BeginReceive { .. } => true,
+        Request::BeginReceive { .. } | Request::BeginReceiveMany { .. } => true,
         Request::Participant(_)
         | Request::Access(_)
         | Request::SendCommit { .. }
@@ -358,10 +364,26 @@ pub enum ResponseSize {
     Small,
     /// A receive or a capacity reservation. Both can wait, and a receive returns a message with its inline body.
     Message,
+    /// A receive of many messages. It can wait too, so a session that has many open gets smaller batches instead of
+    /// backpressure; see [`shrink_batch`].
+    Batch,
     /// One part of a large body.
     BodyPart,
     /// A page of messages, or a list of queues, transactions or other objects.
     List,
+}
+
+fn batch_size(batch: &leader::Batch) -> ResponseSize {
+    if batch.max > 1 && batch.bytes_max > INLINE_BODY_BYTES_MAX { ResponseSize::Batch } else { ResponseSize::Message }
+}
+
+/// Limits the response of a batch receive to the class [`ResponseSize::Message`]. Other requests are unchanged.
+pub fn shrink_batch(request: &mut Request) {
+    if let Request::BeginReceiveMany { batch, .. } | Request::Queue(leader::Request::ReceiveMany { batch, .. }) =
+        request
+    {
+        batch.bytes_max = batch.bytes_max.min(INLINE_BODY_BYTES_MAX);
+    }
 }
 
 /// Returns the flow-control class of a request.
@@ -370,10 +392,12 @@ pub fn response_size(request: &Request) -> ResponseSize {
     match request {
         Request::Queue(request) => match request {
             leader::Request::Receive { .. } | leader::Request::ReserveCapacity { .. } => ResponseSize::Message,
+            leader::Request::ReceiveMany { batch, .. } => batch_size(batch),
             leader::Request::ReadBody { .. } => ResponseSize::BodyPart,
             leader::Request::Peek { .. }
             | leader::Request::PeekBack { .. }
             | leader::Request::ShowDeadLetter { .. }
+            | leader::Request::ListKeys { .. }
             | leader::Request::ListGroups
             | leader::Request::ListQueues
             | leader::Request::FindQueues(_)
@@ -446,6 +470,7 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | RemoteRequest::TakeBack { .. } => ResponseSize::Small,
         },
         Request::BeginReceive { .. } => ResponseSize::Message,
+        Request::BeginReceiveMany { batch, .. } => batch_size(batch),
         Request::Recover { .. } | Request::ListForeign { .. } => ResponseSize::List,
         Request::Participant(_)
         | Request::SendCommit { .. }
@@ -479,11 +504,13 @@ pub fn requires_session(request: &Request) -> bool {
             | leader::Request::Send { .. }
             | leader::Request::ShowProducer { .. }
             | leader::Request::Receive { .. }
+            | leader::Request::ReceiveMany { .. }
             | leader::Request::ReceiveAt { .. }
             | leader::Request::Cancel { .. }
             | leader::Request::Peek { .. }
             | leader::Request::PeekBack { .. }
             | leader::Request::TakeIn { .. }
+            | leader::Request::ListKeys { .. }
             | leader::Request::ListGroups
             | leader::Request::ReturnGroup { .. }
             | leader::Request::DiscardGroup { .. }
@@ -524,7 +551,7 @@ pub fn requires_session(request: &Request) -> bool {
             | RemoteRequest::Adopt { .. }
             | RemoteRequest::TakeBack { .. } => false,
         },
-        Request::BeginReceive { .. } => true,
+        Request::BeginReceive { .. } | Request::BeginReceiveMany { .. } => true,
         Request::Participant(_)
         | Request::Access(_)
         | Request::SendCommit { .. }
@@ -544,6 +571,7 @@ pub fn requires_queue_manager(request: &Request) -> bool {
         Request::Queue(_)
         | Request::Participant(_)
         | Request::BeginReceive { .. }
+        | Request::BeginReceiveMany { .. }
         | Request::SendCommit { .. }
         | Request::Attach { .. }
         | Request::Remote(_)

@@ -33,7 +33,9 @@ impl ReadableBodies {
         let Some(reader) = self.asked.remove(&request) else { return };
         match response {
             Ok(Response::Received(received)) => self.note(reader, received),
-            Ok(Response::Peeked(page)) => page.iter().for_each(|received| self.note(reader, received)),
+            Ok(Response::Peeked(page) | Response::ReceivedMany(page)) => {
+                page.iter().for_each(|received| self.note(reader, received))
+            }
             _ => {}
         }
     }

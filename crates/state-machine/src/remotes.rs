@@ -135,6 +135,7 @@ pub struct OutboundMessage {
     pub age: Duration,
     /// The remaining delay of a scheduled message.
     pub deliver_in: Option<Duration>,
+    pub order_key: Option<String>,
 }
 
 /// A response from a remote, or a change in the state of its connection.

@@ -29,6 +29,13 @@ pub enum Request {
         queue: QueueName,
         wait: Duration,
     },
+    /// Like [`Request::BeginReceive`], for a batch. -> [`Response::BegunMany`] or [`queues::Response::NoMessage`]
+    BeginReceiveMany {
+        timeout: Duration,
+        queue: QueueName,
+        wait: Duration,
+        batch: queues::Batch,
+    },
     /// Sends the last messages of a transaction and commits it in one request. If a send is refused, the commit is
     /// refused too, and the transaction stays active. -> as [`coordinator::Request::Commit`]
     SendCommit {
@@ -74,6 +81,7 @@ pub enum Response {
     Coordinator(coordinator::Response),
     Access(access::Response),
     Begun { id: GlobalId, deadline: Timestamp, received: Box<queues::Received> },
+    BegunMany { id: GlobalId, deadline: Timestamp, received: Vec<queues::Received> },
     Attached(Attached),
     Recovered(Vec<Xid>),
     Foreign(Vec<ForeignBranch>),

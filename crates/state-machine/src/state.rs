@@ -9,6 +9,7 @@ use handfast_protocol::{Bqual, GlobalId, Outcome, Timestamp, UserId, Xid};
 use handfast_queue as queue;
 use handfast_queue::MessageKey;
 use handfast_queue::remote::RemoteCommand;
+use handfast_queue::state::Promoted;
 use handfast_store::{Family, Overlay, Store, StoreError, WriteBatch};
 use uuid::Uuid;
 
@@ -121,17 +122,18 @@ impl State {
 
     /// Applies committed entries, in order, as one atomic write.
     pub fn apply(&mut self, store: &mut dyn Store, entries: Vec<Entry>) -> Result<Vec<AppliedBatch>, Fatal> {
-        self.apply_knowing(store, entries, &mut |_, _| None)
+        Ok(self.apply_knowing(store, entries, &mut |_, _| None)?.0)
     }
 
     /// Like [`State::apply`], but skips decoding if `known` returns the commands for an entry's epoch and number.
+    /// Also returns the changes to keyed queues, which the leader needs.
     pub(crate) fn apply_knowing(
         &mut self,
         store: &mut dyn Store,
         entries: Vec<Entry>,
         known: &mut dyn FnMut(u64, u64) -> Option<Vec<Command>>,
-    ) -> Result<Vec<AppliedBatch>, Fatal> {
-        let Some(last) = entries.last().map(|entry| entry.position.clone()) else { return Ok(Vec::new()) };
+    ) -> Result<(Vec<AppliedBatch>, Promoted), Fatal> {
+        let Some(last) = entries.last().map(|entry| entry.position.clone()) else { return Ok(Default::default()) };
         let mut applied = Vec::with_capacity(entries.len());
         let mut overlay = Overlay::new(store);
         for entry in entries {
@@ -140,7 +142,7 @@ impl State {
             let batch = batch.map_err(|cause| Fatal::Entry { index: entry.index, cause })?;
             applied.push(self.apply_batch(&mut overlay, batch)?);
         }
-        self.queue.finish(&mut overlay);
+        let promoted = self.queue.finish(&mut overlay);
         if let Some(identity) = &self.identity {
             overlay.put(Family::State, IDENTITY_KEY, encode_identity(identity));
         }
@@ -151,13 +153,13 @@ impl State {
             store.write(position)?;
             store.write(effects)?;
             self.position = Some(last);
-            return Ok(applied);
+            return Ok((applied, promoted));
         }
         overlay.put(Family::State, POSITION_KEY, last.clone());
         let writes = overlay.into_batch();
         store.write(writes)?;
         self.position = Some(last);
-        Ok(applied)
+        Ok((applied, promoted))
     }
 
     fn apply_batch(&mut self, overlay: &mut Overlay<'_>, batch: Batch) -> Result<AppliedBatch, Fatal> {
@@ -277,8 +279,11 @@ impl State {
             received_messages.keep(overlay, id);
         }
         match self.queue.apply(overlay, now, command)? {
-            Ok(queue::Done::Committed(places)) if !held_back => freed.extend(places),
-            Ok(queue::Done::Committed(_)) => {}
+            Ok(queue::Done::Committed(places)) => {
+                // The received messages are gone, so one of each queue suffices to wake the requests that wait there.
+                freed.dedup_by_key(|key| key.queue);
+                freed.extend(places.into_iter().filter(|_| !held_back));
+            }
             Ok(queue::Done::RolledBack(keys) | queue::Done::Released(keys)) => freed.extend(keys),
             other => unreachable!("phase two of a prepared branch cannot fail (P18): {other:?}"),
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{FormValues, RetryDelays, SettingInvalid, WebForm};
+use super::{FormValues, Order, RetryDelays, SettingInvalid, WebForm};
 use crate::limits::SETTING_CHARS_MAX;
 use crate::{QueueName, duration_text, exact_byte_count, parse_byte_count, parse_duration};
 
@@ -294,6 +294,33 @@ impl Kind for Closing {
 
     fn given(value: Closed) -> String {
         Closing::text(&value)
+    }
+}
+
+/// The value type for [`Order`].
+#[derive(Debug)]
+pub enum Ordering {}
+
+impl Kind for Ordering {
+    type Value = Order;
+    type Given<'a> = Order;
+    const PLACE: &'static str = "SCOPE";
+
+    fn read(text: &str) -> Result<Order, SettingInvalid> {
+        let found = Order::ALL.into_iter().find(|order| order.as_str() == text);
+        found.map_or_else(|| invalid("queue, key or correlation"), Ok)
+    }
+
+    fn text(value: &Order) -> String {
+        value.as_str().to_owned()
+    }
+
+    fn figure(value: &Order) -> Figure {
+        Figure::Text(Ordering::text(value))
+    }
+
+    fn given(value: Order) -> String {
+        Ordering::text(&value)
     }
 }
 

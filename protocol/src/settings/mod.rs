@@ -8,13 +8,15 @@
 
 mod form;
 mod kind;
+mod order;
 mod retry;
 
 use std::collections::BTreeMap;
 
 pub use form::{FormValues, WebForm, WebFormError};
-use kind::{Amount, ByteSize, Closing, Count, Delays, FieldTypes, Kind, Letters, PageForm, Rank, Span, Text};
+use kind::{Amount, ByteSize, Closing, Count, Delays, FieldTypes, Kind, Letters, Ordering, PageForm, Rank, Span, Text};
 pub use kind::{Closed, Figure};
+pub use order::Order;
 pub use retry::{RetryDelays, RetryDelaysError};
 
 use crate::QueueName;
@@ -138,6 +140,10 @@ settings! {
     /// highest sum are forwarded first.
     14 base_priority "base-priority": Rank = 0,
         "Forwarding priority of a remote queue, from -32768 to 32767; higher values are forwarded first";
+    /// Which messages are received one after the other. It can change only while the queue is empty.
+    15 order "order": Ordering = Order::Queue,
+        "Scope of message order: queue, key (one transaction at a time for each key) or correlation (the correlation \
+         id is the key)";
     /// The web form that may send to the queue.
     20 form "form": PageForm = None,
         "Web form that may send to this queue; see: queue form";
@@ -292,6 +298,7 @@ mod tests {
             "30d",
             "100MiB",
             "-10",
+            "key",
             "https://shop.example https://shop.example/thanks",
             "text",
         ];
@@ -320,6 +327,7 @@ mod tests {
             "30d",
             "100 MiB",
             "-10",
+            "key",
             "https://shop.example https://shop.example/thanks",
             "text",
         ];
@@ -373,6 +381,7 @@ mod tests {
             ("retry", "500d", "retry: at most 400d"),
             ("label", &"x".repeat(125), "label: at most 124 characters"),
             ("closed", "yes", "closed: sends, receives, both or none"),
+            ("order", "keys", "order: queue, key or correlation"),
             ("dead-letter", "Home", "dead-letter: the name home is reserved and cannot name a dead-letter queue"),
             ("base-priority", "40000", "base-priority: not a number from -32768 to 32767"),
             ("ttbr", "5", "ttbr: \"5\" is not a duration such as 200ms, 5s, 2m or 1h"),

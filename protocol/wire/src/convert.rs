@@ -30,6 +30,8 @@ pub enum Malformed {
     Vote(i32),
     #[error("a receive is in a transaction or begins one, not both")]
     BeginInTransaction,
+    #[error("a receive returns 1 to {max} messages, not {0}", max = handfast_protocol::limits::RECEIVE_MESSAGES_MAX)]
+    ReceiveCount(usize),
     #[error("more ids than the {count} messages of a send")]
     TooManyIds { count: usize },
     #[error("an id for --once is 1 to 128 bytes without control characters; this one is not: {0:?}")]

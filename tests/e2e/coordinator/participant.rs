@@ -61,7 +61,13 @@ async fn work(session: &mut Session, xid: &v1::Xid) {
     let receive = v1::Receive { transaction: transaction(), queue: "orders".to_owned(), wait_ms: 0, begin: None };
     assert!(matches!(session.request(Ask::Receive(receive)).await, Answer::Received(_)));
     let content = Some(v1::new_message::Content::Body("shipment".into()));
-    let message = v1::NewMessage { queue: "shipments".to_owned(), properties: None, content, deliver: None };
+    let message = v1::NewMessage {
+        queue: "shipments".to_owned(),
+        properties: None,
+        content,
+        deliver: None,
+        order_key: String::new(),
+    };
     let send =
         v1::Send { transaction: transaction(), producer: None, messages: vec![message], line: 0, once: String::new() };
     assert!(matches!(session.request(Ask::Send(send)).await, Answer::Sent(_)));

@@ -166,6 +166,7 @@ impl Times {
             properties: Properties::default(),
             body: NewBody::Inline(Bytes::from(number.to_string())),
             deliver: Some(Deliver::After(self.sent[number].after)),
+            order_key: None,
         };
         let req = Request::Queue(leader::Request::SendOnce { id, messages: vec![message] });
         let (now, connection) = (self.now(), ConnectionId(1 + self.draw(2)));
@@ -284,7 +285,13 @@ impl Times {
         let allowed = 1 + self.draw(4);
         self.set_queue("max-abandoned", &allowed.to_string());
         let body = NewBody::Inline(Bytes::from_static(b"poison"));
-        let messages = vec![NewMessage { queue: orders(), properties: Properties::default(), body, deliver: None }];
+        let messages = vec![NewMessage {
+            queue: orders(),
+            properties: Properties::default(),
+            body,
+            deliver: None,
+            order_key: None,
+        }];
         self.send_request(leader::Request::Send { xid: None, producer: None, messages });
         let mut deliveries = 0;
         for _ in 0..2 * allowed {

@@ -7,6 +7,7 @@
 
 mod command;
 mod more;
+mod order;
 mod parts;
 mod remote;
 mod stored;
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Command;
 
+pub(crate) use order::{KeyRecord, decode_held_keys, decode_key_record, encode_held_keys, encode_key_record};
 pub(crate) use remote::{
     StoredRefusal, decode_leadership, decode_outgoing, decode_refusal, decode_remote, decode_stream, encode_leadership,
     encode_outgoing, encode_refusal, encode_remote, encode_stream,

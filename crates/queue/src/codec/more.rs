@@ -17,18 +17,18 @@ const RETRY_AT: u32 = 2;
 const RECEIVED_AT: u32 = 3;
 const TRANSACTION: u32 = 4;
 const GROUPED_BY_VALUES: u32 = 5;
+const ORDER_KEY: u32 = 6;
 const DEPARTURE: u32 = 16;
 
-/// Few messages have such properties.
-#[cold]
 pub(super) fn more_pairs(more: &More) -> MorePairs {
-    let More { deliver_at, retry_at, received_at, transaction, departure, grouping } = more;
+    let More { deliver_at, retry_at, received_at, transaction, departure, grouping, order_key } = more;
     let mut pairs = Vec::new();
     add(&mut pairs, DELIVER_AT, deliver_at.map(|at| at.0).as_ref());
     add(&mut pairs, RETRY_AT, retry_at.map(|at| at.0).as_ref());
     add(&mut pairs, RECEIVED_AT, received_at.map(|at| at.0).as_ref());
     add(&mut pairs, TRANSACTION, transaction.as_ref());
     add(&mut pairs, GROUPED_BY_VALUES, (*grouping == Grouping::Values).then_some(&()));
+    add(&mut pairs, ORDER_KEY, order_key.as_ref());
     let departure = departure.map(|Departure { leadership, bundle }| (leadership.into_bytes(), bundle));
     add(&mut pairs, DEPARTURE, departure.as_ref());
     pairs
@@ -43,6 +43,7 @@ pub(super) fn more_of(pairs: MorePairs) -> Result<Option<Box<More>>, Unreadable>
             RECEIVED_AT => more.received_at = Some(Timestamp(read_form(&value)?)),
             TRANSACTION => more.transaction = Some(read_form::<&str>(&value)?.to_owned()),
             GROUPED_BY_VALUES => more.grouping = read_form(&value).map(|()| Grouping::Values)?,
+            ORDER_KEY => more.order_key = Some(read_form::<&str>(&value)?.to_owned()),
             DEPARTURE => {
                 let (leadership, bundle): ([u8; 16], u64) = read_form(&value)?;
                 more.departure = Some(Departure { leadership: Uuid::from_bytes(leadership), bundle });

@@ -34,6 +34,7 @@ impl Manager {
             Continuation::SetQueue { request, queue } => {
                 self.dirty_queues.insert(queue);
                 self.recheck_journal(queue);
+                self.end_waits_by_key(cx, queue);
                 cx.respond(request, result.map(|_| Response::Done).map_err(RequestRefused::Refused));
             }
             Continuation::Send { request, ids, bodies, staged_charge, expires, capacity, name: _ } => {

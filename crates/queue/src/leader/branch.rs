@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_protocol::{ConnectionId, Timestamp, UserId, Xid};
 
+use super::keyed::BranchKeys;
 use super::limits::{
     BRANCH_BYTES, PART_SLACK_BYTES, RECEIVE_ENCODED_BYTES, SEND_BYTES, STAGED_RECORD_BYTES, TRANSACTION_BYTES_MAX,
     WORK_BYTES_MAX,
@@ -42,6 +43,8 @@ pub(super) struct LiveBranch {
     pub phase: Phase,
     /// The branch's locks, per queue.
     pub receives: BTreeMap<QueueId, BTreeSet<MessageKey>>,
+    /// The keys of these messages, per keyed queue.
+    pub keys: BTreeMap<QueueId, BranchKeys>,
     /// For each queue, the connection through which the branch last received.
     pub readers: BTreeMap<QueueId, ConnectionId>,
     /// The out-of-line bodies that the branch's sends reference. They are deleted on rollback.
@@ -107,6 +110,7 @@ impl LiveBranch {
             deadline,
             phase: Phase::Active,
             receives: BTreeMap::new(),
+            keys: BTreeMap::new(),
             readers: BTreeMap::new(),
             bodies: Vec::new(),
             waits: BTreeSet::new(),
@@ -246,7 +250,8 @@ pub(super) fn send_bytes(message: &OutgoingMessage) -> usize {
         (None, Body::Inline(bytes)) => bytes.len(),
         (None, Body::Apart { .. }) => 0,
     };
-    envelope_bytes(&message.properties) + inline
+    let order_key = message.more.as_ref().and_then(|more| more.order_key.as_ref());
+    envelope_bytes(&message.properties) + order_key.map_or(0, String::len) + inline
 }
 
 /// The size of a send without its body.

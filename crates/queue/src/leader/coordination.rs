@@ -94,6 +94,28 @@ impl Manager {
         self.finish_step(&mut cx)
     }
 
+    /// Records that the caller has proposed the commit of a prepared branch. An exclusive reader may then receive the
+    /// next messages, because whatever it does with them follows that commit in the log (P23).
+    pub fn commit_proposed(
+        &mut self,
+        state: &State,
+        store: &dyn Store,
+        now: Timestamp,
+        xid: Xid,
+        out: &mut Vec<Action>,
+    ) -> Result<(), StoreError> {
+        let Some(branch) = state.branch(&xid).filter(|_| !self.committing.contains(&xid)) else { return Ok(()) };
+        let read_alone = |queue: &QueueId| self.exclusive.reader(*queue).is_some();
+        let queues: BTreeSet<QueueId> = branch.receives.iter().map(|key| key.queue).filter(read_alone).collect();
+        if queues.is_empty() {
+            return Ok(());
+        }
+        self.committing.retain(|xid| state.is_prepared(xid));
+        self.committing.push(xid);
+        self.dirty_queues.extend(queues);
+        self.finish_step(&mut StepContext { state, store, now, out })
+    }
+
     /// Rolls back an active or frozen branch. Does nothing if the branch no longer exists.
     #[allow(clippy::too_many_arguments, reason = "the step's four, and the rollback's three")]
     pub fn rollback(

@@ -1,9 +1,10 @@
 //! Dispatches messages to waiting receives in FIFO order, giving each message to only one branch.
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::Timestamp;
+use handfast_protocol::{ConnectionId, Order, Timestamp};
 use handfast_store::StoreError;
 
+use super::branch::BranchId;
 use super::context::StepContext;
 use super::in_flight::Continuation;
 use super::limits::{RECEIVE_BYTES, REMOVE_BATCH, SEARCH_SKIPS_MAX};
@@ -17,61 +18,65 @@ use super::{Manager, Received, RequestRefused, Response};
 use crate::{Command, Load, MessageKey, QueueId, Status, Work};
 
 /// One search for receivable messages of a queue.
-#[derive(Default)]
-struct Search {
+pub(super) struct Search {
+    pub queue: QueueId,
+    pub order: Order,
     /// The number of examined messages that could not be dispatched.
-    skipped: usize,
+    pub skipped: usize,
+    /// Whether the search yielded before it found a message or reached the end. It will resume soon.
+    unfinished: bool,
     /// Expired messages, locked for the command that removes them.
     expired: Vec<MessageKey>,
     /// Failed messages with a long retry delay, locked for the command that moves them to `+later`.
     deferred: Vec<MessageKey>,
 }
 
-/// The result of a search.
-enum Found {
-    Message(MessageKey, Box<Reading>),
-    /// No message is receivable until the queue changes.
-    Nothing,
-    /// The search yielded early and will resume soon.
-    Unfinished,
-}
+/// A message that can be dispatched now. It is no longer in the window.
+pub(super) type Found = (MessageKey, Box<Reading>);
 
 impl Manager {
     /// Dispatches messages to the queue's waiting receives until none can be served.
     pub(super) fn serve(&mut self, cx: &mut StepContext<'_>, queue: QueueId) -> Result<(), StoreError> {
-        let mut search = Search::default();
-        let mut unfinished = false;
-        while let Some(wait) = self.next_served(cx, queue) {
-            match self.next_receivable(cx, queue, &mut search)? {
-                Found::Message(key, reading) => self.dispatch(cx, wait, key, *reading),
-                Found::Nothing => break,
-                Found::Unfinished => {
-                    unfinished = true;
-                    break;
-                }
-            }
+        let (mut unfinished, mut wake_at_once) = (false, false);
+        if self.waiting.count(queue) > 0 {
+            let (order, expired, deferred) = (cx.state.order_of(queue), Vec::new(), Vec::new());
+            let mut search = Search { queue, order, skipped: 0, unfinished, expired, deferred };
+            self.serve_waiters(cx, &mut search)?;
+            unfinished = search.unfinished;
+            // If messages are being removed, the result of that command resumes the search, so no timer is needed.
+            wake_at_once = unfinished && search.expired.is_empty() && search.deferred.is_empty();
+            self.expire(cx, search.expired, false);
+            self.defer_retries(cx, search.deferred);
         }
-        // If messages are being removed, the result of that command resumes the search, so no timer is needed.
-        let wake_at_once = unfinished && search.expired.is_empty() && search.deferred.is_empty();
-        self.expire(cx, search.expired, false);
-        self.defer_retries(cx, search.deferred);
         self.ready.touch(queue, |window| window.unfinished = unfinished);
         self.set_wake(cx.now, queue, wake_at_once);
         Ok(())
     }
 
-    /// The first waiting receive that may be served. None is served while the queue is closed to receives. An exclusive
-    /// reader gets nothing while another branch holds a message of the queue (P23).
+    /// No receive is served while the queue is closed to receives.
+    fn serve_waiters(&mut self, cx: &mut StepContext<'_>, search: &mut Search) -> Result<(), StoreError> {
+        let is_open = cx.state.queue(search.queue).is_none_or(|record| !record.settings.closed.to_receives());
+        if search.order.is_keyed() {
+            return self.serve_keyed(cx, search, is_open);
+        }
+        while is_open
+            && let Some(wait) = self.next_served(cx, search.queue)
+            && let Some(found) = self.next_receivable(cx, search, None)?
+        {
+            self.dispatch(cx, search, wait, found)?;
+        }
+        Ok(())
+    }
+
+    /// The first waiting receive that may be served. An exclusive reader gets nothing while another branch holds a
+    /// message of the queue, unless the commit of that branch is already proposed (P23).
     fn next_served(&self, cx: &StepContext<'_>, queue: QueueId) -> Option<WaitId> {
         let mut wait_list = self.waiting.wait_list(queue).peekable();
         let first = wait_list.peek()?.id;
-        if cx.state.queue(queue).is_some_and(|record| record.settings.closed.to_receives()) {
-            return None;
-        }
         if self.exclusive.reader(queue).is_none() {
             return Some(first);
         }
-        if cx.state.in_doubt_on(queue) > 0 && !is(Mutant::ReadsPastHeld) {
+        if cx.state.in_doubt_on(queue) > self.committing_on(cx, queue) && !is(Mutant::ReadsPastHeld) {
             return None;
         }
         let locked = self.locks.count(queue);
@@ -82,16 +87,31 @@ impl Manager {
         wait_list.find(holds_all).map(|waiter| waiter.id)
     }
 
-    fn next_receivable(
+    /// The number of the queue's messages that are held by prepared branches whose commit is proposed.
+    fn committing_on(&self, cx: &StepContext<'_>, queue: QueueId) -> u64 {
+        let held = |xid| {
+            let receives = cx.state.branch(xid).into_iter().flat_map(|branch| &branch.receives);
+            receives.filter(|key| key.queue == queue).count() as u64
+        };
+        if is(Mutant::ReadsPastUndecided) {
+            return cx.state.branches().map(held).sum();
+        }
+        self.committing.iter().map(held).sum()
+    }
+
+    /// Takes the next receivable message from the window, unless it follows `before`.
+    pub(super) fn next_receivable(
         &mut self,
         cx: &mut StepContext<'_>,
-        queue: QueueId,
         search: &mut Search,
-    ) -> Result<Found, StoreError> {
+        before: Option<MessageKey>,
+    ) -> Result<Option<Found>, StoreError> {
+        let queue = search.queue;
         let strict = self.exclusive.reader(queue).is_some();
         loop {
             if search.skipped >= SEARCH_SKIPS_MAX || search.expired.len().max(search.deferred.len()) >= REMOVE_BATCH {
-                return Ok(Found::Unfinished);
+                search.unfinished = true;
+                return Ok(None);
             }
             let (first, delayed) = self.ready.edit(queue, |window| {
                 window.promote_due_retries(cx.now);
@@ -100,14 +120,19 @@ impl Manager {
             // In strict order, the others wait as long as the first message is delayed.
             let head_waits = |(key, _)| first.is_none_or(|first| key < first);
             if strict && delayed.is_some_and(head_waits) {
-                return Ok(Found::Nothing);
+                return Ok(None);
             }
-            let Some(key) = first else {
-                if self.refill(cx, queue, search)? { continue } else { return Ok(Found::Nothing) }
-            };
+            let Some(key) = first else { if self.refill(cx, search)? { continue } else { return Ok(None) } };
+            if before.is_some_and(|before| before <= key) {
+                return Ok(None);
+            }
             let entry = self.ready.edit(queue, |window| window.take(&key)).expect("the first entry is there");
-            if let Some(reading) = self.examine(cx, key, entry, search)? {
-                return Ok(Found::Message(key, reading));
+            let found = match search.order.is_keyed() {
+                true => self.examine_first(cx, key, search)?,
+                false => self.examine(cx, key, entry, search)?,
+            };
+            if found.is_some() {
+                return Ok(found);
             }
             search.skipped += 1;
         }
@@ -115,13 +140,13 @@ impl Manager {
 
     /// Reads the next candidate message. Returns `None` if it is missing, locked, marked for purging, delayed or
     /// expired, and starts the purge, delay or expiry as needed.
-    fn examine(
+    pub(super) fn examine(
         &mut self,
         cx: &mut StepContext<'_>,
         key: MessageKey,
         entry: WindowEntry,
         search: &mut Search,
-    ) -> Result<Option<Box<Reading>>, StoreError> {
+    ) -> Result<Option<Found>, StoreError> {
         if !self.is_free(cx, &key) {
             return Ok(None);
         }
@@ -141,6 +166,10 @@ impl Manager {
             return Ok(None);
         }
         if reading.status.not_before > cx.now {
+            if search.order.is_keyed() {
+                // The state ends the delay once the message is the first of its key.
+                return Ok(None);
+            }
             let until = reading.status.not_before;
             if self.is_long_retry(cx.now, &key, until) {
                 self.locks.lock(key, Owner::Command);
@@ -159,16 +188,20 @@ impl Manager {
             search.expired.push(key);
             return Ok(None);
         }
-        Ok(Some(reading))
+        Ok(Some((key, reading)))
     }
 
     /// Extends the window with the messages beyond its frontier. Returns `false` if there are none or the window is
     /// full.
-    fn refill(&mut self, cx: &mut StepContext<'_>, queue: QueueId, search: &mut Search) -> Result<bool, StoreError> {
+    fn refill(&mut self, cx: &mut StepContext<'_>, search: &mut Search) -> Result<bool, StoreError> {
+        let queue = search.queue;
         let (stop, frontier) =
             self.ready.edit(queue, |window| (window.is_complete() || window.delays_full(), window.frontier()));
         if stop {
             return Ok(false);
+        }
+        if search.order.is_keyed() {
+            return self.refill_keyed(cx, search, frontier);
         }
         let found = scan(cx, queue, frontier, self.sizes.ready_keys_max)?;
         if found.is_empty() {
@@ -208,28 +241,53 @@ impl Manager {
 
     /// Locks a message for a waiting receive. A receive in a branch gets the message immediately, and any other receive
     /// gets it once its commit is applied.
-    fn dispatch(&mut self, cx: &mut StepContext<'_>, wait: WaitId, key: MessageKey, reading: Reading) {
+    pub(super) fn dispatch(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        search: &mut Search,
+        wait: WaitId,
+        (key, reading): Found,
+    ) -> Result<(), StoreError> {
         let waiter = self.dequeue_waiter(wait);
+        let Some(id) = waiter.branch else {
+            let queue = cx.state.queue(key.queue).expect("a queue with a receivable message exists");
+            self.receive_autocommit(cx, waiter, Box::new(received(&queue.name, key, *reading)));
+            return Ok(());
+        };
+        let response = match waiter.batch {
+            None => Response::Received(Box::new(self.lock_for(cx, id, waiter.connection, key, *reading))),
+            Some(_) => Response::ReceivedMany(self.fill_batch(cx, search, &waiter, (key, reading))?),
+        };
+        self.close_wait(&waiter);
+        cx.respond(waiter.request, Ok(response));
+        self.stage_excess_work(cx, id);
+        Ok(())
+    }
+
+    /// Adds a free message to a branch's receives. The caller has charged [`RECEIVE_BYTES`] for it.
+    pub(super) fn lock_for(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        id: BranchId,
+        connection: ConnectionId,
+        key: MessageKey,
+        reading: Reading,
+    ) -> Received {
         let queue = cx.state.queue(key.queue).expect("a queue with a receivable message exists");
-        let size = self.has_limits(queue).then(|| reading.message.size());
-        let journaled = queue.has_journal().then(|| reading.message.size());
-        let received = Box::new(received(&queue.name, key, reading));
-        match waiter.branch {
-            Some(id) => {
-                self.locks.lock(key, Owner::Branch(id));
-                let branch = self.branches.get_mut(id).expect("a waiting receive ends with its branch");
-                branch.add_receive(key, waiter.connection);
-                branch.charge += RECEIVE_BYTES;
-                journaled.into_iter().for_each(|bytes| branch.will_journal(bytes));
-                if let Some(bytes) = size {
-                    self.credit_receive(cx, id, key.queue, Load::of(bytes));
-                }
-                self.close_wait(&waiter);
-                cx.respond(waiter.request, Ok(Response::Received(received)));
-                self.stage_excess_work(cx, id);
-            }
-            None => self.receive_autocommit(cx, waiter, received),
+        self.locks.lock(key, Owner::Branch(id));
+        let branch = self.branches.get_mut(id).expect("only a live branch receives");
+        branch.add_receive(key, connection);
+        branch.charge += RECEIVE_BYTES;
+        if queue.has_journal() {
+            branch.will_journal(reading.message.size());
         }
+        if self.has_limits(queue) {
+            self.credit_receive(cx, id, key.queue, Load::of(reading.message.size()));
+        }
+        if queue.order().is_keyed() {
+            self.hold_key(id, key, reading.message.key_hash(queue.order()));
+        }
+        received(&queue.name, key, reading)
     }
 
     fn receive_autocommit(&mut self, cx: &mut StepContext<'_>, waiter: Waiter, received: Box<Received>) {
@@ -262,6 +320,7 @@ impl Manager {
         }
         if self.is_free(cx, &key) {
             self.ready.insert(key, entry);
+            self.waiting.note_available(key);
         }
         self.dirty_queues.insert(key.queue);
     }

@@ -1,5 +1,7 @@
-//! Removes expired messages and promotes scheduled messages that are due, both in bounded commands. Messages locked by
-//! an active branch are skipped (P17, Q13).
+//! Removes expired messages, promotes scheduled messages that are due, and ends the retry delays of keyed queues, all
+//! in bounded commands. Messages locked by an active branch are skipped (P17, Q13).
+
+use std::collections::BTreeSet;
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::Timestamp;
@@ -35,6 +37,8 @@ impl Manager {
             return Ok(());
         }
         due.truncate(REMOVE_BATCH);
+        let mut seen = BTreeSet::new();
+        due.retain(|key| seen.insert(*key));
         for key in &due {
             self.ready.touch(key.queue, |window| window.forget(key));
             self.locks.lock(*key, Owner::Command);

@@ -166,6 +166,9 @@ pub const ENDED_MAX: usize = 10_000;
 pub const PEEK_MESSAGES_MAX: usize = 1_000;
 pub const PEEK_BYTES_MAX: usize = 4 << 20;
 
+/// The maximum number of keys in one page.
+pub const KEYS_LISTED_MAX: usize = 1_000;
+
 /// Messages read per batch of a reverse scan: 4 MiB with the largest inline bodies.
 pub const BACK_BATCH: usize = 64;
 

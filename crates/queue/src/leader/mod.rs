@@ -18,6 +18,7 @@
 )]
 
 mod applied;
+mod batches;
 mod bodies;
 mod branch;
 mod branches;
@@ -37,6 +38,8 @@ mod gauges;
 mod in_flight;
 mod invariants;
 mod journals;
+mod key_list;
+mod keyed;
 pub mod limits;
 mod locks;
 mod moves;
@@ -65,11 +68,13 @@ mod xa;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use handfast_protocol::QueueName;
+use handfast_protocol::{QueueName, Xid};
 use uuid::Uuid;
 
+pub use batches::Batch;
 pub use event::{Action, Event, Proposal, Resolved, Space};
 pub use invariants::Leak;
+pub use key_list::{Blocked, KeyView};
 pub use moves::MoveTarget;
 pub use remotes::{Incoming, IncomingBundle, IncomingMessage, Taken};
 pub use request::{Deliver, NewBody, NewMessage, QueueLimit, QueueView, Received, Request, RequestRefused, Response};
@@ -103,6 +108,8 @@ pub struct Manager {
     ready: Ready,
     waiting: Waiting,
     exclusive: ExclusiveReaders,
+    /// Prepared branches whose commit has been proposed, though perhaps not yet applied (P23).
+    committing: Vec<Xid>,
     removals: Removals,
     expiry: Expiry,
     journal_checks: JournalChecks,
@@ -141,6 +148,7 @@ impl Manager {
             ready: Ready::new(sizes),
             waiting: Waiting::default(),
             exclusive: ExclusiveReaders::default(),
+            committing: Vec::new(),
             removals: Removals::default(),
             expiry: Expiry::default(),
             journal_checks: JournalChecks::default(),

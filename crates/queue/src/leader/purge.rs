@@ -239,6 +239,7 @@ impl Manager {
     fn finish_removal(&mut self, cx: &mut StepContext<'_>, queue: QueueId, response: Result<Response, RequestRefused>) {
         let done = self.removals.pop(queue);
         self.dirty_queues.insert(queue);
+        self.waiting.recheck_keys(queue);
         if done.kind == Kind::Move || done.left == 0 {
             // Searches skipped the messages that the sweep has now left in place.
             self.ready.drop_window(queue);

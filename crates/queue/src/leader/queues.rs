@@ -69,6 +69,10 @@ impl Manager {
         if queue.is_outgoing() && changes.changes().any(|(row, _)| row.name == "journal") {
             return Err(RequestRefused::NoJournal { name: name.clone() }.into());
         }
+        let sets_keys = SettingsInForce::default().changed(&changes).is_ok_and(|after| after.order.is_keyed());
+        if sets_keys && (queue.is_outgoing() || queue == QueueId::DEAD_LETTER) {
+            return Err(RequestRefused::NeverKeyed { name: name.clone() }.into());
+        }
         validate_dead_letter_queue(cx, name, changes.dead_letter_queue())?;
         let changes = match cx.state.queue(queue) {
             Some(record) => changes.completed(&record.settings),
@@ -316,6 +320,7 @@ pub(super) fn received(queue: &QueueName, key: MessageKey, reading: Reading) -> 
     let Reading { message, status } = reading;
     let deliver_at = message.due_at();
     let journaled = message.more.as_ref().and_then(|more| Some((more.received_at?, more.transaction.clone()?)));
+    let order_key = message.more.and_then(|more| more.order_key);
     let (body, apart) = match message.body {
         Body::Inline(bytes) => (bytes, None),
         Body::Apart { body, length } => (Bytes::new(), Some((body, length))),
@@ -331,5 +336,5 @@ pub(super) fn received(queue: &QueueName, key: MessageKey, reading: Reading) -> 
         arrived_at: message.arrived_at,
         dead_letter: message.dead_letter,
     };
-    Received { key, queue: queue.clone(), message, apart, held_by: None, deliver_at, journaled }
+    Received { key, queue: queue.clone(), message, apart, held_by: None, deliver_at, journaled, order_key }
 }

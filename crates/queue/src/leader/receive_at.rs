@@ -5,13 +5,14 @@ use handfast_protocol::{Caller, QueueName, Xid};
 use super::context::{Reply, StepContext};
 use super::limits::{RECEIVE_BYTES, TRANSACTION_BYTES_MAX};
 use super::locks::Owner;
-use super::queues::{has_expired, named, receivable, received};
+use super::queues::{has_expired, named, receivable};
 use super::window::Reading;
 use super::{Manager, RequestRefused, Response};
-use crate::{Load, MessageKey};
+use crate::{MessageKey, QueueKey};
 
 impl Manager {
-    /// Receives exactly this message, or fails immediately. It never waits, and ignores the queue's order.
+    /// Receives exactly this message, or fails immediately. It never waits, and ignores the queue's order, but not
+    /// the order of a key.
     pub(super) fn receive_at(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -41,20 +42,15 @@ impl Manager {
         let Some(message) = message.filter(|_| self.is_free(cx, &key)) else {
             return Err(RequestRefused::NotAt { name: name.clone(), key }.into());
         };
+        if let Some(hash) = message.key_hash(record.order())
+            && self.next_of_key(cx, Some(id), QueueKey { queue: record.id, hash })? != Some(key)
+        {
+            return Err(RequestRefused::BehindKey { name: name.clone(), key }.into());
+        }
         self.charge(RECEIVE_BYTES, 0)?;
         self.ready.touch(key.queue, |window| window.forget(&key));
-        self.locks.lock(key, Owner::Branch(id));
-        let branch = self.branches.get_mut(id).expect("it was found active above");
-        branch.add_receive(key, caller.connection);
-        branch.charge += RECEIVE_BYTES;
-        if record.has_journal() {
-            branch.will_journal(message.size());
-        }
-        if self.has_limits(record) {
-            self.credit_receive(cx, id, key.queue, Load::of(message.size()));
-        }
         let status = cx.state.status(cx.store, &key)?;
-        let received = received(&record.name, key, Reading { message, status });
+        let received = self.lock_for(cx, id, caller.connection, key, Reading { message, status });
         self.stage_excess_work(cx, id);
         Ok(Some(Response::Received(Box::new(received))))
     }

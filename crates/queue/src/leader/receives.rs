@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use handfast_protocol::{Caller, QueueName, Xid};
 
+use super::batches::Batch;
 use super::context::{Reply, StepContext};
 use super::limits::{OVERDUE_RETRY, RECEIVE_BYTES, TRANSACTION_BYTES_MAX};
 use super::queues::receivable;
 use super::timers::Timer;
 use super::waiting::{WaitId, Waiter};
 use super::{Manager, RequestRefused, Response};
-use crate::QueueId;
+use crate::{KeyHash, QueueId};
 
 impl Manager {
     /// Adds the receive to its queue's wait list and then serves the list, so receives are served in FIFO order.
@@ -21,6 +22,7 @@ impl Manager {
         xid: Option<&Xid>,
         name: &QueueName,
         wait: Duration,
+        batch: Option<&Batch>,
     ) -> Reply {
         let branch = match xid {
             Some(xid) => {
@@ -37,6 +39,10 @@ impl Manager {
         if !self.exclusive.admits(queue, caller.connection) {
             return Err(RequestRefused::SharingViolation { name: name.clone() }.into());
         }
+        let key = batch.and_then(|batch| batch.order_key.as_deref()).map(KeyHash::of);
+        if key.is_some() && !cx.state.order_of(queue).is_keyed() {
+            return Err(RequestRefused::NotKeyed { name: name.clone() }.into());
+        }
         if let Some(limit) = self.waiting.limit_reached(queue) {
             return Err(RequestRefused::TooManyWaiting { name: name.clone(), limit }.into());
         }
@@ -45,7 +51,8 @@ impl Manager {
         let id = self.waiting.next_id();
         let Caller { request, connection, user } = *caller;
         let deadline = cx.now.after(wait);
-        self.enqueue_waiter(Waiter { id, request, connection, user, branch, queue, deadline });
+        let batch = batch.map(Batch::limits);
+        self.enqueue_waiter(Waiter { id, request, connection, user, branch, queue, deadline, batch, key });
         self.serve(cx, queue)?;
         if self.waiting.get(id).is_some() {
             let searching = self.ready.get(queue).is_some_and(|window| window.unfinished);
@@ -60,11 +67,15 @@ impl Manager {
 
     pub(super) fn enqueue_waiter(&mut self, waiter: Waiter) {
         self.connections.entry(waiter.connection).waits.insert(waiter.id);
-        if let Some(branch) = waiter.branch {
-            let branch = self.branches.get_mut(branch).expect("only a live branch receives");
-            branch.waits.insert(waiter.id);
-        }
+        let (id, queue, branch) = (waiter.id, waiter.queue, waiter.branch);
         self.waiting.insert(waiter);
+        if let Some(branch) = branch {
+            let branch = self.branches.get_mut(branch).expect("only a live branch receives");
+            branch.waits.insert(id);
+            if branch.keys.contains_key(&queue) {
+                self.waiting.mark_holder(queue, id);
+            }
+        }
     }
 
     /// Removes a waiter from its wait list because it was served or timed out. Its connection still lists the wait.
@@ -105,8 +116,8 @@ impl Manager {
         whose: impl Fn(&Waiter) -> bool,
         refused: &RequestRefused,
     ) {
-        let ended: Vec<WaitId> =
-            self.waiting.wait_list(queue).filter(|waiter| whose(waiter)).map(|waiter| waiter.id).collect();
+        let waiters = self.waiting.wait_list(queue).chain(self.waiting.by_key(queue));
+        let ended: Vec<WaitId> = waiters.filter(|waiter| whose(waiter)).map(|waiter| waiter.id).collect();
         for id in ended {
             self.end_wait(cx, id, Err(refused.clone()));
         }
@@ -119,7 +130,7 @@ impl Manager {
             let (queue, again) = (waiter.queue, cx.now.after(OVERDUE_RETRY));
             let mut waiter = self.waiting.remove(id).expect("it was found above");
             waiter.deadline = again;
-            self.waiting.insert(waiter);
+            self.enqueue_waiter(waiter);
             self.timers.set(again, Timer::Receive(id));
             self.dirty_queues.insert(queue);
             return;

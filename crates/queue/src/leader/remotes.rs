@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use handfast_protocol::{
     Caller, ConnectionId, DeadLetterReason, DeliveryPlace, Properties, QueueName, RequestId, Timestamp, UserId,
+    check_order_key,
 };
 use uuid::Uuid;
 
@@ -47,6 +48,7 @@ pub struct IncomingMessage {
     pub age: Duration,
     /// The remaining delay of a scheduled message.
     pub deliver_in: Option<Duration>,
+    pub order_key: Option<String>,
     /// If nonzero, the length of a body that was refused during its upload and is therefore missing.
     pub too_large: usize,
 }
@@ -220,6 +222,7 @@ impl Manager {
         let record = cx.state.queue_named(queue);
         for message in messages {
             message.properties.check()?;
+            message.order_key.as_ref().map_or(Ok(()), check_order_key)?;
             let bytes = match &message.body {
                 NewBody::Inline(bytes) => bytes.len().max(message.too_large),
                 NewBody::Staged(body) => self.bodies.get(*body, connection).map_or(0, |staged| staged.length),
@@ -247,8 +250,9 @@ impl Manager {
 
     /// Converts an incoming message. A large body was staged here, so it has an id of this server.
     fn arriving(&mut self, cx: &mut StepContext<'_>, message: IncomingMessage) -> OutgoingMessage {
-        let IncomingMessage { id, properties, body, age, deliver_in, too_large: _ } = message;
-        let more = More { deliver_at: deliver_in.map(|duration| cx.now.after(duration)), ..More::default() }.boxed();
+        let IncomingMessage { id, properties, body, age, deliver_in, order_key, too_large: _ } = message;
+        let deliver_at = deliver_in.map(|duration| cx.now.after(duration));
+        let more = More { deliver_at, order_key, ..More::default() }.boxed();
         let age = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
         let sent_at = Timestamp(cx.now.0.saturating_sub(age));
         let body = match body {

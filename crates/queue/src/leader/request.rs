@@ -12,7 +12,9 @@ use handfast_protocol::{
     RemoteName, RollbackReason, Settings, Timestamp, Xid, exact_byte_count,
 };
 
+use super::batches::Batch;
 use super::branch::envelope_bytes;
+use super::key_list::KeyView;
 use super::limits::STAGED_RECORD_BYTES;
 use super::moves::MoveTarget;
 use super::remotes::{Incoming, Taken};
@@ -101,6 +103,21 @@ pub enum Request {
         xid: Option<Xid>,
         queue: QueueName,
         wait: Duration,
+    },
+    /// Waits for one message, and also receives those that are available behind it. -> [`Response::ReceivedMany`]
+    ReceiveMany {
+        xid: Xid,
+        queue: QueueName,
+        wait: Duration,
+        batch: Batch,
+    },
+    /// Lists up to `limit` keys of a keyed queue whose first message follows the sequence `after`. With `blocked`, keys
+    /// whose first message is receivable are omitted. -> [`Response::Keys`]
+    ListKeys {
+        queue: QueueName,
+        blocked: bool,
+        after: Option<u64>,
+        limit: usize,
     },
     /// Receives the message at this position (priority level and sequence).
     ReceiveAt {
@@ -228,6 +245,7 @@ pub struct NewMessage {
     pub body: NewBody,
     /// The earliest time at which the message can be received. `None` means immediately.
     pub deliver: Option<Deliver>,
+    pub order_key: Option<String>,
 }
 
 /// When a scheduled message becomes receivable.
@@ -256,7 +274,11 @@ impl NewMessage {
             NewBody::Inline(bytes) => bytes.len(),
             NewBody::Staged(_) => 0,
         };
-        envelope_bytes(&self.properties) + inline
+        self.envelope_bytes() + inline
+    }
+
+    pub(super) fn envelope_bytes(&self) -> usize {
+        envelope_bytes(&self.properties) + self.order_key.as_ref().map_or(0, String::len)
     }
 }
 
@@ -298,6 +320,13 @@ pub enum Response {
     Producer(ProducerPlace),
     UnknownProducer,
     Received(Box<Received>),
+    /// At least one message.
+    ReceivedMany(Vec<Received>),
+    /// `next` is the `after` of the next page, if there may be one.
+    Keys {
+        keys: Vec<KeyView>,
+        next: Option<u64>,
+    },
     /// The wait ended without a message.
     NoMessage,
     Peeked(Vec<Received>),
@@ -327,6 +356,7 @@ pub struct Received {
     pub deliver_at: Option<Timestamp>,
     /// In a journal: the time at which the message was received, and the transaction that received it.
     pub journaled: Option<(Timestamp, String)>,
+    pub order_key: Option<String>,
 }
 
 /// A queue as `queue show` prints it.
@@ -497,6 +527,15 @@ pub enum RequestRefused {
     QueueClosed { name: QueueName },
     #[error("message {} of queue {name} is held by transaction {xid}", place(key))]
     HeldBy { name: QueueName, key: MessageKey, xid: Xid },
+    #[error(
+        "message {} of queue {name} waits for an earlier message of its key; see: handfast queue keys {name}",
+        place(key)
+    )]
+    BehindKey { name: QueueName, key: MessageKey },
+    #[error("queue {name} is not ordered by key; while it is empty, run: handfast queue set {name} --order key")]
+    NotKeyed { name: QueueName },
+    #[error("{name} cannot be ordered by key; set the order on the queue from which the messages are consumed")]
+    NeverKeyed { name: QueueName },
     #[error("{id} is not scheduled in {name}: it has already been delivered, or was never scheduled there")]
     NotWaiting { name: QueueName, id: MessageId },
     #[error(

@@ -8,10 +8,11 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::DELAY_MAX;
 use handfast_protocol::{
     Caller, ConnectionId, ProducerName, ProducerSequence, Properties, QueueName, Timestamp, UserId, Xid,
+    check_order_key,
 };
 use handfast_store::StoreError;
 
-use super::branch::{BranchId, envelope_bytes, send_bytes};
+use super::branch::{BranchId, send_bytes};
 use super::context::{Reply, StepContext, Stop};
 use super::event::earlier;
 use super::in_flight::{Continuation, SendName};
@@ -185,7 +186,7 @@ impl Manager {
         if messages.len() > REQUEST_MESSAGES_MAX {
             return Err(RequestRefused::TooManyMessages { count: messages.len(), limit: REQUEST_MESSAGES_MAX }.into());
         }
-        let bytes = messages.iter().map(|message| envelope_bytes(&message.properties)).sum();
+        let bytes = messages.iter().map(NewMessage::envelope_bytes).sum();
         if bytes > REQUEST_ENVELOPES_BYTES_MAX {
             return Err(RequestRefused::SendTooLarge { bytes, limit: REQUEST_ENVELOPES_BYTES_MAX }.into());
         }
@@ -280,6 +281,7 @@ impl Manager {
         let (mut named_bodies, mut capacity) = (BTreeSet::new(), Loads::default());
         let validate = |message: &NewMessage| {
             message.properties.check()?;
+            message.order_key.as_ref().map_or(Ok(()), check_order_key)?;
             let deliver_at = message.deliver.and_then(|deliver| deliver.future_time(cx.now));
             if deliver_at.is_some_and(|at| at > cx.now.after(DELAY_MAX)) {
                 return Err(RequestRefused::TooLate);
@@ -387,7 +389,7 @@ impl Manager {
         let mut outgoing = Outgoing { messages: sends, bodies: Vec::new(), staged_charge: charge, expires: None };
         // Messages are large, so they are not copied into the zipped pairs.
         let mut rest = targets.into_iter().zip(places);
-        for NewMessage { queue: _, mut properties, body, deliver } in messages {
+        for NewMessage { queue: _, mut properties, body, deliver, order_key } in messages {
             let (target, (id, is_out_of_line)) = rest.next().expect("both lists have an entry for each message");
             let Target { queue, time_to_be_received } = target;
             properties.time_to_be_received = properties.time_to_be_received.or(time_to_be_received);
@@ -406,7 +408,8 @@ impl Manager {
             let deliver_at = deliver.and_then(|deliver| deliver.future_time(cx.now));
             let expires = properties.time_to_be_received.map(|duration| cx.now.after(duration));
             outgoing.expires = earlier(outgoing.expires, deliver_at.or(expires));
-            let more = deliver_at.map(|_| Box::new(More { deliver_at, ..More::default() }));
+            let has_more = deliver_at.is_some() || order_key.is_some();
+            let more = has_more.then(|| Box::new(More { deliver_at, order_key, ..More::default() }));
             outgoing.messages.push(OutgoingMessage { queue, id, properties, body, sent_at: cx.now, moved: None, more });
         }
         Ok(outgoing)
@@ -467,6 +470,10 @@ fn digests(messages: &[NewMessage]) -> Digests {
             digest.add_part(value);
         }
     }
+    // Messages without keys keep the digest that they had before keys existed.
+    if messages.iter().any(|message| message.order_key.is_some()) {
+        messages.iter().for_each(|message| digest.add_part(message.order_key.as_deref().unwrap_or("").as_bytes()));
+    }
     let untimed = digest.0;
     // Relative delays are not hashed: a retry with the same delay is the same request, although it is due later.
     let time = |message: &NewMessage| if let Some(Deliver::At(at)) = message.deliver { Some(at.0) } else { None };
@@ -496,5 +503,5 @@ fn entry_bytes(message: &NewMessage) -> usize {
         NewBody::Inline(bytes) if is_stored_inline(bytes.len()) => bytes.len(),
         NewBody::Inline(_) | NewBody::Staged(_) => 0,
     };
-    envelope_bytes(&message.properties) + inline
+    message.envelope_bytes() + inline
 }

@@ -9,8 +9,9 @@ use super::event::earlier;
 use super::limits::TIMERS_PER_TICK;
 use super::queues::PageSize;
 use super::timers::Timer;
+use super::window::WindowEntry;
 use super::{Action, Event, Manager, Request, Space};
-use crate::state::State;
+use crate::state::{Promoted, State};
 
 impl Manager {
     /// Handles one event. `state` and `store` must include everything applied so far. An error is fatal (D12).
@@ -81,7 +82,11 @@ impl Manager {
             Request::StageBody { body, bytes } => self.stage_body(cx, caller, body, bytes),
             Request::ShowProducer { producer } => Ok(Some(Manager::show_producer(cx, caller, producer))),
 
-            Request::Receive { xid, queue, wait } => self.receive(cx, caller, xid.as_ref(), &queue, wait),
+            Request::Receive { xid, queue, wait } => self.receive(cx, caller, xid.as_ref(), &queue, wait, None),
+            Request::ReceiveMany { xid, queue, wait, batch } => {
+                self.receive(cx, caller, Some(&xid), &queue, wait, Some(&batch))
+            }
+            Request::ListKeys { queue, blocked, after, limit } => self.list_keys(cx, &queue, blocked, after, limit),
             Request::ReceiveAt { xid, queue, place } => self.receive_at(cx, caller, &xid, &queue, place),
             Request::Cancel { xid, queue, id } => self.cancel(cx, caller, &xid, &queue, id),
             Request::MoveReceived { xid, id, from, way } => self.move_received(cx, caller, &xid, (id, from), way),
@@ -152,16 +157,25 @@ impl Manager {
         self.is_behind = !is(Mutant::ServesBehind);
     }
 
-    /// Resumes dispatch after the leader has processed the results of all applied commands.
+    /// Resumes dispatch after the leader has processed the results of all applied commands. `promoted` is the result of
+    /// [`State::finish`].
     pub fn caught_up(
         &mut self,
         state: &State,
         store: &dyn Store,
         now: Timestamp,
+        promoted: Promoted,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
+        let mut cx = StepContext { state, store, now, out };
         self.is_behind = false;
-        self.finish_step(&mut StepContext { state, store, now, out })
+        for first in promoted.first {
+            self.arrive(&cx, first, WindowEntry::Unread);
+        }
+        if promoted.has_retries {
+            self.expiry.mark_stale();
+        }
+        self.finish_step(&mut cx)
     }
 
     /// Ends every step by serving the waiting receives and senders of the queues that changed.

@@ -1,12 +1,14 @@
-//! Receives that are waiting for a message, in one FIFO list per queue.
+//! Receives that are waiting for a message, in one FIFO list per queue. Receives by key have their own index, so that
+//! they block no other receive and are not all examined for each message.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_protocol::{ConnectionId, RequestId, Timestamp, UserId};
 
+use super::batches::BatchLimits;
 use super::branch::BranchId;
 use super::limits::{WAITING_MAX, WAITING_PER_QUEUE_MAX};
-use crate::QueueId;
+use crate::{KeyHash, MessageKey, QueueId};
 
 /// Identifies a wait. Ids increase, so they also give the order of the wait list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,13 +25,40 @@ pub(super) struct Waiter {
     pub branch: Option<BranchId>,
     pub queue: QueueId,
     pub deadline: Timestamp,
+    /// `None` for a receive of a single message.
+    pub batch: Option<BatchLimits>,
+    /// The only key that the receive accepts.
+    pub key: Option<KeyHash>,
+}
+
+/// The waiting receives of one queue.
+#[derive(Debug, Clone, Default)]
+struct WaitList {
+    any_key: BTreeSet<WaitId>,
+    by_key: BTreeSet<(KeyHash, WaitId)>,
+    /// The waits, of either kind, whose branch holds keys. They can take messages that no earlier wait can.
+    holders: BTreeSet<WaitId>,
+    /// Messages that may have become receivable. Recorded only while `by_key` has waits.
+    available: BTreeSet<MessageKey>,
+    /// The keys in `by_key` that must be examined.
+    due: BTreeSet<KeyHash>,
+}
+
+impl WaitList {
+    fn for_key(&self, key: KeyHash) -> impl Iterator<Item = WaitId> {
+        self.by_key.range((key, WaitId(0))..=(key, WaitId(u64::MAX))).map(|(_, id)| *id)
+    }
+
+    fn len(&self) -> usize {
+        self.any_key.len() + self.by_key.len()
+    }
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Waiting {
     waiters: BTreeMap<WaitId, Waiter>,
     /// Contains only queues with waiting receives.
-    wait_lists: BTreeMap<QueueId, BTreeSet<WaitId>>,
+    wait_lists: BTreeMap<QueueId, WaitList>,
     next: u64,
 }
 
@@ -49,15 +78,29 @@ impl Waiting {
 
     /// Inserts a waiter by its id: a new waiter goes last, and one that returns without a message regains its position.
     pub fn insert(&mut self, waiter: Waiter) {
-        self.wait_lists.entry(waiter.queue).or_default().insert(waiter.id);
+        let wait_list = self.wait_lists.entry(waiter.queue).or_default();
+        if let Some(key) = waiter.key {
+            wait_list.by_key.insert((key, waiter.id));
+            wait_list.due.insert(key);
+        } else {
+            wait_list.any_key.insert(waiter.id);
+        }
         self.waiters.insert(waiter.id, waiter);
     }
 
     pub fn remove(&mut self, id: WaitId) -> Option<Waiter> {
         let waiter = self.waiters.remove(&id)?;
         let wait_list = self.wait_lists.get_mut(&waiter.queue).expect("a waiter stands in a line");
-        wait_list.remove(&id);
-        if wait_list.is_empty() {
+        if let Some(key) = waiter.key {
+            wait_list.by_key.remove(&(key, id));
+            if wait_list.for_key(key).next().is_none() {
+                wait_list.due.remove(&key);
+            }
+        } else {
+            wait_list.any_key.remove(&id);
+        }
+        wait_list.holders.remove(&id);
+        if wait_list.len() == 0 {
             self.wait_lists.remove(&waiter.queue);
         }
         Some(waiter)
@@ -71,13 +114,60 @@ impl Waiting {
         self.waiters.values()
     }
 
-    /// The queue's waiting receives in FIFO order.
+    /// The queue's waiting receives in FIFO order, without those by key.
     pub fn wait_list(&self, queue: QueueId) -> impl Iterator<Item = &Waiter> {
-        self.wait_lists.get(&queue).into_iter().flatten().map(|id| &self.waiters[id])
+        self.wait_lists.get(&queue).into_iter().flat_map(|list| &list.any_key).map(|id| &self.waiters[id])
+    }
+
+    /// The queue's waiting receives by key.
+    pub fn by_key(&self, queue: QueueId) -> impl Iterator<Item = &Waiter> {
+        self.wait_lists.get(&queue).into_iter().flat_map(|list| &list.by_key).map(|(_, id)| &self.waiters[id])
+    }
+
+    /// Records that the wait's branch holds keys of `queue`. Does nothing if the wait is on another queue.
+    pub fn mark_holder(&mut self, queue: QueueId, id: WaitId) {
+        if self.waiters.get(&id).is_some_and(|waiter| waiter.queue == queue) {
+            self.wait_lists.entry(queue).or_default().holders.insert(id);
+        }
+    }
+
+    pub fn holders(&self, queue: QueueId) -> Vec<WaitId> {
+        self.wait_lists.get(&queue).into_iter().flat_map(|list| &list.holders).copied().collect()
+    }
+
+    /// Records a message that may have become receivable, for the receives by key.
+    pub fn note_available(&mut self, place: MessageKey) {
+        if let Some(list) = self.wait_lists.get_mut(&place.queue).filter(|list| !list.by_key.is_empty()) {
+            list.available.insert(place);
+        }
+    }
+
+    pub fn take_available(&mut self, queue: QueueId) -> BTreeSet<MessageKey> {
+        self.wait_lists.get_mut(&queue).map(|list| std::mem::take(&mut list.available)).unwrap_or_default()
+    }
+
+    /// Has the receives for this key examined, if there are any.
+    pub fn recheck_key(&mut self, queue: QueueId, key: KeyHash) {
+        if let Some(list) = self.wait_lists.get_mut(&queue).filter(|list| list.for_key(key).next().is_some()) {
+            list.due.insert(key);
+        }
+    }
+
+    pub fn recheck_keys(&mut self, queue: QueueId) {
+        if let Some(list) = self.wait_lists.get_mut(&queue) {
+            list.due = list.by_key.iter().map(|(key, _)| *key).collect();
+        }
+    }
+
+    /// Returns the first receive for a key that must be examined. The other receives for that key wait for it.
+    pub fn take_due(&mut self, queue: QueueId) -> Option<WaitId> {
+        let list = self.wait_lists.get_mut(&queue)?;
+        let key = list.due.pop_first()?;
+        list.for_key(key).next()
     }
 
     pub fn count(&self, queue: QueueId) -> usize {
-        self.wait_lists.get(&queue).map_or(0, BTreeSet::len)
+        self.wait_lists.get(&queue).map_or(0, WaitList::len)
     }
 
     pub fn len(&self) -> usize {

@@ -117,14 +117,14 @@ impl State {
         overlay: &mut Overlay<'_>,
         now: Timestamp,
         delivery: Delivery,
-    ) -> Result<Done, Refused> {
+    ) -> Result<Result<Done, Refused>, StoreError> {
         let key = StreamKey::of(&delivery);
         let mut stream = self.arrivals.0.remove(&key).unwrap_or_default();
-        let arrived = self.arrive(overlay, now, &key, &mut stream, delivery);
+        let arrived = self.arrive(overlay, now, &key, &mut stream, delivery)?;
         if stream != Stream::default() {
             self.arrivals.0.insert(key, stream);
         }
-        arrived.map(Done::Arrived)
+        Ok(arrived.map(Done::Arrived))
     }
 
     fn arrive(
@@ -134,17 +134,17 @@ impl State {
         key: &StreamKey,
         stream: &mut Stream,
         delivery: Delivery,
-    ) -> Result<Arrived, Refused> {
+    ) -> Result<Result<Arrived, Refused>, StoreError> {
         if let Some(follows) = delivery.follows.filter(|place| !stream.has(*place) && !is(Mutant::TakesGaps)) {
             let messages = delivery.bundles.iter().flat_map(|bundle| &bundle.messages);
             messages.for_each(|message| self.drop_body_of(overlay, message));
-            return Ok(Arrived {
-                gap: Some(Gap { reached: stream.reached(follows.leadership) }),
-                ..Arrived::default()
-            });
+            let gap = Some(Gap { reached: stream.reached(follows.leadership) });
+            return Ok(Ok(Arrived { gap, ..Arrived::default() }));
         }
         let target = self.target_of(&delivery.queue);
-        self.validate_arriving(&delivery, stream, target.is_ok())?;
+        if let Err(refused) = self.validate_arriving(&delivery, stream, target.is_ok()) {
+            return Ok(Err(refused));
+        }
         forget_refusals(overlay, key, stream, delivery.written);
         let (leadership, mut arrived) = (delivery.leadership, Arrived::default());
         for Bundle { first, last, messages, refused } in delivery.bundles {
@@ -162,8 +162,8 @@ impl State {
             };
             match validated {
                 Ok(queue) => {
-                    let place = |message| self.place_send(overlay, now, OutgoingMessage { queue, ..message });
-                    arrived.places.extend(messages.into_iter().map(place));
+                    let sends = messages.into_iter().map(|message| OutgoingMessage { queue, ..message });
+                    arrived.places.extend(self.place_sends(overlay, now, sends)?);
                 }
                 Err(refusal) => {
                     messages.iter().for_each(|message| self.drop_body_of(overlay, message));
@@ -177,7 +177,7 @@ impl State {
         if !is(Mutant::ArrivesInTwo) {
             records::put(overlay, &Key::Stream(key.clone()), codec::encode_stream(&stream.reached));
         }
-        Ok(arrived)
+        Ok(Ok(arrived))
     }
 
     /// Whether the leader's refusal applies even if the queue is missing. Its text does not reveal whether the queue

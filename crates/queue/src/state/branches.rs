@@ -123,6 +123,15 @@ impl PreparedBranches {
         (same_level && key.sequence - first.sequence < *count).then_some(xid)
     }
 
+    /// Returns at least the first `limit` messages with a holder in the priority level of `from`, starting there.
+    pub(super) fn held_from(&self, from: MessageKey, limit: usize) -> BTreeSet<MessageKey> {
+        let (start, end) = (MessageKey { sequence: 0, ..from }, MessageKey { sequence: u64::MAX, ..from });
+        let runs = self.held.range(start..end);
+        let sent = runs.flat_map(|(first, (count, _))| first.sequence.max(from.sequence)..first.sequence + count);
+        let received = self.locks.range(from..=end).map(|(key, _)| *key).take(limit);
+        received.chain(sent.take(limit).map(|sequence| MessageKey { sequence, ..from })).collect()
+    }
+
     pub(super) fn promised(&self) -> &Loads {
         &self.promised
     }

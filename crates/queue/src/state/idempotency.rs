@@ -144,7 +144,7 @@ impl State {
         let sent_at = sends.first().map_or(now, |send| send.sent_at);
         let first = FirstSend { sent_at, digest, ids: id_runs(&sends) };
         self.once.remember(overlay, &once.id, &first)?;
-        Ok(Ok(Done::Sent(sends.into_iter().map(|send| self.place_send(overlay, now, send)).collect())))
+        Ok(Ok(Done::Sent(self.place_sends(overlay, now, sends.into_iter())?)))
     }
 }
 

@@ -11,12 +11,12 @@ use handfast_protocol::{MessageId, ProducerName, Timestamp};
 use handfast_store::{Family, Overlay, Store, StoreError};
 
 use super::keys::{Key, KeyKind};
-use super::messages::{RemovableMessage, is_found_by_id, time_of};
+use super::messages::{is_found_by_id, time_of};
 use super::staging::parts_of;
 use super::{State, producers, records};
-use crate::codec;
+use crate::codec::{self, KeyRecord};
 use crate::limits::{BODY_PART_BYTES, EMPTY_RANGES_MAX, PRODUCER_WINDOW, PRODUCERS_MAX, QUEUES_MAX, STAGE_PARTS_MAX};
-use crate::{Body, BodyId, MessageKey, QueueId, StageId, Status, StoredMessage, Work};
+use crate::{Body, BodyId, MessageKey, QueueId, QueueKey, StageId, Status, StoredMessage, Work};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Invariant {
@@ -24,7 +24,8 @@ pub enum Invariant {
     Counts,
     /// I2: no message is below the head of its priority level, in an empty range, or at or above the next sequence.
     Ranges,
-    /// I3: the time index lists exactly the messages that expire or are due in `+later`, each under its time.
+    /// I3: the time index lists exactly the messages that expire, are due in `+later`, or are the first of their key
+    /// and have a retry delay, each under its time.
     Times,
     /// I4: a status belongs to a message, and is not the default.
     Statuses,
@@ -44,6 +45,9 @@ pub enum Invariant {
     /// I11: queue ids and names are unique, every message's queue exists, and nothing is in doubt on a queue that is
     /// being deleted. A part's queue exists unless the part is being deleted.
     Queues,
+    /// I13: in a keyed queue, the first message of each key is in the `First` index unless it has a retry delay, all
+    /// later ones are followers, and the record of the key matches them.
+    Keys,
     /// I14: the count of each group matches its dead letters.
     Groups,
     /// I15: each idempotency key has exactly one entry in the time index, and the count matches.
@@ -79,6 +83,14 @@ struct Contents {
     /// Idempotency keys with their times.
     once: BTreeSet<(Timestamp, ProducerName)>,
     idempotency_times: BTreeSet<(Timestamp, ProducerName)>,
+    keys: KeyIndexes,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+struct KeyIndexes {
+    records: BTreeMap<QueueKey, KeyRecord>,
+    followers: BTreeSet<(QueueKey, u64)>,
+    first: BTreeSet<MessageKey>,
 }
 
 impl State {
@@ -88,7 +100,8 @@ impl State {
         self.check_queues(&contents)?;
         self.check_counts(&contents)?;
         self.check_ranges(&contents)?;
-        check_times(&contents)?;
+        let retries = self.check_keys(&contents)?;
+        check_times(&contents, retries)?;
         check_statuses(&contents)?;
         check_bodies(&contents)?;
         check_places(&contents)?;
@@ -103,7 +116,7 @@ impl State {
             format!("{:?} and {:?}", contents.once, contents.idempotency_times)
         })?;
         for cached in self.recent.all() {
-            let found = contents.messages.get(&cached.key).map(|message| RemovableMessage::of(&cached.key, message));
+            let found = contents.messages.get(&cached.key).map(|message| self.removable(&cached.key, message));
             let fact = || format!("known as {cached:?}, and in the store as {found:?}");
             hold(found.as_ref() == Some(&cached), Invariant::Mirror, fact)?;
         }
@@ -177,6 +190,32 @@ impl State {
             }
         }
         Ok(())
+    }
+
+    /// Returns the retries that belong in the time index.
+    fn check_keys(&self, contents: &Contents) -> Result<Vec<(Timestamp, MessageKey)>, Violation> {
+        let (mut expected, mut retries) = (KeyIndexes::default(), Vec::new());
+        for (place, message) in &contents.messages {
+            let order = self.order_of(place.queue);
+            if !order.is_keyed() {
+                continue;
+            }
+            if let Some(hash) = message.key_hash(order) {
+                let key = QueueKey { queue: place.queue, hash };
+                let record = expected.records.entry(key).or_insert(KeyRecord { first: place.sequence, messages: 0 });
+                record.messages += 1;
+                if record.messages > 1 {
+                    expected.followers.insert((key, place.sequence));
+                    continue;
+                }
+            }
+            match contents.statuses.get(place).filter(|status| status.not_before != Timestamp::default()) {
+                Some(status) => retries.push((status.not_before, *place)),
+                None => drop(expected.first.insert(*place)),
+            }
+        }
+        let fact = || format!("the indexes have {:?}; the messages ask for {expected:?}", contents.keys);
+        hold(contents.keys == expected, Invariant::Keys, fact).map(|()| retries)
     }
 
     fn check_holders(&self, contents: &Contents) -> Result<(), Violation> {
@@ -291,6 +330,15 @@ impl Contents {
             Key::IdempotencyTime(time, id) => {
                 self.idempotency_times.insert((*time, id.clone()));
             }
+            Key::OrderKey(key) => {
+                self.keys.records.insert(*key, codec::decode_key_record(value).map_err(unreadable)?);
+            }
+            Key::Follower(key, sequence) => {
+                self.keys.followers.insert((*key, *sequence));
+            }
+            Key::First(queue, sequence) => {
+                self.keys.first.insert(MessageKey::keyed(*queue, *sequence));
+            }
             // These records are checked by `Mirror`, `Producers` and `Groups`.
             Key::Leadership
             | Key::Remote(_)
@@ -302,6 +350,7 @@ impl Contents {
             | Key::Queue(_)
             | Key::Counters(_)
             | Key::Held(_)
+            | Key::HeldKeys(_)
             | Key::Producer(_)
             | Key::ProducerResult(..) => {}
         }
@@ -309,9 +358,10 @@ impl Contents {
     }
 }
 
-fn check_times(contents: &Contents) -> Result<(), Violation> {
+fn check_times(contents: &Contents, retries: Vec<(Timestamp, MessageKey)>) -> Result<(), Violation> {
     let timed = |(key, message): (&MessageKey, &StoredMessage)| Some((time_of(key, message)?, *key));
-    let expected: BTreeSet<(Timestamp, MessageKey)> = contents.messages.iter().filter_map(timed).collect();
+    let expected: BTreeSet<(Timestamp, MessageKey)> =
+        contents.messages.iter().filter_map(timed).chain(retries).collect();
     hold(contents.times == expected, Invariant::Times, || {
         format!("the index has {:?}; the messages ask for {expected:?}", contents.times)
     })

@@ -69,7 +69,7 @@ impl State {
             let journal = self.queues.part(overlay, now, key.queue, QueuePart::Journal);
             message.more =
                 More { received_at: Some(now), transaction: Some(xid.to_string()), ..More::default() }.boxed();
-            self.place(overlay, journal, &message);
+            self.place(overlay, journal, &message)?;
         }
         Ok(())
     }

@@ -8,7 +8,7 @@
 //! | State | 21 Queue | queue u32 | name, settings, owner, `RemovalFate` of a delete | until the last sweep of its delete |
 //! | State | 22 Counters | queue u32 | next sequences, heads, counts | with its queue |
 //! | State | 23 Status | message key | `Status` | from the first failed receive until the message leaves |
-//! | State | 24 Time | time u64, message key | - | with a message that expires, or that is due in `+later` |
+//! | State | 24 Time | time u64, message key | - | with a message that expires, is due in `+later`, or blocks its key until a retry |
 //! | State | 25 Place | manager 16 bytes, ordinal u64 | message key | with its message in the dead-letter queue or in `+later` |
 //! | State | 26 Branch | format u32, gtrid and bqual with length bytes | time, work | from prepare to phase two |
 //! | State | 27 Held | as Branch | runs of message keys | from a held commit to its release (P10) |
@@ -20,7 +20,11 @@
 //! | State | 2d Outgoing | queue u32 | remote, destination queue, watermarks per priority level (P34) | with its remote |
 //! | State | 2e Stream | source 16 bytes, priority u8, queue | last sequences (P35) | permanent |
 //! | State | 2f Refusal | source 16 bytes, priority u8, queue with length bytes, number u64 | reason, text | see P37 |
+//! | State | 35 HeldKeys | as Branch | queues and key hashes | from a held commit to its release (Q27) |
 //! | State | 39 Group | group u64 | a group of dead letters | while it has dead letters |
+//! | State | 3a OrderKey | queue u32, key hash 16 bytes | first sequence, count | while the key has messages |
+//! | State | 3a Follower | as OrderKey, sequence u64 | - | while the message is behind another one of its key |
+//! | State | 3b First | queue u32, sequence u64 | - | while the message is the first of its key, with no retry delay |
 //! | State | 3c Once | name | the first send with an idempotency key | 24 hours, or until there are too many (Q20) |
 //! | State | 3d OnceTime | time u64, name | - | as Once |
 //! | State | 2b ProducerResult | name with length byte, first sequence u64 | count, result | the window of its producer (P24) |
@@ -36,7 +40,7 @@ use uuid::Uuid;
 
 use super::arrivals::StreamKey;
 use super::empty_ranges::PRIORITY_LEVELS;
-use crate::{BodyId, GroupId, MessageKey, QueueId, StageId};
+use crate::{BodyId, GroupId, KeyHash, MessageKey, QueueId, QueueKey, StageId};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Key {
@@ -59,7 +63,11 @@ pub(crate) enum Key {
     Outgoing(QueueId),
     Stream(StreamKey),
     Refusal(StreamKey, u64),
+    HeldKeys(Xid),
     Group(GroupId),
+    OrderKey(QueueKey),
+    Follower(QueueKey, u64),
+    First(QueueId, u64),
     Idempotency(ProducerName),
     IdempotencyTime(Timestamp, ProducerName),
 }
@@ -84,13 +92,16 @@ pub(crate) enum KeyKind {
     Outgoing = 0x2d,
     Stream = 0x2e,
     Refusal = 0x2f,
+    HeldKeys = 0x35,
     Group = 0x39,
+    OrderKey = 0x3a,
+    First = 0x3b,
     Idempotency = 0x3c,
     IdempotencyTime = 0x3d,
 }
 
 impl KeyKind {
-    pub(crate) const ALL: [KeyKind; 19] = [
+    pub(crate) const ALL: [KeyKind; 22] = [
         KeyKind::Meta,
         KeyKind::Queue,
         KeyKind::Counters,
@@ -107,7 +118,10 @@ impl KeyKind {
         KeyKind::Outgoing,
         KeyKind::Stream,
         KeyKind::Refusal,
+        KeyKind::HeldKeys,
         KeyKind::Group,
+        KeyKind::OrderKey,
+        KeyKind::First,
         KeyKind::Idempotency,
         KeyKind::IdempotencyTime,
     ];
@@ -140,7 +154,11 @@ impl Key {
             | Key::Outgoing(_)
             | Key::Stream(_)
             | Key::Refusal(..)
+            | Key::HeldKeys(_)
             | Key::Group(_)
+            | Key::OrderKey(_)
+            | Key::Follower(..)
+            | Key::First(..)
             | Key::Idempotency(_)
             | Key::IdempotencyTime(..) => Family::State,
         }
@@ -191,6 +209,16 @@ impl Key {
                 bytes.put_u64(*number);
             }
             Key::Group(group) => put(&mut bytes, KeyKind::Group, &group.0.to_be_bytes()),
+            Key::HeldKeys(xid) => put_xid(&mut bytes, KeyKind::HeldKeys, xid),
+            Key::OrderKey(key) => put_order_key(&mut bytes, key),
+            Key::Follower(key, sequence) => {
+                put_order_key(&mut bytes, key);
+                bytes.put_u64(*sequence);
+            }
+            Key::First(queue, sequence) => {
+                put(&mut bytes, KeyKind::First, &queue.0.to_be_bytes());
+                bytes.put_u64(*sequence);
+            }
             Key::Idempotency(id) => put(&mut bytes, KeyKind::Idempotency, id.as_str().as_bytes()),
             Key::IdempotencyTime(time, id) => {
                 put(&mut bytes, KeyKind::IdempotencyTime, &time.0.to_be_bytes());
@@ -236,6 +264,12 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
         KeyKind::Stream => Key::Stream(rest.stream()?),
         KeyKind::Refusal => Key::Refusal(rest.stream()?, rest.u64()?),
         KeyKind::Group => Key::Group(GroupId(rest.u64()?)),
+        KeyKind::HeldKeys => Key::HeldKeys(rest.xid()?),
+        KeyKind::OrderKey => {
+            let key = QueueKey { queue: QueueId(rest.u32()?), hash: KeyHash(rest.take(16)?.try_into().ok()?) };
+            if rest.0.is_empty() { Key::OrderKey(key) } else { Key::Follower(key, rest.u64()?) }
+        }
+        KeyKind::First => Key::First(QueueId(rest.u32()?), rest.u64()?),
         KeyKind::Idempotency => Key::Idempotency(producer_name(rest.take(rest.0.len())?)?),
         KeyKind::IdempotencyTime => {
             Key::IdempotencyTime(Timestamp(rest.u64()?), producer_name(rest.take(rest.0.len())?)?)
@@ -252,6 +286,11 @@ fn put_message_key(bytes: &mut Vec<u8>, key: &MessageKey) {
     bytes.put_u32(key.queue.0);
     bytes.put_u8(key.priority_level);
     bytes.put_u64(key.sequence);
+}
+
+fn put_order_key(bytes: &mut Vec<u8>, key: &QueueKey) {
+    put(bytes, KeyKind::OrderKey, &key.queue.0.to_be_bytes());
+    bytes.put_slice(&key.hash.0);
 }
 
 fn put_xid(bytes: &mut Vec<u8>, kind: KeyKind, xid: &Xid) {
@@ -342,6 +381,10 @@ mod tests {
         })
     }
 
+    fn order_keys() -> impl Strategy<Value = QueueKey> {
+        any::<(u32, [u8; 16])>().prop_map(|(queue, hash)| QueueKey { queue: QueueId(queue), hash: KeyHash(hash) })
+    }
+
     fn xids() -> impl Strategy<Value = Xid> {
         let part = || prop::collection::vec(any::<u8>(), 0..=64);
         (any::<u32>(), part(), part()).prop_map(|(format_id, gtrid, bqual)| Xid {
@@ -389,6 +432,10 @@ mod tests {
             streams().prop_map(Key::Stream),
             (streams(), any::<u64>()).prop_map(|(stream, number)| Key::Refusal(stream, number)),
             any::<u64>().prop_map(|group| Key::Group(GroupId(group))),
+            xids().prop_map(Key::HeldKeys),
+            order_keys().prop_map(Key::OrderKey),
+            (order_keys(), any::<u64>()).prop_map(|(key, sequence)| Key::Follower(key, sequence)),
+            any::<(u32, u64)>().prop_map(|(queue, sequence)| Key::First(QueueId(queue), sequence)),
             names().prop_map(Key::Idempotency),
             (any::<u64>(), names()).prop_map(|(time, id)| Key::IdempotencyTime(Timestamp(time), id)),
         ]
@@ -402,7 +449,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_a_key_or_none(bytes in prop::collection::vec(any::<u8>(), 0..40), kind in 0x20..0x30u8) {
+        fn any_bytes_are_a_key_or_none(bytes in prop::collection::vec(any::<u8>(), 0..40), kind in 0x20..0x40u8) {
             let prefixed: Vec<u8> = std::iter::once(kind).chain(bytes).collect();
             for family in Family::ALL {
                 if let Some(key) = Key::decode(family, &prefixed) {

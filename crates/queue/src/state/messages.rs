@@ -1,7 +1,7 @@
 //! Adds messages to queues and removes them. This is the only module that writes `Messages` and its indexes.
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{DeadLetter, DeadLetterReason, MessageId, Priority, QueuePart, Timestamp};
+use handfast_protocol::{DeadLetter, DeadLetterReason, MessageId, Order, Priority, QueuePart, Timestamp};
 use handfast_store::{Overlay, StoreError};
 
 use super::State;
@@ -12,7 +12,7 @@ use super::staging::delete_body;
 use crate::codec;
 use crate::command::RemovalFate;
 use crate::limits::{INLINE_BODY_BYTES_MAX, READ_ALONG};
-use crate::{Body, GroupId, MessageKey, Moved, OutgoingMessage, QueueId, Status, StoredMessage};
+use crate::{Body, GroupId, KeyHash, MessageKey, Moved, OutgoingMessage, QueueId, Status, StoredMessage};
 
 /// The data that is needed to remove a message from its queue. It has no inline body, so a long list of them stays
 /// small.
@@ -26,21 +26,29 @@ pub(super) struct RemovableMessage {
     apart: Option<Body>,
     /// The message's group, if it is a dead letter.
     group: Option<GroupId>,
+    /// Whether its queue is keyed, and its key there.
+    is_keyed: bool,
+    pub key_hash: Option<KeyHash>,
 }
 
 impl RemovableMessage {
-    pub(super) fn of(key: &MessageKey, message: &StoredMessage) -> RemovableMessage {
+    pub(super) fn of(key: &MessageKey, message: &StoredMessage, order: Order) -> RemovableMessage {
         let apart = match &message.body {
             Body::Inline(_) => None,
             apart @ Body::Apart { .. } => Some(apart.clone()),
         };
         let (id, size, timed_at) = (message.id, message.size(), time_of(key, message));
         let group = message.group_in(key.queue);
-        RemovableMessage { key: *key, id, size, timed_at, apart, group }
+        let (is_keyed, key_hash) = (order.is_keyed(), message.key_hash(order));
+        RemovableMessage { key: *key, id, size, timed_at, apart, group, is_keyed, key_hash }
     }
 }
 
 impl State {
+    pub(super) fn removable(&self, key: &MessageKey, message: &StoredMessage) -> RemovableMessage {
+        RemovableMessage::of(key, message, self.order_of(key.queue))
+    }
+
     /// Enqueues a send at the next sequence of its queue and priority level, so that queue order is commit order (G4).
     /// A scheduled message goes to the `+later` part.
     pub(super) fn place_send(
@@ -48,7 +56,7 @@ impl State {
         overlay: &mut Overlay<'_>,
         now: Timestamp,
         send: OutgoingMessage,
-    ) -> MessageKey {
+    ) -> Result<MessageKey, StoreError> {
         let OutgoingMessage { queue, id, properties, body, sent_at, moved: _, more } = send;
         let body = self.staging.settle(overlay, id, body, INLINE_BODY_BYTES_MAX);
         let message = StoredMessage {
@@ -67,6 +75,19 @@ impl State {
         let waits = message.deliver_at().is_some_and(|at| at > now) && !queue.is_outgoing();
         let queue = if waits { self.queues.part(overlay, now, queue, QueuePart::Later) } else { queue };
         self.place(overlay, queue, &message)
+    }
+
+    pub(super) fn place_sends(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        now: Timestamp,
+        sends: impl ExactSizeIterator<Item = OutgoingMessage>,
+    ) -> Result<Vec<MessageKey>, StoreError> {
+        let mut places = Vec::with_capacity(sends.len());
+        for send in sends {
+            places.push(self.place_send(overlay, now, send)?);
+        }
+        Ok(places)
     }
 
     /// Moves a message that its transaction received to another queue, or dead-letters it if it was rejected.
@@ -101,15 +122,20 @@ impl State {
     ) -> Result<MessageKey, StoreError> {
         let stays = if to == QueueId::DEAD_LETTER { Mutant::KeepsDeadLettered } else { Mutant::MovesInTwo };
         if !is(stays) {
-            self.take(overlay, &RemovableMessage::of(from, &message))?;
+            self.take(overlay, &self.removable(from, &message))?;
         }
         change(&mut message);
         message.change_more(|more| more.departure = None);
-        Ok(self.place(overlay, to, &message))
+        self.place(overlay, to, &message)
     }
 
-    pub(super) fn place(&mut self, overlay: &mut Overlay<'_>, queue: QueueId, message: &StoredMessage) -> MessageKey {
-        let key = self.queues.arrive(queue, priority_level_in(queue, message), message.size());
+    pub(super) fn place(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        queue: QueueId,
+        message: &StoredMessage,
+    ) -> Result<MessageKey, StoreError> {
+        let (key, order) = self.queues.arrive(queue, priority_in(queue, message), message.size());
         let leaving = queue.is_outgoing().then(|| {
             let mut leaving = message.clone();
             leaving.more.get_or_insert_default().departure = Some(self.outgoing.depart(&key));
@@ -117,10 +143,7 @@ impl State {
         });
         records::put(overlay, &Key::Message(key), codec::encode_message(leaving.as_ref().unwrap_or(message)));
         if let Some(time) = time_of(&key, message) {
-            records::put(overlay, &Key::Time(time, key), codec::presence());
-            if self.first_time.0.get().is_some_and(|first| (time, key) < first) {
-                self.first_time.0.set(Some((time, key)));
-            }
+            self.put_time(overlay, time, key);
         }
         if is_found_by_id(queue, message.dead_letter.is_some()) {
             records::put(overlay, &Key::Place(message.id), codec::encode_message_key(&key));
@@ -128,12 +151,22 @@ impl State {
         if let Some(dead_letter) = &message.dead_letter {
             self.groups.add(overlay, &key, dead_letter, message.grouping());
         }
-        key
+        if order.is_keyed() {
+            self.join_key(overlay, key, message.key_hash(order))?;
+        }
+        Ok(key)
+    }
+
+    pub(super) fn put_time(&self, overlay: &mut Overlay<'_>, time: Timestamp, key: MessageKey) {
+        records::put(overlay, &Key::Time(time, key), codec::presence());
+        if self.first_time.0.get().is_some_and(|first| (time, key) < first) {
+            self.first_time.0.set(Some((time, key)));
+        }
     }
 
     /// Removes a message from its queue. The caller must delete or transfer its out-of-line body, if any.
     pub(super) fn take(&mut self, overlay: &mut Overlay<'_>, message: &RemovableMessage) -> Result<(), StoreError> {
-        let RemovableMessage { key, id, size, timed_at, apart: _, group } = message;
+        let RemovableMessage { key, id, size, timed_at, apart: _, group, is_keyed, key_hash: _ } = message;
         self.recent.forget(key);
         records::delete(overlay, &Key::Message(*key));
         if let Some(time) = timed_at {
@@ -144,6 +177,9 @@ impl State {
         }
         if let Some(group) = group {
             self.groups.take(overlay, key, *group);
+        }
+        if *is_keyed {
+            self.leave_key(overlay, message)?;
         }
         self.clear_status(overlay, key)?;
         let entry = self.queues.leave(key, *size);
@@ -188,9 +224,13 @@ impl State {
             message.dead_attempts = message.dead_attempts.saturating_add(status.attempts);
             message.dead_abandoned = message.dead_abandoned.saturating_add(status.abandoned);
         })?;
+        if is(Mutant::StallsKey) {
+            let promoted = std::mem::take(&mut self.promoted.first);
+            promoted.iter().for_each(|first| records::delete(overlay, &Key::First(first.queue, first.sequence)));
+        }
         if to.is_none() && is(Mutant::DropsWithoutTarget) {
             let dead_letter = records::must_get(overlay, &Key::Message(dead_letter_key), codec::decode_message)?;
-            self.discard(overlay, &RemovableMessage::of(&dead_letter_key, &dead_letter))?;
+            self.discard(overlay, &self.removable(&dead_letter_key, &dead_letter))?;
         }
         Ok(dead_letter_key)
     }
@@ -218,7 +258,7 @@ impl State {
         fate: RemovalFate,
     ) -> Result<(), StoreError> {
         match fate {
-            RemovalFate::Discard => self.discard(overlay, &RemovableMessage::of(key, &message)),
+            RemovalFate::Discard => self.discard(overlay, &self.removable(key, &message)),
             RemovalFate::DeadLetter(reason) => {
                 let status = self.read_status(overlay, key)?;
                 self.move_to_dead_letters(overlay, now, key, message, reason, status).map(drop)
@@ -267,11 +307,12 @@ impl State {
         if let Some(occupied) = self.recent.get(key) {
             return Ok(Some(occupied));
         }
+        let order = self.order_of(key.queue);
         let end = MessageKey { sequence: key.sequence.saturating_add(READ_ALONG as u64), ..*key };
         for (found, value) in records::range(overlay, &Key::Message(*key), &Key::Message(end), READ_ALONG)? {
             let message = codec::decode_message(&value).map_err(|cause| records::unreadable(&found, &cause))?;
             if let Key::Message(found) = found {
-                self.recent.note(found, &message);
+                self.recent.note(RemovableMessage::of(&found, &message, order));
             }
         }
         Ok(self.recent.get(key))
@@ -307,6 +348,9 @@ impl State {
         key: &MessageKey,
         status: &Status,
     ) -> Result<(), StoreError> {
+        if self.order_of(key.queue).is_keyed() {
+            self.reschedule_key(overlay, *key, status)?;
+        }
         let encoded = Key::Status(*key);
         if overlay.get(encoded.family(), &encoded.encode())?.is_none() {
             self.queues.change(key.queue).statuses += 1;
@@ -360,9 +404,9 @@ pub(super) fn first_stored(
 
 /// Dead letters and the messages of a queue's parts use a single priority level, so they stay in arrival order. Each
 /// message keeps its priority property.
-fn priority_level_in(queue: QueueId, message: &StoredMessage) -> u8 {
+fn priority_in(queue: QueueId, message: &StoredMessage) -> Priority {
     let is_plain = message.dead_letter.is_none() && queue.part().is_none();
-    MessageKey::priority_level_of(if is_plain { message.properties.priority } else { Priority::default() })
+    if is_plain { message.properties.priority } else { Priority::default() }
 }
 
 /// Whether such messages are indexed by id.

@@ -13,12 +13,14 @@ mod arrivals;
 mod branches;
 mod empty_ranges;
 mod groups;
+mod held_keys;
 mod idempotency;
 mod invariants;
 mod journals;
 mod keys;
 mod masking;
 mod messages;
+mod order;
 mod outgoing;
 mod producers;
 mod queues;
@@ -44,6 +46,7 @@ pub use branches::PreparedBranch;
 pub use groups::DeadLetterGroup;
 pub use invariants::{Invariant, Violation};
 pub(crate) use messages::expiry_of;
+pub use order::{KeyFront, Promoted};
 pub use outgoing::Departing;
 pub use producers::ProducerPlace;
 
@@ -54,6 +57,7 @@ use crate::{Command, Done, MessageKey, QueueId, Refused};
 use arrivals::Arrivals;
 use branches::PreparedBranches;
 use groups::Groups;
+use held_keys::HeldKeys;
 use idempotency::IdempotencyKeys;
 use outgoing::OutgoingQueues;
 use producers::Producers;
@@ -70,6 +74,9 @@ pub struct State {
     staging: Staging,
     producers: Producers,
     groups: Groups,
+    held_keys: HeldKeys,
+    /// Collected during a log entry, and taken by [`State::finish`].
+    promoted: Promoted,
     /// The feature level in force. The host sets it after [`State::open`].
     level: u16,
     once: IdempotencyKeys,
@@ -99,6 +106,8 @@ impl State {
             staging,
             producers,
             groups,
+            held_keys: HeldKeys::open(&overlay)?,
+            promoted: Promoted::default(),
             level: 0,
             once,
             outgoing,
@@ -188,7 +197,7 @@ impl State {
             RemoteCommand::Confirm { queue, priority_level, through, refused } => {
                 return self.apply_confirm(overlay, now, (queue, priority_level), through, &refused);
             }
-            RemoteCommand::Arrive(delivery) => self.apply_arrive(overlay, now, *delivery),
+            RemoteCommand::Arrive(delivery) => return self.apply_arrive(overlay, now, *delivery),
         })
     }
 
@@ -196,7 +205,7 @@ impl State {
     pub fn check(&self, overlay: &Overlay<'_>, command: &Command) -> Result<Result<(), Refused>, StoreError> {
         Ok(match command {
             Command::CreateQueue { name, .. } => self.validate_create_queue(name),
-            Command::SetQueue { queue, .. } => self.validate_set_queue(*queue),
+            Command::SetQueue { queue, changes } => self.validate_set_queue(*queue, changes),
             Command::DeleteQueue { queue, .. } => self.validate_delete_queue(*queue),
             Command::Sweep { queue, fate, .. } => self.validate_sweep(*queue, *fate),
             Command::Send { producer, sends } => self.check_send(overlay, producer.as_ref(), sends)?,
@@ -220,9 +229,11 @@ impl State {
         })
     }
 
-    /// Finishes a log entry by writing the counters of each changed queue once.
-    pub fn finish(&mut self, overlay: &mut Overlay<'_>) {
+    /// Finishes a log entry by writing the counters of each changed queue once. The leader must pass the result to
+    /// [`Manager::caught_up`](crate::leader::Manager::caught_up).
+    pub fn finish(&mut self, overlay: &mut Overlay<'_>) -> Promoted {
         self.queues.finish(overlay);
+        std::mem::take(&mut self.promoted)
     }
 
     fn validate_create_queue(&self, name: &QueueName) -> Result<(), Refused> {
@@ -237,8 +248,14 @@ impl State {
         if has_capacity { Ok(()) } else { Err(Refused::TooManyQueues { count }) }
     }
 
-    fn validate_set_queue(&self, queue: QueueId) -> Result<(), Refused> {
-        self.queues.open_for_use(queue).map(|_| ()).ok_or(Refused::QueueGone { queue })
+    fn validate_set_queue(&self, queue: QueueId, changes: &Settings) -> Result<(), Refused> {
+        let record = &self.queues.open_for_use(queue).ok_or(Refused::QueueGone { queue })?.record;
+        let reorders = record.settings.changed(changes).is_ok_and(|after| after.order != record.settings.order);
+        let is_in_use = record.messages > 0 || self.branches.blocking_delete_of(queue).is_some();
+        if reorders && is_in_use && !is(Mutant::ReordersNonEmpty) {
+            return Err(Refused::OrderInUse { name: record.name.clone() });
+        }
+        Ok(())
     }
 
     fn apply_set_queue(
@@ -248,7 +265,7 @@ impl State {
         queue: QueueId,
         changes: &Settings,
     ) -> Result<Done, Refused> {
-        self.validate_set_queue(queue)?;
+        self.validate_set_queue(queue, changes)?;
         self.queues.set(overlay, now, queue, changes);
         Ok(Done::Set)
     }

@@ -12,7 +12,6 @@ use uuid::Uuid;
 
 use super::State;
 use super::keys::{Key, KeyKind};
-use super::messages::RemovableMessage;
 use super::records;
 use crate::codec;
 use crate::limits::{CLEARED_AHEAD, QUEUES_MAX, REMOTES_MAX, SWEEP_CHUNK};
@@ -394,7 +393,7 @@ impl State {
                     message.departure().is_some_and(|departure| departure.bundle == found.bundle)
                 };
                 match refused.iter().find(of) {
-                    None => self.discard(overlay, &RemovableMessage::of(&key, &message))?,
+                    None => self.discard(overlay, &self.removable(&key, &message))?,
                     Some(BundleRefused { refusal, .. }) => {
                         let status = Status { error: refusal.text.clone(), ..Status::default() };
                         self.move_to_dead_letters(overlay, now, &key, message, refusal.reason, status)?;

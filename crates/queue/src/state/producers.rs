@@ -206,7 +206,10 @@ impl State {
         {
             self.producers.remember(overlay, now, at, &ProducerResult { count, mark: at.mark, result })?;
         }
-        Ok(validated.map(|()| Done::Sent(sends.into_iter().map(|send| self.place_send(overlay, now, send)).collect())))
+        Ok(match validated {
+            Ok(()) => Ok(Done::Sent(self.place_sends(overlay, now, sends.into_iter())?)),
+            Err(refused) => Err(refused),
+        })
     }
 
     /// Returns the original result of the sequences from `at`, even if they were batched differently then. If any of

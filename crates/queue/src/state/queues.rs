@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use handfast_protocol::{Aside, QueueName, QueuePart, Settings, SettingsInForce, Timestamp};
+use handfast_protocol::{Aside, Order, Priority, QueueName, QueuePart, Settings, SettingsInForce, Timestamp};
 use handfast_store::{Overlay, StoreError};
 
 use super::empty_ranges::EmptyRanges;
@@ -266,10 +266,14 @@ impl Queues {
         self.by_id.get_mut(&id).expect("a validated command names a queue that exists")
     }
 
-    /// Assigns a new message the next position in its queue and priority level, and updates the counters.
-    pub(super) fn arrive(&mut self, id: QueueId, priority_level: u8, size: u64) -> MessageKey {
+    /// Assigns a new message the next position in its queue and priority level, and updates the counters. Also returns
+    /// the queue's order. A keyed queue ignores the priority.
+    pub(super) fn arrive(&mut self, id: QueueId, priority: Priority, size: u64) -> (MessageKey, Order) {
         self.bytes += if is_counted(id) { size } else { 0 };
-        self.change(id).arrive(priority_level, size)
+        let entry = self.change(id);
+        let order = entry.record.order();
+        let priority = if order.is_keyed() { Priority::default() } else { priority };
+        (entry.arrive(MessageKey::priority_level_of(priority), size), order)
     }
 
     /// Updates the counters for a removed message, and returns its queue.

@@ -10,7 +10,7 @@ use handfast_store::{Family, Overlay, Store, StoreError};
 use super::branches::PreparedBranch;
 use super::empty_ranges::PRIORITY_LEVELS;
 use super::keys::{Key, KeyKind};
-use super::messages::first_stored;
+use super::messages::{RemovableMessage, first_stored};
 use super::producers::ProducerPlace;
 use super::{State, records};
 use crate::codec::{self, ProducerRecord};
@@ -75,6 +75,12 @@ impl State {
         self.branches.holder(key)
     }
 
+    /// Returns at most `limit` messages that have a [holder](State::holder) in one priority level of a queue, in order,
+    /// starting at `from`.
+    pub fn scan_held(&self, from: MessageKey, limit: usize) -> impl Iterator<Item = MessageKey> {
+        self.branches.held_from(from, limit).into_iter().take(limit)
+    }
+
     /// The number of messages of the queue that have a holder.
     pub fn in_doubt_on(&self, queue: QueueId) -> u64 {
         self.branches.in_doubt_on(queue)
@@ -128,7 +134,7 @@ impl State {
     pub fn message(&self, store: &dyn Store, key: &MessageKey) -> Result<Option<StoredMessage>, StoreError> {
         let message = self.read_message(&Overlay::new(store), key)?;
         if let Some(message) = &message {
-            self.recent.note(*key, message);
+            self.recent.note(self.removable(key, message));
         }
         Ok(message)
     }
@@ -171,8 +177,9 @@ impl State {
         let Some(entry) = self.queues.get(queue) else {
             return Ok(());
         };
+        let order = entry.record.order();
         let visit = &mut |key, message: StoredMessage| {
-            self.recent.note(key, &message);
+            self.recent.note(RemovableMessage::of(&key, &message, order));
             visit(key, message)
         };
         let mut scan = MessageScan { left: limit, bytes_left: bytes_max.max(1), failed: None, visit };
@@ -195,8 +202,8 @@ impl State {
         Ok(())
     }
 
-    /// Returns at most `limit` messages that have expired or are due in `+later`, earliest first. Messages with a
-    /// holder are skipped (P17, Q13).
+    /// Returns at most `limit` messages that have expired, are due in `+later` or have reached their retry in a keyed
+    /// queue, earliest first. A message may be listed twice. Messages with a holder are skipped (P17, Q13).
     pub fn due(&self, store: &dyn Store, now: Timestamp, limit: usize) -> Result<Vec<MessageKey>, StoreError> {
         let mut found = Vec::new();
         self.visit_expiry(store, &mut |time, key| {

@@ -5,8 +5,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use super::messages::RemovableMessage;
+use crate::MessageKey;
 use crate::limits::RECENT_MESSAGES_MAX;
-use crate::{MessageKey, StoredMessage};
 
 /// This is only a cache of the store, so it is ignored when states are compared.
 #[derive(Debug, Clone, Default)]
@@ -21,12 +21,12 @@ struct Generations {
 
 impl Recent {
     /// Caches a message that was just read from the store.
-    pub fn note(&self, key: MessageKey, message: &StoredMessage) {
+    pub fn note(&self, message: RemovableMessage) {
         let Generations { young, old } = &mut *self.0.borrow_mut();
         if young.len() >= RECENT_MESSAGES_MAX / 2 {
             *old = std::mem::take(young);
         }
-        young.insert(key, RemovableMessage::of(&key, message));
+        young.insert(message.key, message);
     }
 
     pub fn get(&self, key: &MessageKey) -> Option<RemovableMessage> {

@@ -60,6 +60,9 @@ impl State {
             }
             Some(_) | None => {
                 self.write_status(overlay, key, &status)?;
+                if is(Mutant::PassesRetryingKey) && self.order_of(key.queue).is_keyed() {
+                    return Ok(self.apply_defer_retries(overlay, now, &[*key])? != Done::Removed(Vec::new()));
+                }
                 Ok(false)
             }
         }

@@ -23,7 +23,7 @@ impl State {
             let is_due = message.due_at().is_none_or(|at| at <= now);
             if is(Mutant::DeliversCancelled) && is_due && self.branches.holder(key).is_some() {
                 // The cancellation still finds the message, and commits.
-                places.push(self.place(overlay, queue, &message));
+                places.push(self.place(overlay, queue, &message)?);
                 continue;
             }
             if self.branches.holder(key).is_some() || self.queues.open_for_use(queue).is_none() || !is_due {

@@ -9,7 +9,7 @@ use handfast_store::{Overlay, StoreError};
 use super::State;
 use super::empty_ranges::PRIORITY_LEVELS;
 use super::keys::Key;
-use super::messages::{RemovableMessage, expiry_of};
+use super::messages::expiry_of;
 use super::records;
 use crate::codec;
 use crate::command::RemovalFate;
@@ -201,10 +201,13 @@ impl State {
                 continue;
             };
             if expiry_of(&key, &message).is_none_or(|time| time > now) {
+                if self.order_of(key.queue).is_keyed() {
+                    self.end_retry_delay(overlay, now, &key)?;
+                }
                 continue;
             }
             if message.properties.drop_expired {
-                self.discard(overlay, &RemovableMessage::of(&key, &message))?;
+                self.discard(overlay, &self.removable(&key, &message))?;
             } else {
                 let status = self.read_status(overlay, &key)?;
                 self.move_to_dead_letters(overlay, now, &key, message, DeadLetterReason::ReceiveTimeout, status)?;

@@ -112,6 +112,9 @@ impl State {
             Ok(validated) => validated,
             Err(refused) => return Ok(Err(refused)),
         };
+        if hold {
+            self.hold_keys(overlay, xid, validated.staged.iter().chain([&work]).flat_map(|part| &part.receives))?;
+        }
         let mut journaled = Vec::new();
         for message in &validated.received {
             journaled.extend(self.consume(overlay, now, xid, message)?);
@@ -174,6 +177,9 @@ impl State {
         let work = self.take_branch_record(overlay, xid)?;
         let staged = branch.stage.map(|stage| self.staging.work(overlay, stage)).transpose()?.unwrap_or_default();
         let moved = moved_by(staged.iter().chain([&work]));
+        if hold {
+            self.hold_keys(overlay, xid, branch.receives.iter())?;
+        }
         let mut journaled = Vec::new();
         for key in branch.receives.iter().filter(|key| !moved.contains(key)) {
             let message = self.read_removable(overlay, key)?.ok_or_else(|| records::gone(&Key::Message(*key)))?;
@@ -217,6 +223,7 @@ impl State {
         now: Timestamp,
         xid: &Xid,
     ) -> Result<Done, StoreError> {
+        self.release_keys(overlay, xid)?;
         let keys = self.branches.release(overlay, xid);
         Ok(Done::Released(self.finish_pending_purges(overlay, now, keys)?))
     }
@@ -264,7 +271,7 @@ impl State {
         let mut places = Vec::with_capacity(sends.len());
         for mut send in sends {
             places.push(match send.moved.take() {
-                None => self.place_send(overlay, now, send),
+                None => self.place_send(overlay, now, send)?,
                 Some(moved) => self.place_moved(overlay, now, send.queue, *moved)?,
             });
         }

@@ -22,7 +22,8 @@ use super::responses::{ResponseBody, ResponseStream, SessionResponse};
 use super::unary::AdminService;
 use crate::auth::authenticator::Principal;
 use crate::limits::{
-    BODY_PARTS_OPEN_MAX, KEEP_ALIVE, LISTS_OPEN_MAX, RECEIVES_OPEN_MAX, SESSION_UNITS_MAX, STAGING_WINDOW,
+    BATCHES_OPEN_MAX, BODY_PARTS_OPEN_MAX, KEEP_ALIVE, LISTS_OPEN_MAX, RECEIVES_OPEN_MAX, SESSION_UNITS_MAX,
+    STAGING_WINDOW,
 };
 use crate::runtime::core_thread::{Core, Input, Waiter, put};
 
@@ -144,7 +145,11 @@ impl Reader {
         let id = frame.id;
         match self.resources.decode(frame.request.unwrap_or_default()) {
             Ok(Decoded::KeepAlive) => self.core.event(Event::KeepAlive { connection: self.connection }).await.is_ok(),
-            Ok(Decoded::StateMachine(req)) => {
+            Ok(Decoded::StateMachine(mut req)) => {
+                // Waiting batches must not fill the window, or the commits behind them would not be read.
+                if self.window.available_permits() < SESSION_UNITS_MAX / 2 {
+                    policy::shrink_batch(&mut req);
+                }
                 let units = units(&req);
                 let Ok(permit) = self.window.acquire_many(units).await else { return false };
                 permit.forget();
@@ -206,6 +211,7 @@ fn units(req: &Request) -> u32 {
     let open_at_a_time = match policy::response_size(req) {
         ResponseSize::Small => SESSION_UNITS_MAX,
         ResponseSize::Message => RECEIVES_OPEN_MAX,
+        ResponseSize::Batch => BATCHES_OPEN_MAX,
         ResponseSize::BodyPart => BODY_PARTS_OPEN_MAX,
         ResponseSize::List => LISTS_OPEN_MAX,
     };

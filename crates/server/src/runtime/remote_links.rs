@@ -167,7 +167,7 @@ impl Link {
         message: OutboundMessage,
     ) -> Result<v1::DeliveredMessage, String> {
         use v1::new_message::Content;
-        let OutboundMessage { id, mut properties, body, age, deliver_in } = message;
+        let OutboundMessage { id, mut properties, body, age, deliver_in, order_key } = message;
         self.complete(&mut properties);
         let (content, too_large) = match body {
             Body::Inline(bytes) => (Content::Body(bytes), 0),
@@ -178,8 +178,8 @@ impl Link {
                 Err(error) => return Err(text(error)),
             },
         };
-        let properties = Some(properties.into());
-        let message = Some(v1::NewMessage { queue: String::new(), properties, content: Some(content), deliver: None });
+        let (properties, content, order_key) = (Some(properties.into()), Some(content), order_key.unwrap_or_default());
+        let message = Some(v1::NewMessage { queue: String::new(), properties, content, deliver: None, order_key });
         let milliseconds = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         let (age_ms, deliver_in_ms) = (milliseconds(age), deliver_in.map_or(0, milliseconds));
         Ok(v1::DeliveredMessage { id: id.to_string(), message, age_ms, too_large, deliver_in_ms })

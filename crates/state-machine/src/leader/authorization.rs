@@ -178,8 +178,10 @@ impl Leader {
                 self.bind_coordinator(context, caller.user, coordinator_identity.coordinator, out)
             }
             Request::BeginReceive { .. }
+            | Request::BeginReceiveMany { .. }
             | Request::Queue(
                 leader::Request::Receive { .. }
+                | leader::Request::ReceiveMany { .. }
                 | leader::Request::ReceiveAt { .. }
                 | leader::Request::Peek { .. }
                 | leader::Request::PeekBack { .. }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Caller, GlobalId, QueueName, RequestId};
+use handfast_protocol::{Caller, GlobalId, RequestId, Xid};
 use handfast_queue::leader;
 use handfast_store::StoreError;
 
@@ -21,11 +21,10 @@ impl Leader {
         context: StepContext<'_>,
         caller: Caller,
         timeout: Duration,
-        queue: QueueName,
-        wait: Duration,
+        receive: impl FnOnce(Xid) -> leader::Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        // While the transaction waits for its first message, only `wait` limits its time.
+        // While the transaction waits for its first message, only the wait of the receive limits its time.
         let begun = self.coordinator.begin(context.now, caller.connection, Duration::MAX);
         let started = match begun {
             Ok((id, _)) => self.start_local(context, caller.user, id, out)?.map(|()| id),
@@ -34,8 +33,7 @@ impl Leader {
         match started {
             Ok(id) => {
                 self.beginning.insert(caller.request, (id, timeout));
-                let req = leader::Request::Receive { xid: Some(local_branch(id)), queue, wait };
-                self.submit_to_queues(context, caller, req, out)
+                self.submit_to_queues(context, caller, receive(local_branch(id)), out)
             }
             Err(refusal) => {
                 out.push(Action::Response { request: caller.request, response: Err(refusal) });
@@ -83,6 +81,10 @@ impl Leader {
             (Some((id, timeout)), Ok(leader::Response::Received(received))) => {
                 let deadline = self.coordinator.restart_clock(context.now, id, timeout);
                 Ok(Response::Begun { id, deadline, received })
+            }
+            (Some((id, timeout)), Ok(leader::Response::ReceivedMany(received))) => {
+                let deadline = self.coordinator.restart_clock(context.now, id, timeout);
+                Ok(Response::BegunMany { id, deadline, received })
             }
             (beginning, response) => {
                 unbegun = beginning.map(|(id, _)| id);

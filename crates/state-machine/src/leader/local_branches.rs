@@ -49,8 +49,12 @@ impl Leader {
             _ => {
                 let blame = self.blame_for(&command);
                 let continuation = Continuation::Coordinator { proposal, blame };
+                let committed = match &command {
+                    coordinator::Command::Conclude { id, outcome: Outcome::Committed, .. } => Some(local_branch(*id)),
+                    _ => None,
+                };
                 self.propose(context, Command::Coordinator(command), continuation, out);
-                return Ok(());
+                return committed.map_or(Ok(()), |xid| self.commit_proposed(context, xid, out));
             }
         };
         let xid = local_branch(id);
@@ -74,6 +78,12 @@ impl Leader {
         let together = Command::Together { queue, coordinator: command };
         self.propose(context, together, Continuation::Together { proposal, xid, hold }, out);
         Ok(())
+    }
+
+    fn commit_proposed(&mut self, context: StepContext<'_>, xid: Xid, out: &mut Vec<Action>) -> Result<(), StoreError> {
+        let mut actions = Vec::new();
+        self.manager.commit_proposed(&context.state.queue, context.store, context.now, xid, &mut actions)?;
+        self.carry_manager(context, actions, out)
     }
 
     /// Drops the blame if a resource outage may explain the rollback. A client that rolls back without having seen an

@@ -491,8 +491,9 @@ fn bundles(context: StepContext<'_>, messages: Vec<(u64, queue::StoredMessage)>)
         let begins = deliver_at.filter(|at| *at <= context.now).map_or(message.sent_at, |at| at.max(message.sent_at));
         let age = context.now.since(begins);
         let deliver_in = deliver_at.map(|at| at.since(context.now)).filter(|span| !span.is_zero());
-        let outbound =
-            OutboundMessage { id: message.id, properties: message.properties, body: message.body, age, deliver_in };
+        let queue::StoredMessage { id, properties, body, more, .. } = message;
+        let order_key = more.and_then(|more| more.order_key);
+        let outbound = OutboundMessage { id, properties, body, age, deliver_in, order_key };
         match bundles.last_mut().filter(|_| departure == current) {
             Some(bundle) => {
                 bundle.last = sequence;

@@ -291,5 +291,6 @@ pub fn message(name: &str, body: &str) -> NewMessage {
         properties: Properties::default(),
         body: NewBody::Inline(Bytes::copy_from_slice(body.as_bytes())),
         deliver: None,
+        order_key: None,
     }
 }

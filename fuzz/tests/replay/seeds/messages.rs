@@ -75,6 +75,7 @@ fn send() -> v1::Send {
         properties: Some(properties()),
         content: Some(content),
         deliver: None,
+        order_key: String::new(),
     };
     v1::Send {
         transaction: transaction(),

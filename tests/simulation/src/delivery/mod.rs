@@ -161,7 +161,7 @@ impl TwoServers {
             let time_to_be_received = expires.then_some(Duration::from_millis(100));
             let properties = Properties { time_to_be_received, ..Properties::default() };
             let body = NewBody::Inline(Bytes::from(number.to_be_bytes().to_vec()));
-            NewMessage { queue: queue("shipments@berlin"), properties, body, deliver: None }
+            NewMessage { queue: queue("shipments@berlin"), properties, body, deliver: None, order_key: None }
         };
         let messages: Vec<_> = (first..first + count).map(message).collect();
         let now = self.now;
@@ -362,6 +362,7 @@ fn incoming(outbound: handfast_state_machine::Outbound) -> Incoming {
             body: NewBody::Inline(bytes),
             age,
             deliver_in: message.deliver_in,
+            order_key: message.order_key,
             too_large: 0,
         }
     };

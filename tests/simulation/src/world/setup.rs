@@ -153,6 +153,7 @@ impl World {
                 properties: Properties { time_to_be_received: expires.then_some(LIFETIME), ..Properties::default() },
                 body: NewBody::Inline(Bytes::from(body)),
                 deliver: None,
+                order_key: None,
             };
             if order + scenario.imported > scenario.orders {
                 imported.push(new);
@@ -176,7 +177,13 @@ impl World {
         let create = leader::Request::CreateQueue { name: names::narrow(), settings: Arc::new(settings) };
         self.demand(ServerId::Queues, Request::Queue(create));
         let body = NewBody::Inline(Bytes::from_static(b"note"));
-        let message = NewMessage { queue: names::narrow(), properties: Properties::default(), body, deliver: None };
+        let message = NewMessage {
+            queue: names::narrow(),
+            properties: Properties::default(),
+            body,
+            deliver: None,
+            order_key: None,
+        };
         let taken = [1, 2, 1].map(|count| {
             let req = leader::Request::SendPipelined { line: 1, messages: vec![message.clone(); count] };
             self.audit_request(ServerId::Queues, Request::Queue(req)).is_ok()

@@ -56,7 +56,8 @@ impl Fixture {
 
     fn send(&mut self, branch: Option<&str>, count: usize, size: usize) -> Vec<RequestResult> {
         let body = NewBody::Inline(Bytes::from(vec![0; size]));
-        let message = NewMessage { queue: orders(), properties: Properties::default(), body, deliver: None };
+        let message =
+            NewMessage { queue: orders(), properties: Properties::default(), body, deliver: None, order_key: None };
         let messages = vec![message; count];
         self.send_request(Request::Send { xid: branch.map(xid), producer: None, messages })
     }
@@ -201,7 +202,7 @@ fn expired_messages_at_the_head_are_removed_in_batches() {
     let mut fixture = Fixture::new();
     let properties = Properties { time_to_be_received: Some(Duration::from_millis(10)), ..Properties::default() };
     let body = NewBody::Inline(Bytes::new());
-    let message = NewMessage { queue: orders(), properties, body, deliver: None };
+    let message = NewMessage { queue: orders(), properties, body, deliver: None, order_key: None };
     fixture.send_request(Request::Send { xid: None, producer: None, messages: vec![message; 1_000] });
     fixture.send(None, 1, 8);
     fixture.apply_all();
@@ -293,7 +294,13 @@ fn a_refused_send_leaves_no_body() {
         let answered = fixture.send_request(Request::StageBody { body: None, bytes: Bytes::from_static(b"large") });
         let [Ok(Response::Staged { body })] = answered[..] else { panic!("{answered:?}") };
         let body = NewBody::Staged(body);
-        let message = NewMessage { queue: nowhere.clone(), properties: Properties::default(), body, deliver: None };
+        let message = NewMessage {
+            queue: nowhere.clone(),
+            properties: Properties::default(),
+            body,
+            deliver: None,
+            order_key: None,
+        };
         let refused = fixture.send_request(Request::Send { xid, producer: None, messages: vec![message] });
         assert_eq!(refused, vec![Err(RequestRefused::QueueNotFound { name: nowhere.clone() })]);
         assert_eq!(fixture.world.manager.gauges().map(|gauge| (gauge.name, gauge.value))[3], ("staged_bodies", 0));

@@ -386,7 +386,13 @@ fn message(queue: &str, priority: u8, lives: Option<u64>) -> NewMessage {
         time_to_be_received: lives.map(Duration::from_millis),
         ..Properties::default()
     };
-    NewMessage { queue: name_of(queue), properties, body: NewBody::Inline(b"body".as_slice().into()), deliver: None }
+    NewMessage {
+        queue: name_of(queue),
+        properties,
+        body: NewBody::Inline(b"body".as_slice().into()),
+        deliver: None,
+        order_key: None,
+    }
 }
 
 fn names(command: &Command, key: &MessageKey) -> bool {

@@ -87,6 +87,7 @@ fn a_delivery_is_bounded() {
         body: NewBody::Inline(Bytes::from(vec![0; 65_536])),
         age: Duration::ZERO,
         deliver_in: None,
+        order_key: None,
         too_large: 0,
     };
     let incoming = Incoming {

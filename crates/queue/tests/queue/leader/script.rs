@@ -328,7 +328,13 @@ fn new_message(words: &[&str]) -> NewMessage {
         ..Properties::default()
     };
     let deliver = option("after").map(|duration| Deliver::After(millis(duration)));
-    NewMessage { queue: QueueName::new(words[1]).unwrap(), properties, body, deliver }
+    NewMessage {
+        queue: QueueName::new(words[1]).unwrap(),
+        properties,
+        body,
+        deliver,
+        order_key: option("key").map(str::to_owned),
+    }
 }
 
 fn millis(word: &str) -> Duration {

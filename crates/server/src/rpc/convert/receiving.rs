@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use handfast_protocol::limits::{CHUNK_BYTES_MAX, ERROR_TEXT_BYTES_MAX};
-use handfast_protocol::{MessageId, QueueName};
-use handfast_queue::leader::{self, MoveTarget, Received};
+use handfast_protocol::limits::{CHUNK_BYTES_MAX, ERROR_TEXT_BYTES_MAX, RECEIVE_MESSAGES_MAX};
+use handfast_protocol::{MessageId, QueueName, check_order_key};
+use handfast_queue::leader::{self, Batch, Blocked, KeyView, MoveTarget, Received};
 use handfast_queue::{BodyId, MessageKey, QueueId};
 use handfast_state_machine::Request;
 use handfast_wire::{Malformed, v1};
@@ -30,6 +30,29 @@ pub fn receive(wire: v1::Receive) -> Result<Request, Malformed> {
             wait,
         },
     })
+}
+
+pub fn receive_many(wire: v1::ReceiveMany) -> Result<Request, Malformed> {
+    let v1::ReceiveMany { transaction: within, begin, queue, wait_ms, max, order_key } = wire;
+    let (queue, wait, max) = (QueueName::to_read(queue)?, Duration::from_millis(wait_ms), max as usize);
+    if !(1..=RECEIVE_MESSAGES_MAX).contains(&max) {
+        return Err(Malformed::ReceiveCount(max));
+    }
+    let order_key = Some(order_key).filter(|key| !key.is_empty());
+    order_key.as_ref().map_or(Ok(()), check_order_key)?;
+    let batch = Batch { order_key, ..Batch::of(max) };
+    Ok(match begin {
+        None => Request::Queue(leader::Request::ReceiveMany { xid: required_transaction(within)?, queue, wait, batch }),
+        Some(_) if within.is_some() => return Err(Malformed::BeginInTransaction),
+        Some(begin) => {
+            Request::BeginReceiveMany { timeout: Duration::from_millis(begin.timeout_ms), queue, wait, batch }
+        }
+    })
+}
+
+pub fn list_keys(wire: v1::ListKeys) -> Result<leader::Request, Malformed> {
+    let v1::ListKeys { queue, blocked, after, limit } = wire;
+    Ok(leader::Request::ListKeys { queue: QueueName::new(queue)?, blocked, after, limit: limit as usize })
 }
 
 pub fn receive_at(wire: v1::ReceiveAt) -> Result<leader::Request, Malformed> {
@@ -91,7 +114,7 @@ fn message_key(wire: v1::MessageKey) -> MessageKey {
 }
 
 pub fn encode_received(received: Received) -> v1::Received {
-    let Received { key, queue, message, apart, held_by, deliver_at, journaled } = received;
+    let Received { key, queue, message, apart, held_by, deliver_at, journaled, order_key } = received;
     let (received_at_ms, transaction) =
         journaled.map(|(at, transaction)| (Some(at.0), transaction)).unwrap_or_default();
     let length = apart.map_or(message.body.len() as u64, |(_, length)| length);
@@ -114,7 +137,21 @@ pub fn encode_received(received: Received) -> v1::Received {
         deliver_at_ms: deliver_at.map(|at| at.0),
         received_at_ms,
         transaction,
+        order_key: order_key.unwrap_or_default(),
     }
+}
+
+pub fn encode_batch(messages: Vec<Received>, begun: Option<v1::Begun>) -> v1::ReceivedMany {
+    v1::ReceivedMany { messages: messages.into_iter().map(encode_received).collect(), begun }
+}
+
+pub fn encode_key_view(view: KeyView) -> v1::Key {
+    let blocked = view.blocked.map(|blocked| match blocked {
+        Blocked::Held(xid) => v1::key::Blocked::HeldBy(xid.to_string()),
+        Blocked::InDoubt(xid) => v1::key::Blocked::InDoubt(xid.to_string()),
+        Blocked::Retry(at) => v1::key::Blocked::RetryAtMs(at.0),
+    });
+    v1::Key { key: view.key, messages: view.messages, since_ms: view.since.0, blocked }
 }
 
 fn encode_key(key: MessageKey) -> v1::MessageKey {

@@ -79,7 +79,8 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         | RequestRefused::HasJournal { .. }
         | RequestRefused::NoJournal { .. }
         | RequestRefused::InJournal { .. } => Code::Invalid,
-        RequestRefused::HeldBy { .. } => Code::SharingViolation,
+        RequestRefused::NotKeyed { .. } | RequestRefused::NeverKeyed { .. } => Code::Invalid,
+        RequestRefused::HeldBy { .. } | RequestRefused::BehindKey { .. } => Code::SharingViolation,
         RequestRefused::NotAt { .. } | RequestRefused::NotWaiting { .. } | RequestRefused::CancelAtRemote { .. } => {
             Code::NotFound
         }
@@ -111,7 +112,7 @@ fn queue_command_refusal_code(refused: &queue::Refused) -> Code {
         Refused::NoRemote { .. } => Code::NotFound,
         Refused::LocalQueue { .. } | Refused::MessagesWait { .. } => Code::Invalid,
         Refused::QueueGone { .. } | Refused::OriginGone { .. } => Code::QueueNotFound,
-        Refused::DeadLetterQueue => Code::Invalid,
+        Refused::DeadLetterQueue | Refused::OrderInUse { .. } => Code::Invalid,
         Refused::QueueInDoubt { .. } => Code::InDoubt,
         Refused::Conflict | Refused::StageGone => Code::RolledBack,
         Refused::UnknownXid { .. } => Code::TransactionNotActive,

@@ -12,7 +12,7 @@ use handfast_wire::v1::{attach_source, source_attached};
 use handfast_wire::{Malformed, v1};
 use uuid::Uuid;
 
-use super::sending::content_of;
+use super::sending::{content_of, take_order_key};
 use crate::check_remote_address;
 
 pub fn attach(wire: &v1::AttachSource) -> Result<RemoteRequest, Malformed> {
@@ -64,13 +64,16 @@ fn place(wire: v1::DeliveryPlace) -> Result<DeliveryPlace, Malformed> {
 fn incoming(wire: v1::Deliver) -> Result<Incoming, Malformed> {
     let message = |wire: v1::DeliveredMessage| {
         let id = wire.id.parse::<MessageId>()?;
-        let (properties, body) = content_of(wire.message.ok_or(Malformed::Missing("message"))?)?;
+        let mut message = wire.message.ok_or(Malformed::Missing("message"))?;
+        let order_key = take_order_key(&mut message);
+        let (properties, body) = content_of(message)?;
         Ok(IncomingMessage {
             id,
             properties,
             body,
             age: Duration::from_millis(wire.age_ms),
             deliver_in: (wire.deliver_in_ms > 0).then(|| Duration::from_millis(wire.deliver_in_ms)),
+            order_key,
             too_large: usize::try_from(wire.too_large).unwrap_or(usize::MAX),
         })
     };

@@ -62,6 +62,8 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::CancelMessage(wire) => Request::Queue(sending::cancel(wire)?),
 
         Ask::Receive(wire) => receiving::receive(wire)?,
+        Ask::ReceiveMany(wire) => receiving::receive_many(wire)?,
+        Ask::ListKeys(wire) => Request::Queue(receiving::list_keys(wire)?),
         Ask::ReceiveAt(wire) => Request::Queue(receiving::receive_at(wire)?),
         Ask::Peek(wire) => Request::Queue(receiving::peek(wire)?),
         Ask::PeekBack(wire) => Request::Queue(receiving::peek_back(wire)?),

@@ -8,7 +8,7 @@ use handfast_wire::v1::reply::Answer as Wire;
 
 use super::dead_letters::encode_group;
 use super::queues::encode_queue;
-use super::receiving::encode_received;
+use super::receiving::{encode_batch, encode_key_view, encode_received};
 use super::transactions::{encode_begun, encode_foreign};
 use super::{access, branches, remotes, transactions};
 
@@ -22,6 +22,9 @@ pub fn reply(response: Response) -> v1::Reply {
             begun: Some(encode_begun(id, deadline)),
             ..encode_received(*message)
         })),
+        Response::BegunMany { id, deadline, received } => {
+            Wire::ReceivedMany(encode_batch(received, Some(encode_begun(id, deadline))))
+        }
         Response::Recovered(xids) => Wire::Branches(branches::encode_xids(&xids)),
         Response::Foreign(branches) => {
             Wire::Transactions(v1::Transactions { transactions: branches.iter().map(encode_foreign).collect() })
@@ -49,6 +52,10 @@ fn encode_queue_response(response: leader::Response) -> Wire {
         }
         Response::UnknownProducer => Wire::Producer(v1::Producer::default()),
         Response::Received(message) => Wire::Received(Box::new(encode_received(*message))),
+        Response::ReceivedMany(messages) => Wire::ReceivedMany(encode_batch(messages, None)),
+        Response::Keys { keys, next } => {
+            Wire::Keys(v1::Keys { keys: keys.into_iter().map(encode_key_view).collect(), next })
+        }
         Response::NoMessage => Wire::NoMessage(v1::NoMessage {}),
         Response::Peeked(messages) => {
             Wire::Peeked(v1::Peeked { messages: messages.into_iter().map(encode_received).collect() })

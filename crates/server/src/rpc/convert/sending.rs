@@ -63,8 +63,13 @@ fn new_message(mut wire: v1::NewMessage) -> Result<NewMessage, Malformed> {
         When::DeliverAfterMs(millis) => Deliver::After(Duration::from_millis(millis)),
         When::DeliverAtMs(millis) => Deliver::At(Timestamp(millis)),
     });
+    let order_key = take_order_key(&mut wire);
     let (properties, body) = content_of(wire)?;
-    Ok(NewMessage { queue, properties, body, deliver })
+    Ok(NewMessage { queue, properties, body, deliver, order_key })
+}
+
+pub fn take_order_key(wire: &mut v1::NewMessage) -> Option<String> {
+    (!wire.order_key.is_empty()).then(|| std::mem::take(&mut wire.order_key))
 }
 
 /// Decodes the properties and the body of a message.

@@ -182,6 +182,7 @@ impl Worker {
             properties: Properties { label: id.to_string(), ..Properties::default() },
             body: NewBody::Inline(Bytes::from(body)),
             deliver: None,
+            order_key: None,
         };
         std::iter::once(order).chain(invoice).map(message).collect()
     }

@@ -1,0 +1,116 @@
+//! Receives of several messages, or of the messages of one key.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use handfast_protocol::check_order_key;
+use handfast_protocol::limits::RECEIVE_MESSAGES_MAX;
+use handfast_wire::{Malformed, v1};
+
+use crate::error::{RefusalCode, Refused, RequestError};
+use crate::limits::TRANSACTION_TIMEOUT_DEFAULT;
+use crate::message::Received;
+use crate::receive::{self, millis};
+use crate::send_options::{KEYS_SINCE, OLDER_THAN_KEYS};
+use crate::session::{Answer, Ask, Session, expect_response};
+
+/// Options for [`Transaction::receive_with`](crate::Transaction::receive_with) and
+/// [`Handfast::begin_receive_with`](crate::Handfast::begin_receive_with). The default is one message of any key, without
+/// waiting.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReceiveOptions {
+    max: usize,
+    pub(crate) wait: Duration,
+    key: Option<Bytes>,
+    pub(crate) timeout: Option<Duration>,
+}
+
+impl Default for ReceiveOptions {
+    fn default() -> ReceiveOptions {
+        ReceiveOptions { max: 1, wait: Duration::ZERO, key: None, timeout: None }
+    }
+}
+
+impl ReceiveOptions {
+    pub fn new() -> ReceiveOptions {
+        ReceiveOptions::default()
+    }
+
+    /// Receives up to `max` messages, from 1 to 1,000. The receive waits only for the first one. It returns fewer if
+    /// they would exceed 3 MiB, and it returns a message that has failed before alone.
+    #[must_use]
+    pub fn max(self, max: usize) -> ReceiveOptions {
+        ReceiveOptions { max, ..self }
+    }
+
+    /// Waits up to this long for the first message.
+    #[must_use]
+    pub fn wait(self, wait: Duration) -> ReceiveOptions {
+        ReceiveOptions { wait, ..self }
+    }
+
+    /// Receives only messages of this key. In a queue with [`Order::Correlation`](crate::Order::Correlation), the key is
+    /// the correlation id. A queue that is not keyed refuses the receive.
+    #[must_use]
+    pub fn key(self, key: impl AsRef<[u8]>) -> ReceiveOptions {
+        ReceiveOptions { key: Some(Bytes::copy_from_slice(key.as_ref())), ..self }
+    }
+
+    /// Sets the timeout of the transaction that the receive begins, counted from its first message. The default is 60
+    /// seconds. Not allowed inside a transaction.
+    #[must_use]
+    pub fn timeout(self, timeout: Duration) -> ReceiveOptions {
+        ReceiveOptions { timeout: Some(timeout), ..self }
+    }
+
+    /// Fails for options that the server would refuse, or would not understand.
+    pub(crate) fn validate(&self, begins: bool) -> Result<(), RequestError> {
+        if !(1..=RECEIVE_MESSAGES_MAX).contains(&self.max) {
+            return Err(invalid(&Malformed::ReceiveCount(self.max)));
+        }
+        if self.timeout.is_some() && !begins {
+            return Err(invalid(&"the transaction already has a timeout; receive without one"));
+        }
+        self.key.as_ref().map_or(Ok(()), check_order_key).map_err(|cause| invalid(&cause))
+    }
+
+    /// Sends the request in `transaction`, or with a begin if that is `None`. Out-of-line bodies are still missing from
+    /// the response. An older server returns a single message.
+    pub(crate) async fn request(
+        self,
+        session: &Session,
+        transaction: Option<v1::Transaction>,
+        queue: &str,
+    ) -> Result<v1::ReceivedMany, RequestError> {
+        let timeout_ms = millis(self.timeout.unwrap_or(TRANSACTION_TIMEOUT_DEFAULT));
+        let begin = transaction.is_none().then_some(v1::Begin { timeout_ms });
+        let (queue, wait_ms) = (queue.to_owned(), millis(self.wait));
+        if session.connection().await?.version < KEYS_SINCE {
+            if self.key.is_some() {
+                return Err(invalid(&OLDER_THAN_KEYS));
+            }
+            let mut single = receive::ask_for(session, v1::Receive { transaction, queue, wait_ms, begin }).await?;
+            let begun = single.as_mut().and_then(|message| message.begun.take());
+            return Ok(v1::ReceivedMany { messages: single.into_iter().map(|message| *message).collect(), begun });
+        }
+        let (max, order_key) = (self.max as u32, self.key.unwrap_or_default());
+        let request = v1::ReceiveMany { transaction, queue, wait_ms, begin, max, order_key };
+        match session.send_request(Ask::ReceiveMany(request)).await? {
+            Answer::NoMessage(_) => Ok(v1::ReceivedMany::default()),
+            response => expect_response!(session, response, ReceivedMany, "receive many"),
+        }
+    }
+}
+
+/// Returns the messages with their bodies.
+pub(crate) async fn with_bodies(session: &Session, batch: Vec<v1::Received>) -> Result<Vec<Received>, RequestError> {
+    let mut messages = Vec::with_capacity(batch.len());
+    for wire in batch {
+        messages.push(receive::whole(session, wire).await?);
+    }
+    Ok(messages)
+}
+
+fn invalid(why: &dyn ToString) -> RequestError {
+    RequestError::Refused(Refused { code: RefusalCode::Invalid, text: why.to_string(), expected: 0 })
+}

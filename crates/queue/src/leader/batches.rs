@@ -1,0 +1,102 @@
+//! Receives of many messages. A batch waits only for its first message, and then takes what is available.
+
+use bytes::Bytes;
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::limits::{RECEIVE_BYTES_MAX, RECEIVE_MESSAGES_MAX};
+use handfast_store::StoreError;
+
+use super::branch::envelope_bytes;
+use super::context::StepContext;
+use super::dispatch::{Found, Search};
+use super::limits::RECEIVE_BYTES;
+use super::waiting::Waiter;
+use super::window::{Reading, WindowEntry};
+use super::{Manager, Received};
+use crate::limits::{BODY_PART_BYTES, INLINE_BODY_BYTES_MAX};
+
+/// Selects the messages of one receive.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Batch {
+    pub max: usize,
+    /// The limit on the total size of the messages. The first one is returned even if it is larger.
+    pub bytes_max: usize,
+    /// Receives only messages of this key.
+    pub order_key: Option<Bytes>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct BatchLimits {
+    messages: u32,
+    bytes: u32,
+}
+
+impl Batch {
+    /// Selects up to `max` messages of any key.
+    pub fn of(max: usize) -> Batch {
+        Batch { max, bytes_max: RECEIVE_BYTES_MAX, order_key: None }
+    }
+
+    pub(super) fn limits(&self) -> BatchLimits {
+        let (messages, bytes) = (self.max.min(RECEIVE_MESSAGES_MAX), self.bytes_max.min(RECEIVE_BYTES_MAX));
+        BatchLimits { messages: messages as u32, bytes: bytes as u32 }
+    }
+}
+
+impl Manager {
+    /// Locks `first` and the messages that follow it for a receive that has left its wait list.
+    pub(super) fn fill_batch(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        search: &mut Search,
+        waiter: &Waiter,
+        first: Found,
+    ) -> Result<Vec<Received>, StoreError> {
+        let (id, limits) = waiter.branch.zip(waiter.batch).expect("a batch is received in a branch");
+        let (mut batch, mut bytes, mut next) = (Vec::new(), 0, first);
+        let is_alone = has_failed(&next.1);
+        loop {
+            let (key, reading) = next;
+            bytes += response_bytes(&reading);
+            let received = self.lock_for(cx, id, waiter.connection, key, *reading);
+            batch.push(with_small_body(cx, received)?);
+            let has_room = self.branches.get(id).is_some_and(|branch| branch.can_receive());
+            if is_alone || batch.len() >= limits.messages as usize || !has_room {
+                return Ok(batch);
+            }
+            let found = match search.order.is_keyed() {
+                true => self.next_in_keyed(cx, search, waiter.branch, waiter.key)?,
+                false => self.next_receivable(cx, search, None)?,
+            };
+            let Some((key, reading)) = found else { return Ok(batch) };
+            let fits = bytes + response_bytes(&reading) <= u64::from(limits.bytes);
+            if has_failed(&reading) || !fits || !self.active.charge(RECEIVE_BYTES) {
+                self.ready.insert(key, WindowEntry::Unread);
+                return Ok(batch);
+            }
+            next = (key, reading);
+        }
+    }
+}
+
+/// A rollback blames all messages of its transaction, so a message that has failed before gets no company (Q30).
+fn has_failed(reading: &Reading) -> bool {
+    (reading.status.attempts > 0 || reading.status.abandoned > 0) && !is(Mutant::BatchesFailed)
+}
+
+/// Counts out-of-line bodies too, because the client holds the whole batch in memory.
+fn response_bytes(reading: &Reading) -> u64 {
+    let message = &reading.message;
+    let dead_letter = message.dead_letter.as_ref().map_or(0, |dead_letter| dead_letter.error.len());
+    (envelope_bytes(&message.properties) + dead_letter) as u64 + message.body.len()
+}
+
+/// Prepared and staged sends store even small bodies out of line. Reading them here saves a round trip for each.
+fn with_small_body(cx: &StepContext<'_>, mut received: Received) -> Result<Received, StoreError> {
+    const _: () = assert!(INLINE_BODY_BYTES_MAX <= BODY_PART_BYTES);
+    if let Some((body, _)) = received.apart.filter(|(_, length)| *length <= INLINE_BODY_BYTES_MAX as u64)
+        && let Some(bytes) = cx.state.body_part(cx.store, body, 0)?
+    {
+        (received.message.body, received.apart) = (bytes, None);
+    }
+    Ok(received)
+}
