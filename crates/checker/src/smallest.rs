@@ -162,6 +162,7 @@ fn part_of(finding: &Finding, is_kept: &impl Fn(Name<'_>) -> bool) -> Option<Fin
             (*one, *other) = (kept(one), kept(other));
         }
         Finding::Counted { .. }
+        | Finding::Keys { .. }
         | Finding::Log { .. }
         | Finding::Upgraded { .. }
         | Finding::Unauthorized { .. }

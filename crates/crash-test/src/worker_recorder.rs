@@ -35,7 +35,7 @@ pub fn history_message(properties: &Properties, body: &[u8]) -> history::Message
     let key = String::from_utf8_lossy(&properties.correlation_id).into_owned();
     let by = properties.extension.iter().find(|(name, _)| name == SENT_BY);
     let by = by.map(|(_, value)| String::from_utf8_lossy(value).into_owned());
-    history::Message { key, digest: u64::from(crc32c::crc32c(body)), by, tokens: 0 }
+    history::Message { key, digest: u64::from(crc32c::crc32c(body)), by, order_key: None, tokens: 0 }
 }
 
 /// Returns the SQL that inserts a tracking row. Its parameters are the message key and the transaction id.

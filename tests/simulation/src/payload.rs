@@ -47,6 +47,7 @@ pub fn message(body: &str, by: &str) -> Message {
         key: key(body).to_owned(),
         digest: u64::from(crc32c::crc32c(body.as_bytes())),
         by: (!by.is_empty()).then(|| by.to_owned()),
+        order_key: None,
         tokens: tokens(body),
     }
 }

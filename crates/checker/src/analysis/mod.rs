@@ -6,7 +6,7 @@ mod transaction;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::history::{DeadLetter, Expectations, Fact, Finding, Journaled, Message, Row};
+use crate::history::{DeadLetter, Expectations, Fact, Finding, Journaled, Message, Outcome, Row, State};
 
 pub use downtime::Downtime;
 pub use transaction::{InferredOutcome, Moment, OpResult, Receive, Send, Step, TransactionRecord, Write};
@@ -61,6 +61,29 @@ impl<'h> Analysis<'h> {
         self.transactions.get(transaction).is_some_and(TransactionRecord::is_committed)
     }
 
+    /// Whether the queue keeps the order of each key instead of one order for all messages.
+    pub fn is_keyed(&self, queue: &str) -> bool {
+        self.expectations.is_some_and(|expectations| expectations.keyed.iter().any(|keyed| keyed == queue))
+    }
+
+    /// The messages that are left in each queue, except where an operator's moves have changed their order.
+    pub fn left_in_order(&self) -> impl Iterator<Item = (&'h str, &'h [Message])> {
+        let moved = self.expectations.map(|expectations| expectations.moved.as_slice()).unwrap_or_default();
+        let left = self.left.iter().map(|(queue, left)| (*queue, *left));
+        left.filter(|(queue, _)| !moved.iter().any(|moved| moved == queue))
+    }
+
+    /// The event at which the queue manager committed a transaction's send, which gives the message its place.
+    pub fn place(&self, send: &Send<'_>) -> Option<usize> {
+        let record = self.transactions.get(send.transaction?).filter(|record| record.is_committed())?;
+        let host = *self.hosts.get(send.queue)?;
+        let commits = |step: &Step<'_>| match step.state {
+            State::Committed | State::Decided { outcome: Outcome::Committed, .. } => step.process == host,
+            _ => false,
+        };
+        record.first(commits).map(|step| step.moment.number)
+    }
+
     /// Returns the rows written to a database, excluding transactions that were manually resolved there.
     pub fn rows_of(&self, resource: &str) -> impl Iterator<Item = &'h Row> {
         let rows = self.rows.get(resource).copied().unwrap_or_default();
@@ -78,6 +101,16 @@ impl<'h> Analysis<'h> {
     pub fn consumed(&self, queue: &str) -> impl Iterator<Item = &Receive<'h>> {
         let of_queue = self.receives.iter().filter(move |receive| receive.queue == queue);
         of_queue.filter(|receive| receive.transaction.is_none_or(|transaction| self.is_committed(transaction)))
+    }
+
+    /// The receives that consumed messages of the queue, in the order of their rows at a database.
+    pub fn consumed_by_rows(&self, queue: &str, resource: &str) -> Vec<&Receive<'h>> {
+        let consumed: BTreeMap<_, _> = self
+            .consumed(queue)
+            .map(|receive| ((receive.transaction, receive.message.key.as_str()), receive))
+            .collect();
+        let receive_of = |row: &'h Row| consumed.get(&(Some(row.by.as_str()), row.key.as_str())).copied();
+        self.rows_of(resource).filter_map(receive_of).collect()
     }
 
     /// The messages that left the queue for good, then those that wait in it, in the order of delivery.

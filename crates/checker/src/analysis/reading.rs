@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Analysis, Moment, OpResult, Receive, Seen, Send, Start, Step, TransactionRecord, Write};
 use crate::history::{Event, EventKind, Fact, Finding, History, Op, Outcome};
 
-/// The open request of each process.
-type OpenOps<'h> = BTreeMap<&'h str, (Moment, &'h Op)>;
+/// The open request of each process and transaction. The transaction is empty if the request has none yet.
+type OpenOps<'h> = BTreeMap<(&'h str, &'h str), (Moment, &'h Op)>;
 
 impl<'h> Analysis<'h> {
     pub fn of(history: &'h History) -> Analysis<'h> {
@@ -16,7 +16,7 @@ impl<'h> Analysis<'h> {
             analysis.read(Moment { number, at: event.at }, event, &mut invoked);
         }
         let end = Moment { number: history.events.len(), at: u64::MAX };
-        for (process, (moment, op)) in invoked {
+        for ((process, _), (moment, op)) in invoked {
             analysis.completed(process, (moment, end), op, OpResult::Unknown);
         }
         analysis.mark_visible();
@@ -30,7 +30,8 @@ impl<'h> Analysis<'h> {
                 if matches!(op, Op::Commit { .. } | Op::Rollback { .. }) {
                     self.record(op).ending = Some(moment);
                 }
-                if let Some((before, op)) = invoked.insert(process, (moment, op)) {
+                let transaction = op.transaction().unwrap_or_default();
+                if let Some((before, op)) = invoked.insert((process, transaction), (moment, op)) {
                     self.completed(process, (before, moment), op, OpResult::Unknown);
                 }
                 return;
@@ -41,11 +42,25 @@ impl<'h> Analysis<'h> {
             EventKind::Info(fact) => return self.seen(Seen { moment, process, what: fact }),
             EventKind::Audit(finding) => return self.found(Seen { moment, process, what: finding }),
         };
-        // A receive may start its transaction. The history then records the start while the receive is still pending.
-        let is_receiving = invoked.get(process).is_some_and(|(_, open)| matches!(open, Op::Receive { .. }));
-        let completed = if matches!(op, Op::Begin { .. }) && is_receiving { None } else { invoked.remove(process) };
-        let since = completed.map_or(moment, |(since, _)| since);
+        let since = self.take_invocation(process, op, invoked).unwrap_or(moment);
         self.completed(process, (since, moment), op, result);
+    }
+
+    /// The moment at which a completed operation was invoked, if the history has it.
+    fn take_invocation(&self, process: &'h str, op: &'h Op, invoked: &mut OpenOps<'h>) -> Option<Moment> {
+        let transaction = op.transaction().unwrap_or_default();
+        if let Some((since, _)) = invoked.remove(&(process, transaction)) {
+            return Some(since);
+        }
+        // A receive may begin its transaction. The history then records the begin while the receive is still open.
+        match (op, invoked.get(&(process, ""))) {
+            (Op::Begin { .. }, Some((_, Op::Begin { .. }))) | (Op::Receive { .. }, Some((_, Op::Receive { .. }))) => {
+                invoked.remove(&(process, "")).map(|(since, _)| since)
+            }
+            // The messages of one response share their invocation.
+            (Op::Receive { .. }, _) => Some(self.transactions.get(transaction)?.receives.last()?.invoked),
+            _ => None,
+        }
     }
 
     fn record(&mut self, op: &'h Op) -> &mut TransactionRecord<'h> {
@@ -66,7 +81,7 @@ impl<'h> Analysis<'h> {
             Op::Begin { .. } => {}
             Op::Send { transaction, queue, message } => {
                 let transaction = transaction.as_deref();
-                let send = Send { moment: since, process, transaction, queue, message, result };
+                let send = Send { moment: since, completed: until, process, transaction, queue, message, result };
                 let sends = if transaction.is_some() { &mut self.record(op).sends } else { &mut self.plain_sends };
                 sends.push(send);
             }
@@ -151,6 +166,7 @@ impl<'h> Analysis<'h> {
             }
             Finding::Branches { .. }
             | Finding::Transactions { .. }
+            | Finding::Keys { .. }
             | Finding::Counted { .. }
             | Finding::Log { .. }
             | Finding::Upgraded { .. }

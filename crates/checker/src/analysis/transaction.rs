@@ -1,5 +1,7 @@
 //! Everything that clients, servers and databases recorded about one transaction.
 
+use std::collections::BTreeSet;
+
 use crate::history::{Known, Message, Outcome, Row, State};
 
 /// A place in the history, with its time.
@@ -21,6 +23,7 @@ pub enum OpResult {
 #[derive(Debug, Clone)]
 pub struct Send<'h> {
     pub moment: Moment,
+    pub completed: Moment,
     pub process: &'h str,
     pub transaction: Option<&'h str>,
     pub queue: &'h str,
@@ -128,6 +131,18 @@ impl TransactionRecord<'_> {
         self.forced.iter().any(|(at, _)| *at == process)
     }
 
+    /// The databases at which the transaction prepared rows, except those at which it was resolved manually.
+    pub fn prepared_databases(&self) -> BTreeSet<&str> {
+        let databases: BTreeSet<&str> = self.writes.iter().map(|write| write.resource).collect();
+        databases.into_iter().filter(|database| self.has_prepared(database) && !self.is_forced_at(database)).collect()
+    }
+
+    /// Whether the transaction's branch at this process had committed before the moment.
+    pub fn has_committed_at(&self, process: &str, before: Moment) -> bool {
+        let commit = self.first(|step| step.process == process && *step.state == State::Committed);
+        commit.is_some_and(|step| step.moment.number < before.number)
+    }
+
     /// The first step of this kind.
     pub fn first(&self, is_it: impl Fn(&Step<'_>) -> bool) -> Option<&Step<'_>> {
         self.steps.iter().find(|step| is_it(step))
@@ -146,7 +161,7 @@ impl TransactionRecord<'_> {
         self.first(decides).map(|step| step.moment)
     }
 
-    fn has_prepared(&self, process: &str) -> bool {
+    pub fn has_prepared(&self, process: &str) -> bool {
         self.steps.iter().any(|step| step.process == process && *step.state == State::Prepared)
     }
 

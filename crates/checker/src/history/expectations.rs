@@ -13,6 +13,9 @@ pub struct Expectations {
     /// Queues with several senders and an exclusive reader. Messages must be consumed in commit order.
     #[serde(default)]
     pub read_alone: Vec<String>,
+    /// Queues that keep the order of each key, and no order among different keys.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keyed: Vec<String>,
     /// Queues whose findings include messages that were moved to another queue. Their order is not checked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moved: Vec<String>,

@@ -15,6 +15,8 @@ pub enum Finding {
     },
     /// The messages that were received from a queue with a journal.
     Journal { queue: String, messages: Vec<Journaled> },
+    /// The keys that the process lists for a keyed queue.
+    Keys { queue: String, keys: Vec<ListedKey> },
     /// The table of a database. The rows are in the order in which they came.
     Rows { resource: String, rows: Vec<Row> },
     /// Branches that are still prepared at the process, and branches that still hold something there.
@@ -60,6 +62,16 @@ pub struct Journaled {
     pub message: Message,
     /// The transaction that received it.
     pub transaction: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ListedKey {
+    pub key: String,
+    pub messages: u64,
+    /// Why the key's first message cannot be received, if it cannot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blocked: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -15,7 +15,7 @@ mod op;
 pub use event::{Event, EventKind};
 pub use expectations::Expectations;
 pub use fact::{Fact, Outcome, State};
-pub use finding::{DeadLetter, Finding, Journaled, Known, Size};
+pub use finding::{DeadLetter, Finding, Journaled, Known, ListedKey, Size};
 pub use op::{Message, Op, Row};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

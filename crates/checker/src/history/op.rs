@@ -15,7 +15,8 @@ pub enum Op {
         queue: String,
         message: Message,
     },
-    /// A receive from a queue. Without a message, none came in time.
+    /// A receive from a queue. Without a message, none came in time. A receive of many messages has one `Invoke`, and
+    /// then an `Ok` for each message, in the order of the response.
     Receive {
         transaction: Option<String>,
         queue: String,
@@ -62,6 +63,9 @@ pub struct Message {
     /// The transaction that sent it, as the message itself says.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
+    /// The key whose messages stay in order in a keyed queue: the order key, or the correlation id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub order_key: Option<String>,
     /// The value of the message in tokens. Transactions move tokens and never create any.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub tokens: i64,

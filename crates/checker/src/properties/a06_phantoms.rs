@@ -1,5 +1,5 @@
-//! A6: every observed message was sent by a client and is unaltered, and every row was written by a client. Not
-//! checked: headers and properties outside the digest, and the content of rows.
+//! A6: every observed message was sent by a client and has the same content and order key, and every row was written by
+//! a client. Not checked: headers and properties outside the digest, and the content of rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,18 +7,20 @@ use super::Verdict;
 use crate::analysis::Analysis;
 
 pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
-    let mut sent: BTreeMap<(Option<&str>, &str), BTreeSet<u64>> = BTreeMap::new();
+    let mut sent: BTreeMap<_, BTreeSet<(u64, &Option<String>)>> = BTreeMap::new();
     for send in analysis.sends() {
         let message = send.message;
-        sent.entry((message.by.as_deref(), &message.key)).or_default().insert(message.digest);
+        sent.entry((message.by.as_deref(), message.key.as_str()))
+            .or_default()
+            .insert((message.digest, &message.order_key));
     }
     for message in analysis.visible() {
         let key = &message.key;
         match sent.get(&(message.by.as_deref(), key.as_str())) {
             None => verdict.check(false, || format!("{key:?} exists, but was never sent")),
-            Some(digests) => {
-                verdict.check(digests.contains(&message.digest), || format!("{key} was altered in flight"))
-            }
+            Some(contents) => verdict.check(contents.contains(&(message.digest, &message.order_key)), || {
+                format!("{key} was altered in flight")
+            }),
         }
     }
     let written: BTreeSet<(&str, &str, &str)> = analysis

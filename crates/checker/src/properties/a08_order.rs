@@ -1,20 +1,21 @@
 //! A8: messages from one sender are queued and first delivered in send order. An exclusive reader consumes and forwards
-//! all messages in order (G4), which across senders is commit order. A queue manager commits in the order of the
-//! coordinator's decisions (P19).
+//! all messages in order (G4), which across senders is commit order, and its rows are in that order too. A queue
+//! manager commits in the order of the coordinator's decisions (P19).
 //!
 //! Not checked:
 //! - the order among concurrent readers while responses are in flight, or after a receive with an unknown result
 //! - a transaction whose client skipped waiting for phase two and then lost its session, because the client's next
 //!   transaction may overtake it
 //! - messages that an unfinished purge had locked and that became available again after a restart
-//! - priorities, and the order of rows
+//! - priorities, and the order in which a database commits prepared rows
+//! - the order of delivery from a keyed queue (see A41)
 //! - queues from which an operator has moved messages
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Verdict;
 use crate::analysis::{Analysis, OpResult, Seen, Send, Step};
-use crate::history::{Fact, Outcome, State};
+use crate::history::{Fact, Message, Outcome, State};
 
 const PURGED: &str = "Purged";
 
@@ -25,12 +26,11 @@ pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
     for send in &sends {
         first.entry(&send.message.key).or_insert(send.moment.number);
     }
-    let moved = analysis.expectations.map(|expectations| expectations.moved.as_slice()).unwrap_or_default();
-    for (queue, left) in analysis.left.iter().filter(|(queue, _)| !moved.iter().any(|moved| moved == *queue)) {
+    let latest: BTreeMap<_, _> = sends.iter().map(|send| ((send.queue, identity(send.message)), *send)).collect();
+    for (queue, left) in analysis.left_in_order() {
         let mut last: BTreeMap<&str, (usize, &str)> = BTreeMap::new();
-        for message in left.iter() {
-            let is_of = |send: &&&crate::analysis::Send<'_>| send.queue == *queue && send.message == message;
-            let Some(send) = sends.iter().rfind(is_of) else { continue };
+        for message in left {
+            let Some(send) = latest.get(&(queue, identity(message))) else { continue };
             let (number, key) = (send.moment.number, message.key.as_str());
             if let Some((before, earlier)) = last.insert(send.process, (number, key)) {
                 verdict.check(before <= number || may_be_overtaken(analysis, send, before), || {
@@ -46,10 +46,32 @@ pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
             let (before, after) = (first.get(pair[0]), first.get(pair[1]));
             verdict.check(before <= after, || format!("{} came before {} from {queue}", pair[0], pair[1]));
         }
+        rows(analysis, queue, verdict);
     }
     read_alone(analysis, &sends, verdict);
+    sends.retain(|send| !analysis.is_keyed(send.queue));
     delivery_order(analysis, &sends, verdict);
     decisions(analysis, verdict);
+}
+
+fn identity(message: &Message) -> (&str, Option<&str>) {
+    (&message.key, message.by.as_deref())
+}
+
+/// Checks that an exclusive reader's rows are in the order in which it consumed their messages.
+fn rows(analysis: &Analysis<'_>, queue: &str, verdict: &mut Verdict) {
+    for resource in analysis.rows.keys() {
+        for pair in analysis.consumed_by_rows(queue, resource).windows(2) {
+            let (before, after) = (pair[0], pair[1]);
+            let record = after.transaction.and_then(|transaction| analysis.transactions.get(transaction));
+            if before.transaction == after.transaction || !record.is_some_and(|record| record.has_prepared(resource)) {
+                verdict.check(before.moment.number <= after.moment.number, || {
+                    let (before, after) = (&before.message.key, &after.message.key);
+                    format!("the row of {before} precedes that of {after} at {resource}, but left {queue} after it")
+                });
+            }
+        }
+    }
 }
 
 /// Whether a later transaction of the same client may have overtaken this send. That takes a client that did not wait for the
@@ -69,7 +91,7 @@ fn read_alone(analysis: &Analysis<'_>, sends: &[&Send<'_>], verdict: &mut Verdic
     for queue in queues {
         let of_queue = sends.iter().filter(|send| send.queue == queue);
         let places =
-            of_queue.filter_map(|send| Some(((send.message.key.as_str(), send.transaction), place(analysis, send)?)));
+            of_queue.filter_map(|send| Some(((send.message.key.as_str(), send.transaction), analysis.place(send)?)));
         let places: BTreeMap<(&str, Option<&str>), usize> = places.collect();
         let taken = analysis.delivery(queue).filter_map(|message| {
             let place = places.get(&(message.key.as_str(), message.by.as_deref()))?;
@@ -82,17 +104,6 @@ fn read_alone(analysis: &Analysis<'_>, sends: &[&Send<'_>], verdict: &mut Verdic
             });
         }
     }
-}
-
-/// The event at which the queue manager committed a transaction's send.
-fn place(analysis: &Analysis<'_>, send: &Send<'_>) -> Option<usize> {
-    let record = analysis.transactions.get(send.transaction?).filter(|record| record.is_committed())?;
-    let host = *analysis.hosts.get(send.queue)?;
-    let commits = |step: &Step<'_>| match step.state {
-        State::Committed | State::Decided { outcome: Outcome::Committed, .. } => step.process == host,
-        _ => false,
-    };
-    record.first(commits).map(|step| step.moment.number)
 }
 
 /// Checks that a sender's messages are handed out in order. When a message is handed out, the sender's previous one must have

@@ -1,8 +1,8 @@
 //! A9: a message is dead-lettered only when the run expects it, with the expected reason, and only once. Every required
-//! dead letter exists, no dead letter was also consumed, and crashes alone never dead-letter a message (P22). Not
-//! checked: the error text.
+//! dead letter exists, and no dead letter was also consumed. So neither crashes (P22) nor a bad message in the same
+//! batch (Q30) dead-letter a good message. Not checked: the error text.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Verdict;
 use crate::analysis::Analysis;
@@ -19,6 +19,9 @@ pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
             expected.entry(message).or_default().push((reason, *may));
         }
     }
+    let queues: BTreeSet<&str> = analysis.dead_letters.iter().map(|dead_letter| dead_letter.queue.as_str()).collect();
+    let consumed = queues.into_iter().flat_map(|queue| analysis.consumed(queue));
+    let consumed: BTreeSet<_> = consumed.map(|receive| (receive.queue, receive.message.key.as_str())).collect();
     let mut dead_lettered: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for dead_letter in &analysis.dead_letters {
         let (key, queue, reason) =
@@ -33,8 +36,7 @@ pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
                 })
             }
         }
-        let is_taken = analysis.consumed(queue).any(|receive| receive.message.key == key);
-        verdict.check(!is_taken, || format!("{key} was both dead-lettered and consumed"));
+        verdict.check(!consumed.contains(&(queue, key)), || format!("{key} was both dead-lettered and consumed"));
     }
     for ((queue, key), times) in &dead_lettered {
         verdict.check(*times == 1, || format!("{key} of {queue} was dead-lettered {times} times"));

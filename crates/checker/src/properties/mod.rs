@@ -26,6 +26,7 @@ mod a22_damage;
 mod a23_conservation;
 mod a24_healthy;
 mod a40_quotas;
+mod a41_keys;
 mod a42_journals;
 mod a50_permissions;
 mod substance;
@@ -45,7 +46,7 @@ const fn property(id: &'static str, name: &'static str, check: fn(&Analysis<'_>,
     Property { id, name, check }
 }
 
-const PROPERTIES: [Property; 28] = [
+const PROPERTIES: [Property; 29] = [
     property("S", "substance", substance::check),
     property("A1", "atomicity", a01_atomicity::check),
     property("A2", "votes", a02_votes::check),
@@ -72,6 +73,7 @@ const PROPERTIES: [Property; 28] = [
     property("A23", "conservation", a23_conservation::check),
     property("A24", "the healthy", a24_healthy::check),
     property("A40", "quotas", a40_quotas::check),
+    property("A41", "keys", a41_keys::check),
     property("A42", "journals", a42_journals::check),
     property("A50", "rights", a50_permissions::check),
 ];

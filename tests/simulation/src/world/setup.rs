@@ -328,6 +328,7 @@ fn expectations(plan: &Plan) -> Expectations {
         plan: String::new(),
         ordered,
         read_alone: if onward == 1 { of(&all[1..2]) } else { Vec::new() },
+        keyed: Vec::new(),
         moved: if plan.scenario.moves > 0 && onward == 0 { of(&all[1..2]) } else { Vec::new() },
         // A message that moves is in no journal.
         journaled: if plan.scenario.journal == 1 && plan.scenario.moves == 0 { of(&all[..1]) } else { Vec::new() },
