@@ -2,7 +2,7 @@
 //! forwarder, batches their commands into log entries, and returns the results to them once the entries are applied
 //! (D8).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use handfast_coordinator as coordinator;
 use handfast_forwarder::Forwarder;
 use handfast_protocol::{Caller, ConnectionId, Gauge, GlobalId, Outcome, RemoteName, RequestId, Timestamp, UserId};
 use handfast_queue as queue;
+use handfast_queue::QueueId;
 use handfast_queue::leader::{self, Manager, Resolved, Space};
 use handfast_queue::state::Promoted;
 use handfast_store::StoreError;
@@ -52,6 +53,8 @@ pub(crate) struct Leader {
     user: UserId,
     /// The client of the current request does not wait for the response, so its commands may linger for batching.
     lingers: bool,
+    /// The keyed queues in which the lingering commands release keys. A waiting receive there ends the lingering.
+    lingering_keys: BTreeSet<QueueId>,
     /// Transactions that wait for their first message, each with the timeout that starts then. No client knows their
     /// ids yet.
     beginning: BTreeMap<RequestId, (GlobalId, Duration)>,
@@ -86,6 +89,7 @@ impl Leader {
             blame: None,
             user: UserId::ADMINISTRATOR,
             lingers: false,
+            lingering_keys: BTreeSet::new(),
             beginning: BTreeMap::new(),
             shown: ReadableBodies::default(),
             spare: Vec::new(),
@@ -514,12 +518,14 @@ impl Leader {
     /// If the limit of in-flight entries is reached, commands keep accumulating until an entry is applied (adaptive
     /// batching). Only commands that no client waits for are delayed by a timer.
     pub fn flush(&mut self, now: Timestamp, out: &mut Vec<Action>) {
-        if self.entries.is_due(now) && self.has_capacity() {
+        let is_awaited = || self.lingering_keys.iter().any(|queue| self.manager.has_waiting_receives(*queue));
+        if (self.entries.is_due(now) || is_awaited()) && self.has_capacity() {
             self.seal(now, out);
         }
     }
 
     fn seal(&mut self, now: Timestamp, out: &mut Vec<Action>) {
+        self.lingering_keys.clear();
         out.push(Action::Propose(self.entries.seal(self.epoch, now)));
     }
 

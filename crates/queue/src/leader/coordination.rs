@@ -177,6 +177,11 @@ impl Manager {
         self.opening.get(name).copied()
     }
 
+    /// Whether any receive is waiting on the queue.
+    pub fn has_waiting_receives(&self, queue: QueueId) -> bool {
+        self.waiting.count(queue) > 0
+    }
+
     /// Whether any sender is waiting for capacity.
     pub fn has_waiting_senders(&self) -> bool {
         self.capacity.waiting() > 0

@@ -81,6 +81,12 @@ impl Leader {
     }
 
     fn commit_proposed(&mut self, context: StepContext<'_>, xid: Xid, out: &mut Vec<Action>) -> Result<(), StoreError> {
+        if self.entries.due().is_some() {
+            let queues = &context.state.queue;
+            let received = queues.branch(&xid).into_iter().flat_map(|branch| &branch.receives);
+            self.lingering_keys
+                .extend(received.map(|key| key.queue).filter(|queue| queues.order_of(*queue).is_keyed()));
+        }
         let mut actions = Vec::new();
         self.manager.commit_proposed(&context.state.queue, context.store, context.now, xid, &mut actions)?;
         self.carry_manager(context, actions, out)
