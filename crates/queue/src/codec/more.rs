@@ -61,3 +61,15 @@ fn add(pairs: &mut MorePairs, tag: u32, value: Option<&impl Serialize>) {
         pairs.push((tag, bytes));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_form_of_a_key_stays() {
+        let more = More { order_key: Some("c7".to_owned()), ..More::default() };
+        assert_eq!(more_pairs(&more), [(6, vec![2, b'c', b'7'])]);
+        assert_eq!(more_of(more_pairs(&more)), Ok(more.boxed()));
+    }
+}

@@ -6,13 +6,13 @@ use handfast_coordinator::{
     CallFailed, KnownOutcome, Note, Report, Request, ResourceRequest, ResourceResponse, Response, Votes,
 };
 use handfast_protocol::{
-    ConnectionId, GlobalId, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason, Timestamp,
+    ConnectionId, GlobalId, Order, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason, Settings, Timestamp,
 };
 use handfast_queue::leader;
 use handfast_state_machine::limits::LINGER;
 use handfast_state_machine::{Event, Refusal};
 
-use crate::world::{CONNECTION, World, queue, resource};
+use crate::world::{CONNECTION, World, message, queue, resource};
 
 /// A transaction that has moved an order to the shipments queue and was delegated to its database.
 fn delegated() -> (World, GlobalId) {
@@ -43,6 +43,47 @@ fn the_report_of_a_commit_concludes() {
     assert_eq!((world.count("orders"), world.count("shipments")), (0, 1));
     assert_eq!(world.receive(None, "shipments").as_deref(), Some("one"));
     world.check();
+}
+
+/// The next batch is handed out before the previous commit is durable, and its delegation shares that fsync (P23).
+#[test]
+fn p23_an_exclusive_reader_goes_on_once_its_commit_is_reported() {
+    use handfast_state_machine::{Request as Combined, Response as Reply};
+    let (mut world, first) = delegated();
+    world.send(None, "orders", "two");
+    world.queues(leader::Request::OpenExclusive { queue: queue("orders"), wait: Duration::ZERO }).unwrap();
+    let (wait, batch) = (Duration::from_secs(5), leader::Batch::of(10));
+    let next = world.send_request(Combined::BeginReceiveMany { timeout: wait, queue: queue("orders"), wait, batch });
+    world.settle();
+    assert_eq!(world.response(next), None, "the first transaction may still roll back");
+
+    let before = world.log.len();
+    world.send_request(Combined::ReportAhead { id: first });
+    let Some(Ok(Reply::BegunMany { id, received, .. })) = world.response(next) else { panic!("no batch") };
+    assert_eq!((&received[0].message.body[..], received.len(), world.log.len()), (&b"two"[..], 1, before));
+    world.enlist(id, "ledger");
+    assert_eq!(world.coordinator(Request::Commit { id, votes: Votes::default() }), Ok(Response::Go));
+    assert_eq!((world.log.len(), world.count("shipments")), (before + 1, 1));
+    world.check();
+}
+
+#[test]
+fn a_report_does_not_linger_while_a_receive_waits_for_its_key() {
+    let mut world = World::new();
+    world.create("orders");
+    let changes = Settings::new().order(Order::Key);
+    world.queues(leader::Request::SetQueue { name: queue("orders"), changes }).unwrap();
+    world.add(resource("ledger", ResourceKind::SqliteMarker));
+    let keyed = |body| leader::NewMessage { order_key: Some("A".to_owned()), ..message("orders", body) };
+    let messages = vec![keyed("one"), keyed("two")];
+    world.queues(leader::Request::Send { xid: None, producer: None, messages }).unwrap();
+    let id = world.begin();
+    assert_eq!(world.receive(Some(id), "orders").as_deref(), Some("one"));
+    world.enlist(id, "ledger");
+    assert_eq!(world.coordinator(Request::Commit { id, votes: Votes::default() }), Ok(Response::Go));
+    world.send_request(handfast_state_machine::Request::ReportAhead { id });
+    let next = world.queues(leader::Request::Receive { xid: None, queue: queue("orders"), wait: LINGER });
+    assert!(matches!(&next, Ok(leader::Response::Received(next)) if next.message.body == "two"), "{next:?}");
 }
 
 /// A report that its client does not wait for, and that has no response yet.

@@ -120,6 +120,18 @@ fn of_queues(things: &Things) -> Vec<Row> {
         ("show-producer", Given::Nothing, Q::ShowProducer { producer: ProducerName::new("import").unwrap() }, ALL),
         ("receive", Given::Queue(Rights::RECEIVE_MESSAGE), receive(None), Q_ONLY),
         ("receive in a branch", Given::Queue(Rights::RECEIVE_MESSAGE), receive(Some(xid())), OWN),
+        (
+            "receive-many",
+            Given::Queue(Rights::RECEIVE_MESSAGE),
+            Q::ReceiveMany { xid: xid(), queue: orders(), wait: WAIT, batch: leader::Batch::of(2) },
+            OWN,
+        ),
+        (
+            "list-keys",
+            Given::Queue(Rights::PEEK_MESSAGE),
+            Q::ListKeys { queue: orders(), blocked: false, after: None, limit: 1 },
+            Q_ONLY,
+        ),
         ("peek", Given::Queue(Rights::PEEK_MESSAGE), peek(orders()), Q_ONLY),
         ("peek at dead letters", Given::Nothing, peek(QueueName::dead_letter()), ALL),
         ("read-body", Given::Nothing, Q::ReadBody { body: BodyId(1), part: 0 }, ["hidden"; 3]),
@@ -212,6 +224,12 @@ fn of_machine(things: &Things) -> Vec<Row> {
             "begin-receive",
             Given::Queue(Rights::RECEIVE_MESSAGE),
             Request::BeginReceive { timeout, queue: queue("orders"), wait: WAIT },
+            Q_ONLY,
+        ),
+        (
+            "begin-receive-many",
+            Given::Queue(Rights::RECEIVE_MESSAGE),
+            Request::BeginReceiveMany { timeout, queue: queue("orders"), wait: WAIT, batch: leader::Batch::of(2) },
             Q_ONLY,
         ),
         (

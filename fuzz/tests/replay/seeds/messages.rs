@@ -109,6 +109,17 @@ fn asks() -> Vec<(&'static str, Ask)> {
             "peek",
             Ask::Peek(v1::Peek { queue: queue.clone(), after: Some(key()), limit: 10, body_bytes: 80, held: true }),
         ),
+        (
+            "receive_many",
+            Ask::ReceiveMany(v1::ReceiveMany {
+                queue: queue.clone(),
+                begin: Some(v1::Begin { timeout_ms: 60_000 }),
+                max: 100,
+                order_key: Bytes::from_static(b"customer-7"),
+                ..v1::ReceiveMany::default()
+            }),
+        ),
+        ("keys", Ask::ListKeys(v1::ListKeys { queue: queue.clone(), blocked: true, after: Some(7), limit: 100 })),
         ("exclusive", Ask::OpenExclusive(v1::OpenExclusive { queue: queue.clone(), wait_ms: 5_000 })),
         ("start", Ask::BranchStart(v1::BranchStart { xid: Some(xid()), timeout_ms: 60_000 })),
         ("prepare", Ask::BranchPrepare(v1::BranchPrepare { xid: Some(xid()) })),

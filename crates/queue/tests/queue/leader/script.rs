@@ -13,7 +13,7 @@ use handfast_protocol::{
     RequestId, RollbackReason, Settings, Timestamp, UserId, Xid,
 };
 use handfast_queue::leader::{
-    Action, Deliver, Event, MoveTarget, NewBody, NewMessage, Proposal, Request, Resolved, Space,
+    Action, Batch, Deliver, Event, MoveTarget, NewBody, NewMessage, Proposal, Request, Resolved, Space,
 };
 use handfast_queue::{
     Blame, BodyId, Command, Done, GroupId, Load, MessageKey, QueueId, Refused, SettingsInForce, Work,
@@ -111,6 +111,8 @@ impl Script {
             let actions = self.world.step(Event::Applied { proposal, result });
             self.show(&actions, out);
         }
+        let actions = self.world.catch_up();
+        self.show(&actions, out);
     }
 
     /// Runs a command of the local coordinator on its branches.
@@ -158,6 +160,9 @@ impl Script {
                 let reason = RollbackReason::Operator;
                 manager.rollback(state, store, now, &xid(name), reason, None, out).unwrap();
             }),
+            ["commit-proposed", name] => self.world.work(|manager, state, store, out| {
+                manager.commit_proposed(state, store, now, xid(name), out).unwrap();
+            }),
             ["release", name] => {
                 let result = self.world.apply_command(Command::Release { xid: xid(name) });
                 said = Some(format!("applied its own: {}", self.world.show_result(&result)));
@@ -169,6 +174,9 @@ impl Script {
         };
         out.extend(said);
         self.show(&actions, out);
+        if self.deferred_results.is_empty() {
+            self.report_results(out);
+        }
     }
 
     fn show(&self, actions: &[Action], out: &mut Vec<String>) {
@@ -264,7 +272,7 @@ fn parse(words: &[&str]) -> Request {
     }
 }
 
-/// Parses message moves, requests by position, and requests about dead-letter groups.
+/// Parses message moves, batches, requests by position or key, and requests about dead-letter groups.
 fn parse_place_or_group(words: &[&str]) -> Request {
     let option = |word: &str| words.iter().position(|found| *found == word).map(|place| words[place + 1]);
     let number = |word: &str| option(word).map(|value| value.parse::<u64>().unwrap());
@@ -295,6 +303,18 @@ fn parse_place_or_group(words: &[&str]) -> Request {
             let place = (priority_level.parse().unwrap(), sequence.parse().unwrap());
             Request::ReceiveAt { xid: xid(option("in").unwrap()), queue: name(1), place }
         }
+        "receive-many" => {
+            // receive-many QUEUE MAX in XID [wait MS] [key KEY] [bytes N]
+            let order_key = option("key").map(|key| Bytes::copy_from_slice(key.as_bytes()));
+            let bytes_max = number("bytes").map_or(usize::MAX, |bytes| bytes as usize);
+            let batch = Batch { max: words[2].parse().unwrap(), bytes_max, order_key };
+            let wait = option("wait").map_or(Duration::ZERO, millis);
+            Request::ReceiveMany { xid: xid(option("in").unwrap()), queue: name(1), wait, batch }
+        }
+        "keys" => {
+            let (blocked, limit) = (words.contains(&"blocked"), number("limit").unwrap_or(10) as usize);
+            Request::ListKeys { queue: name(1), blocked, after: number("after"), limit }
+        }
         "peek-back" => {
             let (priority_level, sequence) = words[2].split_once('.').unwrap();
             let before = (priority_level.parse().unwrap(), sequence.parse().unwrap());
@@ -312,7 +332,7 @@ fn parse_place_or_group(words: &[&str]) -> Request {
     }
 }
 
-/// `send QUEUE BODY [size N] [body N] [priority N] [ttbr MS] [drop yes] [after MS]`
+/// `send QUEUE BODY [size N] [body N] [priority N] [ttbr MS] [drop yes] [after MS] [key KEY] [correlation ID]`
 fn new_message(words: &[&str]) -> NewMessage {
     let option = |word: &str| words.iter().position(|found| *found == word).map(|place| words[place + 1]);
     let body = match (option("size"), option("body")) {
@@ -324,6 +344,7 @@ fn new_message(words: &[&str]) -> NewMessage {
         priority: option("priority")
             .map_or_else(Priority::default, |value| Priority::new(value.parse().unwrap()).unwrap()),
         time_to_be_received: option("ttbr").map(millis),
+        correlation_id: option("correlation").map(|id| Bytes::copy_from_slice(id.as_bytes())).unwrap_or_default(),
         drop_expired: words.contains(&"drop"),
         ..Properties::default()
     };

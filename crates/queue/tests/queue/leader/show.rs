@@ -2,7 +2,7 @@
 
 use handfast_protocol::{MessageId, QueueName, Xid};
 use handfast_queue::command::RemovalFate;
-use handfast_queue::leader::{Received, RequestRefused, Response};
+use handfast_queue::leader::{Blocked, KeyView, Received, RequestRefused, Response};
 use handfast_queue::state::DeadLetterGroup;
 use handfast_queue::{Blame, Body, Command, Done, GroupId, MessageKey, OutgoingMessage, QueueId, Refused, Work};
 
@@ -108,6 +108,22 @@ impl World {
             Ok(Response::Peeked(page)) => {
                 let page: Vec<String> = page.iter().map(|received| self.received(received)).collect();
                 format!("Peeked [{}]", page.join(", "))
+            }
+            Ok(Response::ReceivedMany(batch)) => {
+                let batch: Vec<String> = batch.iter().map(|received| self.received(received)).collect();
+                format!("Received [{}]", batch.join(", "))
+            }
+            Ok(Response::Keys { keys, next }) => {
+                let show = |key: &KeyView| {
+                    let blocked = match &key.blocked {
+                        None => String::new(),
+                        Some(Blocked::Held(xid)) => format!(" held by {}", show_xid(xid)),
+                        Some(Blocked::InDoubt(xid)) => format!(" in doubt with {}", show_xid(xid)),
+                        Some(Blocked::Retry(at)) => format!(" retry in {:?}", at.since(self.now)),
+                    };
+                    format!("{} {}{blocked}", String::from_utf8_lossy(&key.key), key.messages)
+                };
+                format!("Keys [{}] next {next:?}", keys.iter().map(show).collect::<Vec<_>>().join(", "))
             }
             Ok(Response::Groups { groups, older }) => {
                 let show = |(id, group, rests_in): &(GroupId, DeadLetterGroup, QueueName)| {

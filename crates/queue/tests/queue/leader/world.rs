@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use handfast_protocol::Timestamp;
 use handfast_queue::leader::{Action, Event, Manager, Proposal, Sizes};
-use handfast_queue::state::State;
+use handfast_queue::state::{Promoted, State};
 use handfast_queue::{Command, Done, Refused};
 use handfast_store::{MemStore, Overlay, Store};
 use uuid::Uuid;
@@ -20,6 +20,7 @@ pub struct World {
     /// Checks all invariants after each step. This is too slow for thousands of messages.
     pub checks: bool,
     in_flight: VecDeque<(Proposal, Command)>,
+    promoted: Promoted,
 }
 
 impl World {
@@ -35,6 +36,7 @@ impl World {
             epoch: 0,
             checks: true,
             in_flight: VecDeque::new(),
+            promoted: Promoted::default(),
         };
         world.crash();
         world
@@ -43,6 +45,7 @@ impl World {
     /// Crashes the process, losing unapplied commands, and starts a new epoch.
     pub fn crash(&mut self) {
         self.in_flight.clear();
+        self.promoted = Promoted::default();
         self.epoch += 1;
         self.state = State::open(&self.store).unwrap();
         let mut overlay = Overlay::new(&self.store);
@@ -97,10 +100,18 @@ impl World {
     pub fn apply_command(&mut self, command: Command) -> Result<Done, Refused> {
         let mut overlay = Overlay::new(&self.store);
         let result = self.state.apply(&mut overlay, self.now, command).unwrap();
-        self.state.finish(&mut overlay);
+        let Promoted { first, has_retries } = self.state.finish(&mut overlay);
+        self.promoted.first.extend(first);
+        self.promoted.has_retries |= has_retries;
         let batch = overlay.into_batch();
         self.store.write(batch).unwrap();
         result
+    }
+
+    /// Tells the leader what the applied commands changed in keyed queues. Call it after their results.
+    pub fn catch_up(&mut self) -> Vec<Action> {
+        let (now, promoted) = (self.now, std::mem::take(&mut self.promoted));
+        self.work(|manager, state, store, out| manager.caught_up(state, store, now, promoted, out).unwrap())
     }
 
     fn check(&self) {
