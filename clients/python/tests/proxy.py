@@ -9,6 +9,7 @@ from typing import Callable
 
 # The beginnings of these requests on the wire.
 SEND, BRANCH_COMMIT, COMMIT, REPORT_OUTCOME = b"\xa2\x01", b"\x82\x02", b"\xa2\x03", b"\xaa\x03"
+RECEIVE_MANY = b"\xfa\x06"
 
 
 class Proxy:

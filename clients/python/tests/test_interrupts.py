@@ -162,6 +162,45 @@ def test_a_cancelled_receive_or_send_has_no_effect_or_returns(
     asyncio.run(main())
 
 
+@pytest.mark.parametrize("is_first_call", [True, False])
+@pytest.mark.parametrize("is_asyncio", [False, True])
+def test_an_interrupted_batch_returns_to_its_queue_and_counts_nothing(
+    server: Handfast, hf: handfast.Handfast, queue: str, proxies: Proxies, is_asyncio: bool, is_first_call: bool
+) -> None:
+    """The program catches the interrupt and commits, which must not consume messages that it has not seen."""
+    interrupter = Interrupter(proxies(server.port))
+    bodies = ["small", "x" * 300_000, "y" * 300_000]
+    seen: list[handfast.Received] = []
+
+    def blocking() -> handfast.Outcome | None:
+        ended = contextlib.suppress(KeyboardInterrupt, handfast.RolledBack)
+        with handfast.Handfast(interrupter.url) as far, ended, far.transaction() as tx:
+            if not is_first_call:
+                tx.send_many(queue, [])
+            with contextlib.suppress(KeyboardInterrupt):
+                seen.extend(tx.receive_many(queue, 100))
+        return tx.outcome
+
+    async def in_a_task() -> handfast.Outcome | None:
+        async with handfast.AsyncHandfast(interrupter.url) as far:
+            with contextlib.suppress(handfast.RolledBack):
+                async with far.transaction() as tx:
+                    with contextlib.suppress(asyncio.CancelledError):
+                        if not is_first_call:
+                            await interrupter.task(tx.send_many(queue, []))
+                        seen.extend(await interrupter.task(tx.receive_many(queue, 100)))
+        return tx.outcome
+
+    for _ in interrupter.rounds():
+        hf.send_many(queue, bodies)
+        seen.clear()
+        outcome = asyncio.run(in_a_task()) if is_asyncio else blocking()
+        if not seen or outcome != ("committed", ""):
+            seen[:] = [hf.receive(queue, wait=30) for _ in bodies]
+        assert [(each.text, each.abandoned) for each in seen] == [(body, 0) for body in bodies]
+        assert left(hf, queue) == []
+
+
 def test_a_postponed_cancellation_ends_the_task(
     server: Handfast, hf: handfast.Handfast, queue: str, proxies: Proxies
 ) -> None:
@@ -199,7 +238,7 @@ def test_an_interrupted_receive_loses_no_message(
 ) -> None:
     interrupter = Interrupter(proxies(server.port))
     for body in interrupter.rounds():
-        hf.send(queue, body)
+        hf.send(queue, body, key="customer")
         with handfast.Handfast(interrupter.url) as far:
             try:
                 order = far.receive(queue)
@@ -207,7 +246,7 @@ def test_an_interrupted_receive_loses_no_message(
                 if is_closed:
                     far.close()
                 order = (hf if is_closed else far).receive(queue, wait=0)
-        assert (order.text, order.abandoned, left(hf, queue)) == (body, 0, [])
+        assert (order.text, order.key, order.abandoned, left(hf, queue)) == (body, "customer", 0, [])
 
 
 def test_an_interrupted_send_or_branch_tells_its_result(

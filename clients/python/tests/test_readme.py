@@ -1,16 +1,20 @@
-"""Runs the first examples of the README and of the package docstring unmodified."""
+"""Runs the complete examples of the README and of the package docstring unmodified."""
 
 from __future__ import annotations
 
 import os
 import re
+import sqlite3
 import subprocess
 import sys
 import textwrap
+from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from urllib.parse import urlsplit
 
 import psycopg
+import pytest
 from private_servers import Handfast
 
 import handfast
@@ -42,20 +46,36 @@ def test_the_program_in_the_description_runs_as_it_stands(tmp_path: Path, postgr
         server.kill()
 
 
-def test_the_first_program_runs_as_it_stands(tmp_path: Path) -> None:
-    _, text = README.split("## A first program")
-    commands, program = re.findall(r"```(?:sh|python)\n(.*?)```", text, re.DOTALL)[:2]
+@pytest.fixture
+def own_server(tmp_path: Path) -> Iterator[Handfast]:
     server = Handfast(tmp_path)
     server.start()
-    try:
-        path = os.pathsep.join([str(Path(server.program).parent), os.environ["PATH"]])
-        environment = {**os.environ, "HANDFAST_SERVER": server.url, "PATH": path}
-        subprocess.run(["sh", "-e", "-c", commands], cwd=tmp_path, env=environment, check=True)
-        ended = subprocess.run(
-            [sys.executable, "-c", program], cwd=tmp_path, env=environment, capture_output=True, text=True
-        )
-        assert ended.stdout == 'done: {"id": 1, "amount": 9.90}\n'
-        assert not ended.stderr or "UnsafeSqliteWarning" in ended.stderr
-        assert server.run("receive", "shipments", "--output", "text").strip().endswith("ship it")
-    finally:
-        server.kill()
+    yield server
+    server.kill()
+
+
+def run_example(server: Handfast, heading: str) -> str:
+    """Runs the code blocks of a section up to its first program. Returns the program's output."""
+    _, text = README.split(f"\n## {heading}\n")
+    path = os.pathsep.join([str(Path(server.program).parent), os.environ["PATH"]])
+    environment = {**os.environ, "HANDFAST_SERVER": server.url, "PATH": path}
+    for language, code in re.findall(r"```(sh|python)\n(.*?)```", text, re.DOTALL):
+        command = ["sh", "-e", "-c", code] if language == "sh" else [sys.executable, "-c", code]
+        ended = subprocess.run(command, cwd=server.path, env=environment, capture_output=True, text=True)
+        assert ended.returncode == 0, ended.stderr
+        if language == "python":
+            assert not ended.stderr or "UnsafeSqliteWarning" in ended.stderr
+            return ended.stdout
+    pytest.fail(f"{heading} has no program")
+
+
+def test_the_first_program_and_the_batch_worker_run_as_they_stand(own_server: Handfast) -> None:
+    assert run_example(own_server, "A first program") == 'done: {"id": 1, "amount": 9.90}\n'
+    assert own_server.run("receive", "shipments", "--output", "text").strip().endswith("ship it")
+    assert run_example(own_server, "Batches") == "booked 100\nbooked 100\nbooked 50\n"
+    with closing(sqlite3.connect(own_server.path / "shop.db")) as db:
+        assert db.execute("select count(distinct body) from booking").fetchall() == [(251,)]
+
+
+def test_the_workers_on_a_keyed_queue_run_as_they_stand(own_server: Handfast) -> None:
+    assert run_example(own_server, "Order per key") == "['open', 'deposit', 'withdraw', 'close']\n"

@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 import math
+import operator
 from datetime import timedelta
 from typing import Any
 
 # `math.inf` is clamped to 100 years.
 SECONDS_MAX = 100 * 365 * 24 * 3600.0
+
+# The server's limits.
+KEY_BYTES_MAX = 128
+RECEIVE_MESSAGES_MAX = 1_000
 
 
 def as_text(name: str, value: object) -> str:
@@ -39,3 +44,31 @@ def as_seconds(name: str, value: Any, *, may_be_past: bool = False) -> float:
     if math.isnan(value) or (value < 0 and not may_be_past):
         raise ValueError(f"{name} must be 0 or more seconds, not {value}")
     return min(max(float(value), 0.0), SECONDS_MAX)
+
+
+def as_batch_size(value: Any) -> int:
+    if isinstance(value, bool) or not hasattr(value, "__index__"):
+        raise TypeError(f"max must be a whole number of messages, not {type(value).__name__}")
+    size = operator.index(value)
+    if not 1 <= size <= RECEIVE_MESSAGES_MAX:
+        raise ValueError(f"max must be from 1 to {RECEIVE_MESSAGES_MAX} messages, not {size}")
+    return size
+
+
+def as_key(value: object) -> str:
+    """Validates the order key of a send. Returns the wire's form, in which no key is empty."""
+    if value is not None and not isinstance(value, str):
+        is_list = isinstance(value, (list, tuple))
+        remedy = "Message(body, key=...) gives each message its own" if is_list else "convert it to text"
+        raise TypeError(f"key must be str, not {type(value).__name__}; {remedy}")
+    return as_wanted_key(value).decode()
+
+
+def as_wanted_key(value: object) -> bytes:
+    """The same for a receive, whose key may be a correlation ID and so need not be text."""
+    if value is None:
+        return b""
+    key = as_bytes("key", value, "; convert it to text")
+    if not 1 <= len(key) <= KEY_BYTES_MAX:
+        raise ValueError(f"key must have 1 to {KEY_BYTES_MAX} bytes, not {len(key)}; None means no key")
+    return key

@@ -3,6 +3,7 @@
 - If a joined database rejected their values, it counts in `attempts`.
 - An interrupt, or an outage of a database or the server, is not counted.
 - Any other exception has an unknown cause and counts in `abandoned`.
+- A failure of a batch names no message, so it never counts in `attempts`.
 
 Driver errors are recognized by class name, because they can be raised before `join`, by a driver that this package has
 not imported, or by a second copy of a module, as after `pymysql.install_as_MySQLdb()`.
@@ -57,6 +58,17 @@ def blame(error: object, kind: int = wire.Blame.MESSAGE) -> wire.Blame:
     if error is None or kind == wire.Blame.NONE:
         return wire.Blame()
     return wire.Blame(kind, str(error).encode(errors="backslashreplace")[:ERROR_BYTES_MAX].decode(errors="ignore"))
+
+
+def of_batch(told: wire.Blame) -> wire.Blame:
+    """The blame for a batch, in which most messages may be good.
+
+    The first count in `abandoned` delays no message, and makes the server hand out each one alone (Q30). The bad
+    message then fails again, and gets the full blame.
+    """
+    if told.kind not in (wire.Blame.MESSAGE, wire.Blame.REJECT):
+        return told
+    return blame(f"its batch failed: {told.error}", wire.Blame.UNKNOWN)
 
 
 def blame_for(

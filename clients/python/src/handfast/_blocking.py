@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from . import _single as single
 from . import _wire as wire
+from ._arguments import as_text, as_wanted_key
 from ._blame import blame
 from ._ending import ask_outcome
 from ._foreign import Branch
@@ -40,8 +41,8 @@ class Handfast:
 
     def __init__(self, url: str | None = None) -> None:
         self._server = Server(server_url(url), Blocking())
-        # Messages whose receive was interrupted too late to stop it, by process and queue.
-        self._kept: dict[tuple[int, str], list[Received]] = {}
+        # Messages whose receive was interrupted too late to stop it, by process, queue and requested key.
+        self._kept: dict[tuple[int, str, bytes], list[Received]] = {}
 
     def __reduce__(self) -> tuple[Any, ...]:
         return type(self), (self._server.url_with_fingerprint,)
@@ -50,24 +51,33 @@ class Handfast:
         """Creates a transaction for a `with` block. The server rolls it back after `timeout` seconds."""
         return Transaction(Work(self._server, timeout))
 
-    def send(self, queue: str, message: str | bytes | Message) -> str:
+    def create_queue(self, name: str, *, order: single.Order = "queue") -> None:
+        """Creates a queue. Raises `Refused` if it exists.
+
+        With the `order` "key" or "correlation", the queue keeps the order of each order key or correlation ID, and
+        workers process different ones in parallel.
+        """
+        run(single.create_queue(self._server, name, order))
+
+    def send(self, queue: str, message: str | bytes | Message, *, key: str | None = None) -> str:
         """Sends a message in its own transaction, and returns its ID once the message is durable."""
-        return self.send_many(queue, [message])[0]
+        return self.send_many(queue, [message], key=key)[0]
 
-    def send_many(self, queue: str, messages: Iterable[str | bytes | Message]) -> list[str]:
-        """Sends up to 1,000 messages atomically, and returns their IDs."""
-        return run(single.send(self._server, queue, messages))
+    def send_many(self, queue: str, messages: Iterable[str | bytes | Message], *, key: str | None = None) -> list[str]:
+        """Sends up to 1,000 messages atomically, and returns their IDs. `key` is the order key of them all."""
+        return run(single.send(self._server, queue, messages, key))
 
-    def receive(self, queue: str, wait: float = TIMEOUT) -> Received:
+    def receive(self, queue: str, wait: float = TIMEOUT, *, key: str | bytes | None = None) -> Received:
         """Receives and consumes a message in its own transaction. Use `transaction()` if processing can fail."""
+        asked = (os.getpid(), as_text("queue", queue), as_wanted_key(key))
 
         def keep(message: Received) -> None:
-            self._kept.setdefault((os.getpid(), queue), []).append(message)
+            self._kept.setdefault(asked, []).append(message)
             atexit.register(self.close)
 
-        with contextlib.suppress(KeyError, IndexError, TypeError):
-            return self._kept[os.getpid(), queue].pop(0)
-        return run(single.receive(self._server, queue, wait, keep))
+        with contextlib.suppress(KeyError, IndexError):
+            return self._kept[asked].pop(0)
+        return run(single.receive(self._server, queue, wait, key, keep))
 
     def outcome(self, id: str) -> Outcome:  # noqa: A002
         """Returns the outcome of a transaction, waiting up to five seconds if it is still undecided."""
@@ -79,21 +89,21 @@ class Handfast:
 
     def close(self) -> None:
         """Closes idle connections. The client remains usable."""
-        for process, queue in list(self._kept):
-            messages = self._kept.pop((process, queue), [])
+        for process, queue, key in list(self._kept):
+            messages = self._kept.pop((process, queue, key), [])
             if process == os.getpid():
-                self._send_back(queue, messages)
+                self._send_back(queue, key, messages)
         self._server.close()
 
-    def _send_back(self, queue: str, messages: list[Received]) -> None:
+    def _send_back(self, queue: str, asked_key: bytes, messages: list[Received]) -> None:
         for old in messages:
             new = Message(
                 old.body, old.label, old.correlation_id, old.response_queue, old.priority, headers=old.headers
             )
             try:
-                self.send(queue, new)
+                self.send(queue, new, key=old.key)
             except HandfastError as error:
-                self._kept.setdefault((os.getpid(), queue), []).append(old)
+                self._kept.setdefault((os.getpid(), queue, asked_key), []).append(old)
                 logging.getLogger("handfast").error("%r was received and cannot be sent back: %s", old, error)  # noqa: TRY400
 
     def __enter__(self) -> Handfast:
@@ -122,21 +132,36 @@ class Transaction:
         """The outcome, or `None` until the transaction ends. It is set even if the commit was interrupted."""
         return self._work.outcome
 
-    def receive(self, queue: str, wait: float | None = None) -> Received:
+    def receive(self, queue: str, wait: float | None = None, *, key: str | bytes | None = None) -> Received:
         """Receives and locks the next message. The lock is held until the transaction ends.
 
         Raises `NoMessage` if no message arrives within `wait` seconds. Without `wait`, waits until the transaction
-        times out.
+        times out. With `key`, receives only a message with this order key, which needs a keyed queue.
         """
-        return run(self._work.receive(queue, wait))
+        return run(self._work.receive(queue, wait, key))
 
-    def send(self, queue: str, message: str | bytes | Message) -> str:
+    def receive_many(
+        self,
+        queue: str,
+        max: int,  # noqa: A002
+        wait: float | None = None,
+        *,
+        key: str | bytes | None = None,
+    ) -> list[Received]:
+        """Receives and locks up to `max` messages (1 to 1,000), in order. `wait` and `key` are those of `receive`.
+
+        Waits only for the first message, and never returns an empty list. If a message makes the batch fail, each
+        message counts one abandoned delivery and no attempt, and is then redelivered alone.
+        """
+        return run(self._work.receive_many(queue, max, wait, key))
+
+    def send(self, queue: str, message: str | bytes | Message, *, key: str | None = None) -> str:
         """Sends a message and returns its ID. The message becomes visible when the transaction commits."""
-        return self.send_many(queue, [message])[0]
+        return self.send_many(queue, [message], key=key)[0]
 
-    def send_many(self, queue: str, messages: Iterable[str | bytes | Message]) -> list[str]:
-        """Sends several messages in order, in a single request, and returns their IDs."""
-        return run(self._work.send(queue, messages))
+    def send_many(self, queue: str, messages: Iterable[str | bytes | Message], *, key: str | None = None) -> list[str]:
+        """Sends several messages in order, in a single request, and returns their IDs. `key` applies to all."""
+        return run(self._work.send(queue, messages, key))
 
     def join(self, name: str, connection: Connection) -> None:
         """Adds the registered database `name` to the transaction, using your own connection to that database.
@@ -153,12 +178,15 @@ class Transaction:
         """Rolls back without waiting for the block to exit, and without raising an exception.
 
         Pass `error` if the received messages caused the failure. This counts as a failed attempt, and messages that
-        reach the queue's attempt limit are dead-lettered.
+        reach the queue's attempt limit are dead-lettered. After a batch, see `receive_many`.
         """
         run(self._work.roll_back(blame(error)))
 
     def reject(self, error: str) -> None:
-        """Rolls back and immediately dead-letters the received messages. Use it if they can never be processed."""
+        """Rolls back and immediately dead-letters the received messages. Use it if they can never be processed.
+
+        The messages of a batch are redelivered one at a time instead, so that only the bad one is rejected.
+        """
         run(self._work.roll_back(blame(error, wire.Blame.REJECT)))
 
     def __enter__(self) -> Transaction:

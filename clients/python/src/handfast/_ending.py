@@ -20,7 +20,7 @@ from typing import Callable, TypeVar
 
 from . import _wire as wire
 from ._arguments import as_text
-from ._blame import blame, is_outage
+from ._blame import blame, is_outage, of_batch
 from ._branch import Branch, Decision, Failure
 from ._io import run
 from ._session import Server, Session
@@ -60,8 +60,17 @@ LEAVE_IT = (
 class Ending:
     """Ends one transaction. Only a report on the original `session` decides it (P11). No ID means it never began."""
 
-    def __init__(self, server: Server, session: Session | None, id: str | None, branches: list[Branch]) -> None:  # noqa: A002
+    def __init__(
+        self,
+        server: Server,
+        session: Session | None,
+        id: str | None,  # noqa: A002
+        branches: list[Branch],
+        *,
+        has_batch: bool,
+    ) -> None:
         self.outcome = UNDECIDED
+        self._has_batch = has_batch
         self._server = server
         self._session = session
         self._id = id or ""
@@ -214,7 +223,7 @@ class Ending:
         # An error does not count against the messages if the database is unhealthy (P22).
         kind = wire.Blame.NONE if failure.kind == wire.Blame.MESSAGE and branch.is_lost else failure.kind
         await self._tell_rollback(blame(text, kind), text)
-        is_retryable = failure.is_retryable and kind != wire.Blame.MESSAGE
+        is_retryable = failure.is_retryable and (kind != wire.Blame.MESSAGE or self._has_batch)
         return RolledBack(f"rolled back: {text}", self._id, is_retryable=is_retryable)
 
     async def roll_back(self, error: BaseException | None, told: Callable[[], wire.Blame]) -> None:
@@ -234,12 +243,15 @@ class Ending:
         return await self._reject(f"committed at {names}") if names else None
 
     async def _reject(self, deed: str) -> EndedByProgram:
-        """Dead-letters the received messages at once, because each further delivery would write their rows again."""
+        """Dead-letters the received messages at once, because each further delivery would write their rows again.
+
+        This includes every message of a batch, because nobody knows whose rows were committed.
+        """
         text = (
             f"the transaction was ended by the program, its pool or its ORM, which {deed}. Committed rows stay, "
             f"nothing was sent, and received messages are dead-lettered; {LEAVE_IT}"
         )
-        await self._tell_rollback(blame(text, wire.Blame.REJECT), text)
+        await self._tell_rollback(blame(text, wire.Blame.REJECT), text, is_for_all=True)
         return EndedByProgram(text, self._id)
 
     async def _roll_back_databases(self) -> None:
@@ -247,7 +259,9 @@ class Ending:
         for branch in self._branches:
             await branch.end_by_rollback()
 
-    async def _tell_rollback(self, told: wire.Blame, reason: str) -> None:
+    async def _tell_rollback(self, told: wire.Blame, reason: str, *, is_for_all: bool = False) -> None:
+        if self._has_batch and not is_for_all:
+            told = of_batch(told)
         if self._session and self._id:
             await tell_rollback(self._session, wire.Rollback(self._id, told))
         self.outcome = Outcome("rolled back", reason)

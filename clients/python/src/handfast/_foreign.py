@@ -68,17 +68,28 @@ class Branch:
             run(work.start_branch(wire.Xid(*xid)))
             self._work, self._xid, self._is_active, self.outcome = work, xid, True, None
 
-    def receive(self, queue: str, wait: float | None = None) -> Received:
+    def receive(self, queue: str, wait: float | None = None, *, key: str | bytes | None = None) -> Received:
         """Receives the next message and locks it until the branch ends. Raises `NoMessage` after `wait` seconds."""
-        return run(self._active().receive(queue, wait))
+        return run(self._active().receive(queue, wait, key))
 
-    def send(self, queue: str, message: str | bytes | Message) -> str:
+    def receive_many(
+        self,
+        queue: str,
+        max: int,  # noqa: A002
+        wait: float | None = None,
+        *,
+        key: str | bytes | None = None,
+    ) -> list[Received]:
+        """Receives and locks up to `max` messages, as `Transaction.receive_many` does."""
+        return run(self._active().receive_many(queue, max, wait, key))
+
+    def send(self, queue: str, message: str | bytes | Message, *, key: str | None = None) -> str:
         """Sends a message and returns its ID. The message becomes visible when the branch commits."""
-        return self.send_many(queue, [message])[0]
+        return self.send_many(queue, [message], key=key)[0]
 
-    def send_many(self, queue: str, messages: Iterable[str | bytes | Message]) -> list[str]:
-        """Sends several messages in order, in a single request, and returns their IDs."""
-        return run(self._active().send(queue, messages))
+    def send_many(self, queue: str, messages: Iterable[str | bytes | Message], *, key: str | None = None) -> list[str]:
+        """Sends several messages in order, in a single request, and returns their IDs. `key` applies to all."""
+        return run(self._active().send(queue, messages, key))
 
     def tpc_prepare(self) -> None:
         """Prepares the branch durably, so that it can be committed or rolled back even after a crash."""
@@ -161,6 +172,8 @@ class Branch:
         return xid
 
     def _forget(self, outcome: Outcome) -> None:
+        if self._work:
+            self._work.adjust_batches(outcome, has_failed=isinstance(sys.exc_info()[1], Exception))
         self._work, self._xid, self._is_active, self.outcome = None, None, False, outcome
 
     def _ask(self, ask: wire.Ask, kind: type[A]) -> A:

@@ -16,14 +16,17 @@ from urllib.parse import unquote_to_bytes, urlsplit
 
 from . import _wire as wire
 from ._arguments import as_text
+from ._batches import BatchLimits
 from ._io import Blocking, Broken, Io, Owner, Stream
 from ._tls import Distrusted, Trust, is_overloaded
-from .errors import ACCESS_DENIED, TOO_LARGE, Lost, Refused, RequestError, Unreachable, Unreadable
+from .errors import ACCESS_DENIED, INVALID, TOO_LARGE, Lost, Refused, RequestError, Unreachable, Unreadable
 
 A = TypeVar("A", bound=wire.Answer)
 B = TypeVar("B", bound=wire.Answer)
 
-VERSION = 7
+VERSION = 8
+# The first version of the wire that has order keys and `ReceiveMany`.
+KEYS_SINCE = 8
 CLIENT = "handfast-python 0.1.0"
 
 # Programs compare `Refused.code` with the codes of version 3, which this client spoke first.
@@ -90,6 +93,7 @@ class Server:
         # The key that the server has accepted.
         self._key = ""
         self._pools: dict[Owner, Pool] = {}
+        self.batch_limits = BatchLimits()
 
     def __reduce__(self) -> tuple[Any, ...]:
         """A pickle has neither sessions nor the key."""
@@ -259,6 +263,11 @@ class Session:
             raise self._unreadable(f"it answered {type(ask).__name__} with something else")
         return answer
 
+    def require_order_keys(self) -> None:
+        """Refuses a server that would silently ignore order keys."""
+        if self.version < KEYS_SINCE:
+            raise Refused(f"{self.server.url} is too old for order keys; upgrade the server", INVALID)
+
     def has_sent(self, ask: wire.Ask) -> bool:
         """Whether `ask` is the most recent request and may have been sent."""
         return self._last is not None and self._last.ask is ask
@@ -275,7 +284,7 @@ class Session:
             with contextlib.suppress(RequestError):
                 await self._wait(self._last, SETTLED_WITHIN if self._last.is_written else SETTLED_SOON)
 
-    async def settle_receive(self, ask: wire.Receive) -> None:
+    async def settle_receive(self, ask: wire.Receive | wire.ReceiveMany) -> None:
         """Waits for the answer to a receive if that is on its way, and returns soon if the receive waits for a message.
 
         The server handles a session's requests in their order, so the answer to any later one tells which it is.

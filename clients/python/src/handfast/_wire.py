@@ -236,12 +236,27 @@ class ShowQueue(Ask):
 
 
 @dataclasses.dataclass
+class Setting(Message):
+    name: str = _text(1)
+    value: str = _text(2)
+
+
+@dataclasses.dataclass
+class SetQueue(Ask):
+    ASKS = 100
+    name: str = _text(1)
+    settings: list[Setting] = _repeated(2, Setting)
+    create: bool = _flag(3)
+
+
+@dataclasses.dataclass
 class NewMessage(Message):
     queue: str = _text(1)
     properties: Properties | None = _optional(2, Properties)
     # One of the two.
     body: bytes | None = _optional_data(3)
     staged_body: int | None = _optional_number(4)
+    order_key: str = _text(7)
 
 
 @dataclasses.dataclass
@@ -271,6 +286,17 @@ class Receive(Ask):
     queue: str = _text(2)
     wait_ms: int = _number(3)
     begin: Begin | None = _optional(4, Begin)
+
+
+@dataclasses.dataclass
+class ReceiveMany(Ask):
+    ASKS = 111
+    transaction: Transaction | None = _optional(1, Transaction)
+    queue: str = _text(2)
+    wait_ms: int = _number(3)
+    begin: Begin | None = _optional(4, Begin)
+    max: int = _number(5)
+    order_key: bytes = _data(6)
 
 
 @dataclasses.dataclass
@@ -436,6 +462,14 @@ class Received(Answer):
     arrived_at_ms: int = _number(11)
     dead_letter: DeadLetter | None = _optional(12, DeadLetter)
     begun: Begun | None = _optional(13, Begun)
+    order_key: str = _text(18)
+
+
+@dataclasses.dataclass
+class ReceivedMany(Answer):
+    ANSWERS = 111
+    messages: list[Received] = _repeated(1, Received)
+    begun: Begun | None = _optional(2, Begun)
 
 
 @dataclasses.dataclass

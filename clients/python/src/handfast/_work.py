@@ -9,16 +9,16 @@ import sys
 import time
 from collections.abc import Coroutine, Iterable
 from contextlib import AbstractAsyncContextManager
-from typing import TYPE_CHECKING, Any, Callable, NamedTuple
+from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Union
 
 from . import _wire as wire
-from ._arguments import as_seconds, as_text
+from ._arguments import as_batch_size, as_seconds, as_text, as_wanted_key
 from ._blame import blame_for
 from ._bodies import ids, stage, whole_body
 from ._branch import Branch, Joining, join
 from ._ending import Ending, tell_rollback
 from ._io import Owner, clean_up, run
-from ._session import Server, Session, Withdrawn
+from ._session import KEYS_SINCE, Server, Session, Withdrawn
 from .errors import HandfastError, JoinError, NoMessage, NotCommitted, Outcome, RequestError, RolledBack
 from .messages import Message, Received, outgoing, received
 
@@ -32,6 +32,8 @@ TIMEOUT = 60.0
 JOIN_MARGIN = 2.0
 
 HAS_ENDED = "this transaction has ended; begin another one"
+
+Receive = Union[wire.Receive, wire.ReceiveMany]
 
 
 class Fault(NamedTuple):
@@ -71,17 +73,23 @@ class Work:
         self._branches: dict[str, Branch] = {}
         self._fault: Fault | None = None
         self._received_bytes = 0
+        # The most messages that one receive has returned, by queue.
+        self._batch_sizes: dict[str, int] = {}
         self._outer = sys.exc_info()[1]
         # The owner of the first call, and the lock for the turns. Before Python 3.10 a lock needs its loop to be made.
         self._turns: list[tuple[Owner, AbstractAsyncContextManager[object]]] = []
         self._is_ending = False
         self._is_over = False
 
-    async def receive(self, queue: str, wait: float | None) -> Received:
-        ask = wire.Receive(queue=as_text("queue", queue))
+    async def receive(self, queue: str, wait: float | None, key: str | bytes | None) -> Received:
+        return (await self.receive_many(queue, 1, wait, key))[0]
+
+    async def receive_many(self, queue: str, count: int, wait: float | None, key: str | bytes | None) -> list[Received]:
+        queue, count, wanted = as_text("queue", queue), as_batch_size(count), as_wanted_key(key)
         wait = None if wait is None else as_seconds("wait", wait, may_be_past=True)
         async with self._turn():
             session = await self._enter()
+            ask = _receive_request(session, queue, min(count, self._server.batch_limits.of(queue)), wanted)
             if self._name is None:
                 # The transaction timeout starts when the first message is received.
                 seconds, ask.begin = self._timeout if wait is None else wait, wire.Begin(self._timeout_ms())
@@ -90,29 +98,35 @@ class Work:
                 ask.transaction = self._name
             ask.wait_ms = round(seconds * 1000)
             try:
-                message = await self._receive(session, ask)
+                messages = await self._receive(session, ask)
             except BaseException as error:
                 raise await self._receive_failed(session, ask, error)  # noqa: B904
-        if message is None:
+        if not messages:
+            which = "" if key is None else f" with the key {key!r}"
             reason = ", when the transaction's time was up" if wait is not None and seconds < wait else ""
-            raise NoMessage(f"no message came to queue {queue} within {seconds:g} s{reason}")
-        return message
+            raise NoMessage(f"no message{which} came to queue {queue} within {seconds:g} s{reason}")
+        return messages
 
-    async def _receive(self, session: Session, ask: wire.Receive) -> Received | None:
-        answer = await session.ask_either(ask, wire.Received, wire.NoMessage, is_wanted=lambda: not self._is_ending)
+    async def _receive(self, session: Session, ask: Receive) -> list[Received]:
+        kind: type[wire.Received | wire.ReceivedMany]
+        kind = wire.Received if isinstance(ask, wire.Receive) else wire.ReceivedMany
+        answer = await session.ask_either(ask, kind, wire.NoMessage, is_wanted=lambda: not self._is_ending)
         if isinstance(answer, wire.NoMessage):
-            return None
+            return []
         if answer.begun:
             self._begun(wire.Transaction(answer.begun.gtrid))
-        if answer.apart_body:
-            answer.body = await whole_body(session, answer)
+        batch = [answer] if isinstance(answer, wire.Received) else answer.messages
+        for each in batch:
+            if each.apart_body:
+                each.body = await whole_body(session, each)
         if self._is_ending:
-            raise Withdrawn  # The commit would remove the message before the caller has worked on it.
-        self._received_bytes += len(answer.body)
-        return received(answer)
+            raise Withdrawn  # The commit would remove the messages before the caller has worked on them.
+        self._received_bytes += sum(len(each.body) for each in batch)
+        self._batch_sizes[ask.queue] = max(len(batch), self._batch_sizes.get(ask.queue, 0))
+        return [received(each) for each in batch]
 
-    async def _receive_failed(self, session: Session, ask: wire.Receive, error: BaseException) -> BaseException:
-        """Returns the exception to raise. The server may have locked a message that nobody has seen."""
+    async def _receive_failed(self, session: Session, ask: Receive, error: BaseException) -> BaseException:
+        """Returns the exception to raise. The server may have locked messages that nobody has seen."""
         is_undone = ask.begin is not None and not isinstance(error, HandfastError)
         if isinstance(error, Withdrawn):
             error = HandfastError("the transaction was ended while this receive was waiting; await each call first")
@@ -122,23 +136,27 @@ class Work:
             self._fail("a receive", error)
         return error
 
-    async def _undo_first_receive(self, session: Session, ask: wire.Receive) -> None:
-        """Returns the received message, if any, to its queue, and resets the transaction to its initial state."""
+    async def _undo_first_receive(self, session: Session, ask: Receive) -> None:
+        """Returns the received messages, if any, to their queue, and resets the transaction to its initial state."""
         try:
             await session.settle_receive(ask)
             answer = session.late_answer(ask)
-            gtrid = answer.begun.gtrid if isinstance(answer, wire.Received) and answer.begun else self.id
+            begun = answer.begun if isinstance(answer, (wire.Received, wire.ReceivedMany)) else None
+            gtrid = begun.gtrid if begun else self.id
             if gtrid:
                 await tell_rollback(session, wire.Rollback(gtrid))
         finally:
             self._session = self._name = self.id = None
+            self._batch_sizes.clear()
             # A receive that still waits ends with its connection.
             self._server.keep(session)
 
-    async def send(self, queue: str, messages: Iterable[str | bytes | Message]) -> list[str]:
-        new = outgoing(queue, messages)
+    async def send(self, queue: str, messages: Iterable[str | bytes | Message], key: str | None) -> list[str]:
+        new = outgoing(queue, messages, key)
         async with self._turn():
             session, transaction = await self._begin()
+            if any(message.order_key for message in new):
+                session.require_order_keys()
             try:
                 await stage(session, new)
                 return ids(await session.ask(wire.Send(transaction, new), wire.Sent), len(new))
@@ -191,7 +209,10 @@ class Work:
             if not self._is_over or self._is_owner():
                 await self._end(self._commit)
         elif self._is_owner():
-            await self._end(lambda ending: ending.roll_back(error, lambda: self.blame_for(error)))
+            has_failed = isinstance(error, Exception)
+            await self._end(
+                lambda ending: ending.roll_back(error, lambda: self.blame_for(error)), has_failed=has_failed
+            )
         elif self._turns[0][0].process == os.getpid():
             self._discard()
 
@@ -219,6 +240,13 @@ class Work:
         if fault and fault.is_interrupt and (is_timeout or error is fault.error):
             return wire.Blame()
         return blame_for(error, list(self._branches.values()), self._outer, self._received_bytes)
+
+    def adjust_batches(self, outcome: Outcome, *, has_failed: bool) -> None:
+        """`has_failed`: an error ended the transaction, as opposed to an interrupt or the program's own rollback."""
+        if outcome.state == "committed":
+            self._server.batch_limits.grow(self._batch_sizes)
+        elif has_failed:
+            self._server.batch_limits.shrink(self._batch_sizes)
 
     async def start_branch(self, xid: wire.Xid) -> None:
         """Begins a branch of another manager's transaction. Until its end it belongs to this session."""
@@ -311,16 +339,18 @@ class Work:
         if not isinstance(error, RequestError) or error.may_have_happened:
             self._fail(call, error)
 
-    async def _end(self, end: Callable[[Ending], Coroutine[Any, Any, None]]) -> bool:
+    async def _end(self, end: Callable[[Ending], Coroutine[Any, Any, None]], *, has_failed: bool = False) -> bool:
         """Returns false if the transaction had ended before."""
         async with self._last_turn():
             if self._is_over:
                 return False
-            ending = Ending(self._server, self._session, self.id, list(self._branches.values()))
+            has_batch = any(size > 1 for size in self._batch_sizes.values())
+            ending = Ending(self._server, self._session, self.id, list(self._branches.values()), has_batch=has_batch)
             try:
                 self._is_over = True
                 await end(ending)
             except NotCommitted:
+                has_failed = True
                 raise
             except BaseException as error:
                 await clean_up(self._server.io, error, ending.recover())
@@ -328,7 +358,17 @@ class Work:
             finally:
                 self.outcome, self._outer = ending.outcome, None
                 ending.release()
+                self.adjust_batches(ending.outcome, has_failed=has_failed)
             return True
+
+
+def _receive_request(session: Session, queue: str, count: int, key: bytes) -> Receive:
+    """A server without `ReceiveMany` hands out batches of one message."""
+    if key:
+        session.require_order_keys()
+    elif count == 1 or session.version < KEYS_SINCE:
+        return wire.Receive(queue=queue)
+    return wire.ReceiveMany(queue=queue, max=count, order_key=key)
 
 
 async def _enlist(session: Session, ask: wire.Enlist, until: float) -> wire.Resource:

@@ -10,7 +10,7 @@ from datetime import datetime, timezone
 from typing import Any
 
 from . import _wire as wire
-from ._arguments import as_bytes, as_seconds, as_text
+from ._arguments import as_bytes, as_key, as_seconds, as_text
 
 
 @dataclass(frozen=True)
@@ -32,6 +32,8 @@ class Message:
     """Whether to drop the message when it expires instead of dead-lettering it."""
     headers: Mapping[str, str | bytes] = field(default_factory=dict)
     """Application-defined headers, at most 32 KiB in total. A `str` value is encoded as UTF-8."""
+    key: str | None = None
+    """The order key, of 1 to 128 bytes. In a keyed queue, messages with the same key are processed in order."""
 
     @staticmethod
     def json(value: object, **properties: Any) -> Message:
@@ -68,6 +70,8 @@ class Received:
     sent_at: datetime
     arrived_at: datetime
     dead_letter: DeadLetter | None
+    key: str | None = None
+    """The order key with which the message was sent."""
 
     @property
     def text(self) -> str:
@@ -78,15 +82,18 @@ class Received:
         return json.loads(self.body)
 
 
-def outgoing(queue: str, messages: Iterable[str | bytes | Message]) -> list[wire.NewMessage]:
+def outgoing(queue: str, messages: Iterable[str | bytes | Message], key: str | None) -> list[wire.NewMessage]:
     """Validates the arguments of a send and converts them to the wire format."""
     if isinstance(messages, (str, bytes, bytearray, memoryview, Mapping)) or not isinstance(messages, Iterable):
         raise TypeError(f"send_many takes a list of messages, not {type(messages).__name__}; use send for one message")
-    queue = as_text("queue", queue)
-    return [_new(queue, each if isinstance(each, Message) else Message(each)) for each in messages]
+    queue, key = as_text("queue", queue), as_key(key)
+    return [_new(queue, each if isinstance(each, Message) else Message(each), key) for each in messages]
 
 
-def _new(queue: str, message: Message) -> wire.NewMessage:
+def _new(queue: str, message: Message, key: str) -> wire.NewMessage:
+    own_key = as_key(message.key)
+    if key and own_key and key != own_key:
+        raise ValueError(f"a message with the key {own_key!r} is sent with key={key!r}; give only one of them")
     body = as_bytes("the body of a message", message.body, "; Message.json(value) sends a value as JSON")
     if not hasattr(message.headers, "items"):
         raise TypeError(f"headers must be a dict, not {type(message.headers).__name__}")
@@ -104,7 +111,7 @@ def _new(queue: str, message: Message) -> wire.NewMessage:
             for name, value in message.headers.items()
         ],
     )
-    return wire.NewMessage(queue, properties, body)
+    return wire.NewMessage(queue, properties, body, order_key=own_key or key)
 
 
 def _or_empty(value: object) -> object:
@@ -138,6 +145,7 @@ def received(answer: wire.Received) -> Received:
         sent_at=_moment(answer.sent_at_ms),
         arrived_at=_moment(answer.arrived_at_ms),
         dead_letter=DeadLetter(dead.queue, dead.reason, dead.error, _moment(dead.dead_at_ms)) if dead else None,
+        key=answer.order_key or None,
     )
 
 

@@ -1,0 +1,176 @@
+"""Tests receiving many messages at once, and that one bad message harms no other."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import sqlite3
+from contextlib import closing
+from typing import Callable
+
+import psycopg
+import pytest
+from conftest import Databases, Proxies, counts, left
+from private_servers import Handfast
+from proxy import RECEIVE_MANY
+
+import handfast
+
+ORDERS = [f"order {number}" for number in range(7)]
+
+
+def texts(batch: list[handfast.Received]) -> list[str]:
+    return [message.text for message in batch]
+
+
+def test_a_batch_takes_what_is_there_up_to_its_limit(hf: handfast.Handfast, queue: str) -> None:
+    ids = hf.send_many(queue, ORDERS)
+    with hf.transaction() as tx:
+        assert [message.id for message in tx.receive_many(queue, 3)] == ids[:3]
+        tx.rollback()
+    with hf.transaction(timeout=600) as tx:
+        assert texts(tx.receive_many(queue, 3)) == ORDERS[:3]
+        assert texts(tx.receive_many(queue, 1_000)) == ORDERS[3:]
+        with pytest.raises(handfast.NoMessage):
+            tx.receive_many(queue, 3, wait=0)
+    assert left(hf, queue) == []
+
+
+def test_a_batch_waits_for_its_first_message(server: Handfast, queue: str) -> None:
+    async def main() -> None:
+        async with handfast.AsyncHandfast(server.url) as hf, hf.transaction() as tx:
+            with pytest.raises(asyncio.TimeoutError):
+                await asyncio.wait_for(tx.receive_many(queue, 100), 0.1)
+            waiting = asyncio.ensure_future(tx.receive_many(queue, 100))
+            await asyncio.sleep(0.1)
+            await hf.send(queue, "order")
+            assert texts(await waiting) == ["order"]
+
+    asyncio.run(main())
+
+
+def test_large_bodies_end_a_batch_and_arrive_whole(hf: handfast.Handfast, queue: str) -> None:
+    bodies = [bytes([number]) * size for number, size in enumerate([9, 1 << 20, 0, 2 << 20, 4 << 20, 9])]
+    hf.send_many(queue, bodies)
+    found: list[bytes] = []
+    while len(found) < len(bodies):
+        with hf.transaction() as tx:
+            batch = tx.receive_many(queue, 100, wait=0)
+        assert len(batch) < len(bodies)
+        found += [message.body for message in batch]
+    assert found == bodies
+
+
+def by_exception(tx: handfast.Transaction) -> None:
+    raise ValueError("no")
+
+
+@pytest.mark.parametrize(
+    "refuse",
+    [None, by_exception, lambda tx: tx.rollback("no"), lambda tx: tx.reject("no")],
+    ids=["database", "exception", "rollback", "reject"],
+)
+def test_a_bad_message_costs_the_others_no_attempt_and_not_their_order(
+    server: Handfast,
+    hf: handfast.Handfast,
+    queue: str,
+    dead_letters: str,
+    databases: Databases,
+    refuse: Callable[[handfast.Transaction], None] | None,
+) -> None:
+    server.run("queue", "set", queue, "--max-attempts", "1", "--max-abandoned", "2")
+    database = databases("sqlite")
+    hf.send_many(queue, [*ORDERS[:3], "bad", *ORDERS[3:]])
+    done: list[handfast.Received] = []
+    with closing(database.connect()) as db:
+        while len(done) < len(ORDERS):
+            with contextlib.suppress(ValueError, sqlite3.IntegrityError), hf.transaction() as tx:
+                batch = tx.receive_many(queue, 100, wait=30)
+                tx.join(database.name, db)
+                if refuse and "bad" in texts(batch):
+                    refuse(tx)
+                else:
+                    db.executemany(database.insert, [[text] for text in texts(batch)])
+            if tx.outcome == ("committed", ""):
+                done += batch
+    assert [(message.text, message.attempts, message.abandoned) for message in done] == [(o, 0, 1) for o in ORDERS]
+    assert database.has(ORDERS)
+    assert (hf.receive(dead_letters, wait=30).text, left(hf, dead_letters), left(hf, queue)) == ("bad", [], [])
+
+
+def test_a_batch_that_fails_at_its_commit_counts_no_attempt(
+    hf: handfast.Handfast, queue: str, databases: Databases
+) -> None:
+    database = databases("postgres")
+    hf.send_many(queue, ["twice", "twice"])
+    with closing(database.connect()) as db:
+        db.execute("alter table booking add unique (body) deferrable initially deferred")
+        db.commit()
+        with pytest.raises(handfast.RolledBack, match="unique") as raised, hf.transaction() as tx:
+            batch = tx.receive_many(queue, 100)
+            tx.join(database.name, db)
+            db.cursor().executemany(database.insert, [[text] for text in texts(batch)])
+    assert raised.value.is_retryable
+    assert [counts(hf, queue) for _ in batch] == [(0, 1), (0, 1)]
+
+
+def test_a_batch_that_the_program_committed_is_not_delivered_again(
+    hf: handfast.Handfast, queue: str, dead_letters: str, databases: Databases
+) -> None:
+    database = databases("sqlite")
+    hf.send_many(queue, ORDERS)
+    with closing(database.connect()) as db, pytest.raises(handfast.EndedByProgram), hf.transaction() as tx:
+        batch = tx.receive_many(queue, 100)
+        tx.join(database.name, db)
+        db.executemany(database.insert, [[text] for text in texts(batch)])
+        db.commit()
+    assert [hf.receive(dead_letters, wait=30).text for _ in ORDERS] == ORDERS
+
+
+@pytest.mark.parametrize("is_branch", [False, True])
+def test_batches_shrink_after_errors_that_count_nothing_and_grow_again(
+    hf: handfast.Handfast, queue: str, is_branch: bool
+) -> None:
+    hf.send_many(queue, ["order"] * 20)
+    sizes = []
+
+    def work(tx: handfast.Transaction | handfast.Branch) -> None:
+        sizes.append(len(tx.receive_many(queue, 8)))
+        if len(sizes) <= 2:
+            raise psycopg.errors.SerializationFailure
+
+    for number in range(5):
+        if is_branch:
+            branch = hf.branch()
+            branch.tpc_begin(branch.xid(7, queue, str(number)))
+            try:
+                work(branch)
+                branch.tpc_commit()
+            except psycopg.Error:
+                branch.tpc_rollback()
+        else:
+            with contextlib.suppress(psycopg.Error), hf.transaction() as tx:
+                work(tx)
+    assert sizes == [8, 4, 2, 4, 8]
+
+
+def test_a_batch_whose_answer_is_lost_stays_in_its_queue(
+    server: Handfast, hf: handfast.Handfast, queue: str, proxies: Proxies
+) -> None:
+    proxy = proxies(server.port)
+    proxy.lose_answer_to = RECEIVE_MANY
+    hf.send_many(queue, ORDERS)
+    far = handfast.Handfast(f"http://127.0.0.1:{proxy.port}")
+    with pytest.raises(handfast.Lost) as raised, far, far.transaction() as tx:
+        tx.receive_many(queue, 100)
+    assert raised.value.is_retryable
+    assert [hf.receive(queue, wait=30).text for _ in ORDERS] == ORDERS
+
+
+def test_an_older_server_hands_out_one_message(
+    hf: handfast.Handfast, queue: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("handfast._session.VERSION", 7)
+    hf.send_many(queue, ORDERS)
+    with hf.transaction() as tx:
+        assert texts(tx.receive_many(queue, 100)) == ORDERS[:1]

@@ -1,0 +1,114 @@
+"""Tests order keys and keyed queues."""
+
+from __future__ import annotations
+
+import asyncio
+import uuid
+
+import pytest
+from conftest import left
+from private_servers import Handfast
+
+import handfast
+from handfast import Message
+
+
+@pytest.fixture
+def keyed(hf: handfast.Handfast) -> str:
+    name = f"keyed-{uuid.uuid4()}"
+    hf.create_queue(name, order="key")
+    return name
+
+
+def test_every_kind_of_send_keeps_its_key(hf: handfast.Handfast, queue: str) -> None:
+    branch, tx = hf.branch(), hf.transaction()
+    branch.tpc_begin(branch.xid(7, queue, "keys"))
+    longest = "ö" * 64
+    for sender, commit in ((hf, hf.close), (tx, tx.commit), (branch, branch.tpc_commit)):
+        sender.send(queue, "", key=longest)
+        sender.send_many(queue, ["", Message("", key="all")], key="all")
+        sender.send_many(queue, [Message(bytes(300_000), key="own"), ""])
+        commit()
+        assert [hf.receive(queue).key for _ in range(5)] == [longest, "all", "all", "own", None]
+
+
+def test_a_held_key_blocks_no_other(hf: handfast.Handfast, keyed: str) -> None:
+    hf.send_many(keyed, [Message(body, key=body[0]) for body in ("a1", "a2", "b1", "a3", "b2")])
+    with hf.transaction() as first:
+        assert first.receive(keyed).text == "a1"
+        with hf.transaction() as second:
+            assert [message.text for message in second.receive_many(keyed, 100)] == ["b1", "b2"]
+            with pytest.raises(handfast.NoMessage, match="with the key 'a'"):
+                second.receive(keyed, wait=0, key="a")
+        assert first.receive(keyed).text == "a2"
+    assert hf.receive(keyed).text == "a3"
+
+
+def test_a_receive_by_key_passes_over_other_keys(hf: handfast.Handfast, keyed: str) -> None:
+    hf.send_many(keyed, [Message(body, key=body[0]) for body in ("a1", "b1", "c1", "b2", "b3", "d1")])
+    assert hf.receive(keyed, key="b").text == "b1"
+    with hf.transaction() as tx:
+        assert [message.text for message in tx.receive_many(keyed, 100, key="b")] == ["b2", "b3"]
+    branch = hf.branch()
+    branch.tpc_begin(branch.xid(7, keyed, "keys"))
+    assert branch.receive(keyed, key="d").text == "d1"
+    assert [message.text for message in branch.receive_many(keyed, 100, key="c")] == ["c1"]
+    branch.tpc_commit()
+    assert left(hf, keyed) == ["a1"]
+
+
+def test_asyncio_has_keys(server: Handfast, queue: str) -> None:
+    keyed = f"{queue}-keyed"
+
+    async def main() -> None:
+        async with handfast.AsyncHandfast(server.url) as hf:
+            await hf.create_queue(keyed, order="key")
+            await hf.send(keyed, "", key="a")
+            await hf.send_many(keyed, [""], key="b")
+            async with hf.transaction() as tx:
+                await tx.send(keyed, "", key="c")
+                await tx.send_many(keyed, ["", ""], key="d")
+            async with hf.transaction() as tx:
+                assert [message.key for message in await tx.receive_many(keyed, 100, key="d")] == ["d", "d"]
+                assert (await tx.receive(keyed, key="c")).key == "c"
+            assert [(await hf.receive(keyed, key=key)).key for key in "ba"] == ["b", "a"]
+
+    asyncio.run(main())
+
+
+def test_a_correlation_id_can_be_the_key(hf: handfast.Handfast, queue: str) -> None:
+    replies = f"{queue}-replies"
+    hf.create_queue(replies, order="correlation")
+    hf.send_many(replies, [Message("other", correlation_id="id"), Message("mine", correlation_id=b"\xff\x00")])
+    assert hf.receive(replies, key=b"\xff\x00").text == "mine"
+
+
+def test_the_server_refuses_a_queue_that_exists_and_a_key_without_a_keyed_queue(hf: handfast.Handfast) -> None:
+    plain = f"plain-{uuid.uuid4()}"
+    hf.create_queue(plain)
+    hf.send(plain, "order", key="a")
+    with pytest.raises(handfast.Refused, match="exists"):
+        hf.create_queue(plain, order="key")
+    with pytest.raises(handfast.Refused, match="key") as raised:
+        hf.receive(plain, key="a")
+    assert not raised.value.is_retryable
+    assert left(hf, plain) == ["order"]
+
+
+def test_keys_are_refused_for_an_older_server(
+    hf: handfast.Handfast, queue: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("handfast._session.VERSION", 7)
+    with hf.transaction() as tx:
+        for call in (
+            lambda: hf.create_queue(f"{queue}-keyed", order="key"),
+            lambda: hf.send_many(queue, ["never", Message("never", key="a")]),
+            lambda: hf.receive(queue, key="a"),
+            lambda: tx.receive_many(queue, 100, key="a"),
+            lambda: tx.send(queue, "never", key="a"),
+        ):
+            with pytest.raises(handfast.Refused, match="too old for order keys") as raised:
+                call()
+            assert not raised.value.is_retryable
+        tx.send(queue, "kept")
+    assert left(hf, queue) == ["kept"]
