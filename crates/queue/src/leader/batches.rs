@@ -5,7 +5,7 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::{RECEIVE_BYTES_MAX, RECEIVE_MESSAGES_MAX};
 use handfast_store::StoreError;
 
-use super::branch::envelope_bytes;
+use super::branch::{LiveBranch, envelope_bytes};
 use super::context::StepContext;
 use super::dispatch::{Found, Search};
 use super::limits::RECEIVE_BYTES;
@@ -13,6 +13,7 @@ use super::waiting::Waiter;
 use super::window::{Reading, WindowEntry};
 use super::{Manager, Received};
 use crate::limits::{BODY_PART_BYTES, INLINE_BODY_BYTES_MAX};
+use crate::{Blame, QueueId};
 
 /// Selects the messages of one receive.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,8 +60,9 @@ impl Manager {
             bytes += response_bytes(&reading);
             let received = self.lock_for(cx, id, waiter.connection, key, *reading);
             batch.push(with_small_body(cx, received)?);
-            let has_room = self.branches.get(id).is_some_and(|branch| branch.can_receive());
-            if is_alone || batch.len() >= limits.messages as usize || !has_room {
+            let branch = self.branches.get_mut(id).expect("only a live branch receives");
+            branch.has_batch |= batch.len() > 1;
+            if is_alone || batch.len() >= limits.messages as usize || !branch.can_receive() {
                 return Ok(batch);
             }
             let found = match search.order.is_keyed() {
@@ -75,6 +77,19 @@ impl Manager {
             }
             next = (key, reading);
         }
+    }
+}
+
+/// Returns the blame to count for a branch's messages. In a queue that allows only one attempt, the failure of a batch
+/// counts as abandoned, so that its messages are tried alone before any is dead-lettered (Q30).
+pub(super) fn blame_for(cx: &StepContext<'_>, branch: &LiveBranch, blame: Blame) -> Blame {
+    let has_one_attempt =
+        |queue: &QueueId| cx.state.queue(*queue).is_some_and(|queue| queue.settings.max_attempts <= 1);
+    match blame {
+        Blame::Message { error } if branch.has_batch && branch.receives.keys().any(has_one_attempt) => {
+            Blame::Unknown { error }
+        }
+        blame => blame,
     }
 }
 

@@ -45,6 +45,8 @@ pub(super) struct LiveBranch {
     pub receives: BTreeMap<QueueId, BTreeSet<MessageKey>>,
     /// The keys of these messages, per keyed queue.
     pub keys: BTreeMap<QueueId, BranchKeys>,
+    /// Whether one of its receives returned several messages.
+    pub has_batch: bool,
     /// For each queue, the connection through which the branch last received.
     pub readers: BTreeMap<QueueId, ConnectionId>,
     /// The out-of-line bodies that the branch's sends reference. They are deleted on rollback.
@@ -111,6 +113,7 @@ impl LiveBranch {
             phase: Phase::Active,
             receives: BTreeMap::new(),
             keys: BTreeMap::new(),
+            has_batch: false,
             readers: BTreeMap::new(),
             bodies: Vec::new(),
             waits: BTreeSet::new(),

@@ -3,6 +3,7 @@
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{ConnectionId, RequestId, RollbackReason, Xid};
 
+use super::batches::blame_for;
 use super::branch::{BranchId, LiveBranch, Phase};
 use super::context::StepContext;
 use super::in_flight::Continuation;
@@ -85,6 +86,7 @@ impl Manager {
         }
         self.unstage(cx, branch.stage(), &branch.bodies, branch.staged_charge);
         let keys: Vec<MessageKey> = branch.locked().collect();
+        let blame = blame.map(|blame| blame_for(cx, &branch, blame));
         self.branches.remember(branch.xid, reason);
         match blame {
             Some(blame) if !keys.is_empty() => self.count_attempt(cx, &keys, &blame.shortened(), to),
