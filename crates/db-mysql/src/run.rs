@@ -19,7 +19,8 @@ pub async fn run(conn: &mut Conn, sql: &str) -> Run {
     run
 }
 
-async fn read(conn: &mut Conn, sql: &str, answered: &mut usize, last: &mut Option<Row>) -> Result<(), Error> {
+/// Adds one to `answered` as each statement succeeds, so the count is valid after a cancellation too.
+pub async fn read(conn: &mut Conn, sql: &str, answered: &mut usize, last: &mut Option<Row>) -> Result<(), Error> {
     let mut answers = conn.query_iter(sql).await?;
     loop {
         let is_answered = answers.columns().is_some();

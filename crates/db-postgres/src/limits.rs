@@ -34,3 +34,7 @@ pub const ARRAY_DIMENSIONS_MAX: usize = 6;
 
 const _: () = assert!(LOCK_HEARTBEAT.as_millis() * 2 < LOCK_HOLDER_WAIT.as_millis());
 const _: () = assert!(LOCK_HOLDER_WAIT.as_millis() < CALL_TIMEOUT.as_millis());
+
+/// The most statements that are sent before their responses have arrived. That covers a round trip of a few
+/// milliseconds. After a failure, each of them leaves an error in the database's log.
+pub const PIPELINE_STATEMENTS_MAX: usize = 128;

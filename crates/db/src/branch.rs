@@ -62,6 +62,15 @@ pub trait DatabaseBranch: Any + Debug + Send + Sync {
     /// Runs the statements in order and discards any rows. Parameter values behave like SQL literals.
     async fn run(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped>;
 
+    /// Like [`Self::run`], for the statements of several messages. The fault of a failure may be imprecise, so callers
+    /// run the message alone before they blame it.
+    async fn run_batch(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
+        self.run(statements, time).await
+    }
+
+    /// How many statements of the last run are known to have succeeded. After a cancellation, the next one was running.
+    fn finished(&self) -> usize;
+
     /// Ends the work of the branch. With `is_early`, foreseeable failures are reported now instead of at commit.
     async fn finish(self: Box<Self>, id: GlobalId, is_early: bool) -> Result<Finished, BranchFailure>;
 
@@ -107,6 +116,13 @@ pub struct Bound<'a> {
     pub values: Vec<Value<'a>>,
 }
 
+impl Bound<'_> {
+    /// The size of the values as JSON.
+    pub fn bytes(&self) -> usize {
+        self.values.iter().map(|value| value.source().len()).sum()
+    }
+}
+
 /// The deadline for a list of statements. The caller cancels them when it expires.
 #[derive(Debug, Clone, Copy)]
 pub struct Time {
@@ -130,6 +146,14 @@ pub struct Stopped {
     pub fault: Fault,
     /// The database's error message, as recorded in a dead letter.
     pub error: String,
+    /// The statement ended the transaction, so a rollback does not undo the work before it.
+    pub has_ended: bool,
+}
+
+impl Stopped {
+    pub fn new(index: Option<usize>, fault: Fault, error: String) -> Stopped {
+        Stopped { index, fault, error, has_ended: false }
+    }
 }
 
 /// Why a database cannot join a transaction.

@@ -46,6 +46,10 @@ pub const DATABASE_COMMIT_WITHIN: Duration = Duration::from_secs(20);
 /// The size of each connection's prepared statement cache. An application typically has a few statements per queue.
 pub const STATEMENTS_KEPT_MAX: usize = 64;
 
+/// No further statement joins a pipeline that has this many bytes of values on their way to the database. It bounds the
+/// memory for their copies.
+pub const PIPELINE_BYTES_MAX: usize = 256 << 10;
+
 /// The maximum number of distinct parameters in a statement. SQLite allows 32,766, and PostgreSQL allows more.
 pub const PARAMETERS_MAX: usize = 32_766;
 

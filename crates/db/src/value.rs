@@ -10,7 +10,7 @@ pub struct Value<'a> {
     kind: ValueKind,
     source: Cow<'a, str>,
     /// The content of a string.
-    string: Option<String>,
+    string: Option<Cow<'a, str>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,14 +43,18 @@ impl<'a> Value<'a> {
     /// A string that is no valid text, such as half of a surrogate pair.
     pub fn new(value: &'a RawValue) -> Result<Value<'a>, serde_json::Error> {
         let (kind, source) = (ValueKind::of(value), value.get());
-        let string = if kind == ValueKind::String { Some(serde_json::from_str(source)?) } else { None };
+        let string = match kind {
+            ValueKind::String if source.contains('\\') => Some(Cow::Owned(serde_json::from_str(source)?)),
+            ValueKind::String => Some(Cow::Borrowed(&source[1..source.len() - 1])),
+            _ => None,
+        };
         Ok(Value { kind, source: Cow::Borrowed(source), string })
     }
 
     /// Creates a string value that does not come from a message body.
     pub fn string(text: &str) -> Value<'static> {
         let source = serde_json::Value::from(text).to_string();
-        Value { kind: ValueKind::String, source: Cow::Owned(source), string: Some(text.to_owned()) }
+        Value { kind: ValueKind::String, source: Cow::Owned(source), string: Some(Cow::Owned(text.to_owned())) }
     }
 
     pub fn kind(&self) -> ValueKind {

@@ -1,6 +1,8 @@
 //! A transaction's branch in MariaDB or MySQL. Its statements cannot begin or end the transaction; [`super::end`] does
 //! that at commit.
 
+mod run;
+
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -15,19 +17,12 @@ use mysql_async::{Error, Params, Row};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
-use super::auto_increment::exhausted;
-use super::blocked::{WAITS_BEGUN, watch_for_locks};
 use super::connection::{MysqlConnection, is_in_transaction};
 use super::end::DoneBranch;
 use super::pool::MysqlPool;
 use crate::connect::mysql_text;
-use crate::fault::{StatementStage, blame_of_mysql, has_ended, is_read_only, is_statement_error, of_mysql};
-use crate::values::{self, Unfit};
-
-/// Work that has met a lock is refused, and counts nothing. MySQL waits for a second at least ([`super::blocked`]).
-const WAIT_FOR_NO_LOCK: &str = "\
-    SET SESSION innodb_lock_wait_timeout = IF(VERSION() LIKE '%MariaDB%', 0, 1), \
-    SESSION lock_wait_timeout = IF(VERSION() LIKE '%MariaDB%', 0, 1)";
+use crate::fault::{StatementStage, blame_of_mysql, has_ended, is_read_only, of_mysql};
+use crate::values;
 
 /// The error of a statement. After any variant but the first two, the transaction can only be rolled back.
 #[derive(Debug, thiserror::Error)]
@@ -76,6 +71,8 @@ pub struct MysqlBranch {
     last_response: Instant,
     /// A statement has started and not finished. If its future was dropped, the statement was cancelled.
     is_running: bool,
+    /// See [`DatabaseBranch::finished`].
+    finished: usize,
     /// Of the careful statements.
     waits: LockWaits,
     pool: Arc<MysqlPool>,
@@ -97,6 +94,7 @@ impl MysqlBranch {
             failure,
             last_response,
             is_running: false,
+            finished: 0,
             waits: LockWaits::default(),
             pool,
             runtime,
@@ -171,93 +169,6 @@ impl MysqlBranch {
         }
     }
 
-    async fn carry_out_patiently(&mut self, sql: &str, params: Params, time: Time) -> Result<(), MysqlStatementError> {
-        if !time.is_careful {
-            return self.carry_out(sql, params).await.map(drop);
-        }
-        self.carry_out(WAIT_FOR_NO_LOCK, Params::Empty).await?;
-        self.carry_out(sql, params).await.map(drop)
-    }
-
-    async fn run_all(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
-        self.start(statements, time).await?;
-        for (index, bound) in statements.iter().enumerate() {
-            self.run_one(bound, time).await.map_err(|(fault, error)| Stopped { index: Some(index), fault, error })?;
-            // These can make a temporary table, or choose another database.
-            if matches!(bound.statement.words.first(), "CREATE" | "CALL" | "USE") {
-                self.connection_mut().column_types.forget();
-                self.look_up_columns(&statements[index + 1..]).await?;
-            }
-        }
-        Ok(())
-    }
-
-    async fn run_one(&mut self, bound: &Bound<'_>, time: Time) -> Result<(), (Fault, String)> {
-        let query = values::query(bound, |source| self.connection().column_types.get(source));
-        let (sql, given) = query.map_err(|error| (Fault::Message, error.to_string()))?;
-        let (size, most) = (values::size(&sql, &given), self.connection().packet_max);
-        if size >= most {
-            return Err((Fault::Message, Unfit::TooLarge { size, most }.to_string()));
-        }
-        let Err(error) = self.carry_out_patiently(&sql, Params::Positional(given), time).await else { return Ok(()) };
-        let (fault, words) = (self.fault().unwrap_or(Fault::World), error.words());
-        let MysqlStatementError::Database { cause, .. } = &error else { return Err((fault, words)) };
-        if let Some(remedy) = exhausted(&mut self.connection_mut().conn, bound, cause).await {
-            return Err((Fault::World, format!("{words}: {remedy}")));
-        }
-        let fault = match fault {
-            Fault::Statement if self.takes(&sql, &values::neutral(bound.statement)).await => Fault::Message,
-            _ if is_statement_error(bound.statement, cause) => Fault::Statement,
-            fault => fault,
-        };
-        Err((fault, words))
-    }
-
-    /// Looks up the columns of all statements in advance, because a query between two statements would change
-    /// `ROW_COUNT()`.
-    async fn look_up_columns(&mut self, statements: &[Bound<'_>]) -> Result<(), Stopped> {
-        for bound in statements {
-            self.is_running = true;
-            let MysqlConnection { conn, column_types, .. } = self.connection_mut();
-            let found = column_types.look_up(conn, bound.statement).await;
-            self.is_running = false;
-            found.map_err(|cause| self.stopped_by(cause))?;
-        }
-        Ok(())
-    }
-
-    /// Looks up the columns and then begins the transaction, so that the lookup takes no snapshot for it.
-    async fn start(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
-        // A check follows each command, and a careful run puts a command before each statement.
-        let is_command = |bound: &&Bound<'_>| check(Dialect::Mysql, &bound.statement.sql) != Ok(Nature::Rows);
-        let checks = statements.iter().filter(is_command).count() + if time.is_careful { statements.len() } else { 0 };
-        let is_due = std::mem::take(&mut self.is_due);
-        self.connection_mut().column_types.expire();
-        self.look_up_columns(statements).await?;
-        if is_due {
-            let left = self.until.saturating_duration_since(Instant::now());
-            self.is_running = true;
-            let begun = self.connection_mut().begin(left, checks.max(1)).await;
-            self.is_running = false;
-            begun.map_err(|cause| self.stopped_by(cause))?;
-        }
-        Ok(())
-    }
-
-    /// Notes the failure of a statement that is Handfast's own.
-    fn stopped_by(&mut self, cause: Error) -> Stopped {
-        let resource = self.resource().name.clone();
-        let error = self.fail(MysqlStatementError::Database { resource, cause }, Fault::World);
-        Stopped { index: None, fault: Fault::World, error: error.words() }
-    }
-
-    /// Whether the message's values caused the rejection, which is the case if the database accepts the statement with
-    /// neutral values.
-    async fn takes(&mut self, refused: &str, neutral: &str) -> bool {
-        let conn = &mut self.connection_mut().conn;
-        refused != neutral && conn.prep(refused).await.is_err() && conn.prep(neutral).await.is_ok()
-    }
-
     /// After any error of a statement, the transaction can only be rolled back (P6). A deadlock has rolled back everything by
     /// itself.
     fn fail(&mut self, error: MysqlStatementError, fault: Fault) -> MysqlStatementError {
@@ -309,18 +220,15 @@ impl DatabaseBranch for MysqlBranch {
     }
 
     async fn run(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
-        if !time.is_careful {
-            return self.run_all(statements, time).await;
-        }
-        self.is_running = true;
-        let begun = self.connection_mut().conn.query_first::<(String, String), _>(WAITS_BEGUN).await;
-        self.is_running = false;
-        let (_, begun) = begun.map_err(|cause| self.stopped_by(cause))?.unwrap_or_default();
-        let (session, resource, waits) = (self.connection().conn.id(), Arc::clone(self.resource()), self.waits.clone());
-        tokio::select! {
-            done = self.run_all(statements, time) => done,
-            never = watch_for_locks(&resource, session, begun, &waits) => match never {},
-        }
+        if time.is_careful { self.run_carefully(statements, time).await } else { self.run_all(statements, time).await }
+    }
+
+    async fn run_batch(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
+        self.run_pipelined(statements, time).await
+    }
+
+    fn finished(&self) -> usize {
+        self.finished
     }
 
     async fn finish(mut self: Box<Self>, id: GlobalId, is_early: bool) -> Result<Finished, BranchFailure> {

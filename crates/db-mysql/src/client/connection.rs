@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use super::column_types::ColumnTypes;
+use super::pipeline::NamedStatements;
 use crate::address::MysqlAddress;
 use crate::connect::{ConnectError, connect};
 use crate::limits::{IDLE_AGE_MAX, KILL_CONNECTIONS_MAX};
@@ -35,6 +36,7 @@ pub struct MysqlConnection {
     /// The spare savepoints that the open transaction has left.
     spares: usize,
     pub column_types: ColumnTypes,
+    pub named: NamedStatements,
     /// Distinguishes this server from others behind the same address.
     node: String,
 }
@@ -96,6 +98,7 @@ impl MysqlConnection {
             packet_max: usize::MAX,
             spares: 0,
             column_types: ColumnTypes::default(),
+            named: NamedStatements::default(),
             node: String::new(),
         }
     }

@@ -6,6 +6,7 @@ mod branch;
 mod column_types;
 mod connection;
 mod end;
+mod pipeline;
 mod pool;
 
 pub use branch::{MysqlBranch, MysqlStatementError};

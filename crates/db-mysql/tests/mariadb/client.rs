@@ -189,14 +189,22 @@ pub async fn run_for(branch: &mut MysqlBranch, text: &str, message: &str) -> Res
 }
 
 pub async fn run_all(branch: &mut MysqlBranch, texts: &[&str], message: &str) -> Result<(), Stopped> {
+    run_batch(branch, texts, &[message]).await
+}
+
+/// Runs the statements for each message, as a trigger does.
+pub async fn run_batch(branch: &mut MysqlBranch, texts: &[&str], messages: &[&str]) -> Result<(), Stopped> {
     let statements: Vec<_> = texts.iter().map(|text| Statement::parse(Dialect::Mysql, text).unwrap()).collect();
-    let body: std::collections::BTreeMap<String, &RawValue> = serde_json::from_str(message).unwrap();
-    let values = |statement: &Statement| {
-        statement.parameters.iter().map(|name| Value::new(body[&name.path[0]]).unwrap()).collect()
-    };
-    let bound: Vec<_> = statements.iter().map(|statement| Bound { statement, values: values(statement) }).collect();
+    let mut bound = Vec::new();
+    for message in messages {
+        let body: std::collections::BTreeMap<String, &RawValue> = serde_json::from_str(message).unwrap();
+        for statement in &statements {
+            let values = statement.parameters.iter().map(|name| Value::new(body[&name.path[0]]).unwrap()).collect();
+            bound.push(Bound { statement, values });
+        }
+    }
     let time = Time { until: Instant::now() + Duration::from_secs(10), is_careful: false };
-    branch.run(&bound, time).await
+    if messages.len() > 1 { branch.run_batch(&bound, time).await } else { branch.run(&bound, time).await }
 }
 
 /// MySQL keeps the types of the first values with a prepared statement.

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "in a test")]
 
 mod balancer;
+mod batches;
 mod client;
 mod coordinator;
 mod values;

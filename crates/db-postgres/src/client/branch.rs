@@ -1,6 +1,8 @@
 //! A transaction's branch in PostgreSQL. Its statements cannot begin or end the transaction; [`super::end`] does that
 //! at commit.
 
+mod run;
+
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -16,25 +18,11 @@ use tokio_postgres::error::DbError;
 use tokio_postgres::types::{IsNull, ToSql, Type};
 use tokio_postgres::{Row, Statement};
 
-use super::blocked::watch_for_locks;
+use self::run::Repeated;
 use super::connection::PostgresConnection;
 use super::end::DoneBranch;
 use super::fault::{Refusal, StatementStage, blame_of, postgres_text};
 use super::pool::PostgresPool;
-use super::statement_errors::is_statement_error;
-use crate::values::Query;
-
-/// Limits lock waits to half of the statement's time, so that they fail before the statement times out. The session's
-/// own limits still apply.
-const WAIT_LESS_FOR_LOCKS: &str = "\
-    select set_config('lock_timeout', longest::text, true) from ( \
-        select greatest(1, ceil(min(span)))::int8 as longest from ( \
-            select 0.5 * $1::int8 as span union all \
-            select case name when 'lock_timeout' then 1 else 0.5 end * setting::numeric from pg_catalog.pg_settings \
-            where name in ('lock_timeout', 'statement_timeout') and setting <> '0') as spans) as limits";
-
-/// Runs now, within the time of the statements, the checks that they deferred to the commit.
-const DO_WHAT_IS_DEFERRED: &str = "set constraints all immediate";
 
 /// The error of a statement. After any variant but the first three, the transaction can only be rolled back.
 #[derive(Debug, thiserror::Error)]
@@ -92,6 +80,8 @@ pub struct PostgresBranch {
     last_response: Instant,
     /// A statement has begun and not ended. If the next call finds it so, the statement was cancelled.
     is_running: bool,
+    /// See [`DatabaseBranch::finished`].
+    finished: usize,
     /// Of the careful statements.
     waits: LockWaits,
     pool: Arc<PostgresPool>,
@@ -108,7 +98,18 @@ impl PostgresBranch {
     ) -> PostgresBranch {
         let (failure, last_response, stage) = (None, Instant::now(), StatementStage::Read);
         let (is_running, waits, connection) = (false, LockWaits::default(), Some(connection));
-        PostgresBranch { connection, is_due, failure, stage, last_response, is_running, waits, pool, runtime }
+        PostgresBranch {
+            connection,
+            is_due,
+            failure,
+            stage,
+            last_response,
+            is_running,
+            finished: 0,
+            waits,
+            pool,
+            runtime,
+        }
     }
 
     /// The number of rows that the statement changed.
@@ -186,7 +187,7 @@ impl PostgresBranch {
         self.is_running = true;
         self.waits.begin_statement();
         self.stage = StatementStage::Read;
-        let is_from_before = self.connection().has_read(sql);
+        let is_from_before = self.connection().prepared(sql).is_some();
         if nature == Nature::Session {
             self.connection_mut().mark_used_otherwise();
         }
@@ -304,15 +305,19 @@ impl DatabaseBranch for PostgresBranch {
     }
 
     async fn run(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
-        if !time.is_careful {
-            return self.run_all(statements, time).await;
+        if time.is_careful {
+            self.run_carefully(statements, time).await
+        } else {
+            self.run_all(statements, time, None).await
         }
-        let session = self.session().await.map_err(|error| self.stopped(None, &error))?;
-        let (resource, waits) = (Arc::clone(self.connection().resource()), self.waits.clone());
-        tokio::select! {
-            done = self.run_all(statements, time) => done,
-            never = watch_for_locks(&resource, session, &waits) => match never {},
-        }
+    }
+
+    async fn run_batch(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
+        self.run_all(statements, time, Some(Repeated::new())).await
+    }
+
+    fn finished(&self) -> usize {
+        self.finished
     }
 
     async fn finish(self: Box<Self>, id: GlobalId, is_early: bool) -> Result<Finished, BranchFailure> {
@@ -341,81 +346,6 @@ impl DatabaseBranch for PostgresBranch {
             (connection, true) => pool.put_ended(connection),
             (connection, false) => pool.idle.put_if(connection.roll_back().await),
         }
-    }
-}
-
-impl PostgresBranch {
-    /// Returns the session's backend process id, which is queried before the transaction begins.
-    async fn session(&mut self) -> Result<i32, PostgresStatementError> {
-        self.is_running = true;
-        let response = self.connection().client().query_typed_one("select pg_catalog.pg_backend_pid()", &[]).await;
-        self.is_running = false;
-        let resource = self.name();
-        response.map(|row| row.get(0)).map_err(|cause| self.fail(PostgresStatementError::Database { resource, cause }))
-    }
-
-    async fn run_all(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
-        let pool = Arc::clone(&self.pool);
-        let mut queries = Vec::with_capacity(statements.len());
-        for bound in statements {
-            queries.push(pool.queries.find(self, bound).await);
-        }
-        for (index, (bound, (query, was_known))) in statements.iter().zip(queries).enumerate() {
-            if let Err(error) = self.run_query(&query, bound, time).await {
-                let mut stopped = self.stopped(Some(index), &error);
-                if self.is_statement_error(bound, &query, &error).await {
-                    stopped.fault = Fault::Statement;
-                }
-                // The tables may have changed since its SQL was chosen.
-                let is_stale = was_known && stopped.fault == Fault::Statement;
-                if is_stale {
-                    pool.queries.forget();
-                }
-                return Err(Stopped { fault: if is_stale { Fault::World } else { stopped.fault }, ..stopped });
-            }
-        }
-        if time.is_careful {
-            let done = self.execute_patiently(DO_WHAT_IS_DEFERRED, &[], time).await;
-            done.map_err(|error| self.stopped(None, &error))?;
-        }
-        Ok(())
-    }
-
-    async fn is_statement_error(&self, bound: &Bound<'_>, query: &Query, error: &PostgresStatementError) -> bool {
-        match error {
-            // The statement has a parameter where PostgreSQL does not allow one.
-            PostgresStatementError::Parameters { .. } => true,
-            // An error from parsing can be classified directly.
-            PostgresStatementError::Database { cause, .. } if self.stage != StatementStage::Read => {
-                let Some(db_error) = cause.as_db_error() else { return false };
-                is_statement_error(self.connection().resource(), bound.statement, query, db_error).await
-            }
-            _ => false,
-        }
-    }
-
-    async fn run_query(&mut self, query: &Query, bound: &Bound<'_>, time: Time) -> Result<(), PostgresStatementError> {
-        let values = query.values(&bound.values);
-        let given: Vec<&(dyn ToSql + Sync)> = values.iter().map(|value| value as _).collect();
-        self.execute_patiently(&query.sql, &given, time).await
-    }
-
-    async fn execute_patiently(
-        &mut self,
-        sql: &str,
-        given: &[&(dyn ToSql + Sync)],
-        time: Time,
-    ) -> Result<(), PostgresStatementError> {
-        if !time.is_careful {
-            return self.execute(sql, given).await.map(drop);
-        }
-        let millis = i64::try_from(time.left().as_millis()).unwrap_or(i64::MAX);
-        self.query_one(WAIT_LESS_FOR_LOCKS, &[&millis]).await?;
-        self.execute(sql, given).await.map(drop)
-    }
-
-    fn stopped(&self, index: Option<usize>, error: &PostgresStatementError) -> Stopped {
-        Stopped { index, fault: self.fault().unwrap_or(Fault::World), error: error.words() }
     }
 }
 

@@ -233,9 +233,9 @@ impl PostgresConnection {
         self.statements.clear();
     }
 
-    /// Whether this text was prepared before. The tables may have changed since.
-    pub fn has_read(&self, sql: &str) -> bool {
-        self.statements.contains_key(sql)
+    /// The statement, if this text was prepared before. The tables may have changed since.
+    pub fn prepared(&self, sql: &str) -> Option<&Statement> {
+        self.statements.get(sql)
     }
 
     /// Prepared once for each connection and text.

@@ -5,6 +5,7 @@ mod branch;
 mod connection;
 mod end;
 mod fault;
+mod pipeline;
 mod pool;
 mod statement_errors;
 

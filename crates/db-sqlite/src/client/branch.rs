@@ -1,7 +1,10 @@
 //! A transaction's branch in SQLite, which is always the last resource. The blocking calls run on a dedicated thread
 //! ([`super::thread`]).
 
+mod run;
+
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use handfast_db::sql::{Dialect, Nature, TransactionControl, check};
@@ -16,7 +19,6 @@ use super::fault::{self, blame_of_sqlite};
 use super::pool::{self, SqlitePool};
 use super::statement_errors::is_statement_error;
 use super::thread::{Command, Refused};
-use crate::values;
 
 /// The error of a statement. After any variant but the first three, the transaction can only be rolled back.
 #[derive(Debug, thiserror::Error)]
@@ -92,6 +94,8 @@ pub struct SqliteBranch {
     failure: Option<BranchFailure>,
     /// A statement has begun and not ended. If the next call finds it so, the statement was cancelled.
     is_running: bool,
+    /// See [`DatabaseBranch::finished`]. The thread counts them.
+    finished: Arc<AtomicUsize>,
 }
 
 impl SqliteBranch {
@@ -103,7 +107,7 @@ impl SqliteBranch {
         pool: Arc<SqlitePool>,
     ) -> SqliteBranch {
         let begun = Some(connection.start(|reply| Command::Begin { reply }).await);
-        SqliteBranch { connection, begun, permit, pool, failure: None, is_running: false }
+        SqliteBranch { connection, begun, permit, pool, failure: None, is_running: false, finished: Arc::default() }
     }
 
     /// The number of rows that the statement changed.
@@ -161,13 +165,15 @@ impl SqliteBranch {
             self.connection.mark_used_otherwise();
         }
         let params = params.iter().map(|param| owned(*param)).collect::<rusqlite::Result<Vec<Value>>>();
-        let resource = self.name();
-        let params = params.map_err(|cause| {
-            let fault = fault::of_sqlite(&cause, true);
-            self.fail(SqliteStatementError::Database { resource, cause }, fault)
-        })?;
+        let params = params.map_err(|cause| self.unconvertible(cause))?;
         self.is_running = true;
         Ok((sql.to_owned(), params))
+    }
+
+    /// Notes that a parameter cannot be converted.
+    fn unconvertible(&mut self, cause: rusqlite::Error) -> SqliteStatementError {
+        let fault = fault::of_sqlite(&cause, true);
+        self.fail(SqliteStatementError::Database { resource: self.name(), cause }, fault)
     }
 
     fn conclude<T>(&mut self, result: Option<Result<T, Refused>>) -> Result<T, SqliteStatementError> {
@@ -232,28 +238,22 @@ impl DatabaseBranch for SqliteBranch {
     }
 
     async fn run(&mut self, statements: &[Bound<'_>], _: Time) -> Result<(), Stopped> {
-        for (index, bound) in statements.iter().enumerate() {
-            let mut texts = Vec::new();
-            for query in values::compared_columns(bound) {
-                let declared =
-                    self.connection.call(|reply| Command::DeclaredType { query: query.to_owned(), reply }).await;
-                texts.extend(declared.flatten().is_some_and(|declared| values::is_text(&declared)).then_some(query));
+        self.finished.store(0, Ordering::Relaxed);
+        let Err(error) = self.run_all(statements).await else { return Ok(()) };
+        let (index, error) = (self.finished(), error.words());
+        let fault = match (self.fault().unwrap_or(Fault::World), statements.get(index)) {
+            (Fault::Message, Some(bound))
+                if is_statement_error(&mut self.connection, bound.statement, &error).await =>
+            {
+                Fault::Statement
             }
-            let (sql, given) = values::query(bound, &texts);
-            let given: Vec<&(dyn ToSql + Sync)> = given.iter().map(|value| value as _).collect();
-            // A statement may return rows, which `execute` treats as an error.
-            if let Err(error) = self.query(&sql, &given).await {
-                let error = error.words();
-                let fault = match self.fault().unwrap_or(Fault::World) {
-                    Fault::Message if is_statement_error(&mut self.connection, bound.statement, &error).await => {
-                        Fault::Statement
-                    }
-                    fault => fault,
-                };
-                return Err(Stopped { index: Some(index), fault, error });
-            }
-        }
-        Ok(())
+            (fault, _) => fault,
+        };
+        Err(Stopped::new(Some(index), fault, error))
+    }
+
+    fn finished(&self) -> usize {
+        self.finished.load(Ordering::Relaxed)
     }
 
     async fn finish(self: Box<Self>, id: GlobalId, _: bool) -> Result<Finished, BranchFailure> {

@@ -4,6 +4,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use std::{fmt, thread};
 
@@ -22,12 +23,13 @@ use crate::recipe::RECIPE;
 type Reply<T> = oneshot::Sender<T>;
 
 /// A command for the connection's thread. `Commit` writes the marker row immediately and commits after `go`; without
-/// `go`, the transaction stays open.
+/// `go`, the transaction stays open. `Run` discards the rows, and counts each statement that succeeds in `finished`.
 #[derive(Debug)]
 pub enum Command {
     Begin { reply: Reply<rusqlite::Result<()>> },
     Execute { sql: String, params: Vec<Value>, reply: Reply<Result<usize, Refused>> },
     Query { sql: String, params: Vec<Value>, reply: Reply<Result<Rows, Refused>> },
+    Run { statements: Vec<(String, Vec<Value>)>, finished: Arc<AtomicUsize>, reply: Reply<Result<(), Refused>> },
     DeclaredType { query: String, reply: Reply<Option<String>> },
     Commit { id: GlobalId, go: oneshot::Receiver<()>, reply: Reply<Decision> },
     Rollback { reply: Reply<rusqlite::Result<()>> },
@@ -201,6 +203,16 @@ impl Worker {
                 Command::Begin { reply } => drop(reply.send(self.connection.execute_batch(&RECIPE.transaction.begin))),
                 Command::Execute { sql, params, reply } => drop(reply.send(self.execute(&sql, params))),
                 Command::Query { sql, params, reply } => drop(reply.send(self.query(&sql, params))),
+                Command::Run { statements, finished, reply } => {
+                    // An interrupt between two statements has no effect, so a cancellation is checked here.
+                    let done =
+                        statements.into_iter().take_while(|_| !reply.is_closed()).try_for_each(|(sql, params)| {
+                            self.discard_rows(&sql, params).map_err(|cause| self.refused(&sql, cause))?;
+                            finished.fetch_add(1, Ordering::Relaxed);
+                            Ok(())
+                        });
+                    drop(reply.send(done));
+                }
                 Command::DeclaredType { query, reply } => drop(reply.send(self.declared_type(&query))),
                 Command::Commit { id, go, reply } => {
                     let marked = self.mark(id);
@@ -230,6 +242,13 @@ impl Worker {
 
     fn query(&self, sql: &str, params: Vec<Value>) -> Result<Rows, Refused> {
         self.rows(sql, params).map_err(|cause| self.refused(sql, cause))
+    }
+
+    fn discard_rows(&self, sql: &str, params: Vec<Value>) -> rusqlite::Result<()> {
+        let mut statement = self.connection.prepare_cached(sql)?;
+        let mut rows = statement.query(params_from_iter(params))?;
+        while rows.next()?.is_some() {}
+        Ok(())
     }
 
     /// The declared type of a query's first column. The query is not run.

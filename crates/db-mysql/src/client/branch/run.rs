@@ -1,0 +1,195 @@
+//! Runs a trigger's statements in a MariaDB or MySQL branch.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use handfast_db::limits::PIPELINE_BYTES_MAX;
+use handfast_db::sql::{Dialect, Nature, check};
+use handfast_db::{Bound, DatabaseBranch, Fault, Stopped, Time};
+use mysql_async::prelude::Queryable;
+use mysql_async::{Error, Params};
+use tokio::time::Instant;
+
+use super::{MysqlBranch, MysqlStatementError};
+use crate::client::auto_increment::exhausted;
+use crate::client::blocked::{WAITS_BEGUN, watch_for_locks};
+use crate::client::connection::MysqlConnection;
+use crate::fault::{StatementStage, is_statement_error, of_mysql};
+use crate::run::read;
+use crate::values::{self, Unfit};
+
+/// Work that has met a lock is refused, and counts nothing. MySQL waits for a second at least ([`crate::client::blocked`]).
+const WAIT_FOR_NO_LOCK: &str = "\
+    SET SESSION innodb_lock_wait_timeout = IF(VERSION() LIKE '%MariaDB%', 0, 1), \
+    SESSION lock_wait_timeout = IF(VERSION() LIKE '%MariaDB%', 0, 1)";
+
+impl MysqlBranch {
+    async fn carry_out_patiently(&mut self, sql: &str, params: Params, time: Time) -> Result<(), MysqlStatementError> {
+        if !time.is_careful {
+            return self.carry_out(sql, params).await.map(drop);
+        }
+        self.carry_out(WAIT_FOR_NO_LOCK, Params::Empty).await?;
+        self.carry_out(sql, params).await.map(drop)
+    }
+
+    pub(super) async fn run_carefully(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
+        self.is_running = true;
+        let begun = self.connection_mut().conn.query_first::<(String, String), _>(WAITS_BEGUN).await;
+        self.is_running = false;
+        let (_, begun) = begun.map_err(|cause| self.stopped_by(cause))?.unwrap_or_default();
+        let (session, resource, waits) = (self.connection().conn.id(), Arc::clone(self.resource()), self.waits.clone());
+        tokio::select! {
+            done = self.run_all(statements, time) => done,
+            never = watch_for_locks(&resource, session, begun, &waits) => match never {},
+        }
+    }
+
+    pub(super) async fn run_all(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
+        self.start(statements, time).await?;
+        for bound in statements {
+            self.run_one(bound, time).await?;
+            // These can make a temporary table, or choose another database.
+            if matches!(bound.statement.words.first(), "CREATE" | "CALL" | "USE") {
+                self.connection_mut().column_types.forget();
+                self.look_up_columns(&statements[self.finished..]).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends consecutive statements that have names in one query ([`crate::client::pipeline`]). The others get their
+    /// names at the end, because a PREPARE between two statements would change `ROW_COUNT()`.
+    pub(super) async fn run_pipelined(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
+        // A command may return several results or end the transaction, so each needs its own check.
+        if statements.iter().any(is_command) {
+            return self.run_all(statements, time).await;
+        }
+        self.start(statements, time).await?;
+        // A query can reach twice this size.
+        let bytes_max = PIPELINE_BYTES_MAX.min(self.connection().packet_max / 4);
+        let (mut unsent, mut unnamed) = (String::new(), BTreeSet::new());
+        for bound in statements {
+            let MysqlConnection { column_types, named, .. } = self.connection();
+            let query = Some(bound).filter(|bound| bound.bytes() < bytes_max);
+            let query = query.and_then(|bound| values::query(bound, |source| column_types.get(source)).ok());
+            let execution = query.as_ref().and_then(|(sql, given)| named.execution(sql, given));
+            if let Some(execution) = execution.filter(|execution| execution.len() < bytes_max) {
+                unsent.extend([if unsent.is_empty() { "" } else { ";" }, &execution]);
+                if unsent.len() >= bytes_max {
+                    self.send(&mut unsent).await?;
+                }
+            } else {
+                self.send(&mut unsent).await?;
+                self.run_one(bound, time).await?;
+                unnamed.extend(query.map(|(sql, _)| sql));
+            }
+        }
+        self.send(&mut unsent).await?;
+        self.is_running = true;
+        let MysqlConnection { conn, named, .. } = self.connection_mut();
+        let prepared = named.prepare(conn, unnamed).await;
+        self.is_running = false;
+        prepared.map_err(|cause| self.stopped_by(cause))
+    }
+
+    /// The server stops at the first statement that fails.
+    async fn send(&mut self, unsent: &mut String) -> Result<(), Stopped> {
+        if unsent.is_empty() {
+            return Ok(());
+        }
+        self.is_running = true;
+        let conn = &mut self.connection.as_mut().expect("only the end and drop take it").conn;
+        let done = read(conn, unsent, &mut self.finished, &mut None).await;
+        (self.is_running, self.last_response) = (false, Instant::now());
+        unsent.clear();
+        done.map_err(|cause| {
+            let (resource, fault) = (self.resource().name.clone(), of_mysql(&cause, StatementStage::Ran));
+            let error = self.fail(MysqlStatementError::Database { resource, cause }, fault);
+            Stopped::new(Some(self.finished), fault, error.words())
+        })
+    }
+
+    async fn run_one(&mut self, bound: &Bound<'_>, time: Time) -> Result<(), Stopped> {
+        let index = Some(self.finished);
+        let unfit = |unfit: Unfit| Stopped::new(index, Fault::Message, unfit.to_string());
+        let (sql, given) = values::query(bound, |source| self.connection().column_types.get(source)).map_err(unfit)?;
+        let (size, most) = (values::size(&sql, &given), self.connection().packet_max);
+        if size >= most {
+            return Err(unfit(Unfit::TooLarge { size, most }));
+        }
+        let Err(error) = self.carry_out_patiently(&sql, Params::Positional(given), time).await else {
+            self.finished += 1;
+            return Ok(());
+        };
+        let (fault, words) = (self.fault().unwrap_or(Fault::World), error.words());
+        let MysqlStatementError::Database { cause, .. } = &error else {
+            let has_ended = matches!(error, MysqlStatementError::Ended { .. });
+            return Err(Stopped { index, fault, error: words, has_ended });
+        };
+        if let Some(remedy) = exhausted(&mut self.connection_mut().conn, bound, cause).await {
+            return Err(Stopped::new(index, Fault::World, format!("{words}: {remedy}")));
+        }
+        let fault = match fault {
+            Fault::Statement if self.takes(&sql, &values::neutral(bound.statement)).await => Fault::Message,
+            _ if is_statement_error(bound.statement, cause) => Fault::Statement,
+            fault => fault,
+        };
+        Err(Stopped::new(index, fault, words))
+    }
+
+    /// Looks up the columns of all statements in advance, because a query between two statements would change
+    /// `ROW_COUNT()`.
+    async fn look_up_columns(&mut self, statements: &[Bound<'_>]) -> Result<(), Stopped> {
+        // A batch repeats the statements for each message.
+        let mut seen = BTreeSet::new();
+        for bound in statements {
+            if !seen.insert(&bound.statement.sql) {
+                continue;
+            }
+            self.is_running = true;
+            let MysqlConnection { conn, column_types, .. } = self.connection_mut();
+            let found = column_types.look_up(conn, bound.statement).await;
+            self.is_running = false;
+            found.map_err(|cause| self.stopped_by(cause))?;
+        }
+        Ok(())
+    }
+
+    /// Looks up the columns and then begins the transaction, so that the lookup takes no snapshot for it.
+    async fn start(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
+        // A check follows each command, and a careful run puts a command before each statement.
+        let commands = statements.iter().filter(|bound| is_command(bound)).count();
+        let checks = commands + if time.is_careful { statements.len() } else { 0 };
+        let is_due = std::mem::take(&mut self.is_due);
+        self.finished = 0;
+        self.connection_mut().column_types.expire();
+        self.look_up_columns(statements).await?;
+        if is_due {
+            let left = self.until.saturating_duration_since(Instant::now());
+            self.is_running = true;
+            let begun = self.connection_mut().begin(left, checks.max(1)).await;
+            self.is_running = false;
+            begun.map_err(|cause| self.stopped_by(cause))?;
+        }
+        Ok(())
+    }
+
+    /// Notes the failure of a statement that is Handfast's own.
+    fn stopped_by(&mut self, cause: Error) -> Stopped {
+        let resource = self.resource().name.clone();
+        let error = self.fail(MysqlStatementError::Database { resource, cause }, Fault::World);
+        Stopped::new(None, Fault::World, error.words())
+    }
+
+    /// Whether the message's values caused the rejection, which is the case if the database accepts the statement with
+    /// neutral values.
+    async fn takes(&mut self, refused: &str, neutral: &str) -> bool {
+        let conn = &mut self.connection_mut().conn;
+        refused != neutral && conn.prep(refused).await.is_err() && conn.prep(neutral).await.is_ok()
+    }
+}
+
+/// Whether the statement may do more than read and write rows.
+fn is_command(bound: &Bound<'_>) -> bool {
+    check(Dialect::Mysql, &bound.statement.sql) != Ok(Nature::Rows)
+}

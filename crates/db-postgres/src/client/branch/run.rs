@@ -1,0 +1,188 @@
+//! Runs a trigger's statements in a PostgreSQL branch. Consecutive statements that are already prepared are pipelined.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use handfast_db::sql::{Dialect, Nature, check};
+use handfast_db::{Bound, Fault, Stopped, Time};
+use tokio_postgres::Statement;
+use tokio_postgres::types::ToSql;
+
+use super::{PostgresBranch, PostgresStatementError};
+use crate::client::blocked::watch_for_locks;
+use crate::client::fault::StatementStage;
+use crate::client::pipeline::{Execution, execute_all};
+use crate::client::statement_errors::is_statement_error;
+use crate::values::Query;
+
+/// Limits lock waits to half of the statement's time, so that they fail before the statement times out. The session's
+/// own limits still apply.
+const WAIT_LESS_FOR_LOCKS: &str = "\
+    select set_config('lock_timeout', longest::text, true) from ( \
+        select greatest(1, ceil(min(span)))::int8 as longest from ( \
+            select 0.5 * $1::int8 as span union all \
+            select case name when 'lock_timeout' then 1 else 0.5 end * setting::numeric from pg_catalog.pg_settings \
+            where name in ('lock_timeout', 'statement_timeout') and setting <> '0') as spans) as limits";
+
+/// Runs now, within the time of the statements, the checks that they deferred to the commit.
+const DO_WHAT_IS_DEFERRED: &str = "set constraints all immediate";
+
+/// The statements that earlier messages of a batch have run, by their SQL. The connection forgets its own at each
+/// command such as CALL or SET.
+pub(super) type Repeated = BTreeMap<String, Statement>;
+
+impl PostgresBranch {
+    /// Returns the session's backend process id, which is queried before the transaction begins.
+    async fn session(&mut self) -> Result<i32, PostgresStatementError> {
+        self.is_running = true;
+        let response = self.connection().client().query_typed_one("select pg_catalog.pg_backend_pid()", &[]).await;
+        self.is_running = false;
+        let resource = self.name();
+        response.map(|row| row.get(0)).map_err(|cause| self.fail(PostgresStatementError::Database { resource, cause }))
+    }
+
+    pub(super) async fn run_carefully(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
+        let session = self.session().await.map_err(|error| self.stopped(None, &error))?;
+        let (resource, waits) = (Arc::clone(self.connection().resource()), self.waits.clone());
+        tokio::select! {
+            done = self.run_all(statements, time, None) => done,
+            never = watch_for_locks(&resource, session, &waits) => match never {},
+        }
+    }
+
+    pub(super) async fn run_all(
+        &mut self,
+        statements: &[Bound<'_>],
+        time: Time,
+        mut repeated: Option<Repeated>,
+    ) -> Result<(), Stopped> {
+        self.finished = 0;
+        let pool = Arc::clone(&self.pool);
+        let mut queries = Vec::with_capacity(statements.len());
+        for bound in statements {
+            queries.push(pool.queries.find(self, bound).await);
+        }
+        while self.finished < statements.len() {
+            let rest = statements.iter().zip(&queries).skip(self.finished).take_while(|_| !time.is_careful);
+            let executions: Vec<_> =
+                rest.map_while(|(bound, (query, _))| self.execution(query, bound, repeated.as_ref())).collect();
+            let done = if executions.is_empty() {
+                self.run_query(&queries[self.finished].0, &statements[self.finished], time, repeated.as_mut()).await
+            } else {
+                self.run_pipelined(&executions).await
+            };
+            if let Err(error) = done {
+                let (query, was_known) = &queries[self.finished];
+                return Err(self.classified(&statements[self.finished], query, *was_known, &error).await);
+            }
+        }
+        if time.is_careful {
+            let done = self.execute_patiently(DO_WHAT_IS_DEFERRED, &[], time).await;
+            done.map_err(|error| self.stopped(None, &error))?;
+        }
+        Ok(())
+    }
+
+    /// Returns `None` if the statement cannot be pipelined, because it has to be prepared first.
+    fn execution<'a>(
+        &self,
+        query: &'a Query,
+        bound: &'a Bound<'a>,
+        repeated: Option<&Repeated>,
+    ) -> Option<Execution<'a>> {
+        let (statement, stage) = match self.connection().prepared(&query.sql) {
+            Some(statement) if check(Dialect::Postgres, &query.sql) == Ok(Nature::Rows) => {
+                (statement, StatementStage::RanFromBefore)
+            }
+            _ => (repeated?.get(&query.sql)?, StatementStage::Ran),
+        };
+        let can_run = statement.params().len() == query.parameters() && self.first_failure().is_none();
+        can_run.then(|| Execution { statement: statement.clone(), stage, query, bound })
+    }
+
+    async fn run_pipelined(&mut self, executions: &[Execution<'_>]) -> Result<(), PostgresStatementError> {
+        let (is_due, first) = (std::mem::take(&mut self.is_due), self.finished);
+        self.is_running = true;
+        let connection = self.connection.as_ref().expect("only into_connection and drop take it");
+        let result =
+            connection.do_within(is_due, execute_all(connection.client(), executions, &mut self.finished)).await;
+        // If BEGIN has failed, the statements may all have succeeded.
+        let last = (self.finished - first).min(executions.len() - 1);
+        if result.is_err() {
+            self.finished = first + last;
+        }
+        let Execution { statement, stage, query, bound } = &executions[last];
+        let values = query.values(&bound.values);
+        self.stage = *stage;
+        self.conclude(result, statement, &values.iter().map(|value| value as _).collect::<Vec<_>>())
+    }
+
+    /// Classifies the failure of the first statement that has not finished. `was_known`: its SQL was chosen for an
+    /// earlier message.
+    async fn classified(
+        &self,
+        bound: &Bound<'_>,
+        query: &Query,
+        was_known: bool,
+        error: &PostgresStatementError,
+    ) -> Stopped {
+        let mut stopped = self.stopped(Some(self.finished), error);
+        if self.is_statement_error(bound, query, error).await {
+            stopped.fault = Fault::Statement;
+        }
+        // The tables may have changed since its SQL was chosen.
+        if was_known && stopped.fault == Fault::Statement {
+            self.pool.queries.forget();
+            stopped.fault = Fault::World;
+        }
+        stopped
+    }
+
+    async fn is_statement_error(&self, bound: &Bound<'_>, query: &Query, error: &PostgresStatementError) -> bool {
+        match error {
+            // The statement has a parameter where PostgreSQL does not allow one.
+            PostgresStatementError::Parameters { .. } => true,
+            // An error from parsing can be classified directly.
+            PostgresStatementError::Database { cause, .. } if self.stage != StatementStage::Read => {
+                let Some(db_error) = cause.as_db_error() else { return false };
+                is_statement_error(self.connection().resource(), bound.statement, query, db_error).await
+            }
+            _ => false,
+        }
+    }
+
+    async fn run_query(
+        &mut self,
+        query: &Query,
+        bound: &Bound<'_>,
+        time: Time,
+        repeated: Option<&mut Repeated>,
+    ) -> Result<(), PostgresStatementError> {
+        let values = query.values(&bound.values);
+        let given: Vec<&(dyn ToSql + Sync)> = values.iter().map(|value| value as _).collect();
+        self.execute_patiently(&query.sql, &given, time).await?;
+        self.finished += 1;
+        if let (Some(repeated), Some(statement)) = (repeated, self.connection().prepared(&query.sql)) {
+            repeated.insert(query.sql.clone(), statement.clone());
+        }
+        Ok(())
+    }
+
+    async fn execute_patiently(
+        &mut self,
+        sql: &str,
+        given: &[&(dyn ToSql + Sync)],
+        time: Time,
+    ) -> Result<(), PostgresStatementError> {
+        if !time.is_careful {
+            return self.execute(sql, given).await.map(drop);
+        }
+        let millis = i64::try_from(time.left().as_millis()).unwrap_or(i64::MAX);
+        self.query_one(WAIT_LESS_FOR_LOCKS, &[&millis]).await?;
+        self.execute(sql, given).await.map(drop)
+    }
+
+    fn stopped(&self, index: Option<usize>, error: &PostgresStatementError) -> Stopped {
+        Stopped::new(index, self.fault().unwrap_or(Fault::World), error.words())
+    }
+}

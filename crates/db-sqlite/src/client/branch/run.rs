@@ -1,0 +1,74 @@
+//! Runs a trigger's statements in a SQLite branch. They go to the connection's thread together, because each crossing
+//! takes longer than a typical statement.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use handfast_db::Bound;
+use handfast_db::limits::PIPELINE_BYTES_MAX;
+use handfast_db::sql::{Dialect, Nature, check};
+use rusqlite::types::Value;
+
+use super::{SqliteBranch, SqliteStatementError, owned};
+use crate::client::thread::Command;
+use crate::values;
+
+/// Statements that have not gone to the thread yet.
+#[derive(Debug, Default)]
+struct Unsent {
+    statements: Vec<(String, Vec<Value>)>,
+    bytes: usize,
+}
+
+impl SqliteBranch {
+    pub(super) async fn run_all(&mut self, statements: &[Bound<'_>]) -> Result<(), SqliteStatementError> {
+        if let Some(failure) = self.first_failure() {
+            return Err(SqliteStatementError::RollbackOnly(failure.cause));
+        }
+        let mut unsent = Unsent::default();
+        // Whether each compared column has TEXT affinity.
+        let mut is_text = BTreeMap::new();
+        for bound in statements {
+            let mut texts = Vec::new();
+            for query in values::compared_columns(bound) {
+                if !is_text.contains_key(query) {
+                    // An earlier statement may create the table.
+                    self.send(&mut unsent).await?;
+                    let declared =
+                        self.connection.call(|reply| Command::DeclaredType { query: query.to_owned(), reply });
+                    is_text.insert(query, declared.await.flatten().is_some_and(|declared| values::is_text(&declared)));
+                }
+                texts.extend(is_text[query].then_some(query));
+            }
+            let (sql, given) = values::query(bound, &texts);
+            if check(Dialect::Sqlite, &sql)? == Nature::Session {
+                self.connection.mark_used_otherwise();
+                is_text.clear();
+            }
+            match given.iter().map(|value| owned(value)).collect() {
+                Ok(params) => unsent.statements.push((sql, params)),
+                Err(cause) => {
+                    // The failure of an earlier statement takes precedence.
+                    self.send(&mut unsent).await?;
+                    return Err(self.unconvertible(cause));
+                }
+            }
+            unsent.bytes += bound.bytes();
+            if unsent.bytes >= PIPELINE_BYTES_MAX {
+                self.send(&mut unsent).await?;
+            }
+        }
+        self.send(&mut unsent).await
+    }
+
+    async fn send(&mut self, unsent: &mut Unsent) -> Result<(), SqliteStatementError> {
+        let Unsent { statements, .. } = std::mem::take(unsent);
+        if statements.is_empty() {
+            return Ok(());
+        }
+        self.is_running = true;
+        let finished = Arc::clone(&self.finished);
+        let result = self.connection.call(|reply| Command::Run { statements, finished, reply }).await;
+        self.conclude(result)
+    }
+}
