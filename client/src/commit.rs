@@ -23,7 +23,7 @@ use handfast_db::{BranchFailure, Decision, LastResource, RollbackCause};
 use handfast_protocol::{Blame, GlobalId, Heuristic, Resource, ResourceName};
 use handfast_wire::v1;
 use ready::roll_back_last;
-use request::{CommitRequest, last_sends};
+use request::{CommitRequest, LastSends, last_sends};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
@@ -31,11 +31,13 @@ use crate::branch::{Branch, roll_back_branches, roll_back_databases};
 use crate::enlist::{EnlistError, Enlisted};
 use crate::error::{RefusalCode, RequestError};
 use crate::limits::{COMMIT_ANSWERED_WITHIN, OUTCOME_ASKED_FOR};
-use crate::message::Message;
 use crate::outcome::{CommitOutcome, InDoubt, KnownOutcome, known};
 use crate::pool::Pool;
 use crate::send::SendError;
 use crate::session::{Answer, Ask, Session};
+
+/// The first protocol version in which an exclusive reader's next receive does not wait for phase two (P23).
+const READS_AHEAD_SINCE: u32 = 8;
 
 /// The state needed to commit or roll back a transaction.
 #[derive(Debug)]
@@ -46,11 +48,12 @@ pub(crate) struct Ending {
     pub branches: Vec<(ResourceName, Branch)>,
     /// The last resource that joins with the request to commit.
     pub joining: Option<Arc<Resource>>,
-    /// Messages that go out with the request to commit.
-    pub sends: Vec<(String, Message)>,
+    pub sends: LastSends,
     pub failure: Option<BranchFailure>,
     /// The database already cancelled this work once. A second cancellation is blamed on the messages (P22).
     pub counts_cuts: bool,
+    /// A failure of the commit may count against the messages.
+    pub counts_attempts: bool,
     /// The request to commit, if it has gone out already.
     pub request: Option<CommitRequest>,
     /// Wakes the caller when the last resource has committed.
@@ -72,7 +75,8 @@ impl Ending {
             Err(failure) => return self.fail(failure).await,
         };
         reach(CrashPoint::ClientPrepared);
-        if !prepared.is_empty() || !self.branches.is_empty() || self.session.reads_exclusively() {
+        let releases_messages = !prepared.is_empty() || !self.branches.is_empty();
+        if self.decided.is_some() && (releases_messages || blocks_reader(&self.session).await) {
             // Others would wait for the messages that phase two releases, so the caller waits for it too.
             self.decided = None;
         }
@@ -210,6 +214,9 @@ impl Ending {
     async fn fail(mut self, failure: BranchFailure) -> CommitOutcome {
         roll_back_databases(&mut self.branches).await;
         let mut failure = self.classify_failure(failure).await;
+        if !self.counts_attempts {
+            failure.blame = Blame::None;
+        }
         roll_back_branches(std::mem::take(&mut self.branches), failure.blame.clone().into()).await;
         self.settle_request().await;
         if failure.blame != Blame::None
@@ -295,4 +302,9 @@ impl Ending {
     fn in_doubt(&self) -> InDoubt {
         InDoubt::new(self.session.clone(), self.id)
     }
+}
+
+/// Whether an exclusive reader of this session would get no message until phase two has ended.
+async fn blocks_reader(session: &Session) -> bool {
+    session.reads_exclusively() && !session.connection().await.is_ok_and(|server| server.version >= READS_AHEAD_SINCE)
 }

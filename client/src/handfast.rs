@@ -14,9 +14,11 @@ use crate::pool::Pool;
 use crate::producer::{Producer, ProducerError};
 use crate::receive_options::ReceiveOptions;
 use crate::send::{self, Envelope, Outgoing, SendError};
+use crate::send_options::check_keys_known;
 use crate::sender::Sender;
 use crate::session::{EntryKey, InProcess, Session};
 use crate::transaction::Transaction;
+use crate::unread::Unread;
 
 /// A client for one Handfast server.
 ///
@@ -85,7 +87,24 @@ impl Handfast {
         queue: &str,
         options: ReceiveOptions,
     ) -> Result<Option<(Transaction, Vec<Received>)>, RequestError> {
-        Transaction::begin_receive_with(self.session.clone(), Arc::clone(&self.pool), queue, options).await
+        let Some((transaction, unread)) = self.begin_receive_unread(queue, options).await? else { return Ok(None) };
+        Ok(Some((transaction, unread.read().await?)))
+    }
+
+    /// Like [`Self::begin_receive_with`], but does not read large bodies yet. Used by triggers.
+    #[doc(hidden)]
+    pub async fn begin_receive_unread(
+        &self,
+        queue: &str,
+        options: ReceiveOptions,
+    ) -> Result<Option<(Transaction, Unread)>, RequestError> {
+        Transaction::begin_receive_unread(self.session.clone(), Arc::clone(&self.pool), queue, options).await
+    }
+
+    /// Fails if the server is too old for order keys. Used by triggers.
+    #[doc(hidden)]
+    pub async fn check_order_keys(&self) -> Result<(), RequestError> {
+        check_keys_known(&self.session).await
     }
 
     /// Sends one message in its own transaction. The message is durable when this returns.

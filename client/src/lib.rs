@@ -73,6 +73,7 @@ mod sender;
 mod session;
 mod transaction;
 mod unclaimed;
+mod unread;
 mod users;
 mod view;
 
@@ -100,6 +101,8 @@ pub use send_options::{SendOptions, WhenFull};
 pub use sender::{Receipt, Sender};
 pub use session::{InProcess, ServerFrames};
 pub use transaction::Transaction;
+#[doc(hidden)]
+pub use unread::Unread;
 pub use users::{MadeKey, NewKey, RightsView, UserKeyView, UserView};
 pub use view::{
     BackupView, BranchView, DeadLetterGroup, DeadLetterGroups, Finding, GaugeView, KeyPage, KeyState, KeyView,

@@ -3,7 +3,7 @@
 use tokio::task::JoinHandle;
 
 use crate::commit::Ending;
-use crate::outcome::{CommitOutcome, InDoubt, NotCommitted};
+use crate::outcome::{CommitOutcome, InDoubt};
 
 /// Phase two of a commit: the outcome is decided, and the queues are applying it. It completes even if this value is
 /// dropped.
@@ -20,11 +20,9 @@ impl PhaseTwo {
         PhaseTwo { ending: Some(in_doubt.runtime().spawn(ending.commit())), in_doubt }
     }
 
-    /// Waits until the commit is over. An error if the transaction did not commit.
-    pub(crate) async fn ended(self) -> Result<PhaseTwo, NotCommitted> {
-        let in_doubt = self.in_doubt.clone();
-        self.outcome().await.into_result()?;
-        Ok(PhaseTwo { ending: None, in_doubt })
+    /// For a transaction that has committed everywhere.
+    pub(crate) fn over(in_doubt: InDoubt) -> PhaseTwo {
+        PhaseTwo { ending: None, in_doubt }
     }
 
     /// Waits until every queue manager has applied the commit, after which the sent messages can be received.

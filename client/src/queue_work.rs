@@ -14,10 +14,11 @@ use crate::limits::WAITS_END_AHEAD;
 use crate::message::Received;
 use crate::position::QueuePosition;
 use crate::receive::{self, ReceiveError};
-use crate::receive_options::{ReceiveOptions, with_bodies};
+use crate::receive_options::ReceiveOptions;
 use crate::send::{self, Envelope, Outgoing, SendError, Sent};
 use crate::send_options::OLDER_THAN_TIMES;
 use crate::session::{Ask, Session, expect_response};
+use crate::unread::Unread;
 
 #[derive(Debug)]
 pub(crate) struct QueueWork {
@@ -72,12 +73,7 @@ impl QueueWork {
         self.enter("a receive").map_err(ReceiveError::RollbackOnly)?;
         let (transaction, wait) = (self.transaction.clone(), wait.min(self.time_left()));
         let result = receive::receive(&self.session, transaction, queue, wait).await;
-        self.leave();
-        if let Err(error) = &result {
-            // The server may have locked a message that nobody has seen. A commit would remove it.
-            self.fail(RollbackCause::Server { reason: error.to_string() });
-        }
-        let received = result?;
+        let received = self.leave_receive(result)?;
         self.received = self.received.or(received.as_ref().map(|received| received.id));
         Ok(received)
     }
@@ -85,16 +81,29 @@ impl QueueWork {
     pub async fn receive_with(&mut self, queue: &str, options: ReceiveOptions) -> Result<Vec<Received>, ReceiveError> {
         options.validate(false)?;
         self.enter("a receive").map_err(ReceiveError::RollbackOnly)?;
+        let result = async { self.request_unread(queue, options).await?.read().await }.await;
+        Ok(self.leave_receive(result)?)
+    }
+
+    pub async fn receive_unread(&mut self, queue: &str, options: ReceiveOptions) -> Result<Unread, ReceiveError> {
+        options.validate(false)?;
+        self.enter("a receive").map_err(ReceiveError::RollbackOnly)?;
+        let result = self.request_unread(queue, options).await;
+        Ok(self.leave_receive(result)?)
+    }
+
+    async fn request_unread(&mut self, queue: &str, options: ReceiveOptions) -> Result<Unread, RequestError> {
         let wait = options.wait.min(self.time_left());
-        let result = match options.wait(wait).request(&self.session, Some(self.transaction.clone()), queue).await {
-            Ok(batch) => with_bodies(&self.session, batch.messages).await,
-            Err(error) => Err(error),
-        };
+        let batch = options.wait(wait).request(&self.session, Some(self.transaction.clone()), queue).await?;
+        let unread = Unread::new(self.session.clone(), batch.messages);
+        self.received = self.received.or(unread.first_id());
+        Ok(unread)
+    }
+
+    fn leave_receive<T>(&mut self, result: Result<T, RequestError>) -> Result<T, RequestError> {
         self.leave();
         // The server may have locked messages that nobody has seen. A commit would remove them.
-        let messages = result.inspect_err(|error| self.fail(RollbackCause::Server { reason: error.to_string() }))?;
-        self.received = self.received.or(messages.first().map(|first| first.id));
-        Ok(messages)
+        result.inspect_err(|error| self.fail(RollbackCause::Server { reason: error.to_string() }))
     }
 
     pub async fn receive_at(&mut self, queue: &str, place: QueuePosition) -> Result<Received, ReceiveError> {
@@ -129,9 +138,32 @@ impl QueueWork {
 
     /// A message that was received here moves with the commit: to another queue, or to the dead letters.
     pub async fn move_received(&mut self, received: &Received, to: v1::move_message::To) -> Result<(), SendError> {
+        self.ask_done("a move", self.move_request(received, to), OLDER_THAN_MOVES).await
+    }
+
+    /// Sends all requests before it waits for a response. After a failure, some messages may be marked to move, so the
+    /// transaction can only be rolled back.
+    pub async fn move_batch(&mut self, batch: &[&Received], queue: &str) -> Result<(), SendError> {
+        self.enter("a move").map_err(SendError::RollbackOnly)?;
+        let moving = async {
+            let mut responses = Vec::with_capacity(batch.len());
+            for received in batch {
+                let request = self.move_request(received, v1::move_message::To::Queue(queue.to_owned()));
+                responses.push(self.session.start_ask(request, None).await?);
+            }
+            for response in responses {
+                expect_response!(self.session, response.await?, Done, "work in a transaction")?;
+            }
+            Ok(())
+        };
+        let result = moving.await.map_err(|error| SendError::from(or_older(error, OLDER_THAN_MOVES)));
+        self.leave();
+        result.inspect_err(|error| self.fail(error.clone().into()))
+    }
+
+    fn move_request(&self, received: &Received, to: v1::move_message::To) -> Ask {
         let (id, key) = (received.id.to_string(), Some(received.place.0));
-        let ask = v1::MoveMessage { transaction: Some(self.transaction.clone()), id, key, to: Some(to) };
-        self.ask_done("a move", Ask::MoveMessage(ask), OLDER_THAN_MOVES).await
+        Ask::MoveMessage(v1::MoveMessage { transaction: Some(self.transaction.clone()), id, key, to: Some(to) })
     }
 
     /// Sends a request whose response is `Done`. `older` is the error text for a server that does not support it.

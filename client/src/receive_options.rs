@@ -9,7 +9,6 @@ use handfast_wire::{Malformed, v1};
 
 use crate::error::{RefusalCode, Refused, RequestError};
 use crate::limits::TRANSACTION_TIMEOUT_DEFAULT;
-use crate::message::Received;
 use crate::receive::{self, millis};
 use crate::send_options::{KEYS_SINCE, OLDER_THAN_KEYS};
 use crate::session::{Answer, Ask, Session, expect_response};
@@ -100,15 +99,6 @@ impl ReceiveOptions {
             response => expect_response!(session, response, ReceivedMany, "receive many"),
         }
     }
-}
-
-/// Returns the messages with their bodies.
-pub(crate) async fn with_bodies(session: &Session, batch: Vec<v1::Received>) -> Result<Vec<Received>, RequestError> {
-    let mut messages = Vec::with_capacity(batch.len());
-    for wire in batch {
-        messages.push(receive::whole(session, wire).await?);
-    }
-    Ok(messages)
 }
 
 fn invalid(why: &dyn ToString) -> RequestError {

@@ -151,6 +151,14 @@ impl Handfast {
     }
 }
 
+/// Fails if the server would ignore the key of a message.
+pub(crate) async fn check_keys_known(session: &Session) -> Result<(), RequestError> {
+    if session.connection().await?.version >= KEYS_SINCE {
+        return Ok(());
+    }
+    Err(RequestError::Refused(Refused { code: RefusalCode::Invalid, text: OLDER_THAN_KEYS.to_owned(), expected: 0 }))
+}
+
 fn not_cancelled(error: &NotCommitted) -> RequestError {
     let is_rolled_back = matches!(error, NotCommitted::RolledBack { .. });
     let code = if is_rolled_back { RefusalCode::RolledBack } else { RefusalCode::Unknown };

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use crate::branch::Branch;
 use crate::commit::Ending;
-use crate::commit::request::{CommitRequest, last_sends};
+use crate::commit::request::{CommitRequest, LastSends, last_sends};
 use crate::delegated::Delegated;
 use crate::enlist::EnlistError;
 use crate::error::RequestError;
@@ -33,10 +33,11 @@ use crate::position::QueuePosition;
 use crate::queue_work::QueueWork;
 use crate::queues::QueuesBranch;
 use crate::receive::{self, ReceiveError, millis};
-use crate::receive_options::{ReceiveOptions, with_bodies};
+use crate::receive_options::ReceiveOptions;
 use crate::send::{self, Outgoing, SendError};
 use crate::send_options::SendOptions;
 use crate::session::{Ask, Session, expect_response};
+use crate::unread::Unread;
 
 /// A transaction that spans queues and databases. End it with [`Transaction::commit`] or [`Transaction::rollback`].
 ///
@@ -53,11 +54,11 @@ pub struct Transaction {
     branches: BTreeMap<ResourceName, Branch>,
     /// The last resource, if the coordinator has not been asked for it: it joins with the request to commit.
     joining: Option<Arc<Resource>>,
-    /// Messages that go out with the request to commit.
-    last_sends: Vec<(String, Message)>,
+    last_sends: LastSends,
     /// The request to commit, if it went out ahead of the work at the last resource.
     commit_request: Option<CommitRequest>,
     counts_cuts: bool,
+    counts_attempts: bool,
     /// Commit or rollback has taken over.
     is_ended: bool,
 }
@@ -94,12 +95,12 @@ impl Transaction {
     }
 
     /// Like [`Self::begin_receive`], for a batch.
-    pub(crate) async fn begin_receive_with(
+    pub(crate) async fn begin_receive_unread(
         session: Session,
         pool: Arc<Pool>,
         queue: &str,
         options: ReceiveOptions,
-    ) -> Result<Option<(Transaction, Vec<Received>)>, RequestError> {
+    ) -> Result<Option<(Transaction, Unread)>, RequestError> {
         options.validate(true)?;
         let timeout = options.timeout.unwrap_or(TRANSACTION_TIMEOUT_DEFAULT);
         let v1::ReceivedMany { messages, begun } = options.request(&session, None, queue).await?;
@@ -109,9 +110,9 @@ impl Transaction {
         let begun = begun.ok_or_else(|| session.unreadable(Malformed::Missing("begun")))?;
         // From here on a drop rolls the transaction back.
         let mut transaction = Transaction::begun(session, pool, &begun, Instant::now() + timeout)?;
-        let messages = with_bodies(&transaction.own.session, messages).await?;
-        transaction.own.received = messages.first().map(|first| first.id);
-        Ok(Some((transaction, messages)))
+        let unread = Unread::new(transaction.own.session.clone(), messages);
+        transaction.own.received = unread.first_id();
+        Ok(Some((transaction, unread)))
     }
 
     fn begun(
@@ -122,9 +123,20 @@ impl Transaction {
     ) -> Result<Transaction, RequestError> {
         let id = begun.gtrid.parse::<GlobalId>().map_err(|error| session.unreadable(Malformed::from(error)))?;
         let own = QueueWork::new(session, id.into(), deadline);
-        let (branches, joining, last_sends) = (BTreeMap::new(), None, Vec::new());
-        let (commit_request, counts_cuts, is_ended) = (None, false, false);
-        Ok(Transaction { own, pool, id, branches, joining, last_sends, commit_request, counts_cuts, is_ended })
+        let (branches, joining, last_sends) = (BTreeMap::new(), None, LastSends::default());
+        let (commit_request, counts_cuts, counts_attempts, is_ended) = (None, false, true, false);
+        Ok(Transaction {
+            own,
+            pool,
+            id,
+            branches,
+            joining,
+            last_sends,
+            commit_request,
+            counts_cuts,
+            counts_attempts,
+            is_ended,
+        })
     }
 
     /// Returns the transaction's id, as shown by the command line and the console.
@@ -165,6 +177,12 @@ impl Transaction {
     /// Like [`Self::receive_many`], with options.
     pub async fn receive_with(&mut self, queue: &str, options: ReceiveOptions) -> Result<Vec<Received>, ReceiveError> {
         self.own.receive_with(queue, options).await
+    }
+
+    /// Like [`Self::receive_with`], but does not read large bodies yet. Used by triggers.
+    #[doc(hidden)]
+    pub async fn receive_unread(&mut self, queue: &str, options: ReceiveOptions) -> Result<Unread, ReceiveError> {
+        self.own.receive_unread(queue, options).await
     }
 
     /// Sends a message to `queue` and returns its id. The message becomes visible when the transaction commits.
@@ -220,6 +238,17 @@ impl Transaction {
         self.own.move_received(received, To::Queue(queue.to_owned())).await
     }
 
+    /// Like [`Self::move_to`], for several messages with one round trip. If it fails, the transaction can only be rolled
+    /// back.
+    pub async fn move_batch(
+        &mut self,
+        batch: impl IntoIterator<Item = &Received>,
+        queue: &str,
+    ) -> Result<(), SendError> {
+        let batch: Vec<_> = batch.into_iter().collect();
+        self.own.move_batch(&batch, queue).await
+    }
+
     /// Dead-letters a message received in this transaction when the transaction commits. `error` is stored with the
     /// dead letter.
     pub async fn reject(&mut self, received: &Received, error: &str) -> Result<(), SendError> {
@@ -229,7 +258,12 @@ impl Transaction {
     /// Sends a message as part of the commit request, saving the round trip of [`Self::send`]. If the server refuses
     /// the message, the transaction rolls back and the commit returns the reason.
     pub fn send_with_commit(&mut self, queue: &str, message: Message) {
-        self.last_sends.push((queue.to_owned(), message));
+        self.last_sends.push(queue, message, None);
+    }
+
+    /// Like [`Self::send_with_commit`], with a key. See [`SendOptions::key`].
+    pub fn send_keyed_with_commit(&mut self, queue: &str, message: Message, key: impl Into<String>) {
+        self.last_sends.push(queue, message, Some(key.into()));
     }
 
     /// Returns the branch at a registered PostgreSQL database, enlisting the database on first use.
@@ -334,6 +368,15 @@ impl Transaction {
     /// database uses two-phase commit, or if the transaction has another resource.
     pub async fn delegate(mut self, name: &str) -> Result<Delegated, EnlistError> {
         let database = resource_name(&self.own.session, name)?;
+        self.request_commit_ahead(name).await?;
+        Ok(Delegated::new(self, database))
+    }
+
+    /// Does what [`Self::delegate`] does, but the caller must ensure that it does no more queue work. Returns whether the
+    /// time limit of a delegated transaction applies. Used by triggers.
+    #[doc(hidden)]
+    pub async fn request_commit_ahead(&mut self, name: &str) -> Result<bool, EnlistError> {
+        let database = resource_name(&self.own.session, name)?;
         if self.pool.known(&database).is_some() {
             // The work at the database may begin while the coordinator is asked.
             self.join_database(&database, None, None).await?;
@@ -346,7 +389,7 @@ impl Transaction {
         {
             self.own.fail(cause);
         }
-        Ok(Delegated::new(self, database))
+        Ok(self.commit_request.is_some())
     }
 
     async fn request_commit(&mut self) -> Result<(), RollbackCause> {
@@ -373,8 +416,9 @@ impl Transaction {
     /// messages stay locked. If you begin the next transaction meanwhile, the server persists the end of this
     /// transaction together with the work of the next.
     ///
-    /// This waits for the whole commit when returning early would delay others: if a database has prepared, if another
-    /// queue manager participates, or if this client has an exclusive reader open.
+    /// This waits for the whole commit when returning early would delay others: if a database has prepared or another
+    /// queue manager participates. With a server that is too old for keys, it also waits if this client has an exclusive
+    /// reader open.
     ///
     /// If the connection is lost before phase two completes, later sends may overtake this transaction. Await
     /// [`PhaseTwo::outcome`] before the process exits.
@@ -383,6 +427,16 @@ impl Transaction {
     ///
     /// Fails if the transaction did not commit or is not known to have committed.
     pub async fn commit_phase_one(self) -> Result<PhaseTwo, NotCommitted> {
+        let in_doubt = InDoubt::new(self.own.session.clone(), self.id);
+        match self.try_commit_phase_one().await {
+            Ok(phase_two) => Ok(phase_two),
+            Err(outcome) => outcome.into_result().map(|()| PhaseTwo::over(in_doubt)),
+        }
+    }
+
+    /// Like [`Self::commit_phase_one`], but returns the outcome if it has waited for the whole commit. Used by triggers.
+    #[doc(hidden)]
+    pub async fn try_commit_phase_one(self) -> Result<PhaseTwo, CommitOutcome> {
         let (mut ending, in_doubt) = self.end();
         let (decided, is_decided) = oneshot::channel();
         ending.decided = Some(decided);
@@ -390,7 +444,7 @@ impl Transaction {
         match is_decided.await {
             Ok(()) => Ok(phase_two),
             // The outcome was not known ahead of the queues' part: wait for all of it.
-            Err(_) => phase_two.ended().await,
+            Err(_) => Err(phase_two.outcome().await),
         }
     }
 
@@ -421,6 +475,12 @@ impl Transaction {
         self.counts_cuts = true;
     }
 
+    /// Declares that a failed commit counts against no received message, although its [`RollbackCause`] may blame them.
+    /// A deferred constraint does not say which message of a batch has violated it; retry with fewer to find out.
+    pub fn count_no_attempts(&mut self) {
+        self.counts_attempts = false;
+    }
+
     fn end(mut self) -> (Ending, InDoubt) {
         let in_doubt = InDoubt::new(self.own.session.clone(), self.id);
         (self.ending(), in_doubt)
@@ -439,6 +499,7 @@ impl Transaction {
             sends: std::mem::take(&mut self.last_sends),
             failure,
             counts_cuts: self.counts_cuts,
+            counts_attempts: self.counts_attempts,
             request: self.commit_request.take(),
             decided: None,
         }

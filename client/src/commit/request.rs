@@ -5,7 +5,8 @@ use handfast_wire::v1;
 
 use crate::error::RequestError;
 use crate::message::Message;
-use crate::send::{self, Envelope, Outgoing, SendError};
+use crate::send::{self, Envelope, Keys, Outgoing, SendError};
+use crate::send_options::check_keys_known;
 use crate::session::{Answer, Ask, Pending, Session};
 
 /// A request to commit that is queued and not answered yet.
@@ -34,14 +35,31 @@ impl CommitRequest {
     }
 }
 
+/// Messages that go out with the request to commit.
+#[derive(Debug, Default)]
+pub struct LastSends {
+    messages: Vec<(String, Message)>,
+    keys: Vec<Option<String>>,
+}
+
+impl LastSends {
+    pub fn push(&mut self, queue: &str, message: Message, key: Option<String>) {
+        self.messages.push((queue.to_owned(), message));
+        self.keys.push(key);
+    }
+}
+
 /// Returns the messages that go out with the request to commit. If one of them has a staged body, all of them are sent now: the
 /// branch has to own the body, however the commit ends.
 pub async fn last_sends(
     session: &Session,
     id: GlobalId,
-    sends: Vec<(String, Message)>,
+    LastSends { messages, keys }: LastSends,
 ) -> Result<Vec<v1::NewMessage>, SendError> {
-    match Outgoing::of(sends.into_iter())?.whole() {
+    if keys.iter().any(Option::is_some) {
+        check_keys_known(session).await?;
+    }
+    match Outgoing::of(messages.into_iter())?.keys(&Keys::Each(keys))?.whole() {
         Ok(messages) => Ok(messages),
         Err(outgoing) => {
             send::send(session, Envelope { transaction: Some(id.into()), ..Envelope::default() }, outgoing).await?;

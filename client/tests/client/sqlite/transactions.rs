@@ -113,7 +113,7 @@ async fn phase_one_without_a_last_resource_is_all_of_it() {
     assert!(matches!(end, CommitOutcome::Committed), "{end:?}");
 }
 
-/// An exclusive reader gets no message while another branch holds one of its queue (P23). So the client waits for phase two.
+/// Before wire version 8, an exclusive reader gets no message until phase two has ended (P23). So the client waits for it.
 #[tokio::test]
 async fn phase_one_beside_an_exclusive_reader_is_all_of_it() {
     let mut world = World::new().await;
