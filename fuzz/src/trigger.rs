@@ -53,6 +53,9 @@ fn check_values(body: &[u8], wanted: &[Parameter]) {
         Ok(parameters) => parameters,
         Err(_) => return assert!(!serde_json::from_slice::<Value>(body).is_ok_and(|body| body.is_object())),
     };
+    for key in wanted.iter().filter_map(|field| parameters.order_key(field).ok()) {
+        assert!((1..=128).contains(&key.len()), "{key:?}");
+    }
     let Ok(values) = parameters.values(wanted) else { return };
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let body: Value = serde_json::from_slice(body).expect("it was read as an object");

@@ -25,6 +25,7 @@ A trigger file is TOML. Only `queue` is required:
 
   queue = \"orders\"
   timeout = \"10m\"
+  batch = 100
 
   [database]
   resource = \"ledger\"
@@ -40,7 +41,13 @@ If the database rejects a message, the attempt fails; after its last attempt the
 statement that cannot succeed for any message, such as invalid SQL or a missing table, stops the trigger. `timeout` \
 limits how long one message's statements may run (default: 60s).
 
-A single worker preserves message order. On SIGTERM or Ctrl-C, the trigger finishes the current message and exits.")]
+With `batch` (1 to 1000, default: 1), one transaction takes up to that many waiting messages, which is much faster. They \
+then share now(), SET LOCAL, deferred constraints and NOTIFY. A bad message costs the others no attempt.
+
+A single worker preserves message order. In a queue with --order key, several workers preserve the order of each key. \
+[send] passes the key on; key = \":customer\" there sets a new one.
+
+On SIGTERM or Ctrl-C, the trigger finishes the current transaction and exits.")]
     Run {
         /// Path of the trigger file
         file: PathBuf,
@@ -48,7 +55,7 @@ A single worker preserves message order. On SIGTERM or Ctrl-C, the trigger finis
         /// database
         #[arg(long)]
         until_empty: bool,
-        /// Number of messages to process concurrently; more than one does not preserve order
+        /// Number of concurrent transactions; more than one preserves order only within each key of a keyed queue
         #[arg(long, value_name = "N", default_value_t = 1)]
         #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(WORKERS_MAX)))]
         workers: u16,
@@ -63,7 +70,12 @@ A single worker preserves message order. On SIGTERM or Ctrl-C, the trigger finis
 impl Args {
     pub fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let stopped = stop_signal().map_err(TriggerError::Signal)?;
-        options.block_on(self.run_until(stopped, options))
+        let Action::Run { workers, .. } = self.action;
+        if workers > 1 {
+            return options.block_on(self.run_until(stopped, options));
+        }
+        let owned = options.clone();
+        options.block_on_one_thread(async move { self.run_until(stopped, &owned).await })
     }
 
     async fn run_until(self, stopped: impl Future<Output = ()>, options: &Options) -> Result<Ended, CommandError> {

@@ -9,13 +9,13 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use handfast_db::sql::{Dialect, Statement, StatementError};
+use handfast_db::sql::{Dialect, Parameter, Statement, StatementError};
 use handfast_protocol::{QueueName, ResourceName, parse_duration};
 use serde::Deserialize;
 use toml::Spanned;
 
 use super::encoding::decode;
-use super::limits::{FILE_BYTES_MAX, STATEMENTS_MAX, TIMEOUT_DEFAULT, TIMEOUT_MAX};
+use super::limits::{BATCH_MAX, FILE_BYTES_MAX, STATEMENTS_MAX, TIMEOUT_DEFAULT, TIMEOUT_MAX};
 
 /// A parsed trigger file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,9 +23,13 @@ pub struct TriggerFile {
     pub queue: QueueName,
     /// The time limit for the statements of one message.
     pub timeout: Duration,
+    /// The most messages in one transaction. `None` if the file does not say, which means 1.
+    pub batch: Option<u16>,
     pub database: Option<Database>,
     /// The queue that receives a copy of the message, as a new message.
     pub send: Option<QueueName>,
+    /// The field whose value becomes the order key of that copy. Without it, the copy has the original's key.
+    pub send_key: Option<Parameter>,
     /// The queue that the message itself moves to.
     pub move_to: Option<QueueName>,
 }
@@ -69,10 +73,11 @@ pub enum TriggerFileError {
 struct Content {
     queue: Spanned<String>,
     timeout: Option<Spanned<String>>,
+    batch: Option<Spanned<toml::Value>>,
     database: Option<DatabaseContent>,
     send: Option<SendContent>,
     #[serde(rename = "move")]
-    move_to: Option<SendContent>,
+    move_to: Option<MoveContent>,
 }
 
 #[derive(Deserialize)]
@@ -87,6 +92,13 @@ struct DatabaseContent {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SendContent {
+    queue: Spanned<String>,
+    key: Option<Spanned<String>>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct MoveContent {
     queue: Spanned<String>,
 }
 
@@ -150,8 +162,13 @@ impl TriggerFile {
             Ok(Database { resource, statements, optional, path: path.to_owned() })
         });
         let timeout = content.timeout.map(timeout).transpose()?.unwrap_or(TIMEOUT_DEFAULT);
+        let batch = content.batch.map(|size| batch(size.get_ref()).map_err(|what| wrong(size.span().start, what)));
+        let key = content.send.as_ref().and_then(|send| send.key.as_ref());
+        let key = key.map(|key| field(key.get_ref()).map_err(|what| wrong(key.span().start, what)));
         Ok(TriggerFile {
             timeout,
+            batch: batch.transpose()?,
+            send_key: key.transpose()?,
             database: database.transpose()?,
             send: content.send.map(|send| target(send.queue)).transpose()?,
             move_to: content.move_to.map(|to| target(to.queue)).transpose()?,
@@ -176,6 +193,20 @@ fn limit(text: &str) -> Result<Duration, String> {
         return Err(format!("{text:?} is not between 1ms and {}h", TIMEOUT_MAX.as_secs() / 3600));
     }
     Ok(span)
+}
+
+fn batch(size: &toml::Value) -> Result<u16, String> {
+    let size = size.as_integer().and_then(|size| u16::try_from(size).ok());
+    size.filter(|size| (1..=BATCH_MAX).contains(size)).ok_or_else(|| {
+        format!("batch must be a whole number from 1 to {BATCH_MAX}; write batch = 100, or remove the line to process one message per transaction")
+    })
+}
+
+/// Parses a reference to a field, which is written as in a statement.
+fn field(text: &str) -> Result<Parameter, String> {
+    let parsed = Statement::parse(Dialect::Sqlite, &format!("select {text}")).ok();
+    let parameter = parsed.filter(|parsed| parsed.sql == "select ?1").and_then(|mut parsed| parsed.parameters.pop());
+    parameter.ok_or_else(|| format!("key {text:?} is not a field of the message; write it like key = \":customer\""))
 }
 
 impl Database {
@@ -220,7 +251,15 @@ mod tests {
         let name = |name: &str| QueueName::new(name).unwrap();
         assert_eq!(
             parse("queue = 'orders'").unwrap(),
-            TriggerFile { queue: name("orders"), timeout: TIMEOUT_DEFAULT, database: None, send: None, move_to: None }
+            TriggerFile {
+                queue: name("orders"),
+                timeout: TIMEOUT_DEFAULT,
+                batch: None,
+                database: None,
+                send: None,
+                send_key: None,
+                move_to: None
+            }
         );
         let file = parse("queue = 'orders'\n[database]\nresource = 'ledger'").unwrap();
         let database = file.database.unwrap();
@@ -236,6 +275,8 @@ mod tests {
         assert_eq!(sql, ["select $1", "select 2"]);
         let file = parse("queue = 'orders'\n[database]\nresource = 'ledger'\noptional = ['note']").unwrap();
         assert_eq!(file.database.unwrap().optional, ["note"]);
+        let file = parse("queue = 'a'\nbatch = 1000\n[send]\nqueue = 'b'\nkey = ':customer.\"No.\"'").unwrap();
+        assert_eq!((file.batch, file.send_key.unwrap().path), (Some(1000), vec!["customer".into(), "No.".into()]));
     }
 
     #[test]
@@ -243,9 +284,16 @@ mod tests {
         let table = [
             (
                 "queue = 'orders'\n\nqueu = 'a'",
-                "a.toml:3: unknown field `queu`, expected one of `queue`, `timeout`, `database`, `send`, `move`",
+                "a.toml:3: unknown field `queu`, expected one of `queue`, `timeout`, `batch`, `database`, `send`, `move`",
             ),
-            ("queue = 'a'\n[send]\nto = 'b'", "a.toml:3: unknown field `to`, expected `queue`"),
+            ("queue = 'a'\n[send]\nto = 'b'", "a.toml:3: unknown field `to`, expected `queue` or `key`"),
+            ("queue = 'a'\n[move]\nqueue = 'b'\nkey = ':c'", "a.toml:4: unknown field `key`, expected `queue`"),
+            ("queue = 'a'\n[send]\nqueue = 'b'\nkey = 'c'", "a.toml:4: key \"c\" is not a field of the message; write"),
+            ("queue = 'a'\n[send]\nqueue = 'b'\nkey = ':c || :d'", "a.toml:4: key \":c || :d\" is not a field"),
+            ("queue = 'a'\nbatch = 0", "a.toml:2: batch must be a whole number from 1 to 1000; write batch = 100"),
+            ("queue = 'a'\nbatch = 1001", "a.toml:2: batch must be"),
+            ("queue = 'a'\nbatch = 65537", "a.toml:2: batch must be"),
+            ("queue = 'a'\nbatch = '100'", "a.toml:2: batch must be"),
             (
                 "queue = 'a'\n[database]\nresource = 'b'\nstatement = []",
                 "a.toml:4: unknown field `statement`, expected one of `resource`, `statements`, `optional`",

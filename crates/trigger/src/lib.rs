@@ -1,5 +1,5 @@
 //! Triggers: consumers that are configured in a TOML file instead of being written as code. For each message, a trigger
-//! runs SQL statements and forwards the message, all in one transaction.
+//! runs SQL statements and forwards the message, all in one transaction, which a batch of messages may share.
 //!
 //! [`TriggerFile`] parses the file, [`Parameters`] extracts statement parameters from a message's JSON body, and
 //! [`runner`] runs the trigger.

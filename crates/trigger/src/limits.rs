@@ -5,8 +5,13 @@ use std::time::Duration;
 /// Trigger files are written by hand, so a larger file is almost certainly not one.
 pub const FILE_BYTES_MAX: usize = 1 << 20;
 
-/// Statements of one trigger: each is a round trip while a message is locked.
+/// Statements of one trigger. A message is locked while they run.
 pub const STATEMENTS_MAX: usize = 256;
+
+/// Messages in one transaction: as many as one receive returns.
+pub const BATCH_MAX: u16 = 1_000;
+
+const _: () = assert!(BATCH_MAX as usize == handfast_protocol::limits::RECEIVE_MESSAGES_MAX);
 
 /// The time limit for the statements of one message, if the file sets none.
 pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use handfast_db::sql::Parameter;
 use handfast_db::{Value, ValueKind};
+use handfast_protocol::check_order_key;
 use serde_json::value::RawValue;
 
 use crate::encoding::{UTF8_MARK, is_utf16};
@@ -31,6 +32,8 @@ pub enum ParameterError {
     NotObject { found: &'static str },
     #[error("the body has no {}, which a statement requires; if the field is optional, add {} to the trigger file", .0, optional(.0))]
     Missing(Parameter),
+    #[error("{field} cannot be the order key for [send]: {why}")]
+    Key { field: Parameter, why: String },
 }
 
 /// The setting that allows the parameter to be missing.
@@ -45,12 +48,15 @@ fn name(parameter: &Parameter) -> String {
 
 impl<'a> Parameters<'a> {
     pub fn parse(body: &'a [u8]) -> Result<Parameters<'a>, ParameterError> {
-        let body: &RawValue = serde_json::from_slice(body.strip_prefix(UTF8_MARK).unwrap_or(body))
+        let json = body.strip_prefix(UTF8_MARK).unwrap_or(body);
+        let not_object = match serde_json::from_slice(json) {
+            Ok(members) => return Ok(Parameters { members, optional: &[] }),
+            Err(cause) => cause,
+        };
+        let body: &RawValue = serde_json::from_slice(json)
             .map_err(|cause| if is_utf16(body) { ParameterError::Utf16 } else { ParameterError::NotJson(cause) })?;
         let found = match ValueKind::of(body) {
-            ValueKind::Object => {
-                return Ok(Parameters { members: serde_json::from_str(body.get())?, optional: &[] });
-            }
+            ValueKind::Object => return Err(not_object.into()),
             ValueKind::Null => "null",
             ValueKind::Bool => "a boolean",
             ValueKind::Number => "a number",
@@ -75,6 +81,17 @@ impl<'a> Parameters<'a> {
         wanted.iter().map(value).collect()
     }
 
+    /// The text of a field as an order key, so `7` and `"7"` are one key.
+    pub fn order_key(&self, field: &Parameter) -> Result<String, ParameterError> {
+        let refused = |why: &str| ParameterError::Key { field: field.clone(), why: why.to_owned() };
+        let value = Value::new(self.find(field)?.ok_or_else(|| refused("the body has no such field"))?)?;
+        if !matches!(value.kind(), ValueKind::String | ValueKind::Number | ValueKind::Bool) {
+            return Err(refused("its value must be a string, a number or a boolean"));
+        }
+        check_order_key(value.text()).map_err(|error| refused(&error.to_string()))?;
+        Ok(value.text().to_owned())
+    }
+
     /// Case-insensitive, like field lookup.
     fn may_be_missing(&self, name: &str) -> bool {
         let name = name.to_lowercase();
@@ -82,6 +99,9 @@ impl<'a> Parameters<'a> {
     }
 
     fn find(&self, parameter: &Parameter) -> Result<Option<&'a RawValue>, ParameterError> {
+        if let [name] = parameter.path.as_slice() {
+            return Ok(member(&self.members, name));
+        }
         let mut pending = vec![(Cow::Borrowed(&self.members), parameter.path.as_slice())];
         // A flattened export has one member `customer.city`. Nested objects come first, so they are pushed last.
         let mut flattened = None;
@@ -154,6 +174,17 @@ mod tests {
         }
         let error = parameters.values(&[parameter(":Id")]).unwrap_err();
         assert!(error.to_string().starts_with("the body has no :Id"), "two are alike");
+    }
+
+    #[test]
+    fn an_order_key_is_the_text_of_a_scalar() {
+        let body = format!(r#"{{"a": 7, "b": "7", "c": null, "d": [], "e": "", "f": "{}"}}"#, "x".repeat(129));
+        let parameters = Parameters::parse(body.as_bytes()).unwrap();
+        let key = |name: &str| parameters.order_key(&parameter(name)).map_err(|error| error.to_string());
+        assert_eq!([key(":a").unwrap(), key(":b").unwrap()], ["7", "7"]);
+        for name in [":c", ":d", ":e", ":f", ":g"] {
+            assert!(key(name).unwrap_err().starts_with(&format!("{name} cannot be the order key for [send]: ")));
+        }
     }
 
     #[test]

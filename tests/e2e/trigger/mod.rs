@@ -1,11 +1,13 @@
 //! Tests of triggers: the real binary against a real server and real databases.
 
 mod backup;
+mod batches;
 mod demo;
 mod failures;
 mod faults;
 mod foreign_keys;
 mod forms;
+mod keys;
 mod literals;
 mod mariadb;
 mod postgres;

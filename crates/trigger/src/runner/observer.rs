@@ -11,6 +11,10 @@ pub trait Observer: fmt::Debug + Send + Sync {
     /// Called for each step; the worker blocks until this returns. Workers are numbered from 1.
     fn step(&self, worker: u16, transaction: GlobalId, step: WorkerStep<'_>);
 
+    /// Called for a receive while it has no transaction. If it returns messages, [`WorkerStep::Began`] follows, and a
+    /// [`WorkerStep::Received`] for each of them.
+    fn receiving(&self, _worker: u16, _queue: &QueueName, _step: Receiving) {}
+
     /// A statement that runs before those of the trigger file, in the same transaction.
     fn mark_rows(&self, _transaction: GlobalId, _message: &Received) -> Option<MarkStatement> {
         None
@@ -27,10 +31,23 @@ pub trait Observer: fmt::Debug + Send + Sync {
     }
 }
 
-/// A step of a transaction. Most requests produce two steps: one before the request and one with its response.
+/// A step of a receive that would begin a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Receiving {
+    Asks,
+    NoMessage,
+    /// There was no response, or the receive failed.
+    Unknown,
+}
+
+/// A step of a transaction. Most requests produce two steps: one before the request and one with its response. In a
+/// batch, each message has its own pair of steps, and all but the first pair are reported after the response.
+///
+/// A worker may begin its next transaction before [`WorkerStep::Ended`] is reported.
 #[derive(Debug, Clone, Copy)]
 pub enum WorkerStep<'s> {
     Began,
+    /// A receive in a transaction that has begun. See [`Observer::receiving`] for one that begins it.
     Receives {
         queue: &'s QueueName,
     },
@@ -85,6 +102,30 @@ impl Reporter {
         if let Some(observer) = &self.observer {
             observer.step(self.worker, transaction, step);
         }
+    }
+
+    pub fn receiving(&self, queue: &QueueName, step: Receiving) {
+        if let Some(observer) = &self.observer {
+            observer.receiving(self.worker, queue, step);
+        }
+    }
+
+    /// Collects a pair of steps for each message, if there is an observer.
+    pub fn steps<'s>(&self, pairs: impl Iterator<Item = [WorkerStep<'s>; 2]>) -> Vec<WorkerStep<'s>> {
+        if self.observer.is_some() { pairs.flatten().collect() } else { Vec::new() }
+    }
+
+    /// Reports the first step before the request, and the others once it has succeeded.
+    pub async fn around<E>(
+        &self,
+        transaction: GlobalId,
+        steps: Vec<WorkerStep<'_>>,
+        request: impl Future<Output = Result<(), E>>,
+    ) -> Result<(), E> {
+        steps.iter().take(1).for_each(|step| self.report(transaction, *step));
+        request.await?;
+        steps.iter().skip(1).for_each(|step| self.report(transaction, *step));
+        Ok(())
     }
 
     pub fn mark_rows(&self, transaction: GlobalId, message: &Received) -> Option<MarkStatement> {

@@ -1,17 +1,20 @@
-//! Runs a trigger's SQL statements for one message, and classifies their failures (P22).
+//! Runs a trigger's SQL statements for the messages of a batch, and classifies their failures (P22).
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{Database, Parameters, TriggerFileError};
 use handfast_client::{Received, Transaction};
-use handfast_db::sql::{Dialect, Obstacle, Parameter, Statement, obstacles};
+use handfast_db::sql::{Dialect, Obstacle, Statement, obstacles};
 use handfast_db::{Bound, Fault, Stopped, Time, Value};
-use handfast_protocol::{ResourceKind, ResourceName};
+use handfast_protocol::{GlobalId, ResourceKind, ResourceName};
 use tokio::time::{Instant, timeout_at};
 
+use crate::runner::failure::{Failure, FailureKind};
 use crate::runner::health::Dependency;
-use crate::runner::observer::{MarkStatement, Reporter};
-use crate::runner::work::FailureKind;
+use crate::runner::limits::QUICK_WITHIN;
+use crate::runner::observer::Reporter;
+use crate::runner::work::{Plan, Progress};
+use crate::{Database, Parameters, TriggerFileError};
 
 /// The statements of a trigger file, parsed in the dialect of its database.
 #[derive(Debug)]
@@ -22,17 +25,32 @@ pub struct Statements {
     obstacles: Vec<(usize, Obstacle)>,
 }
 
-/// The time that the statements of one message may take.
+/// The observer's statement for one message, with its values.
+#[derive(Debug)]
+pub struct Mark {
+    statement: Arc<Statement>,
+    values: Vec<Value<'static>>,
+}
+
+/// The time that the statements of a transaction may take. If those of a batch finish within the trigger's timeout, so
+/// have those of each message.
 #[derive(Debug, Clone, Copy)]
 pub struct Limit {
     span: Duration,
-    /// The previous attempt did not finish, so this attempt diagnoses the cause.
-    is_careful: bool,
+    plan: Plan,
 }
 
 impl Limit {
-    pub fn new(span: Duration, is_careful: bool) -> Limit {
-        Limit { span, is_careful }
+    pub fn new(plan: Plan, must_be_quick: bool) -> Limit {
+        Limit { span: if must_be_quick { plan.timeout.min(QUICK_WITHIN) } else { plan.timeout }, plan }
+    }
+
+    fn exceeded(self) -> FailureKind {
+        if self.span < self.plan.timeout {
+            return FailureKind::Shortcut;
+        }
+        let error = format!("the statements did not finish within the trigger's timeout of {:?}", self.span);
+        FailureKind::Cut { error }
     }
 }
 
@@ -50,43 +68,73 @@ impl Statements {
         self.statements.is_empty()
     }
 
+    pub fn needs_body(&self) -> bool {
+        self.statements.iter().any(|statement| !statement.parameters.is_empty())
+    }
+
+    /// The number of statements and values that each message is bound to.
+    pub fn size(&self) -> usize {
+        self.statements.iter().map(|statement| 1 + statement.parameters.len()).sum()
+    }
+
+    /// Asks the observer for the mark of each message.
+    pub fn marks(&self, id: GlobalId, batch: &[Received], reporter: &Reporter) -> Result<Vec<Option<Mark>>, Failure> {
+        let mut parsed: Option<(String, Arc<Statement>)> = None;
+        let mark = |(index, message)| {
+            let Some(mark) = reporter.mark_rows(id, message) else { return Ok(None) };
+            let statement = match parsed.take().filter(|(sql, _)| *sql == mark.sql) {
+                Some((_, statement)) => statement,
+                None => Statement::parse(self.dialect, &mark.sql)
+                    .map_err(|error| FailureKind::Message { error: error.to_string() }.at(index))?
+                    .into(),
+            };
+            parsed = Some((mark.sql, Arc::clone(&statement)));
+            Ok(Some(Mark { statement, values: mark.values.iter().map(|value| Value::string(value)).collect() }))
+        };
+        batch.iter().enumerate().map(mark).collect()
+    }
+
+    /// Appends the statements of one message to `bound`. `body` is present if [`Self::needs_body`].
+    pub fn bind<'b>(
+        &'b self,
+        body: Option<Parameters<'b>>,
+        mark: Option<&'b Mark>,
+        bound: &mut Vec<Bound<'b>>,
+    ) -> Result<(), FailureKind> {
+        let body = body.map(|body| body.with_optional(&self.database.optional));
+        // The mark is the first statement, so that its locks show every worker that has begun.
+        bound.extend(mark.map(|mark| Bound { statement: &mark.statement, values: mark.values.clone() }));
+        for statement in &self.statements {
+            let values = body.as_ref().map(|body| body.values(&statement.parameters)).transpose()?;
+            bound.push(Bound { statement, values: values.unwrap_or_default() });
+        }
+        Ok(())
+    }
+
+    /// Runs what [`Self::bind`] has collected. `marks` has an entry for each message.
     pub async fn run(
         &self,
         transaction: &mut Transaction,
-        message: &Received,
+        (bound, marks): (&[Bound<'_>], &[Option<Mark>]),
         limit: Limit,
-        reporter: &Reporter,
-    ) -> Result<(), FailureKind> {
-        let mark = reporter.mark_rows(transaction.id(), message).map(|mark| self.parse(&mark)).transpose()?;
-        let needs_body = self.statements.iter().any(|statement| !statement.parameters.is_empty());
-        let parameters = if needs_body {
-            Some(Parameters::parse(&message.body)?.with_optional(&self.database.optional))
-        } else {
-            None
-        };
-        let values = |wanted: &[Parameter]| match &parameters {
-            Some(parameters) => parameters.values(wanted),
-            None => Ok(Vec::new()),
-        };
-        // The mark is the first statement, so that its locks show every worker that has begun.
-        let mut bound = Vec::with_capacity(self.statements.len() + 1);
-        if let Some((statement, values)) = &mark {
-            bound.push(Bound { statement, values: values.clone() });
-        }
-        // All values are looked up before the database gets any statement.
-        for statement in &self.statements {
-            bound.push(Bound { statement, values: values(&statement.parameters)? });
-        }
+        progress: &mut Option<Progress>,
+    ) -> Result<(), Failure> {
         let branch = transaction.database(self.resource().as_str()).await?;
         self.check(branch.resource().kind)?;
         // The limit begins here, so it does not include the wait for a connection or for a turn at a SQLite file.
-        let time = Time { until: Instant::now() + limit.span, is_careful: limit.is_careful };
-        let Ok(done) = timeout_at(time.until, branch.run(&bound, time)).await else {
-            let error = format!("the statements did not finish within the trigger's timeout of {:?}", limit.span);
-            return Err(FailureKind::Cut { error });
+        let began = Instant::now();
+        let time = Time { until: began + limit.span, is_careful: limit.plan.is_careful };
+        let running = if marks.len() > 1 { branch.run_batch(bound, time) } else { branch.run(bound, time) };
+        let (messages, done) = match timeout_at(time.until, running).await {
+            Ok(Ok(())) => (marks.len(), Ok(())),
+            Ok(Err(stopped)) => return Err(self.failure(stopped, marks)),
+            Err(_) => {
+                let message = self.locate(branch.finished(), marks).map(|(message, _)| message);
+                (message.unwrap_or(marks.len()), Err(Failure { kind: limit.exceeded(), message }))
+            }
         };
-        let marks = usize::from(mark.is_some());
-        done.map_err(|stopped| self.failure(stopped, marks))
+        *progress = Some(Progress { messages, elapsed: began.elapsed() });
+        done
     }
 
     /// Rejects a statement that can never succeed on this kind of resource. The kind can change while the trigger runs.
@@ -97,19 +145,28 @@ impl Statements {
         })
     }
 
-    fn parse(&self, mark: &MarkStatement) -> Result<(Statement, Vec<Value<'static>>), FailureKind> {
-        let statement = Statement::parse(self.dialect, &mark.sql);
-        let statement = statement.map_err(|error| FailureKind::Message { error: error.to_string() })?;
-        Ok((statement, mark.values.iter().map(|value| Value::string(value)).collect()))
+    /// Returns the message that the bound statement at `index` belongs to, and its index in the trigger file unless it
+    /// is a mark.
+    fn locate(&self, mut index: usize, marks: &[Option<Mark>]) -> Option<(usize, Option<usize>)> {
+        for (message, mark) in marks.iter().enumerate() {
+            let marks = usize::from(mark.is_some());
+            match index.checked_sub(marks + self.statements.len()) {
+                Some(beyond) => index = beyond,
+                None => return Some((message, index.checked_sub(marks))),
+            }
+        }
+        None
     }
 
-    /// `marks` is the number of statements that were put before those of the trigger file.
-    fn failure(&self, Stopped { index, fault, error }: Stopped, marks: usize) -> FailureKind {
-        match (fault, index.and_then(|index| index.checked_sub(marks))) {
+    fn failure(&self, Stopped { index, fault, error, has_ended }: Stopped, marks: &[Option<Mark>]) -> Failure {
+        let (message, statement) = index.and_then(|index| self.locate(index, marks)).unzip();
+        let kind = match (fault, statement.flatten()) {
             (Fault::Statement, Some(index)) => FailureKind::Fatal(self.database.refused(index, error).into()),
             (Fault::Cut, _) => FailureKind::Cut { error },
             (Fault::Statement | Fault::Message | Fault::Unlisted, _) => FailureKind::Message { error },
             (_, _) => FailureKind::Unavailable { at: Dependency::Database, what: error },
-        }
+        };
+        // If the work of the earlier messages was committed, they must not be tried again.
+        Failure { kind, message: message.filter(|_| !has_ended) }
     }
 }

@@ -17,6 +17,7 @@ pub fn seeds() -> Vec<Seed> {
         seed("import", "lines", "\x02one\r\ntwo\n\n fo\rur \nlast"),
         seed("import", "json", "\x00{\"a\": 1.10}\n[1e5, \"\\u00fc\"]\r\nnull\n{\"a\":\n"),
         seed("trigger", "file", TRIGGER),
+        seed("trigger", "batch", "queue = 'orders'\nbatch = 100\n[send]\nqueue = 'shipments'\nkey = ':customer.id'\n"),
         seed("trigger", "insert", statement("insert into a values (:id, :amount, :customer.\"Total €\")", body)),
         seed("trigger", "quoted", statement("select ':a', \":b\", [c], `d` -- :e\n, :ok /* :f */;", body)),
         seed("trigger", "dollar", statement("select $x$ :a $x$, E'\\':b', :l::text, a[1 : 2], :id", body)),

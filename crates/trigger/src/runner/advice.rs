@@ -1,0 +1,27 @@
+//! What a trigger tells its operator about order and batches.
+
+use crate::runner::limits::{LONG_BACKLOG, PROGRESS_EVERY};
+use crate::runner::workers::Runner;
+
+impl Runner {
+    /// Says how several workers order the messages of a keyed queue.
+    pub(super) fn explain_order(&self) {
+        let (workers, queue) = (self.settings.workers, &self.work.queue);
+        if workers > 1 && self.is_keyed {
+            eprintln!("{workers} workers process {queue} in parallel; the messages of each key stay in order");
+        }
+    }
+
+    /// Mentions batches once, as soon as the backlog is long, unless the trigger file has the setting.
+    pub(super) async fn suggest_batches(&self) {
+        let (queue, Some(mut waiting)) = (&self.work.queue, self.unbatched_backlog) else { return };
+        while waiting < LONG_BACKLOG {
+            tokio::time::sleep(PROGRESS_EVERY).await;
+            waiting = self.handfast.queue(queue.as_str()).await.map_or(0, |queue| queue.messages);
+        }
+        eprintln!(
+            "{waiting} messages are waiting in {queue}; with batch = 100 at the top of the trigger file, one transaction \
+             processes up to 100 of them, which is much faster (see: handfast trigger run --help)"
+        );
+    }
+}

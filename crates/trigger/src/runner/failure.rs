@@ -1,0 +1,103 @@
+//! Classifies the failures of a transaction.
+
+use handfast_client::{EnlistError, RefusalCode, RequestError, SendError};
+use tokio_postgres::error::SqlState;
+
+use crate::ParameterError;
+use crate::runner::error::TriggerError;
+use crate::runner::health::Dependency;
+
+/// The failure of a batch of one or more messages.
+#[derive(Debug)]
+pub struct Failure {
+    pub kind: FailureKind,
+    /// The index of the message whose work failed, if that is known.
+    pub message: Option<usize>,
+}
+
+/// Why processing a message failed.
+#[derive(Debug)]
+pub enum FailureKind {
+    /// The message's own fault. It counts as an attempt (P22).
+    Message { error: String },
+    /// The message can never succeed, and is dead-lettered immediately.
+    Unusable { error: String },
+    /// The work was interrupted. The first interruption may be transient, and does not count as an attempt (P22).
+    Cut { error: String },
+    /// A shortcut has failed, and the work is repeated without it. This does not count as an attempt.
+    Shortcut,
+    /// The server or the database is temporarily unavailable. This does not count as an attempt.
+    Unavailable { at: Dependency, what: String },
+    /// The trigger cannot continue without operator action.
+    Fatal(TriggerError),
+}
+
+impl FailureKind {
+    pub fn at(self, message: usize) -> Failure {
+        Failure { kind: self, message: Some(message) }
+    }
+}
+
+impl<E: Into<FailureKind>> From<E> for Failure {
+    fn from(error: E) -> Failure {
+        Failure { kind: error.into(), message: None }
+    }
+}
+
+impl From<ParameterError> for FailureKind {
+    fn from(error: ParameterError) -> FailureKind {
+        let text = error.to_string();
+        match error {
+            ParameterError::NotJson(_) | ParameterError::Utf16 => FailureKind::Unusable { error: text },
+            ParameterError::NotObject { .. } | ParameterError::Missing(_) | ParameterError::Key { .. } => {
+                FailureKind::Message { error: text }
+            }
+        }
+    }
+}
+
+impl From<RequestError> for FailureKind {
+    fn from(error: RequestError) -> FailureKind {
+        if error.is_retryable() {
+            FailureKind::Unavailable { at: Dependency::Server, what: error.to_string() }
+        } else {
+            FailureKind::Fatal(error.into())
+        }
+    }
+}
+
+impl From<SendError> for FailureKind {
+    fn from(error: SendError) -> FailureKind {
+        match error {
+            // The message is larger than the server allows, or has a property that the server refuses.
+            SendError::Request(RequestError::Refused(refused))
+                if matches!(refused.code, RefusalCode::Invalid | RefusalCode::TooLarge) =>
+            {
+                FailureKind::Message { error: refused.text }
+            }
+            SendError::Request(error) => error.into(),
+            SendError::RollbackOnly(cause) => {
+                FailureKind::Unavailable { at: Dependency::Server, what: cause.to_string() }
+            }
+            error => FailureKind::Message { error: error.to_string() },
+        }
+    }
+}
+
+impl From<EnlistError> for FailureKind {
+    fn from(error: EnlistError) -> FailureKind {
+        match error {
+            EnlistError::Request(error) if error.code() != Some(RefusalCode::Resource) => error.into(),
+            // The database accepts the user, but denies access to Handfast's tables.
+            error @ EnlistError::Postgres { .. } if lacks_permission(&error) => FailureKind::Fatal(error.into()),
+            error if error.is_retryable() => {
+                FailureKind::Unavailable { at: Dependency::Database, what: error.to_string() }
+            }
+            error => FailureKind::Fatal(error.into()),
+        }
+    }
+}
+
+fn lacks_permission(error: &EnlistError) -> bool {
+    matches!(error, EnlistError::Postgres { cause, .. } if cause.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE))
+}
