@@ -13,7 +13,7 @@ use crate::error::CrashTestError;
 use handfast_checker::history::{self, Event, EventKind, Fact, Op, Row};
 use handfast_client::{CommitOutcome, Message, Received};
 use handfast_protocol::{GlobalId, Properties, QueueName, ResourceName};
-use handfast_trigger::runner::{MarkStatement, Observer, WorkerStep};
+use handfast_trigger::runner::{MarkStatement, Observer, Receiving, WorkerStep};
 use rustix::time::{ClockId, clock_gettime};
 
 /// The header that names the transaction which sent a message on.
@@ -91,6 +91,16 @@ impl Observer for WorkerRecorder {
             let what = EventKind::Info(Fact::ReportedHeuristic { transaction: transaction.to_string() });
             self.write(&Event { at: now(), process, what });
         }
+    }
+
+    fn receiving(&self, worker: u16, queue: &QueueName, step: Receiving) {
+        let receive = Op::Receive { transaction: None, queue: queue.to_string(), message: None };
+        let what = match step {
+            Receiving::Asks => EventKind::Invoke(receive),
+            Receiving::NoMessage => EventKind::Ok(receive),
+            Receiving::Unknown => EventKind::Unknown(receive),
+        };
+        self.write(&Event { at: now(), process: format!("{}.{worker}", self.name), what });
     }
 
     fn mark_rows(&self, transaction: GlobalId, message: &Received) -> Option<MarkStatement> {
