@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 
 use handfast_import::{
-    BATCH_MESSAGES_MAX, Batch, Batches, Content, CsvOptions, CsvRows, Digest, Edition, ImportError, Lines, Record,
-    Resume, SubmittedForm, Values, refuse_binary,
+    BATCH_MESSAGES_MAX, Batch, Batches, Content, CsvOptions, CsvRows, Digest, Edition, ImportError, KeyFrom, Lines,
+    Messages, Record, Resume, SubmittedForm, Values, refuse_binary,
 };
-use handfast_protocol::QueueName;
 use handfast_protocol::settings::FormValues;
+use handfast_protocol::{QueueName, check_order_key};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
@@ -30,6 +30,7 @@ pub fn check(bytes: &[u8]) {
         check_batches(|| lines(input, content), messages_max);
     }
     check_values(input, messages_max);
+    check_keys(input, messages_max);
     check_form(input);
     check_text_passes(input);
     for line_key in [None, Some(LINE)] {
@@ -54,6 +55,21 @@ fn check_values(input: &[u8], messages_max: usize) {
     assert_eq!(all(Values::new(trickle(input)).expect("as above")), read, "byte by byte it is something else");
     assert!(read.0.iter().all(|record| is_json(&record.body)), "a message is no JSON");
     check_batches(|| Values::new(input).expect("as above"), messages_max);
+}
+
+/// A key that is read is valid, and is the text that another reader of JSON finds in that member.
+fn check_keys(input: &[u8], messages_max: usize) {
+    let Ok(values) = Values::new(input) else { return };
+    for record in all(values).0 {
+        let Ok(Value::Object(members)) = serde_json::from_slice(&record.body) else { continue };
+        for (name, value) in members.iter().take(4) {
+            let Ok(key) = KeyFrom::new(name).key(&record.body, record.line) else { continue };
+            assert!(check_order_key(&key).is_ok(), "{key:?} is no key");
+            let is_path = name.contains(['.', '"']);
+            assert!(is_path || value.as_str().is_none_or(|text| text == key), "{value} became the key {key:?}");
+        }
+    }
+    check_batches(|| Messages::new(input, Edition::LATEST).expect("as above"), messages_max);
 }
 
 /// A form is a JSON object, and its encoding is refused whatever the types of its values.

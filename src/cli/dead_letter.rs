@@ -7,7 +7,7 @@ use handfast_json::{DeadLetterGroupRecord, DeadLettersDiscarded, DeadLettersRetu
 use handfast_protocol::{MessageId, QueueName};
 
 use super::messages::MessagePrinter;
-use super::output::{print_done, print_list, print_one};
+use super::output::{counted, print_done, print_list, print_one};
 use super::peek::{Bodies, Pages, whole};
 use super::progress::Progress;
 use super::queue::queue_name;
@@ -49,6 +49,8 @@ enum Action {
         id: MessageId,
     },
     /// Return dead letters to their source queues
+    ///
+    /// A returned message joins the end of the queue, behind the other messages of its order key.
     Return {
         /// IDs of the dead letters; they are returned atomically
         #[arg(required_unless_present_any = ["all", "group"], value_name = "ID")]
@@ -91,15 +93,15 @@ impl Args {
             Action::Discard { group } => {
                 let found = handfast.dead_letter_groups().await?.groups.into_iter().find(|found| found.group == group);
                 if let Some(DeadLetterGroup { messages, .. }) = found {
-                    confirm(&format!("Permanently delete {messages} dead letters of group {group}?"))?;
+                    confirm(&format!("Permanently delete {} of group {group}?", dead_letters(messages)))?;
                 }
                 let ended = handfast.discard_dead_letter_group(&group).await?;
-                let sentence = format!("{} dead letters discarded{}", ended.moved, remaining_note(ended));
+                let sentence = format!("{} discarded{}", dead_letters(ended.moved), remaining_note(ended));
                 print_done(output, &DeadLettersDiscarded { discarded: ended.moved }, &sentence)?;
             }
             Action::Return { group: Some(group), to, .. } => {
                 let ended = handfast.return_dead_letter_group(&group, to.as_ref().map(QueueName::as_str)).await?;
-                let sentence = format!("{} dead letters returned{}", ended.moved, remaining_note(ended));
+                let sentence = format!("{} returned{}", dead_letters(ended.moved), remaining_note(ended));
                 print_done(output, &DeadLettersReturned { returned: ended.moved }, &sentence)?;
             }
             Action::Return { mut ids, to, all, queue, r#in, group: None } => {
@@ -113,7 +115,7 @@ impl Args {
                     handfast.return_dead_letters(&ids, to).await?;
                     ids.len() as u64
                 };
-                print_done(output, &DeadLettersReturned { returned }, &format!("{returned} dead letters returned"))?;
+                print_done(output, &DeadLettersReturned { returned }, &format!("{} returned", dead_letters(returned)))?;
             }
         }
         Ok(Ended::Done)
@@ -123,6 +125,10 @@ impl Args {
 /// Asks for confirmation if there is a terminal.
 fn confirm(question: &str) -> Result<(), CommandError> {
     if terminal::confirm(question)? { Ok(()) } else { Err(CommandError::NotConfirmed) }
+}
+
+fn dead_letters(number: u64) -> String {
+    counted(number, "dead letter")
 }
 
 fn remaining_note(ended: QueueMoved) -> String {
@@ -169,11 +175,14 @@ async fn list(output: OutputFormat, mut letters: DeadLetterPages<'_>) -> Result<
         }
         OutputFormat::Text => {
             // The columns are as wide as their widest cells, so all rows are read first, without their bodies.
-            let mut rows = Vec::new();
+            let (mut rows, mut has_keys) = (Vec::new(), false);
             while let Some(found) = letters.next().await? {
+                has_keys |= found.iter().any(|peeked| peeked.message.order_key.is_some());
                 rows.extend(found.iter().map(|peeked| MessageRecord::from(&peeked.message)));
             }
-            print_list(output, &rows, &["id", "queue", "reason", "attempts", "dead_at", "label", "error"])?;
+            let mut columns = vec!["id", "queue", "key", "reason", "attempts", "dead_at", "label", "error"];
+            columns.retain(|column| has_keys || *column != "key");
+            print_list(output, &rows, &columns)?;
         }
     }
     Ok(())

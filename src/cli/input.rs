@@ -1,13 +1,16 @@
-//! The input formats of `handfast send`, and the flags that select them.
+//! The input formats of `handfast send`, the flags that select them, and the order keys of their records.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::os::fd::AsFd;
 
+use clap::builder::NonEmptyStringValueParser;
 use handfast_import::{
-    Content, CsvOptions, CsvRows, Delimiter, Edition, ImportError, Lines, Messages, Values, refuse_binary,
+    Content, CsvOptions, CsvRows, Delimiter, Edition, ImportError, KeyFrom, Lines, Messages, Record, Values,
+    refuse_binary,
 };
 
+use super::order_key::order_key;
 use super::send_many::Records;
 use super::terminal::UntilEnd;
 
@@ -42,6 +45,12 @@ pub struct InputArgs {
     /// Number of lines to skip before the header row
     #[arg(long, value_name = "LINES", requires = "csv", default_value_t = 0, hide_default_value = true)]
     skip: u64,
+    /// Order key; a queue with --order key delivers the messages of each key in order
+    #[arg(long, value_name = "KEY", value_parser = order_key)]
+    key: Option<String>,
+    /// Take each message's order key from this CSV column or JSON member, such as customer.id
+    #[arg(long, value_name = "NAME", conflicts_with = "key", value_parser = NonEmptyStringValueParser::new())]
+    key_from: Option<String>,
 }
 
 impl InputArgs {
@@ -52,12 +61,36 @@ impl InputArgs {
     /// Opens the input. Returns its records and a description of the detected format.
     pub fn open(&self, input: File, edition: Edition) -> Result<(Records, String), ImportError> {
         let input = BufReader::with_capacity(READ_BYTES, UntilEnd::new(input));
-        if edition >= Edition::Third { self.read(refuse_binary(input)?, edition) } else { self.read(input, edition) }
+        let (records, format) = if edition >= Edition::Third {
+            self.read(refuse_binary(input)?, edition)
+        } else {
+            self.read(input, edition)
+        }?;
+        Ok((self.with_keys(records), format))
+    }
+
+    /// The order key of a single message.
+    pub fn key_of(&self, body: &[u8]) -> Result<Option<String>, ImportError> {
+        self.key_from().map_or_else(|| Ok(self.key.clone()), |from| from.key(body, 1).map(Some))
+    }
+
+    /// Applies `--key` or `--key-from`, which replace the key of a whole message.
+    fn with_keys(&self, records: Records) -> Records {
+        match (self.key_from(), self.key.clone()) {
+            (Some(from), _) => Box::new(records.map(move |record| from.apply(record?))),
+            (None, None) => records,
+            (None, key) => Box::new(records.map(move |record| Ok(Record { order_key: key.clone(), ..record? }))),
+        }
+    }
+
+    fn key_from(&self) -> Option<KeyFrom> {
+        self.key_from.as_deref().map(KeyFrom::new)
     }
 
     fn read(&self, input: impl BufRead + Send + 'static, edition: Edition) -> Result<(Records, String), ImportError> {
         if self.csv {
             let rows = CsvRows::with(input, &self.csv_options(edition))?;
+            self.key_from().map_or(Ok(()), |from| from.check_header(&rows))?;
             let recognised = rows.recognised();
             return Ok((Box::new(rows), recognised));
         }

@@ -26,6 +26,7 @@ mod log;
 mod man_pages;
 mod messages;
 mod options;
+mod order_key;
 mod output;
 mod peek;
 mod progress;

@@ -61,6 +61,11 @@ pub fn print_report<T: Serialize>(format: OutputFormat, record: &T, text: &str) 
     }
 }
 
+/// A number with its noun, such as `1 message` or `2 messages`.
+pub fn counted(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
 /// Prints a human-readable note to standard error.
 pub fn print_note(note: &str) {
     // A failed write to standard error cannot be reported anywhere.

@@ -9,7 +9,8 @@ use handfast_protocol::settings::{SettingRow, WebForm};
 use handfast_protocol::{QueueName, Settings, Timestamp};
 
 use super::form;
-use super::output::{print_done, print_list, print_note, print_one};
+use super::order_key::KeysArgs;
+use super::output::{counted, print_done, print_list, print_note, print_one};
 use super::progress::Progress;
 use super::rights::RightsAction;
 use super::settings::SettingFlags;
@@ -27,6 +28,7 @@ Examples:
   handfast queue create orders --max-attempts 3
   handfast queue set orders --quota 1GiB --retry 1s,10s,30s
   handfast queue list --output json
+  handfast queue keys orders --blocked
   handfast queue purge orders --to-dead-letter
   handfast queue move orders-old orders --from 2026-12-23T08:00Z --to 2026-12-23T09:00Z
   handfast queue form tickets --origin https://shop.example --then https://shop.example/thanks")]
@@ -75,6 +77,8 @@ enum Action {
         #[arg(value_parser = queue_to_read)]
         queue: QueueName,
     },
+    /// List the order keys that have messages in a queue, and what each is waiting for
+    Keys(KeysArgs),
     /// Delete a queue and dead-letter its messages
     Delete {
         /// Name of the queue
@@ -172,6 +176,7 @@ impl Args {
             Action::Show { queue } => {
                 print_one(output, &QueueRecord::from(existing(&handfast, &queue).await?))?;
             }
+            Action::Keys(keys) => keys.run(&handfast, output).await?,
             Action::Delete { queue, discard, journal } => {
                 let fate = if discard { Fate::Discard } else { Fate::DeadLetter };
                 with_progress(&handfast, &queue, handfast.delete_queue_and_journal(queue.as_str(), fate, journal))
@@ -191,7 +196,8 @@ impl Args {
                     0 => String::new(),
                     count => format!("; {count} are in flight and may still be delivered"),
                 };
-                print_done(output, &purged, &format!("{removed} messages removed from queue {queue}{left}"))?;
+                let removed = counted(removed, "message");
+                print_done(output, &purged, &format!("{removed} removed from queue {queue}{left}"))?;
             }
             Action::Move { queue, to, count, since, before } => {
                 let options = count.map_or(MoveOptions::new(), |count| MoveOptions::new().count(count));
@@ -203,9 +209,11 @@ impl Args {
                 let record = QueueMovedRecord { queue: queue.as_str(), to: to.as_str(), moved, held };
                 let stayed = match held {
                     0 => String::new(),
+                    1 => "; 1 was not moved because it is locked by a transaction".to_owned(),
                     held => format!("; {held} were not moved because they are locked by a transaction"),
                 };
-                print_done(output, &record, &format!("{moved} messages moved from queue {queue} to {to}{stayed}"))?;
+                let moved = counted(moved, "message");
+                print_done(output, &record, &format!("{moved} moved from queue {queue} to {to}{stayed}"))?;
             }
             Action::Rights(action) => action.run(&handfast, output).await?,
         }
@@ -231,7 +239,7 @@ async fn confirm_purge(handfast: &Handfast, queue: &QueueView) -> Result<(), Com
         false => 0,
     };
     let free = of(queue) + later;
-    let question = format!("Permanently delete {free} messages from queue {}?", queue.name);
+    let question = format!("Permanently delete {} from queue {}?", counted(free, "message"), queue.name);
     if free == 0 || terminal::confirm(&question)? { Ok(()) } else { Err(CommandError::NotConfirmed) }
 }
 

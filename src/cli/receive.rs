@@ -5,11 +5,12 @@
 
 use std::time::Duration;
 
-use handfast_client::{Blame, Handfast, QueuePosition, RefusalCode, Transaction};
+use handfast_client::{Blame, Handfast, QueuePosition, ReceiveOptions, RefusalCode, Transaction};
 use handfast_protocol::QueueName;
 use tokio::time::Instant;
 
 use super::messages::MessagePrinter;
+use super::order_key::order_key;
 use super::queue::queue_to_read;
 use super::{CommandError, Ended, Options, parse_duration};
 
@@ -30,6 +31,7 @@ message was received, and 3 otherwise.
 Examples:
   handfast receive orders
   handfast receive orders --count 10 --wait 5s --output json
+  handfast receive orders --key customer-7 --wait 5s
   handfast receive orders --at 3.17")]
 pub struct Args {
     /// Name of the queue
@@ -41,8 +43,11 @@ pub struct Args {
     /// How long to wait for each message, such as 5s
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = parse_duration)]
     wait: Duration,
+    /// Receive only messages with this order key, from a queue that is ordered by key
+    #[arg(long, value_name = "KEY", value_parser = order_key)]
+    key: Option<String>,
     /// Receive only the message at this queue position, as shown by `handfast peek --places`
-    #[arg(long, value_name = "PLACE", conflicts_with_all = ["count", "wait"])]
+    #[arg(long, value_name = "PLACE", conflicts_with_all = ["count", "wait", "key"])]
     at: Option<QueuePosition>,
 }
 
@@ -53,7 +58,9 @@ impl Args {
         // inspect it.
         match handfast.queue(self.queue.as_str()).await {
             // A receive cannot wait for the first message of a subqueue.
-            Ok(view) if view.messages == 0 && self.queue.part().is_some() => return Ok(Ended::NoMessage),
+            Ok(view) if view.messages == 0 && self.queue.part().is_some() && self.key.is_none() => {
+                return Ok(Ended::NoMessage);
+            }
             Err(error) if error.code() != Some(RefusalCode::AccessDenied) => return Err(error.into()),
             _ => {}
         }
@@ -120,11 +127,21 @@ impl Args {
         }
         let (mut printed, mut bytes) = (0, 0);
         let mut wait = deadline.saturating_duration_since(Instant::now()).min(WAIT_PER_TRANSACTION);
-        while printed < count.min(MESSAGES_PER_TRANSACTION) && bytes < BYTES_PER_TRANSACTION {
-            let Some(message) = transaction.receive_within(self.queue.as_str(), wait).await? else { break };
-            printer.print(&message)?;
-            printed += 1;
-            bytes += message.body.len();
+        let count = count.min(MESSAGES_PER_TRANSACTION);
+        // A batch can be shorter than the backlog, and an older server returns one message at a time.
+        while printed < count && bytes < BYTES_PER_TRANSACTION {
+            let left = usize::try_from(count - printed).expect("at most a hundred");
+            let options = ReceiveOptions::new().max(left).wait(wait);
+            let options = self.key.iter().cloned().fold(options, ReceiveOptions::key);
+            let batch = transaction.receive_with(self.queue.as_str(), options).await?;
+            if batch.is_empty() {
+                break;
+            }
+            for message in &batch {
+                printer.print(message)?;
+                printed += 1;
+                bytes += message.body.len();
+            }
             // The first message is not held back in order to wait for more.
             wait = Duration::ZERO;
         }

@@ -11,7 +11,7 @@ use handfast_protocol::limits::BODY_BYTES_MAX;
 use handfast_protocol::{MessageId, MessageInvalid, Priority, QueueName, Timestamp};
 
 use super::input::{InputArgs, stdin_file};
-use super::output::{print_done, print_report};
+use super::output::{counted, print_done, print_report};
 use super::queue::queue_name;
 use super::send_many::{self, ImportFailed, Totals};
 use super::terminal;
@@ -36,8 +36,10 @@ Examples:
   handfast send orders '{\"id\": 1}' --label new
   handfast send reminders '{\"order\": 17}' --after 15m
   handfast send orders '{\"id\": 1}' --once order-1
+  handfast send orders '{\"id\": 1}' --key customer-7
   handfast send orders --lines --wait 1h < orders.jsonl
   handfast send orders --csv --producer orders-2026 < orders.csv
+  handfast send orders --csv --key-from customer < orders.csv
   handfast send orders --csv --decimal-comma --dry-run < orders.csv
   handfast receive orders --count 100 --output json | handfast send others --messages")]
 pub struct Args {
@@ -149,12 +151,14 @@ impl Args {
         for record in records {
             let record = record.map_err(ImportFailed::refused)?;
             if first.len() < PREVIEW_MESSAGES {
-                first.push(PreviewRecord::new(record.line, &record.body));
+                first.push(PreviewRecord::new(record.line, &record.body, record.order_key));
             }
             messages += 1;
         }
-        let bodies: String = first.iter().map(|record| format!("{}\n", record.body())).collect();
-        let sentence = format!("{bodies}{messages} messages (dry run, nothing sent). Detected format: {recognised}");
+        let key = |record: &PreviewRecord| record.key().map(|key| format!("key {key:?}  ")).unwrap_or_default();
+        let bodies: String = first.iter().map(|record| format!("{}{}\n", key(record), record.body())).collect();
+        let total = counted(messages, "message");
+        let sentence = format!("{bodies}{total} (dry run, nothing sent). Detected format: {recognised}");
         let record = ImportPreview { queue: self.queue.as_str(), messages, recognised, first };
         print_report(options.output, &record, &sentence)?;
         Ok(Ended::Done)
@@ -179,18 +183,20 @@ impl Args {
         if self.input.json {
             check_json(&body).map_err(|cause| ImportFailed::refused(ImportError::NotJson { line: 1, cause }))?;
         }
+        let key = self.input.key_of(&body).map_err(ImportFailed::refused)?;
+        let send_options = self.send_options().each_key(vec![key.clone()]);
         let message = Message { body, ..self.properties.message() };
         let handfast = self.connect(options).await?;
         let queue = self.queue.as_str();
-        let send = async || Ok(handfast.send_all(queue, vec![message.clone()], self.send_options()).await?);
+        let send = async || Ok(handfast.send_all(queue, vec![message.clone()], send_options.clone()).await?);
         let sent = match &self.producer {
             None if self.once.is_some() => options.patiently(self.retry_for, send).await?,
             None => send().await?,
             Some(name) => {
                 let producer = handfast.producer(name).await?;
                 let before = Digest::after(producer.next(), producer.mark(), &self.queue);
-                let mark = before.map_or(0, |digest| digest.with(&message.body).mark());
-                let sent = producer.send_as_with(producer.next(), mark, queue, vec![message], self.send_options());
+                let mark = before.map_or(0, |digest| digest.with(&message.body).with_key(key.as_deref()).mark());
+                let sent = producer.send_as_with(producer.next(), mark, queue, vec![message], send_options);
                 let sending = tokio::time::timeout(self.retry_for + self.wait, sent);
                 let away = || CommandError::Away { server: options.server().to_owned(), within: self.retry_for };
                 sending.await.map_err(|_| away())??
@@ -241,8 +247,8 @@ impl Args {
         warn_if_remote_unavailable(&handfast, &self.queue).await;
         let Totals { sent, skipped } = totals;
         let sentence = match skipped {
-            0 => format!("{sent} messages sent"),
-            _ => format!("{sent} messages sent; {skipped} skipped as already sent"),
+            0 => format!("{} sent", counted(sent, "message")),
+            _ => format!("{} sent; {skipped} skipped as already sent", counted(sent, "message")),
         };
         let record = MessagesImported { queue: self.queue.as_str(), sent, skipped };
         print_done(options.output, &record, &sentence)?;

@@ -99,10 +99,10 @@ fn is_too_large(error: &SendError) -> bool {
 
 fn what_was_sent(totals: &Totals, maybe: &Option<(u64, u64)>) -> String {
     let Totals { sent, skipped } = totals;
-    let mut text = match skipped {
-        0 => format!("{sent} messages were sent"),
-        _ => format!("{sent} messages were sent, and {skipped} in an earlier run"),
-    };
+    let mut text = if *sent == 1 { "1 message was sent".to_owned() } else { format!("{sent} messages were sent") };
+    if *skipped > 0 {
+        text.push_str(&format!(", and {skipped} in an earlier run"));
+    }
     if let Some((first, last)) = maybe {
         text.push_str(&format!(", and lines {first} to {last} may have been sent"));
     }
@@ -228,13 +228,15 @@ impl Import<'_> {
         ImportCause::Away { server: server.to_owned(), within: self.retry_for }
     }
 
-    fn scheduled(&self, batch: &Batch, part: Range<usize>) -> SendOptions {
-        self.when.clone().unwrap_or_else(|| SendOptions::new().each_at(&batch.deliver_at[part]))
+    /// The delivery times and order keys of a part of a batch.
+    fn options(&self, batch: &Batch, part: Range<usize>) -> SendOptions {
+        let when = self.when.clone().unwrap_or_else(|| SendOptions::new().each_at(&batch.deliver_at[part.clone()]));
+        when.each_key(batch.order_keys[part].to_vec())
     }
 
     /// The send options for a part of a batch that waits for queue capacity.
     fn waiting_options(&self, batch: &Batch, part: Range<usize>) -> SendOptions {
-        self.scheduled(batch, part).when_full(WhenFull::Wait(self.wait))
+        self.options(batch, part).when_full(WhenFull::Wait(self.wait))
     }
 
     fn messages(&self, batch: &Batch, part: Range<usize>) -> Vec<Message> {
@@ -302,10 +304,10 @@ impl<'a> Pipeline<'a> {
     fn send(&self, batch: Batch) -> impl Future<Output = (Batch, Result<Sent, SendError>)> + use<'a> {
         let (producer, queue) = (self.producer, self.import.queue);
         let all = 0..batch.bodies.len();
-        let (messages, when) = (self.import.messages(&batch, all.clone()), self.import.scheduled(&batch, all));
+        let (messages, options) = (self.import.messages(&batch, all.clone()), self.import.options(&batch, all));
         async move {
             let mark = batch.digest.mark();
-            let result = producer.send_as_with(batch.first, mark, queue.as_str(), messages, when).await;
+            let result = producer.send_as_with(batch.first, mark, queue.as_str(), messages, options).await;
             (batch, result)
         }
     }

@@ -17,6 +17,8 @@ pub struct Batch {
     pub properties: Vec<Properties>,
     /// The delivery time of each message.
     pub deliver_at: Vec<Option<Timestamp>>,
+    /// The order key of each message.
+    pub order_keys: Vec<Option<String>>,
     /// The line numbers at which the batch's first and last records start.
     pub lines: (u64, u64),
     /// Bytes of the input up to its end.
@@ -30,7 +32,8 @@ pub struct Batch {
 impl Batch {
     /// The producer's mark once the first `count` records of the batch are sent.
     pub fn mark_after(&self, count: usize) -> u64 {
-        self.bodies.iter().take(count).fold(self.digest_before, |digest, body| digest.with(body)).mark()
+        let records = self.bodies.iter().zip(&self.order_keys).take(count);
+        records.fold(self.digest_before, |digest, (body, key)| digest.with(body).with_key(key.as_deref())).mark()
     }
 }
 
@@ -84,9 +87,9 @@ impl<I: Iterator<Item = Result<Record, ImportError>>> Batches<I> {
         while let Some(record) = self.records.next().transpose()? {
             let number = self.read;
             self.read += 1;
-            let Record { line, body, offset, properties, deliver_at } = record;
+            let Record { line, body, offset, properties, deliver_at, order_key } = record;
             let digest_before = self.digest;
-            self.digest = self.digest.with(&body);
+            self.digest = self.digest.with(&body).with_key(order_key.as_deref());
             if number < self.resume.first {
                 self.check_resumed()?;
                 continue;
@@ -98,6 +101,7 @@ impl<I: Iterator<Item = Result<Record, ImportError>>> Batches<I> {
                 bodies: Vec::new(),
                 properties: Vec::new(),
                 deliver_at: Vec::new(),
+                order_keys: Vec::new(),
                 lines: (line, line),
                 offset,
                 digest,
@@ -105,6 +109,7 @@ impl<I: Iterator<Item = Result<Record, ImportError>>> Batches<I> {
             });
             batch.bodies.push(body);
             batch.deliver_at.push(deliver_at);
+            batch.order_keys.push(order_key);
             batch.properties.extend(properties.map(|properties| *properties));
             (batch.lines.1, batch.offset, batch.digest) = (line, offset, digest);
             if batch.bodies.len() >= self.messages_max || bytes >= BATCH_BYTES {
@@ -159,8 +164,9 @@ mod tests {
         let through = 10 + first + bodies.len() as u64;
         let before = |end: u64| (10..end).fold(empty(), |digest, record| digest.with(record.to_string().as_bytes()));
         let (digest_before, digest, deliver_at) = (before(10 + first), before(through), vec![None; bodies.len()]);
+        let order_keys = vec![None; bodies.len()];
         let bodies = bodies.iter().map(|body| Bytes::from(*body)).collect();
-        Batch { first, bodies, properties: Vec::new(), deliver_at, lines, offset, digest, digest_before }
+        Batch { first, bodies, properties: Vec::new(), deliver_at, order_keys, lines, offset, digest, digest_before }
     }
 
     #[test]

@@ -43,6 +43,8 @@ pub struct CsvRows<R> {
     decimal_comma: Option<bool>,
     /// The line of the header.
     header: u64,
+    /// The names of the members of each object: the line key, if there is one, and the columns.
+    names: Vec<String>,
     /// Fields of the header: more than it has names where the last ones are empty.
     header_fields: usize,
     /// The JSON prefix for the line number, such as `{"line":`; empty without a line key.
@@ -94,7 +96,8 @@ impl<R: BufRead> CsvRows<R> {
             key
         };
         let line_key = options.line_key.as_deref().map(&mut key).unwrap_or_default();
-        let keys = names.into_iter().map(key).collect();
+        let keys = names.iter().copied().map(key).collect();
+        let names = options.line_key.as_deref().into_iter().chain(names).map(str::to_owned).collect();
         let (header, header_fields) = (row.line, row.len());
         let decimal_comma = options.decimal_comma;
         let with_decimal_points = BTreeSet::new();
@@ -105,6 +108,7 @@ impl<R: BufRead> CsvRows<R> {
             dialect,
             decimal_comma,
             header,
+            names,
             header_fields,
             line_key,
             keys,
@@ -117,6 +121,11 @@ impl<R: BufRead> CsvRows<R> {
         let decimal = if self.decimal_comma == Some(true) { "; decimal commas" } else { "" };
         let (columns, delimiter, header) = (self.keys.len(), self.dialect.delimiter, self.header);
         format!("{}; {columns} columns, separated by {delimiter}; header in line {header}{decimal}", self.encoding)
+    }
+
+    /// The line of the header, and the names of the members of each object.
+    pub(super) fn header(&self) -> (u64, &[String]) {
+        (self.header, &self.names)
     }
 
     fn read(&mut self) -> Result<Option<Record>, ImportError> {
@@ -145,7 +154,7 @@ impl<R: BufRead> CsvRows<R> {
             }
         }
         body.push(b'}');
-        Ok(Some(Record { line, body: Bytes::from(body), offset: self.rows.offset, properties: None, deliver_at: None }))
+        Ok(Some(Record::plain(line, Bytes::from(body), self.rows.offset)))
     }
 
     /// A row may have more fields than the header has names, if they are empty.

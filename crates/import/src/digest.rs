@@ -34,6 +34,14 @@ impl Digest {
         Digest { checksum: crc32c::crc32c_append(length, body), ..self }
     }
 
+    /// Adds the order key of the last record. A record without a key leaves the digest as older versions computed it.
+    #[must_use]
+    pub fn with_key(self, order_key: Option<&str>) -> Digest {
+        // No body has this length, so a key cannot be mistaken for a record.
+        let tagged = || Digest { checksum: crc32c::crc32c_append(self.checksum, &u64::MAX.to_le_bytes()), ..self };
+        order_key.map_or(self, |key| tagged().with(key.as_bytes()))
+    }
+
     /// Encodes the digest as a producer's mark. The result is never 0, which means no mark.
     pub fn mark(self) -> u64 {
         self.edition.mark() | u64::from(self.checksum)

@@ -4,16 +4,16 @@ use std::io;
 
 use handfast_protocol::MessageInvalid;
 
-use super::Delimiter;
 use super::limits::RECORD_BYTES_MAX;
 use super::messages::SENT_MEMBERS;
+use super::{Delimiter, NotAKey};
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ImportError {
     #[error(
-        "the first {records} records differ from those that this producer already sent to this queue; choose another \
-         --producer"
+        "the first {records} records differ from those that this producer already sent to this queue, or have \
+         other keys; repeat the original command, or choose another --producer"
     )]
     OtherInput { records: u64 },
     #[error(
@@ -44,6 +44,20 @@ pub enum ImportError {
     UnknownMember { line: u64, name: String },
     #[error("line {line}: {cause}")]
     Message { line: u64, cause: MessageInvalid },
+    #[error("the header in line {line} has no column {name:?}; pass one of these to --key-from: {columns}")]
+    NoKeyColumn { line: u64, name: String, columns: String },
+    #[error(
+        "line {line} has no member {name:?} for the key; its members are {members}; add the member, or name another \
+         one with --key-from"
+    )]
+    NoKeyMember { line: u64, name: String, members: String },
+    #[error(
+        "line {line} is not a JSON object ({}); --key-from needs JSON objects (--lines --json) or CSV rows (--csv)",
+        json_text(cause)
+    )]
+    NoKeyObject { line: u64, cause: serde_json::Error },
+    #[error("line {line}: {name:?} cannot be the key: {cause}; correct the value")]
+    NotAKey { line: u64, name: String, cause: NotAKey },
     #[error("the input is empty: CSV must start with a header line")]
     NoHeader,
     #[error(

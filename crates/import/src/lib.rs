@@ -17,7 +17,9 @@ mod header_place;
 mod json_number;
 mod limits;
 mod lines;
+mod members;
 mod messages;
+mod order_key;
 mod rows;
 mod source;
 mod text;
@@ -34,7 +36,9 @@ pub use file_type::refuse_binary;
 pub use json_number::is_json_number;
 pub use limits::{BATCH_MESSAGES_DEFAULT, BATCH_MESSAGES_MAX};
 pub use lines::{Content, Lines, check_json};
+pub use members::{Members, find_member};
 pub use messages::Messages;
+pub use order_key::{KeyFrom, NotAKey};
 pub use values::Values;
 pub use web_form::{FormNotUtf8, SubmittedForm};
 
@@ -53,4 +57,12 @@ pub struct Record {
     pub properties: Option<Box<Properties>>,
     /// The delivery time of a scheduled message.
     pub deliver_at: Option<Timestamp>,
+    pub order_key: Option<String>,
+}
+
+impl Record {
+    /// A record that has only a body.
+    fn plain(line: u64, body: Bytes, offset: u64) -> Record {
+        Record { line, body, offset, properties: None, deliver_at: None, order_key: None }
+    }
 }

@@ -17,4 +17,7 @@ pub const BATCH_BYTES: usize = 1 << 20;
 /// memory.
 pub const RECORD_BYTES_MAX: usize = BODY_BYTES_MAX;
 
+/// The most columns or members that an error lists.
+pub const NAMES_LISTED_MAX: usize = 50;
+
 const _: () = assert!(BATCH_MESSAGES_DEFAULT <= BATCH_MESSAGES_MAX);

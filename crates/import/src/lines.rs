@@ -59,7 +59,7 @@ impl<R: BufRead> Lines<R> {
         if self.content == Content::Json {
             check_json(&body).map_err(|cause| ImportError::NotJson { line, cause })?;
         }
-        Ok(Some(Record { line, body: Bytes::from(body), offset: self.offset, properties: None, deliver_at: None }))
+        Ok(Some(Record::plain(line, Bytes::from(body), self.offset)))
     }
 }
 
@@ -86,7 +86,7 @@ mod tests {
     }
 
     fn record(line: u64, body: &'static str, offset: u64) -> Record {
-        Record { line, body: Bytes::from(body), offset, properties: None, deliver_at: None }
+        Record::plain(line, Bytes::from(body), offset)
     }
 
     #[test]

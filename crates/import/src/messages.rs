@@ -1,6 +1,5 @@
 //! Reads complete messages, with their properties, in the format of `receive --output json` (docs/reference/json.md).
 
-use std::collections::BTreeMap;
 use std::io::BufRead;
 use std::time::Duration;
 
@@ -9,12 +8,13 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use handfast_protocol::{Priority, Properties, QueueName, Timestamp};
 use serde::Deserialize;
-use serde::de::{Error, IgnoredAny};
+use serde::de::Error;
 
-use super::{Edition, ImportError, Record, Values};
+use super::order_key::key_text;
+use super::{Edition, ImportError, Members, Record, Values};
 
-/// The members of [`MessageRecord`].
-pub(super) const SENT_MEMBERS: [&str; 11] = [
+/// The members of [`MessageRecord`], and the order key.
+pub(super) const SENT_MEMBERS: [&str; 12] = [
     "body",
     "body_encoding",
     "label",
@@ -26,6 +26,7 @@ pub(super) const SENT_MEMBERS: [&str; 11] = [
     "drop_expired",
     "headers",
     "deliver_at",
+    "key",
 ];
 
 /// The fields that describe a message's history in its previous queue. They are accepted and ignored.
@@ -46,7 +47,7 @@ const HISTORY_MEMBERS: [&str; 14] = [
     "transaction",
 ];
 
-/// Reads messages with their properties and delivery times.
+/// Reads messages with their properties, delivery times and order keys.
 #[derive(Debug)]
 pub struct Messages<R> {
     values: Values<R>,
@@ -94,22 +95,23 @@ impl<R: BufRead> Iterator for Messages<R> {
             let line = record.line;
             let (body, properties, deliver_at) =
                 message(&record.body).map_err(|cause| ImportError::NotMessage { line, cause })?;
-            if self.edition >= Edition::Third {
-                check_members(&record.body, line)?;
-            }
+            // Earlier editions ignored all other members, including the key.
+            let order_key = if self.edition >= Edition::Third { checked_key(&record.body, line)? } else { None };
             properties.check().map_err(|cause| ImportError::Message { line, cause })?;
-            Ok(Record { body, properties: Some(Box::new(properties)), deliver_at, ..record })
+            Ok(Record { body, properties: Some(Box::new(properties)), deliver_at, order_key, ..record })
         }))
     }
 }
 
-/// An unknown member may be a misspelt property.
-fn check_members(text: &[u8], line: u64) -> Result<(), ImportError> {
-    let members: BTreeMap<String, IgnoredAny> =
-        serde_json::from_slice(text).map_err(|cause| ImportError::NotMessage { line, cause })?;
+/// Returns the message's order key. Refuses an unknown member, which may be a misspelt property.
+fn checked_key(text: &[u8], line: u64) -> Result<Option<String>, ImportError> {
+    let members: Members<'_> = serde_json::from_slice(text).map_err(|cause| ImportError::NotMessage { line, cause })?;
     let is_known = |name: &str| SENT_MEMBERS.contains(&name) || HISTORY_MEMBERS.contains(&name);
-    let unknown = members.into_keys().find(|name| !is_known(name));
-    unknown.map_or(Ok(()), |name| Err(ImportError::UnknownMember { line, name }))
+    if let Some(name) = members.keys().find(|name| !is_known(name)) {
+        return Err(ImportError::UnknownMember { line, name: name.clone() });
+    }
+    let key = members.get("key").filter(|key| key.get() != "null").map(|key| key_text(key));
+    key.transpose().map_err(|cause| ImportError::NotAKey { line, name: "key".to_owned(), cause })
 }
 
 fn message(text: &[u8]) -> Result<(Bytes, Properties, Option<Timestamp>), serde_json::Error> {
@@ -172,11 +174,22 @@ mod tests {
     }
 
     #[test]
+    fn a_key_is_kept_except_in_an_import_that_an_older_edition_began() {
+        let input = "{\"body\":\"\",\"key\":\"a\"}\n{\"body\":\"\",\"key\":7}\n{\"body\":\"\",\"key\":null}";
+        let keys = |edition| -> Vec<Option<String>> {
+            Messages::new(input.as_bytes(), edition).unwrap().map(|record| record.unwrap().order_key).collect()
+        };
+        assert_eq!(keys(Edition::LATEST), [Some("a".to_owned()), Some("7".to_owned()), None]);
+        assert_eq!(keys(Edition::Second), [None, None, None]);
+    }
+
+    #[test]
     fn what_is_no_message_is_refused() {
         for (input, refusal) in [
             ("{\"id\":1}", "line 1 is not a message in the format of receive --output json: missing field `body`"),
             ("{\"body\":\"\"}\n{\"body\":\"\",\"priority\":8}", "line 2 is not a message"),
             ("{\"body\":\"?\",\"body_encoding\":\"base64\"}", "line 1 is not a message"),
+            ("{\"body\":\"\",\"key\":\"\"}", "line 1: \"key\" cannot be the key: it is empty"),
         ] {
             let refused = read(input).unwrap_err();
             assert!(refused.starts_with(refusal), "{refused}");

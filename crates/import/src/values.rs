@@ -110,7 +110,7 @@ impl<R: BufRead> Values<R> {
     }
 
     fn record(&self, line: u64, body: Bytes) -> Record {
-        Record { line, body, offset: self.source.offset, properties: None, deliver_at: None }
+        Record::plain(line, body, self.source.offset)
     }
 }
 

@@ -10,6 +10,9 @@ use super::is_json_number;
 /// The hidden field with the idempotency key, which deduplicates double clicks.
 const ONCE: &str = "_once";
 
+/// The hidden field with the order key.
+const KEY: &str = "_key";
+
 /// A form that a browser has submitted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubmittedForm {
@@ -17,6 +20,8 @@ pub struct SubmittedForm {
     pub body: Vec<u8>,
     /// The idempotency key in the hidden field `_once`.
     pub once: Option<String>,
+    /// The value of the hidden field `_key`. It also stays in the body, because only some queues give it a meaning.
+    pub key: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -28,13 +33,16 @@ pub struct FormNotUtf8;
 
 impl SubmittedForm {
     pub fn read(encoded: &[u8], values: FormValues) -> Result<SubmittedForm, FormNotUtf8> {
-        let (mut fields, mut once) = (Map::new(), None);
+        let (mut fields, mut once, mut key) = (Map::new(), None, None);
         for pair in encoded.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()) {
             let mut parts = pair.splitn(2, |byte| *byte == b'=');
             let (name, value) = (decode(parts.next().unwrap_or_default())?, decode(parts.next().unwrap_or_default())?);
             if name == ONCE {
                 once = Some(value).filter(|value| !value.is_empty());
                 continue;
+            }
+            if name == KEY && !value.is_empty() {
+                key = Some(value.clone());
             }
             let list = name.strip_suffix("[]").filter(|name| values == FormValues::Typed && !name.is_empty());
             let (name, value) = (list.unwrap_or(&name), Value::String(value));
@@ -50,7 +58,7 @@ impl SubmittedForm {
             FormValues::Text => body = Value::Object(fields).to_string().into_bytes(),
             FormValues::Typed => push_typed(&mut body, &Value::Object(fields)),
         }
-        Ok(SubmittedForm { body, once })
+        Ok(SubmittedForm { body, once, key })
     }
 }
 
@@ -105,9 +113,10 @@ mod tests {
             ),
         ];
         for (values, json) in table {
-            let expected = SubmittedForm { body: json.into(), once: Some("k".to_owned()) };
+            let expected = SubmittedForm { body: json.into(), once: Some("k".to_owned()), key: None };
             assert_eq!(SubmittedForm::read(encoded, values), Ok(expected));
-            assert_eq!(SubmittedForm::read(b"_once=", values), Ok(SubmittedForm { body: "{}".into(), once: None }));
+            let empty = SubmittedForm { body: "{}".into(), once: None, key: None };
+            assert_eq!(SubmittedForm::read(b"_once=", values), Ok(empty));
             assert_eq!(SubmittedForm::read(b"name=M%FCller", values), Err(FormNotUtf8));
         }
     }

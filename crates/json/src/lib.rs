@@ -4,7 +4,7 @@
 //! Existing fields keep their name, type, meaning and order. New fields may be added.
 //!
 //! - Queues: [`QueueRecord`], [`QueueCreated`], [`QueueSet`], [`QueueDeleted`],
-//!   [`QueuePurged`] and [`QueueMovedRecord`]
+//!   [`QueuePurged`], [`QueueMovedRecord`] and [`OrderKeyRecord`]
 //! - Messages and dead letters: [`MessageRecord`], [`DeadLettersReturned`], [`DeadLettersDiscarded`],
 //!   [`DeadLetterGroupRecord`]
 //! - Sending: [`MessageSent`], [`MessageCancelled`], [`MessagesImported`], [`ImportPreview`]
@@ -18,6 +18,7 @@
 
 mod encoded;
 mod message;
+mod order_key;
 mod queue;
 mod remote;
 mod resource;
@@ -27,6 +28,7 @@ mod transaction;
 mod user;
 
 pub use message::{DeadLetterGroupRecord, DeadLettersDiscarded, DeadLettersReturned, MessageRecord};
+pub use order_key::OrderKeyRecord;
 pub use queue::{QueueCreated, QueueDeleted, QueueMovedRecord, QueuePurged, QueueRecord, QueueSet, SettingFields};
 pub use remote::{RemoteChanged, RemoteRecord};
 pub use resource::{FindingRecord, ResourceChanged, ResourceRecord};

@@ -43,6 +43,9 @@ pub struct MessageRecord {
     held_by: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     deliver_at: Option<String>,
+    /// The order key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<String>,
     #[serde(flatten)]
     #[schema(value_type = DeadLetterFields)]
     dead_letter: Option<DeadLetterRecord>,
@@ -122,6 +125,7 @@ impl From<&Received> for MessageRecord {
             arrived_at: message.arrived_at.to_string(),
             held_by: None,
             deliver_at: received.deliver_at.map(|at| at.to_string()),
+            key: received.order_key.clone(),
             dead_letter,
             journaled: received.journaled.as_ref().map(|journaled| JournalRecord {
                 queue: received.queue.to_string(),

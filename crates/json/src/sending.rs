@@ -49,15 +49,21 @@ pub struct PreviewRecord {
     body: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     body_encoding: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<String>,
 }
 
 impl PreviewRecord {
-    pub fn new(line: u64, body: &Bytes) -> PreviewRecord {
+    pub fn new(line: u64, body: &Bytes, key: Option<String>) -> PreviewRecord {
         let body = Encoded::new(body);
-        PreviewRecord { line, body: body.text, body_encoding: body.encoding }
+        PreviewRecord { line, body: body.text, body_encoding: body.encoding, key }
     }
 
     pub fn body(&self) -> &str {
         &self.body
+    }
+
+    pub fn key(&self) -> Option<&str> {
+        self.key.as_deref()
     }
 }

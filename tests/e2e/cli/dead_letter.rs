@@ -159,7 +159,7 @@ fn a_queue_has_a_queue_of_its_own_for_dead_letters() {
     let id = letters[1]["id"].as_str().unwrap();
     assert_eq!(server.run(&["dead-letter", "show", id, "--output", "json"]).json()["queue"], "orders");
     server.run(&["dead-letter", "return", id]).ok();
-    assert_eq!(server.run(&["dead-letter", "return", "--all", "--in", "bad"]).ok(), "1 dead letters returned\n");
+    assert_eq!(server.run(&["dead-letter", "return", "--all", "--in", "bad"]).ok(), "1 dead letter returned\n");
     assert_eq!(
         (server.bodies("orders"), server.bodies("bad")),
         (vec!["5".to_owned(), "4".to_owned()], vec!["no letter".to_owned()])

@@ -219,7 +219,7 @@ fn a_bad_row_is_refused_with_its_line_and_nothing_of_its_batch_is_sent() {
         (
             &["--lines", "--json", "--batch", "1"],
             "1\nx\n3\n",
-            "error: line 2 is not JSON: expected value at column 1; 1 messages were sent\n",
+            "error: line 2 is not JSON: expected value at column 1; 1 message was sent\n",
             &["1"],
         ),
     ];
@@ -358,7 +358,7 @@ fn a_single_send_continues_the_producer_sequence() {
         server.run(&["send", "orders", body, "--producer", "p"]).ok();
     }
     let import = server.run_with(&["send", "orders", "--lines", "--producer", "p"], b"1\n2\n3\n");
-    assert_eq!(import.ok(), "1 messages sent; 2 skipped as already sent\n");
+    assert_eq!(import.ok(), "1 message sent; 2 skipped as already sent\n");
     assert_eq!(server.bodies("orders"), ["1", "2", "3"]);
 }
 
@@ -369,7 +369,7 @@ fn p24_concurrent_different_inputs_are_detected() {
         (
             "1",
             "error: lines 2 to 2: another stream was sent under the name of producer p, up to sequence 1; choose another name; \
-             1 messages were sent\n",
+             1 message was sent\n",
         ),
         (
             "2",
@@ -402,7 +402,8 @@ fn p24_another_input_under_the_same_name_is_refused_and_nothing_of_it_is_sent() 
     };
     assert_eq!(send("orders", "a\nb\nc\n").code, Some(0));
     let expected = "error: the first 3 records differ from those that this producer already sent to this \
-         queue; choose another --producer; 0 messages were sent, and 3 in an earlier run\n";
+         queue, or have other keys; repeat the original command, or choose another --producer; 0 messages were sent, \
+         and 3 in an earlier run\n";
     for (queue, input) in [("others", "a\nb\nc\nd\n"), ("orders", "a\nB\nc\nd\n")] {
         assert_eq!(send(queue, input).refused(1), expected, "{queue} {input}");
     }

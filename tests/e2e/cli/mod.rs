@@ -11,6 +11,7 @@ mod messages;
 mod metrics;
 mod network;
 mod nginx;
+mod order_keys;
 mod origin_checks;
 mod outgoing;
 mod queue;

@@ -12,7 +12,8 @@ fn queue(name: &str, messages: u64, bytes: u64, max_attempts: Option<u32>) -> se
         "max_abandoned": max_abandoned, "scheduled": 0, "journaled": 0, "waiting_receives": 0, "exclusive_reader": false, "created_at": "TIME",
         "modified_at": "TIME", "arrived": messages, "oldest_at": null, "full": false, "quota": null, "quota_messages": null,
         "max_body": null, "retry": "100ms*4..60s", "label": "", "type": "", "closed": null, "ttbr_ms": null, "dead_letter": "dead-letter",
-        "journal_ms": null, "journal_quota": 1 << 30, "base_priority": 0, "form": null, "form_values": null,
+        "journal_ms": null, "journal_quota": 1 << 30, "base_priority": 0, "order": "queue", "form": null,
+        "form_values": null,
     })
 }
 
@@ -133,7 +134,7 @@ fn messages_move_to_the_end_of_another_queue() {
     let large = "x".repeat(1 << 20);
     server.run_with(&["send", "old"], large.as_bytes()).ok();
     let first = server.run(&["queue", "move", "old", "orders", "--count", "1"]);
-    assert_eq!(first.ok(), "1 messages moved from queue old to orders\n");
+    assert_eq!(first.ok(), "1 message moved from queue old to orders\n");
     let rest = server.run(&["queue", "move", "old", "orders", "--output", "json"]).json();
     assert_eq!(rest, json!({"queue": "old", "to": "orders", "moved": 2, "held": 0}));
     assert_eq!(server.bodies("orders"), ["orders 1", "orders 2", "old 1", "old 2", &large]);
