@@ -14,6 +14,7 @@
 //! | `layout`, `fields`, `format`, `error` | navigation, form fields, formatting and error pages |
 
 mod alerts;
+mod blocked_keys;
 mod body;
 mod chart;
 mod dead_letters;

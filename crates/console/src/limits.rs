@@ -8,6 +8,9 @@ pub const QUEUES_SHOWN: usize = 100;
 /// Messages or dead letters on one page.
 pub const MESSAGES_SHOWN: u32 = 50;
 
+/// Blocked keys on a queue's page.
+pub const KEYS_SHOWN: u32 = 50;
+
 /// Bytes of each body shown in a list.
 pub const PREVIEW_BYTES: u32 = 240;
 

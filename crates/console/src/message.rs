@@ -3,7 +3,7 @@
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
-use handfast_client::{Handfast, Message, PeekedMessage, QueuePosition, Received};
+use handfast_client::{Handfast, Message, PeekedMessage, QueuePosition, Received, SendOptions};
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
 use handfast_protocol::{Priority, QueueName, SENDER_HEADER, duration_text};
 
@@ -39,6 +39,7 @@ struct DeadLetterInfo {
     reason: &'static str,
     error: String,
     dead_at: RelativeTime,
+    has_key: bool,
 }
 
 /// A message's properties, formatted for display.
@@ -60,10 +61,11 @@ impl MessageDetails {
             ("Failed attempts".to_owned(), message.attempts.to_string()),
             ("Abandoned deliveries".to_owned(), message.abandoned.to_string()),
         ];
+        let key = received.order_key.as_deref().map(|key| ("Order key".to_owned(), visible(key)));
         let sender = received.sender().map(|sender| ("Sender".to_owned(), visible(sender)));
         let reply = properties.response_queue.as_ref().map(|queue| ("Response queue".to_owned(), queue.to_string()));
         let lives = properties.time_to_be_received.map(|span| ("Time to be received".to_owned(), duration_text(span)));
-        others.extend([sender, reply, lives].into_iter().flatten());
+        others.extend([key, sender, reply, lives].into_iter().flatten());
         if !properties.correlation_id.is_empty() {
             others.push(("Correlation ID".to_owned(), text_of(&properties.correlation_id)));
         }
@@ -119,6 +121,7 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
         reason: describe_reason(letter.reason),
         error: sentence(&letter.error),
         dead_at: RelativeTime(letter.dead_at),
+        has_key: peeked.message.order_key.is_some(),
     });
     let at = if dead_letter.is_some() { At::DeadLetters } else { At::Queues };
     Ok(page(&MessagePage {
@@ -132,7 +135,7 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
     }))
 }
 
-/// Sends the same content and properties as a new message. The old one stays.
+/// Sends the same content, properties and order key as a new message. The old one stays.
 pub async fn copy(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let (client, queue) = (&user.client, fields.queue("queue")?);
     let peeked = at_place(client, &queue, fields.text("place")).await?;
@@ -140,6 +143,7 @@ pub async fn copy(user: ConsoleUser, fields: Fields) -> Result<Response, PageErr
     let mut properties = peeked.message.message.properties.clone();
     // The server sets the sender header itself.
     properties.extension.retain(|(name, _)| name != SENDER_HEADER);
-    client.send(queue.as_str(), Message { properties, body }).await?;
+    let options = SendOptions::new().each_key(vec![peeked.message.order_key.clone()]);
+    client.send_with(queue.as_str(), Message { properties, body }, options).await?;
     Ok(redirect("/queue", &[("name", queue.as_str()), ("done", "copied")]))
 }

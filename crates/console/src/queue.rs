@@ -4,9 +4,10 @@ use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
 use handfast_client::settings::SETTINGS;
-use handfast_client::{Fate, Message, PeekedMessage, QueuePosition, QueueView, RightsView};
-use handfast_protocol::{QueueName, RightsOn, show_byte_count};
+use handfast_client::{Fate, Message, PeekedMessage, QueuePosition, QueueView, RightsView, SendOptions};
+use handfast_protocol::{Order, QueueName, RightsOn, show_byte_count};
 
+use super::blocked_keys::BlockedKeys;
 use super::body::preview;
 use super::chart::Chart;
 use super::error::PageError;
@@ -29,6 +30,7 @@ struct QueuePage {
     is_full: bool,
     has_scheduled: bool,
     charts: Vec<Chart>,
+    blocked: Option<BlockedKeys>,
     /// `None` if the user may not peek at the messages.
     messages: Option<Vec<MessageRow>>,
     after: String,
@@ -37,6 +39,7 @@ struct QueuePage {
     rights: Vec<(String, String)>,
     purged: String,
     draft: Draft,
+    is_ordered_by_key: bool,
 }
 
 /// A number at the head of a page.
@@ -52,6 +55,8 @@ pub struct MessageRow {
     pub place: String,
     pub id: String,
     pub label: String,
+    /// The order key, or an empty string.
+    pub key: String,
     pub preview: String,
     pub arrived: RelativeTime,
     /// Failed attempts plus abandoned deliveries.
@@ -65,6 +70,7 @@ impl MessageRow {
             place: peeked.place.to_string(),
             id: message.id.to_string(),
             label: visible(&message.properties.label),
+            key: visible(message.order_key.as_deref().unwrap_or_default()),
             preview: preview(&message.body, peeked.body_length),
             arrived: RelativeTime(message.arrived_at),
             attempts: message.attempts + message.abandoned,
@@ -76,6 +82,7 @@ impl MessageRow {
 #[derive(Debug, Default)]
 struct Draft {
     label: String,
+    key: String,
     body: String,
 }
 
@@ -97,6 +104,7 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
         is_full: queue.is_full,
         has_scheduled: queue.scheduled > 0,
         charts: console.history.charts(Some(&name), Past::Hour),
+        blocked: BlockedKeys::of(client, &queue).await?,
         messages,
         after: next.unwrap_or_default(),
         is_later_page: after.is_some(),
@@ -104,6 +112,7 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
         rights: rights.iter().map(rights_line).collect(),
         purged: counted(queue.messages, "message", "messages"),
         draft: draft(&user, &name, fields.text("copy")).await?,
+        is_ordered_by_key: queue.settings.order == Order::Key,
         name: queue.name,
     }))
 }
@@ -138,14 +147,21 @@ async fn draft(user: &ConsoleUser, queue: &QueueName, place: &str) -> Result<Dra
     let body = std::str::from_utf8(&peeked.message.body).ok().filter(|_| peeked.body_length <= BODY_SHOWN_BYTES as u64);
     let body = body
         .ok_or_else(|| PageError::malformed("this body cannot be edited in a form; send an unmodified copy instead"))?;
-    Ok(Draft { label: peeked.message.properties.label.clone(), body: body.to_owned() })
+    let key = peeked.message.order_key.clone().unwrap_or_default();
+    // A browser removes line breaks from a text field, which would change the key.
+    if key.contains(char::is_control) {
+        return Err(PageError::malformed("this key cannot be edited in a form; send an unmodified copy instead"));
+    }
+    Ok(Draft { label: peeked.message.properties.label.clone(), key, body: body.to_owned() })
 }
 
 pub async fn send(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let name = fields.queue("name")?;
     // Browsers submit line breaks as CRLF.
     let body = fields.text("body").replace("\r\n", "\n");
-    user.client.send(name.as_str(), Message::text(body).label(fields.text("label"))).await?;
+    let key = Some(fields.text("key").to_owned()).filter(|key| !key.is_empty());
+    let message = Message::text(body).label(fields.text("label"));
+    user.client.send_with(name.as_str(), message, SendOptions::new().each_key(vec![key])).await?;
     Ok(redirect("/queue", &[("name", name.as_str()), ("done", "sent")]))
 }
 

@@ -17,7 +17,7 @@ use url::form_urlencoded;
 use super::body::Content;
 use super::caller::Caller;
 use super::messages::IDEMPOTENCY_KEY;
-use super::properties::{HEADER, OWN};
+use super::properties::{HEADER, ORDER_KEY, OWN};
 use super::{Gateway, Problem, ROOT};
 
 /// The parameters of the routes that send.
@@ -113,7 +113,8 @@ impl Accepted {
         if *name == IDEMPOTENCY_KEY {
             return Problem::idempotency_key_without_effect();
         }
-        let as_parameter = self.parameters.iter().find(|known| name.as_str().strip_prefix(OWN) == Some(known.as_str()));
+        let option = if *name == ORDER_KEY { Some("key") } else { name.as_str().strip_prefix(OWN) };
+        let as_parameter = self.parameters.iter().find(|known| option == Some(known.as_str()));
         Problem::malformed(match as_parameter {
             Some(parameter) => format!("unsupported header {name}; use the query parameter ?{parameter}="),
             None => format!("unsupported header {name}; supported headers: {}", listed(&self.headers)),

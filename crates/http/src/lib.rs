@@ -16,12 +16,14 @@ mod messages;
 mod open_transactions;
 mod openapi;
 mod operation;
+mod order_keys;
 mod pages;
 mod parameters;
 mod problem;
 mod properties;
 mod queue_settings;
 mod queues;
+mod receive;
 mod remotes;
 mod session_permits;
 mod transactions;
@@ -45,6 +47,8 @@ pub use problem::Problem;
 use self::accepted::AcceptedByRoute;
 use self::body::BodyReader;
 use self::forms::FormCounter;
+use self::limits::RESPONSES_KIB_MAX;
+use self::memory_budget::MemoryBudget;
 use self::transactions::TransactionTable;
 use handfast_server::rpc::session::Sessions;
 
@@ -66,6 +70,8 @@ pub fn rejection_response(status: StatusCode, reason: &dyn Display) -> Response 
 pub struct Gateway {
     sessions: Sessions,
     bodies: Arc<BodyReader>,
+    /// The KiB of received messages that their clients have not read yet.
+    responses: Arc<MemoryBudget>,
     transactions: Arc<TransactionTable>,
     forms: Arc<FormCounter>,
     accepted: Arc<AcceptedByRoute>,
@@ -82,6 +88,7 @@ pub fn routes(sessions: Sessions, body_bytes_max: usize) -> Router {
     let gateway = Gateway {
         sessions,
         bodies,
+        responses: Arc::new(MemoryBudget::new(RESPONSES_KIB_MAX)),
         transactions: TransactionTable::watched(),
         forms: Arc::default(),
         accepted,
@@ -102,7 +109,8 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(queues::show, queues::create, queues::delete))
         .routes(routes!(messages::peek, messages::send))
         .routes(routes!(transactions::cancel))
-        .routes(routes!(transactions::receive))
+        .routes(routes!(receive::receive))
+        .routes(routes!(order_keys::list))
         .routes(routes!(operation::transactions, transactions::begin))
         .routes(routes!(transactions::outcome, transactions::roll_back))
         .routes(routes!(transactions::send))

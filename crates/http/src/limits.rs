@@ -6,6 +6,10 @@ use std::time::Duration;
 /// requests wait for capacity before their bodies are read.
 pub const BODIES_KIB_MAX: usize = 256 << 10;
 
+/// Memory in KiB for received messages that their clients have not read yet. While it is used up, or a user's half of it
+/// (S16), a receive with `count` gets one message. It does not wait, because its transaction's time is running.
+pub const RESPONSES_KIB_MAX: usize = 64 << 10;
+
 /// A request with several messages. Their bodies may be written in base64, which takes a third more.
 pub const BATCH_BYTES_MAX: usize = 16 << 20;
 

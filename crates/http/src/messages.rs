@@ -19,7 +19,7 @@ use super::limits::{PAGE_BYTES_AIM, RECORDS_MAX, SCANNED_MAX};
 use super::openapi::{ErrorResponses, MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
 use super::pages::{Pagination, page};
 use super::parameters::{Parameters, QueueInPath, QueueToRead};
-use super::properties::{header_text, properties, refuse_properties};
+use super::properties::{header_text, order_key, properties, refuse_properties};
 use super::transactions::send_in;
 use super::{Gateway, Problem};
 
@@ -32,7 +32,7 @@ pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key
 #[derive(Debug)]
 pub struct RequestMessages {
     pub messages: Vec<Message>,
-    /// Their delivery times.
+    /// Their delivery times and order keys.
     pub options: SendOptions,
     pub reservation: ReservedBody,
 }
@@ -78,16 +78,19 @@ pub async fn read_messages(
 ) -> Result<RequestMessages, Problem> {
     let for_all = scheduling.options()?;
     if !has_content_type(headers, MANY) {
-        let properties = properties(headers)?;
+        let (properties, key) = (properties(headers)?, order_key(headers)?);
         let taken = bodies.take(user, Content::Message, headers, body).await?;
         let message = Message { properties, body: taken.bytes.clone() };
         return Ok(RequestMessages {
             messages: vec![message],
-            options: for_all.unwrap_or_default(),
+            options: for_all.unwrap_or_default().each_key(vec![key]),
             reservation: taken,
         });
     }
-    refuse_properties(headers, "a JSON batch carries properties as fields, such as \"label\"; omit the header")?;
+    refuse_properties(
+        headers,
+        "a JSON batch carries properties as fields, such as \"label\" and \"key\"; omit the header",
+    )?;
     let taken = bodies.take(user, Content::Messages, headers, body).await?;
     let read = |records: Messages<_>| records.take(RECORDS_MAX + 1).collect::<Result<Vec<_>, _>>();
     let records = Messages::new(&taken.bytes[..], Edition::LATEST).and_then(read);
@@ -96,7 +99,8 @@ pub async fn read_messages(
         return Err(Problem::too_large(format!("at most {RECORDS_MAX} messages in one request")));
     }
     let times: Vec<Option<Timestamp>> = records.iter().map(|record| record.deliver_at).collect();
-    let options = for_all.unwrap_or_else(|| SendOptions::new().each_at(&times));
+    let keys = records.iter().map(|record| record.order_key.clone()).collect();
+    let options = for_all.unwrap_or_else(|| SendOptions::new().each_at(&times)).each_key(keys);
     let message = |record: handfast_import::Record| {
         let properties = record.properties.map(|properties| *properties).unwrap_or_default();
         Message { properties, body: record.body }

@@ -97,6 +97,7 @@ impl IntoParams for MessageHeaders {
             ("Handfast-Drop-Expired", "If `true`, an expired message is discarded instead of dead-lettered"),
             ("Handfast-Correlation-Id", "Correlation ID, by convention the ID of the message being replied to"),
             ("Handfast-Response-Queue", "The queue for responses"),
+            ("Handfast-Order-Key", "The order key, 1 to 128 bytes; a queue ordered by key keeps each key's order"),
             ("Handfast-Header", "A custom header as NAME=VALUE; can be repeated"),
         ];
         headers.into_iter().map(optional_header).collect()
@@ -170,6 +171,7 @@ impl PartialSchema for MessageToSend {
             )
             .property("headers", ArrayBuilder::new().items(header))
             .property("deliver_at", text("Scheduled delivery time; overridden by the `after` and `at` parameters"))
+            .property("key", or_null(Type::String, "The order key, 1 to 128 bytes"))
             .required("body")
             .into()
     }

@@ -2,7 +2,7 @@
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use bytes::Bytes;
-use handfast_protocol::{Priority, Properties, QueueName, parse_duration};
+use handfast_protocol::{Priority, Properties, QueueName, check_order_key, parse_duration};
 
 use super::Problem;
 
@@ -11,6 +11,9 @@ pub const TRANSACTION: HeaderName = HeaderName::from_static("handfast-transactio
 
 /// The time at which the server rolls the transaction back, unless a commit has been requested.
 pub const DEADLINE: HeaderName = HeaderName::from_static("handfast-deadline");
+
+/// The order key of a sent or received message.
+pub const ORDER_KEY: HeaderName = HeaderName::from_static("handfast-order-key");
 
 /// The only header of ours that may be repeated.
 pub const HEADER: HeaderName = HeaderName::from_static("handfast-header");
@@ -30,10 +33,23 @@ fn property_headers(headers: &HeaderMap) -> impl Iterator<Item = (&HeaderName, &
 /// Reads the properties. An unknown `Handfast-*` header is rejected, because it may be a typo.
 pub fn properties(headers: &HeaderMap) -> Result<Properties, Problem> {
     let mut properties = Properties::default();
-    for (name, property, value) in property_headers(headers) {
+    for (name, property, value) in property_headers(headers).filter(|(name, ..)| **name != ORDER_KEY) {
         take(&mut properties, property, value).map_err(|reason| Problem::malformed(format!("{name}: {reason}")))?;
     }
     Ok(properties)
+}
+
+/// Reads the order key, which is an option of the send and not part of [`Properties`].
+pub fn order_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
+    let checked = |key: String| check_order_key(&key).map_err(|error| error.to_string()).map(|()| key);
+    let key = headers.get(ORDER_KEY).map(|value| header_text(value).and_then(checked));
+    key.transpose().map_err(|reason| Problem::malformed(format!("{ORDER_KEY}: {reason}")))
+}
+
+/// The key as a header value in UTF-8, or `None` if a client would not read the same key from it.
+pub fn order_key_header(key: &str) -> Option<HeaderValue> {
+    let is_exact = key.trim() == key && !key.contains(char::is_control);
+    HeaderValue::from_bytes(key.as_bytes()).ok().filter(|_| is_exact)
 }
 
 /// Refuses properties in a request that has no single message for them.
@@ -114,7 +130,7 @@ fn take(properties: &mut Properties, property: &str, value: &HeaderValue) -> Res
         }
         _ => {
             return Err("unknown message property; expected Handfast-Label, -Priority, -Ttbr, -Drop-Expired, \
-                 -Correlation-Id, -Response-Queue or -Header"
+                 -Correlation-Id, -Response-Queue, -Order-Key or -Header"
                 .to_owned());
         }
     }

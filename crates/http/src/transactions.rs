@@ -1,4 +1,4 @@
-//! The transaction routes: begin, receive, send, commit, roll back, and look up the outcome after a lost response.
+//! The transaction routes: begin, send, commit, roll back, and look up the outcome after a lost response.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -9,17 +9,17 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use handfast_client::{Blame, CommitOutcome, KnownOutcome, RefusalCode, SendOptions, Transaction};
-use handfast_json::{MessageCancelled, MessageRecord, MessageSent, TransactionOutcome};
+use handfast_json::{MessageCancelled, MessageSent, TransactionOutcome};
 use handfast_protocol::{GlobalId, QueueName, UserId};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::caller::Caller;
-use super::limits::{TIMED_OUT_REMEMBERED, TIMEOUT_CHECK_INTERVAL, TRANSACTION_TIMEOUT_MAX, WAIT_MAX};
+use super::limits::{TIMED_OUT_REMEMBERED, TIMEOUT_CHECK_INTERVAL, TRANSACTION_TIMEOUT_MAX};
 use super::messages::{RequestMessages, Scheduling, read_messages, sent};
 use super::open_transactions::{NotOpen, OpenTransactions};
 use super::openapi::{ErrorResponses, MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
-use super::parameters::{MessageInPath, Parameters, QueueInPath, QueueToRead, TransactionInPath, duration};
+use super::parameters::{MessageInPath, Parameters, QueueInPath, TransactionInPath, duration};
 use super::properties::{DEADLINE, TRANSACTION, refuse_properties};
 use super::session_permits::{SessionPermit, SessionPermits};
 use super::{Gateway, Problem};
@@ -42,7 +42,7 @@ pub struct TransactionTable {
 /// A transaction in use by a request. If the request is cancelled, for example because the client disconnects, the
 /// transaction rolls back, since it is unknown how much of the request took effect.
 #[derive(Debug)]
-struct InUse<'a> {
+pub struct InUse<'a> {
     table: &'a TransactionTable,
     id: GlobalId,
     held: Option<Held>,
@@ -83,7 +83,12 @@ impl TransactionTable {
     }
 
     /// Stores a new transaction, and returns the response headers that identify it.
-    fn keep(&self, user: UserId, transaction: Transaction, permit: SessionPermit) -> [(HeaderName, HeaderValue); 2] {
+    pub fn keep(
+        &self,
+        user: UserId,
+        transaction: Transaction,
+        permit: SessionPermit,
+    ) -> [(HeaderName, HeaderValue); 2] {
         let (id, ends) = (transaction.id(), wall_clock().after(transaction.time_left()));
         self.open().add(id, user, ends, Held { transaction, _permit: permit });
         let value = |text: String| HeaderValue::try_from(text).expect("an id and a time are ASCII");
@@ -114,19 +119,19 @@ impl TransactionTable {
         Err(Problem::malformed(format!("{DEADLINE} is set by the server and must match its transaction; {remedy}")))
     }
 
-    fn take(&self, id: GlobalId, user: UserId) -> Result<InUse<'_>, NotOpen> {
+    pub fn take(&self, id: GlobalId, user: UserId) -> Result<InUse<'_>, NotOpen> {
         let held = self.open().take(id, user)?;
         Ok(InUse { table: self, id, held: Some(held) })
     }
 }
 
 impl InUse<'_> {
-    fn transaction(&mut self) -> &mut Transaction {
+    pub fn transaction(&mut self) -> &mut Transaction {
         &mut self.held.as_mut().expect("the transaction is held until the request ends").transaction
     }
 
     /// The request is done, and the transaction stays open.
-    fn put_back(mut self) {
+    pub fn put_back(mut self) {
         let late = self.held.take().and_then(|held| self.table.open().put_back(self.id, held));
         drop(late);
     }
@@ -147,7 +152,7 @@ impl Drop for InUse<'_> {
 }
 
 /// Builds the error for a request whose transaction is not available.
-fn not_open(id: GlobalId, reason: NotOpen) -> Problem {
+pub fn not_open(id: GlobalId, reason: NotOpen) -> Problem {
     let (code, detail) = match reason {
         NotOpen::Busy => (
             RefusalCode::TransactionNotActive,
@@ -206,54 +211,6 @@ pub async fn begin(
 
 fn active() -> KnownOutcome {
     KnownOutcome::Undecided { state: "active".to_owned() }
-}
-
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
-pub struct ReceiveQuery {
-    /// How long to wait for a message, such as 20s; at most 60s.
-    wait: Option<String>,
-}
-
-/// Receives a message in a new transaction, or in the one given by `Handfast-Transaction`.
-#[utoipa::path(
-    post, path = "/queues/{queue}/receive", tag = "messages", operation_id = "receive",
-    params(QueueToRead, ReceiveQuery, TransactionHeaders),
-    responses(
-        (status = OK, description = "The message. It stays locked until the transaction ends", body = MessageRecord,
-            headers(
-                ("Handfast-Transaction" = String, description = "The ID of the transaction"),
-                ("Handfast-Deadline" = String, description = "The time at which the transaction times out"),
-            )),
-        (status = NO_CONTENT, description = "No message was available"),
-        ErrorResponses,
-    ),
-)]
-pub async fn receive(
-    State(gateway): State<Gateway>,
-    caller: Caller,
-    QueueToRead(queue): QueueToRead,
-    Parameters(waiting): Parameters<ReceiveQuery>,
-    headers: HeaderMap,
-) -> Result<Response, Problem> {
-    let wait = duration("wait", waiting.wait.as_deref(), WAIT_MAX)?.unwrap_or_default();
-    if let Some(id) = gateway.transactions.named(&headers, None, caller.user())? {
-        let mut in_use = gateway.transactions.take(id, caller.user()).map_err(|reason| not_open(id, reason))?;
-        let received = in_use.transaction().receive_within(queue.as_str(), wait).await;
-        in_use.put_back();
-        return Ok(match received.map_err(|error| caller.or_unauthenticated(error.into()))? {
-            Some(received) => Json(MessageRecord::from(&received)).into_response(),
-            None => StatusCode::NO_CONTENT.into_response(),
-        });
-    }
-    let permit = gateway.transactions.permit(caller.user())?;
-    let begun = caller.client().await?.begin_receive(queue.as_str(), wait).await;
-    let Some((transaction, received)) = begun.map_err(|error| caller.or_unauthenticated(error.into()))? else {
-        return Ok(StatusCode::NO_CONTENT.into_response());
-    };
-    let headers = gateway.transactions.keep(caller.user(), transaction, permit);
-    Ok((headers, Json(MessageRecord::from(&received))).into_response())
 }
 
 /// Cancels a scheduled message, immediately or when the transaction given by `Handfast-Transaction` commits.

@@ -23,7 +23,7 @@ fn redirect_target(response: &HttpResponse) -> &str {
 }
 
 #[track_caller]
-fn shown(server: &Server, path: &str) -> String {
+pub fn shown(server: &Server, path: &str) -> String {
     let page = request(server, &format!("GET {path}"), "");
     assert_eq!(page.status, 200, "{path}: {}", page.body);
     let policy = page.header("content-security-policy").unwrap();

@@ -6,6 +6,7 @@ mod forms;
 mod messages;
 mod operation;
 mod options;
+mod order_keys;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

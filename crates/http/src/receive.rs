@@ -1,0 +1,124 @@
+//! The route that receives one message or a batch, in a new transaction or in an open one.
+
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use handfast_client::{ReceiveOptions, Received};
+use handfast_json::MessageRecord;
+use handfast_protocol::limits::RECEIVE_MESSAGES_MAX;
+use handfast_protocol::{UserId, check_order_key};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::caller::Caller;
+use super::limits::WAIT_MAX;
+use super::memory_budget::{MemoryBudget, Reservation};
+use super::openapi::{ErrorResponses, TransactionHeaders};
+use super::parameters::{Parameters, QueueToRead, duration};
+use super::properties::{ORDER_KEY, order_key_header};
+use super::transactions::not_open;
+use super::{Gateway, Problem};
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub struct ReceiveQuery {
+    /// How long to wait for the first message, such as 20s; at most 60s.
+    wait: Option<String>,
+    /// Receives up to this many messages, and responds with an array.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
+    count: Option<String>,
+    /// Receives only messages with this order key.
+    key: Option<String>,
+}
+
+impl ReceiveQuery {
+    /// Validates the parameters here, because a refused receive would make an open transaction roll back.
+    fn options(&self, may_batch: bool) -> Result<ReceiveOptions, Problem> {
+        let wait = duration("wait", self.wait.as_deref(), WAIT_MAX)?.unwrap_or_default();
+        let count = self.count.as_deref().map_or(Some(1), |count| count.parse().ok());
+        let count = count.filter(|count| (1..=RECEIVE_MESSAGES_MAX).contains(count)).ok_or_else(|| {
+            Problem::malformed(format!("count: must be a number from 1 to {RECEIVE_MESSAGES_MAX}, as in count=100"))
+        })?;
+        let options = ReceiveOptions::new().wait(wait).max(if may_batch { count } else { 1 });
+        let Some(key) = &self.key else { return Ok(options) };
+        check_order_key(key).map_err(|error| Problem::malformed(format!("key: {error}")))?;
+        Ok(options.key(key.clone()))
+    }
+}
+
+/// One message, or an array if the request has `count`.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(untagged)]
+enum ReceivedMessages {
+    One(Box<MessageRecord>),
+    Many(Vec<MessageRecord>),
+}
+
+/// Receives messages in a new transaction, or in the one given by `Handfast-Transaction`.
+#[utoipa::path(
+    post, path = "/queues/{queue}/receive", tag = "messages", operation_id = "receive",
+    params(QueueToRead, ReceiveQuery, TransactionHeaders),
+    responses(
+        (status = OK, description = "The messages. They stay locked until the transaction ends",
+            body = ReceivedMessages,
+            headers(
+                ("Handfast-Transaction" = String, description = "The ID of the transaction"),
+                ("Handfast-Deadline" = String, description = "The time at which the transaction times out"),
+                ("Handfast-Order-Key" = String, description = "The order key of a message received without `count`"),
+            )),
+        (status = NO_CONTENT, description = "No message was available"),
+        ErrorResponses,
+    ),
+)]
+pub async fn receive(
+    State(gateway): State<Gateway>,
+    caller: Caller,
+    QueueToRead(queue): QueueToRead,
+    Parameters(query): Parameters<ReceiveQuery>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let (user, table) = (caller.user(), &gateway.transactions);
+    let options = query.options(gateway.responses.has_capacity(user))?;
+    let respond = |messages: &[Received]| response(&gateway.responses, user, messages, query.count.is_some());
+    if let Some(id) = table.named(&headers, None, user)? {
+        let mut in_use = table.take(id, user).map_err(|reason| not_open(id, reason))?;
+        let received = in_use.transaction().receive_with(queue.as_str(), options).await;
+        in_use.put_back();
+        return Ok(respond(&received.map_err(|error| caller.or_unauthenticated(error.into()))?));
+    }
+    let permit = table.permit(user)?;
+    let begun = caller.client().await?.begin_receive_with(queue.as_str(), options).await;
+    Ok(match begun.map_err(|error| caller.or_unauthenticated(error.into()))? {
+        Some((transaction, messages)) => (table.keep(user, transaction, permit), respond(&messages)).into_response(),
+        None => respond(&[]),
+    })
+}
+
+/// A response body, which counts against the budget until it has been written or its connection is closed.
+struct ReservedJson {
+    json: Vec<u8>,
+    _reservation: Option<Reservation>,
+}
+
+impl AsRef<[u8]> for ReservedJson {
+    fn as_ref(&self) -> &[u8] {
+        &self.json
+    }
+}
+
+fn response(budget: &MemoryBudget, user: UserId, messages: &[Received], as_array: bool) -> Response {
+    let mut headers = HeaderMap::from_iter([(header::CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
+    let records = match messages {
+        [] => return StatusCode::NO_CONTENT.into_response(),
+        [message] if !as_array => {
+            headers.extend(message.order_key.as_deref().and_then(order_key_header).map(|key| (ORDER_KEY, key)));
+            ReceivedMessages::One(Box::new(message.into()))
+        }
+        messages => ReceivedMessages::Many(messages.iter().map(MessageRecord::from).collect()),
+    };
+    let json = serde_json::to_vec(&records).expect("records have string keys and finite numbers");
+    let reservation = budget.take_available(user, json.len().div_ceil(1 << 10));
+    (headers, Bytes::from_owner(ReservedJson { json, _reservation: reservation })).into_response()
+}
