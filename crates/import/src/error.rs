@@ -44,7 +44,10 @@ pub enum ImportError {
     UnknownMember { line: u64, name: String },
     #[error("line {line}: {cause}")]
     Message { line: u64, cause: MessageInvalid },
-    #[error("the header in line {line} has no column {name:?}; pass one of these to --key-from: {columns}")]
+    #[error(
+        "the header in line {line} has no column {name:?}; pass one of these to --key-from: {columns}; or, if the \
+         header is further down, skip the lines above it with --skip LINES"
+    )]
     NoKeyColumn { line: u64, name: String, columns: String },
     #[error(
         "line {line} has no member {name:?} for the key; its members are {members}; add the member, or name another \

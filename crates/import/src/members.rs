@@ -10,6 +10,9 @@ pub type Members<'a> = BTreeMap<String, &'a RawValue>;
 
 /// Follows `path` through nested objects. A member whose name contains dots matches several parts of the path.
 pub fn find_member<'a>(members: &Members<'a>, path: &[String]) -> Result<Option<&'a RawValue>, serde_json::Error> {
+    if let [name] = path {
+        return Ok(member(members, name));
+    }
     let mut pending = vec![(Cow::Borrowed(members), path)];
     // A flattened export has one member `customer.city`. Nested objects come first, so they are pushed last.
     let mut flattened = None;
