@@ -38,6 +38,11 @@ fn fill(server: &Server) {
             server.run_with(&["send", queue, "--lines"], lines.as_bytes()).done();
         }
     }
+    server.run(&["queue", "create", "transfers", "--order", "key", "--retry", "1h"]).ok();
+    let transfers = "account,amount\nDE02 1203,40.00\nDE89 3704,12.50\nDE02 1203,7.90\n";
+    server.run_with(&["send", "transfers", "--csv", "--key-from", "account"], transfers.as_bytes()).ok();
+    let (_, transaction) = receive(server, "transfers");
+    request(server, &format!("DELETE /v1/transactions/{transaction}"), r#"{"blame": "message", "error": "frozen"}"#);
     for (queue, letters, error) in DEAD {
         for number in 0..letters {
             let body = format!(r#"{{"id": {}, "attempt": "late"}}"#, 6_900 + number);
@@ -84,7 +89,7 @@ async fn nightly_people_can_use_the_console_in_a_browser() {
     let place = first("/queue?name=orders", "place=");
     let mut check = Command::new("node");
     check.current_dir(&tools).args(["check.mjs", &server.url(), "/", "/queues", "/queue?name=orders"]);
-    check.args(["/dead-letters", "/in-doubt", "/queue?name=nobody"]);
+    check.args(["/dead-letters", "/in-doubt", "/queue?name=nobody", "/queue?name=transfers"]);
     check.args([format!("/dead-letters/group?id={group}"), format!("/transaction?id={doubt}")]);
     check.arg(format!("/message?queue=orders&place={place}"));
     if let Some(pictures) = std::env::var_os(PICTURES) {
