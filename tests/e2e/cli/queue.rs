@@ -77,6 +77,7 @@ dead letter       dead-letter
 journal ms        -
 journal quota     1073741824
 base priority     0
+order             queue
 form              -
 form values       -
 ";
