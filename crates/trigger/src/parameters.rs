@@ -1,17 +1,12 @@
 //! Extracts the values of a statement's named parameters from a message's JSON body.
 
-use std::borrow::Cow;
-use std::collections::BTreeMap;
-
 use handfast_db::sql::Parameter;
 use handfast_db::{Value, ValueKind};
+use handfast_import::{Members, find_member};
 use handfast_protocol::check_order_key;
 use serde_json::value::RawValue;
 
 use crate::encoding::{UTF8_MARK, is_utf16};
-
-/// The members of an object, each as its source text.
-type Members<'a> = BTreeMap<String, &'a RawValue>;
 
 /// A message body, parsed as a JSON object.
 #[derive(Debug, Clone)]
@@ -99,37 +94,8 @@ impl<'a> Parameters<'a> {
     }
 
     fn find(&self, parameter: &Parameter) -> Result<Option<&'a RawValue>, ParameterError> {
-        if let [name] = parameter.path.as_slice() {
-            return Ok(member(&self.members, name));
-        }
-        let mut pending = vec![(Cow::Borrowed(&self.members), parameter.path.as_slice())];
-        // A flattened export has one member `customer.city`. Nested objects come first, so they are pushed last.
-        let mut flattened = None;
-        while let Some((members, path)) = pending.pop() {
-            match member(&members, &path.join(".")) {
-                Some(found) if path.len() == 1 => return Ok(Some(found)),
-                found => flattened = flattened.or(found),
-            }
-            for length in (1..path.len()).rev() {
-                let inner = member(&members, &path[..length].join("."));
-                if let Some(inner) = inner.filter(|inner| ValueKind::of(inner) == ValueKind::Object) {
-                    pending.push((Cow::Owned(serde_json::from_str(inner.get())?), &path[length..]));
-                }
-            }
-        }
-        Ok(flattened)
+        Ok(find_member(&self.members, &parameter.path)?)
     }
-}
-
-/// Returns the field with this exact name, or else the only case-insensitive match. CSV headers often use `ID` or `Id`.
-fn member<'a>(members: &Members<'a>, name: &str) -> Option<&'a RawValue> {
-    if let Some(found) = members.get(name) {
-        return Some(found);
-    }
-    let name = name.to_lowercase();
-    let mut alike = members.iter().filter(|(other, _)| other.to_lowercase() == name);
-    let (_, found) = alike.next()?;
-    alike.next().is_none().then_some(found)
 }
 
 #[cfg(test)]
