@@ -1,6 +1,7 @@
 //! `handfast bench`: measures a running server's throughput and latency, and compares them with the disk's fsync limit.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -73,6 +74,9 @@ enum Action {
     },
     /// Measure transactions that receive from one queue and send to another
     Transfer {
+        /// Spread the messages over N order keys, and receive them from a queue with --order key
+        #[arg(long, value_name = "N")]
+        keys: Option<NonZeroU64>,
         #[command(flatten)]
         run: Run,
     },
@@ -102,6 +106,8 @@ enum Action {
     ///
     /// The `pair` workload is also compared with its row changes alone. With SQLite that is the only baseline, and it
     /// runs in the file FILE-rival-PID.
+    ///
+    /// `handfast bench compare trigger` measures a trigger, and has options of its own.
     Compare(bench_compare::Args),
 }
 
@@ -133,6 +139,7 @@ struct LoadReport<'a> {
     benchmark: &'static str,
     concurrency: usize,
     window: usize,
+    keys: Option<NonZeroU64>,
     /// Whether a client starts its next transaction as soon as the database has committed.
     phase_one: bool,
     size: usize,
@@ -151,6 +158,7 @@ struct LoadReport<'a> {
 impl Args {
     pub fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let own = options.clone();
+        let keys = if let Action::Transfer { keys, .. } = self.action { keys } else { None };
         let (kind, load, run) = match self.action {
             Action::Compare(compare) => {
                 return options.block_on_one_thread(async move { compare.run(&own).await });
@@ -158,19 +166,25 @@ impl Args {
             Action::Send { run, window } => (Kind::Send, Load { window: usize::from(window), ..run.load() }, run),
             Action::Receive { run, journal } => (Kind::Receive { journal }, run.load(), run),
             Action::Deliver { run, remote } => (Kind::Deliver { remote }, run.load(), run),
-            Action::Transfer { run } => (Kind::Transfer, run.load(), run),
+            Action::Transfer { run, .. } => (Kind::Transfer, run.load(), run),
             Action::Pair { database, two_phase, phase_one, run } => {
                 let named = database.named()?.ok_or(CommandError::NoDatabase)?;
                 let database = Database { kind: kind(&named, two_phase)?, address: named.address };
                 (Kind::Pair(database), Load { goes_on: phase_one, ..run.load() }, run)
             }
         };
-        options.block_on_one_thread(async move { run.run(&own, kind, load).await })
+        options.block_on_one_thread(async move { run.run(&own, kind, keys, load).await })
     }
 }
 
 impl Run {
-    async fn run(self, options: &Options, kind: Kind, load: Load) -> Result<Ended, CommandError> {
+    async fn run(
+        self,
+        options: &Options,
+        kind: Kind,
+        keys: Option<NonZeroU64>,
+        load: Load,
+    ) -> Result<Ended, CommandError> {
         load.check(&kind)?;
         let stopped = stop_signal().map_err(CommandError::Process)?;
         tokio::pin!(stopped);
@@ -180,12 +194,14 @@ impl Run {
         let display = Display::start();
         let (limit, limit_dir) = measure_limit(&self, &load, &place, &display, &mut stopped).await?;
         let name = kind.name();
-        let measured = measure(handfast, kind, &load, &display, stopped).await?;
+        let fixture = Fixture::new(handfast.clone(), kind).with_keys(keys);
+        let measured = measure(handfast, fixture, &load, &display, stopped).await?;
         drop(display);
         let report = LoadReport {
             benchmark: name,
             concurrency: load.concurrency,
             window: load.window,
+            keys,
             phase_one: load.goes_on,
             size: load.size,
             seconds: measured.span.as_secs_f64(),
@@ -282,14 +298,13 @@ pub async fn measure_limit(
 /// Sets up the benchmark, runs it, and cleans up, even after an error.
 pub async fn measure(
     handfast: &Handfast,
-    kind: Kind,
+    mut fixture: Fixture,
     load: &Load,
     display: &Display,
     mut stopped: impl Future<Output = ()> + Unpin,
 ) -> Result<Measured, BenchError> {
-    let mut ground = Fixture::new(handfast.clone(), kind);
     let laid = tokio::select! {
-        laid = ground.prepare(load, display) => laid,
+        laid = fixture.prepare(load, display) => laid,
         () = &mut stopped => Err(BenchError::Interrupted),
     };
     let measured = match laid {
@@ -297,7 +312,7 @@ pub async fn measure(
         Err(error) => Err(error),
     };
     display.show(|| "cleaning up".to_owned());
-    let cleared = ground.clear().await;
+    let cleared = fixture.clear().await;
     let measured = measured?;
     cleared.map(|()| measured)
 }
@@ -311,8 +326,10 @@ impl LoadReport<'_> {
         let LoadReport { benchmark, concurrency, window, phase_one, size, seconds, .. } = self;
         let window = if *window > 1 { format!(" with {window} in flight each") } else { String::new() };
         let phase_one = if *phase_one { " after phase one" } else { "" };
-        let mut text =
-            format!("{benchmark}{phase_one}, concurrency {concurrency}{window}, {size} bytes, {seconds:.1} s\n\n");
+        let keys = self.keys.map(|keys| format!(", {keys} keys")).unwrap_or_default();
+        let mut text = format!(
+            "{benchmark}{phase_one}, concurrency {concurrency}{window}{keys}, {size} bytes, {seconds:.1} s\n\n"
+        );
         text.push_str("              per second     p50 us     p99 us\n");
         text.push_str(&line("handfast", &self.figures));
         text.push_str(&line("disk limit", &self.limit));

@@ -2,20 +2,24 @@
 
 use std::path::PathBuf;
 
-use handfast_bench::{COMPARISONS_MAX, Display, Figures, Load};
+use handfast_bench::{COMPARISONS_MAX, Display, Figures, Fixture, Load};
 use serde::Serialize;
 
 use super::bench::{Run, measure, measure_limit};
 use super::bench_baseline::BaselineDatabase;
+use super::bench_trigger;
 use super::output::print_report;
 use super::stop_signal::stop_signal;
 use super::{CommandError, Ended, Options, ServerPlace};
 
 #[derive(Debug, clap::Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, disable_help_subcommand = true)]
 pub struct Args {
+    #[command(subcommand)]
+    action: Option<Action>,
     /// Workload to compare
-    #[arg(value_enum)]
-    work: ComparedWork,
+    #[arg(value_enum, required = true)]
+    work: Option<ComparedWork>,
     /// PostgreSQL database for the baseline and for the `pair` workload [default: a temporary server, which requires
     /// PostgreSQL to be installed]
     #[arg(long, value_name = "URL")]
@@ -36,6 +40,12 @@ pub struct Args {
     runs: u16,
     #[command(flatten)]
     run: Run,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    /// Compare a trigger with queues as tables of its database, and with its statements alone
+    Trigger(bench_trigger::Args),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -81,6 +91,10 @@ struct ComparisonReport {
 
 impl Args {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
+        if let Some(Action::Trigger(trigger)) = self.action {
+            return trigger.run(options).await;
+        }
+        let work = self.work.expect("clap requires a workload unless there is a subcommand");
         let load = Load { goes_on: self.phase_one, ..self.run.load() };
         let subject = self.run.subject(options).await?;
         let handfast = &subject.handfast;
@@ -93,22 +107,22 @@ impl Args {
                 BaselineDatabase::postgres(self.postgres.clone(), self.two_phase)?
             }
         };
-        let kind = baseline_database.kind(self.work)?;
+        let kind = baseline_database.kind(work)?;
         load.check(&kind)?;
         let database = baseline_database.describe().await?;
         let stopped = stop_signal().map_err(CommandError::Process)?;
         tokio::pin!(stopped);
         let (limit, _) = measure_limit(&self.run, &load, &place, &display, &mut stopped).await?;
 
-        let sides = baseline_database.sides(self.work);
+        let sides = baseline_database.sides(work);
         let mut ours = Vec::new();
         let mut theirs = vec![Vec::new(); sides.len()];
         let mut workers = vec![0; sides.len()];
         for _ in 0..self.runs {
-            ours.push(measure(handfast, kind.clone(), &load, &display, &mut stopped).await?.figures);
+            let fixture = Fixture::new(handfast.clone(), kind.clone());
+            ours.push(measure(handfast, fixture, &load, &display, &mut stopped).await?.figures);
             for side in 0..sides.len() {
-                let (count, figures) =
-                    baseline_database.measure((self.work, side), &load, &display, &mut stopped).await?;
+                let (count, figures) = baseline_database.measure((work, side), &load, &display, &mut stopped).await?;
                 workers[side] = count;
                 theirs[side].push(figures);
             }
@@ -144,7 +158,7 @@ impl Side {
 }
 
 /// The median of at least one number. For an even count it is the mean of the two in the middle.
-fn median(mut numbers: Vec<f64>) -> f64 {
+pub fn median(mut numbers: Vec<f64>) -> f64 {
     numbers.sort_by(f64::total_cmp);
     let middle = numbers.len() / 2;
     if numbers.len().is_multiple_of(2) { (numbers[middle - 1] + numbers[middle]) / 2.0 } else { numbers[middle] }

@@ -8,6 +8,7 @@ mod backup;
 mod bench;
 mod bench_baseline;
 mod bench_compare;
+mod bench_trigger;
 mod cancel;
 mod completions;
 mod console;

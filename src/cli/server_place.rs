@@ -34,8 +34,13 @@ impl ServerPlace {
 
     /// The peak memory of its process, in bytes.
     pub fn memory_peak(&self) -> Option<u64> {
-        peak(&status(&self.process_id?.to_string())?)
+        memory_peak(self.process_id?)
     }
+}
+
+/// The peak memory of a process on this host, in bytes.
+pub fn memory_peak(process_id: u32) -> Option<u64> {
+    peak(&status(&process_id.to_string())?)
 }
 
 /// The process's status file below `/proc`; `None` on systems without it.

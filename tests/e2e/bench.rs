@@ -3,15 +3,17 @@
 use std::time::{Duration, Instant};
 
 use crate::harness::{Running, Server, until};
+use handfast_temp_mariadb::MariadbServer;
 use handfast_temp_postgres::{Options, PostgresServer};
 use rustix::process::Signal;
 use serde_json::Value;
 
 /// The fields that every benchmark prints, in their order.
-const FIELDS: [&str; 15] = [
+const FIELDS: [&str; 16] = [
     "benchmark",
     "concurrency",
     "window",
+    "keys",
     "phase_one",
     "size",
     "seconds",
@@ -87,6 +89,15 @@ fn sends_can_be_pipelined() {
     let server = Server::start();
     let found = bench(&server, &["send", "--window", "100"]);
     assert_eq!((&found["benchmark"], &found["window"]), (&"send".into(), &100.into()));
+    assert_clean(&server);
+}
+
+/// With fewer keys than clients, some clients always wait for a key.
+#[test]
+fn transfers_can_have_keys() {
+    let server = Server::start();
+    let found = bench(&server, &["transfer", "--keys", "2"]);
+    assert_eq!((&found["benchmark"], &found["keys"]), (&"transfer".into(), &2.into()));
     assert_clean(&server);
 }
 
@@ -212,6 +223,62 @@ fn without_a_database_a_comparison_starts_its_own() {
         text.contains("\ntables: queues as tables of the same PostgreSQL, one local commit, 4 connections\n"),
         "{text}"
     );
+}
+
+/// Compares a trigger on a short backlog. Returns the name and the workers of each rival.
+#[track_caller]
+fn compare_trigger(server: &Server, arguments: &[&str], database: &str) -> Vec<String> {
+    let head = ["bench", "compare", "trigger", "--runs", "1", "--seconds", "1", "--output", "json"];
+    let run = server.run(&[&head, arguments].concat());
+    assert_eq!((run.code, run.stderr.as_str()), (Some(0), ""), "{}", run.text());
+    let found = run.json();
+    assert!(found["database"].as_str().unwrap().contains(database), "{found}");
+    assert!(found["handfast"]["memory_peak"].as_u64().unwrap() > 1 << 20, "{found}");
+    assert_clean(server);
+    let number = |value: &Value| value.as_f64().unwrap_or_else(|| panic!("{value} is no number: {found}"));
+    let rival = |side: &Value| {
+        let ratio = number(&found["handfast"]["rate"]) / number(&side["rate"]);
+        assert!(ratio > 0.0 && (number(&side["ratio"]) / ratio - 1.0).abs() < 1e-6, "{found}");
+        format!("{} {}", side["name"].as_str().unwrap(), side["workers"])
+    };
+    found["rivals"].as_array().unwrap().iter().map(rival).collect()
+}
+
+const EVERY_OPTION: [&str; 10] =
+    ["--messages", "300", "--batch", "20", "--workers", "3", "--keys", "50", "--bad-one-in", "100"];
+
+#[test]
+fn a_trigger_is_compared_at_postgres() {
+    let (server, postgres) = (Server::start(), PostgresServer::start(Options::default()).unwrap());
+    let url = postgres.url();
+    let rivals = compare_trigger(&server, &[&EVERY_OPTION[..], &["--postgres", &url]].concat(), POSTGRES);
+    assert_eq!(rivals, ["tables 3", "rows 3", "one-worker 1", "no-bad 3"]);
+    // Here the time is up before the backlog is empty.
+    let slow = ["--messages", "300", "--sleep", "20ms", "--two-phase", "--postgres", &url];
+    assert_eq!(compare_trigger(&server, &slow, POSTGRES), ["tables 1", "rows 1"]);
+    assert_eq!(postgres.psql("select tablename from pg_tables where tablename like 'handfast_bench%'").unwrap(), "");
+}
+
+#[test]
+fn a_trigger_is_compared_at_mariadb() {
+    let (server, mariadb) = (Server::start(), MariadbServer::start(&[]).unwrap());
+    let more = ["--sleep", "1ms", "--database", &mariadb.url()];
+    let rivals = compare_trigger(&server, &[&EVERY_OPTION[..], &more].concat(), "innodb_flush_log_at_trx_commit 1");
+    assert_eq!(rivals, ["tables 3", "rows 3", "one-worker 1", "no-bad 3"]);
+    assert_eq!(mariadb.sql("show tables like 'handfast_bench%'").unwrap(), "");
+}
+
+#[test]
+fn a_trigger_is_compared_at_sqlite() {
+    let server = Server::start();
+    let rivals = compare_trigger(&server, &[&EVERY_OPTION[..], &["--sqlite", "bench.db"]].concat(), SQLITE);
+    assert_eq!(rivals, ["tables 1", "rows 1", "one-worker 1", "no-bad 3"]);
+    let sleeps = server.run(&["bench", "compare", "trigger", "--sleep", "5ms", "--sqlite", "bench.db"]);
+    assert!(sleeps.refused(1).contains("omit --sleep"), "{}", sleeps.stderr);
+    assert!(!server.path("bench.db").exists());
+    server.run(&["bench", "compare", "trigger", "--batch", "0"]).refused(2);
+    server.run(&["bench", "compare", "pair", "--batch", "100"]).refused(2);
+    server.run(&["bench", "compare", "--runs", "1", "trigger"]).refused(2);
 }
 
 #[test]

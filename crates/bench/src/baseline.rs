@@ -220,7 +220,7 @@ impl LoadClient for BaselineClient<'_> {
     }
 }
 
-async fn connect(url: &str) -> Result<Client, BenchError> {
+pub(super) async fn connect(url: &str) -> Result<Client, BenchError> {
     let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
     tokio::spawn(connection);
     Ok(client)

@@ -6,7 +6,7 @@ use handfast_client::{
     ConnectError, EnlistError, NotCommitted, PostgresStatementError, ReceiveError, RequestError, SendError,
     SqliteStatementError,
 };
-
+use handfast_db::AdminError;
 use handfast_temp_postgres::PostgresError;
 
 use crate::limits::{BYTES_IN_FLIGHT_MAX, ORDER_BYTES_MIN};
@@ -34,10 +34,22 @@ pub enum BenchError {
     Rival(#[from] tokio_postgres::Error),
     #[error("the SQLite baseline failed: {0}")]
     RivalFile(#[from] rusqlite::Error),
-    #[error("only the pair benchmark has a SQLite baseline; run: handfast bench compare pair --sqlite FILE")]
+    #[error(
+        "only the pair and trigger benchmarks have a SQLite baseline; run: handfast bench compare pair --sqlite FILE"
+    )]
     PairsOnly,
     #[error("cannot start PostgreSQL for the baseline: {0}; use an existing server with --postgres URL")]
     NoRival(#[from] PostgresError),
+    #[error("the database: {0}")]
+    Database(#[from] AdminError),
+    #[error("SQLite has no statement that sleeps; omit --sleep, or choose another database")]
+    CannotSleep,
+    #[error("cannot run the trigger: {0}")]
+    Process(std::io::Error),
+    #[error("the trigger {what}: {last_line}")]
+    Trigger { what: String, last_line: String },
+    #[error("the result of {side} is wrong, so its rate does not count: {what}")]
+    Wrong { side: &'static str, what: String },
     #[error("cannot remove {path}: {cause}")]
     File { path: PathBuf, cause: std::io::Error },
     #[error(transparent)]

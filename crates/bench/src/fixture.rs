@@ -2,21 +2,20 @@
 
 use std::fs;
 use std::io;
+use std::num::NonZeroU64;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
-use handfast_client::{Fate, Handfast, Message, QueueSettings, RefusalCode, SendError, Settings};
+use handfast_client::{Fate, Handfast, Message, QueueSettings, RefusalCode, SendError, SendOptions, Settings};
 
 use crate::display::Display;
 use crate::error::BenchError;
 use crate::ledger::{Database, Ledger, Order, Registered};
-use crate::limits::{
-    BATCH_BYTES_MAX, BATCH_MESSAGES, BATCHES_IN_FLIGHT, JOURNAL_AGE, PAIRED_PER_SECOND, RECEIVED_PER_SECOND,
-};
+use crate::limits::{BATCHES_IN_FLIGHT, JOURNAL_AGE, KEY_WAIT, PAIRED_PER_SECOND, RECEIVED_PER_SECOND};
 use crate::load::Load;
 use crate::noise::Noise;
+use crate::preload::preload;
 use crate::work::{Kind, Work};
 
 /// Tracks everything a benchmark creates on the server, so that it can be removed even if the run stops halfway.
@@ -24,6 +23,8 @@ use crate::work::{Kind, Work};
 pub struct Fixture {
     handfast: Handfast,
     kind: Kind,
+    /// The number of order keys in the queue that the run receives from.
+    keys: Option<NonZeroU64>,
     queues: Vec<String>,
     /// The destination server and queue of the delivery benchmark.
     there: Option<(Handfast, String)>,
@@ -43,15 +44,23 @@ struct DatabaseSetup {
 
 impl Fixture {
     pub fn new(handfast: Handfast, kind: Kind) -> Fixture {
-        Fixture { handfast, kind, queues: Vec::new(), there: None, ledger: None }
+        Fixture { handfast, kind, keys: None, queues: Vec::new(), there: None, ledger: None }
+    }
+
+    /// Spreads the messages of [`Kind::Transfer`] over this many order keys, in a queue that keeps each key's order.
+    #[must_use]
+    pub fn with_keys(self, keys: Option<NonZeroU64>) -> Fixture {
+        Fixture { keys: keys.filter(|_| self.kind == Kind::Transfer), ..self }
     }
 
     /// Creates everything the run needs. If the future is dropped halfway, [`Self::clear`] still removes what was
     /// created.
     pub async fn prepare(&mut self, load: &Load, display: &Display) -> Result<Work, BenchError> {
+        let source =
+            if self.keys.is_some() { Settings::new().order(handfast_protocol::Order::Key) } else { Settings::new() };
         match self.kind.clone() {
             Kind::Send => {
-                let to = self.queue("to").await?;
+                let to = self.queue("to", Settings::new()).await?;
                 Ok(Work::Send { to, size: load.size, noise: Noise::new(load.size) })
             }
             Kind::Deliver { remote } => {
@@ -66,7 +75,7 @@ impl Fixture {
                 Ok(Work::Deliver { to, there, from, size, noise })
             }
             Kind::Receive { journal } => {
-                let from = self.queue("from").await?;
+                let from = self.queue("from", source).await?;
                 if journal {
                     self.handfast.set_queue(&from, Settings::new().journal(JOURNAL_AGE)).await?;
                 }
@@ -74,12 +83,12 @@ impl Fixture {
                 Ok(Work::Receive { from })
             }
             Kind::Transfer => {
-                let (from, to) = (self.queue("from").await?, self.queue("to").await?);
+                let (from, to) = (self.queue("from", source).await?, self.queue("to", Settings::new()).await?);
                 self.fill(&from, load, RECEIVED_PER_SECOND, display).await?;
-                Ok(Work::Transfer { from, to })
+                Ok(Work::Transfer { from, to, wait: self.keys.map_or(Duration::ZERO, |_| KEY_WAIT) })
             }
             Kind::Pair(database) => {
-                let (from, to) = (self.queue("from").await?, self.queue("to").await?);
+                let (from, to) = (self.queue("from", source).await?, self.queue("to", Settings::new()).await?);
                 let ledger = self.ledger(&database).await?;
                 self.fill(&from, load, PAIRED_PER_SECOND, display).await?;
                 Ok(Work::Pair { from, to, ledger })
@@ -96,7 +105,8 @@ impl Fixture {
         if let Some((there, queue)) = &self.there {
             result = result.and(there.delete_queue(queue, Fate::Discard).await.map_err(BenchError::from));
         }
-        for queue in &self.queues {
+        // A queue may name an earlier one as its dead-letter queue.
+        for queue in self.queues.iter().rev() {
             match self.handfast.delete_queue_and_journal(queue, Fate::Discard, true).await {
                 Err(error) if error.code() == Some(RefusalCode::QueueNotFound) => {}
                 deleted => result = result.and(deleted.map_err(BenchError::from)),
@@ -110,57 +120,51 @@ impl Fixture {
         format!("bench-{}-{role}-{}", self.kind.name(), std::process::id())
     }
 
-    async fn queue(&mut self, role: &str) -> Result<String, BenchError> {
+    pub(super) async fn queue(&mut self, role: &str, settings: Settings) -> Result<String, BenchError> {
         let name = self.name(role);
         self.queues.push(name.clone());
-        self.handfast.create_queue(&name, QueueSettings::default()).await?;
+        self.handfast.create_queue_with(&name, settings).await?;
         Ok(name)
     }
 
-    async fn ledger(&mut self, database: &Database) -> Result<Ledger, BenchError> {
+    /// Registers the database if it is not registered yet, and waits until it can be used.
+    pub(super) async fn register(&mut self, database: &Database) -> Result<Ledger, BenchError> {
         let (ledger, registered) = Ledger::find(&self.handfast, database).await?;
         let file = ledger.missing_file();
-        let setup = self.ledger.insert(DatabaseSetup { ledger: ledger.clone(), registered, file, has_tables: false });
+        self.ledger = Some(DatabaseSetup { ledger: ledger.clone(), registered, file, has_tables: false });
         if registered == Registered::Now {
             ledger.add(&self.handfast).await?;
         }
         ledger.attached(&self.handfast).await?;
-        setup.has_tables = true;
+        Ok(ledger)
+    }
+
+    async fn ledger(&mut self, database: &Database) -> Result<Ledger, BenchError> {
+        let ledger = self.register(database).await?;
+        if let Some(setup) = &mut self.ledger {
+            setup.has_tables = true;
+        }
         ledger.make_tables(&self.handfast).await?;
         Ok(ledger)
     }
 
     /// Preloads the messages that the run will receive.
-    async fn fill(&self, queue: &str, load: &Load, per_second: u64, display: &Display) -> Result<(), BenchError> {
-        let wanted = load.messages(per_second);
-        let batch = (BATCH_BYTES_MAX / load.size.max(1)).clamp(1, BATCH_MESSAGES) as u64;
+    async fn fill(&self, queue: &str, load: &Load, per_second: u64, display: &Display) -> Result<(), SendError> {
         let noise = Noise::new(load.size);
-        let mut first = 0;
-        let mut sent = 0;
-        let mut in_flight = FuturesUnordered::new();
-        while sent < wanted {
-            while first < wanted && in_flight.len() < BATCHES_IN_FLIGHT {
-                let numbers = first..wanted.min(first + batch);
-                first = numbers.end;
-                in_flight.push(self.send(queue, numbers, load.size, &noise));
-            }
-            let Some(count) = in_flight.next().await else { break };
-            sent += count?;
-            display.show(|| format!("{sent} of {wanted} messages preloaded"));
-        }
-        Ok(())
+        let send = |numbers| self.send(queue, numbers, load.size, &noise);
+        preload(load.messages(per_second), load.size, BATCHES_IN_FLIGHT, display, send).await
     }
 
-    async fn send(&self, queue: &str, numbers: Range<u64>, size: usize, noise: &Noise) -> Result<u64, SendError> {
-        let count = numbers.end - numbers.start;
+    async fn send(&self, queue: &str, numbers: Range<u64>, size: usize, noise: &Noise) -> Result<(), SendError> {
+        let keys = numbers.clone().map(|number| self.keys.map(|keys| format!("key-{}", number % keys)));
+        let options = SendOptions::new().each_key(keys.collect());
         let messages = numbers.map(|number| {
             Message::bytes(match self.kind {
                 Kind::Pair(_) => Order::body(number, size, noise).into(),
                 Kind::Send | Kind::Receive { .. } | Kind::Deliver { .. } | Kind::Transfer => noise.piece(size),
             })
         });
-        self.handfast.send_batch(queue, messages.collect()).await?;
-        Ok(count)
+        self.handfast.send_batch_with(queue, messages.collect(), options).await.map(drop)
     }
 }
 

@@ -95,6 +95,10 @@ impl Ledger {
         Ok((ledger(RESOURCE), Registered::Now))
     }
 
+    pub(super) fn resource(&self) -> &str {
+        &self.resource
+    }
+
     pub async fn add(&self, handfast: &Handfast) -> Result<(), BenchError> {
         Ok(handfast.add_resource(&self.resource, self.database.kind, &self.database.address).await?)
     }

@@ -16,7 +16,10 @@ mod ledger;
 mod limits;
 mod load;
 mod noise;
+mod preload;
 mod recorder;
+#[doc(hidden)]
+pub mod trigger;
 mod work;
 
 pub use baseline::{BaselineWorkload, PostgresBaseline, describe};

@@ -80,3 +80,20 @@ pub const ARRIVES_WITHIN: Duration = Duration::from_secs(30);
 
 /// Journal retention, longer than any run.
 pub const JOURNAL_AGE: Duration = Duration::from_hours(24);
+
+/// The longest wait of a transfer for a key that other clients do not hold. The run ends if the wait times out.
+pub const KEY_WAIT: Duration = Duration::from_secs(2);
+
+/// Customers of the trigger's orders, unless they are keys and the user has chosen their number.
+pub const CUSTOMERS: u64 = 1_000;
+
+/// Orders in a trigger's default backlog, per second of the run: for each message that can be in progress, and at most.
+/// A faster side ends early.
+pub const BACKLOG_PER_SECOND_PER_SLOT: u64 = 5_000;
+pub const BACKLOG_PER_SECOND_MAX: u64 = 40_000;
+
+/// The interval at which the trigger's output is counted. It bounds the error of the measured time.
+pub const TRIGGER_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The longest wait for a connection to the database.
+pub const DATABASE_WAIT: Duration = Duration::from_secs(3);

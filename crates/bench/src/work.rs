@@ -44,7 +44,7 @@ pub enum Work {
     Send { to: String, size: usize, noise: Noise },
     Receive { from: String },
     Deliver { to: String, there: Handfast, from: String, size: usize, noise: Noise },
-    Transfer { from: String, to: String },
+    Transfer { from: String, to: String, wait: Duration },
     Pair { from: String, to: String, ledger: Ledger },
 }
 
@@ -103,7 +103,7 @@ impl ServerClient<'_> {
 impl LoadClient for ServerClient<'_> {
     async fn turn(&mut self) -> Result<Iteration, BenchError> {
         let handfast = self.handfast;
-        let (from, to, ledger) = match self.work {
+        let (from, wait, to, ledger) = match self.work {
             Work::Send { to, size, noise } => {
                 let message = Message::bytes(noise.piece(*size));
                 match &self.sender {
@@ -117,11 +117,11 @@ impl LoadClient for ServerClient<'_> {
                 let arrived = there.receive(from, ARRIVES_WITHIN).await?;
                 return Ok(if arrived.is_some() { Iteration::Done } else { Iteration::Exhausted });
             }
-            Work::Receive { from } => (from, None, None),
-            Work::Transfer { from, to } => (from, Some(to), None),
-            Work::Pair { from, to, ledger } => (from, Some(to), Some(ledger)),
+            Work::Receive { from } => (from, Duration::ZERO, None, None),
+            Work::Transfer { from, to, wait } => (from, *wait, Some(to), None),
+            Work::Pair { from, to, ledger } => (from, Duration::ZERO, Some(to), Some(ledger)),
         };
-        let Some((mut transaction, received)) = handfast.begin_receive(from, Duration::ZERO).await? else {
+        let Some((mut transaction, received)) = handfast.begin_receive(from, wait).await? else {
             return Ok(Iteration::Exhausted);
         };
         let order = ledger.map(|_| received.json::<Order>()).transpose().map_err(BenchError::Order)?;
