@@ -7,6 +7,7 @@ pub use handfast_crash_test::demo::Error as DemoError;
 use handfast_crash_test::demo::{KillPlan, LedgerChoice, OrderSource, OwnSql, Settings};
 use handfast_crash_test::draw_seed;
 use handfast_drivers::databases::DatabaseLocation;
+use handfast_protocol::limits::RECEIVE_MESSAGES_MAX;
 
 use super::database::by_url;
 use super::output::print_report;
@@ -64,6 +65,9 @@ pub struct Args {
     /// SQL query that returns the line number and the value to sum for each row, in the order written
     #[arg(long, value_name = "SQL", requires = "statement")]
     audit: Option<String>,
+    /// Maximum number of orders in one transaction of the trigger [default: a hundredth of the orders, at most 100]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=RECEIVE_MESSAGES_MAX as i64))]
+    batch: Option<u16>,
     /// Number of kills, spread over the run
     #[arg(long, value_name = "N", default_value_t = 9)]
     kills: u32,
@@ -122,6 +126,7 @@ impl Args {
             },
             two_phase: self.two_phase,
             own_sql,
+            batch: self.batch,
             kills: seconds.map_or(KillPlan::Count(self.kills), KillPlan::For),
             seed: self.seed.unwrap_or_else(draw_seed),
             keep: self.keep,

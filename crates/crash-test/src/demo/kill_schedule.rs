@@ -2,13 +2,20 @@
 
 use std::time::{Duration, Instant};
 
-use crate::limits::POLL_INTERVAL;
-
 use crate::demo::processes::{Processes, Victim};
 use crate::demo::settings::KillPlan;
 
 /// The longest pause between two kills of a run that is measured in time.
 const PAUSE_MAX_MS: u64 = 2_500;
+
+/// The interval at which progress is polled: about the time of one batch, so that the work does not outrun the kills.
+pub const KILL_POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// The trigger's batch, unless the user chooses it. The work takes at least 100 transactions, so that the kills
+/// interrupt it instead of coming after it.
+pub fn batch_for(orders: usize) -> usize {
+    (orders / 100).clamp(1, 100)
+}
 
 /// Messages in the two queues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -44,7 +51,7 @@ impl KillSchedule {
         }
         victims.extend(has_database.then_some(Victim::Database));
         let victim = victims[self.random.usize(..victims.len())];
-        let pause = POLL_INTERVAL.mul_f64(self.random.f64());
+        let pause = KILL_POLL_INTERVAL.mul_f64(self.random.f64());
         self.next = Instant::now() + Duration::from_millis(self.random.u64(100..PAUSE_MAX_MS));
         Some((victim, pause))
     }

@@ -10,12 +10,12 @@ use handfast_client::{Handfast, QueueSettings, TransactionFilter};
 use tokio::time::timeout;
 
 use crate::demo::audit::{Audit, Found, RunStats};
-use crate::demo::kill_schedule::{KillSchedule, Seen};
+use crate::demo::kill_schedule::{KILL_POLL_INTERVAL, KillSchedule, Seen, batch_for};
 use crate::demo::ledger::Ledger;
 use crate::demo::orders::Orders;
 use crate::demo::processes::Processes;
 use crate::demo::run_directory::RunDirectory;
-use crate::demo::settings::{LINE, OwnSql, Settings};
+use crate::demo::settings::{LINE, Settings};
 
 /// Ctrl-C signals all processes at once, so a child may exit before this process sees the signal. The signal arrives
 /// within this time.
@@ -72,7 +72,7 @@ async fn work(
     let orders = Orders::read(settings, directory)?;
     let mut ledger = Ledger::start(&settings.ledger, directory)?;
     ledger.create(settings, &orders).await?;
-    std::fs::write(directory.join("trigger.toml"), trigger_file(settings.own_sql.as_ref(), &orders, &ledger))?;
+    std::fs::write(directory.join("trigger.toml"), trigger_file(settings, &orders, &ledger))?;
 
     processes.serve().await?;
     let handfast = Handfast::connect(&processes.program.url()).await?;
@@ -95,17 +95,19 @@ async fn work(
 }
 
 /// The trigger of the run: the user's statements, or one that writes every column.
-fn trigger_file(own: Option<&OwnSql>, orders: &Orders, ledger: &Ledger) -> String {
+fn trigger_file(settings: &Settings, orders: &Orders, ledger: &Ledger) -> String {
     let insert = || {
         let names = std::iter::once(LINE).chain(orders.columns.iter().map(String::as_str));
         let (columns, values): (Vec<String>, Vec<String>) =
             names.map(|name| (ledger.quoted(name), format!(":\"{}\"", name.replace('"', "\"\"")))).unzip();
         vec![format!("insert into orders ({}) values ({})", columns.join(", "), values.join(", "))]
     };
-    let statements = own.map_or_else(insert, |own| own.statements.clone());
+    let statements = settings.own_sql.as_ref().map_or_else(insert, |own| own.statements.clone());
     let statements: Vec<String> = statements.iter().map(|sql| toml::Value::from(sql.as_str()).to_string()).collect();
+    let batch = settings.batch.map_or_else(|| batch_for(orders.lines.len()), usize::from);
     format!(
-        "queue = \"orders\"\n\n[database]\nresource = \"ledger\"\nstatements = [{}]\n\n[send]\nqueue = \"shipments\"\n",
+        "queue = \"orders\"\nbatch = {batch}\n\n[database]\nresource = \"ledger\"\nstatements = [{}]\n\n\
+         [send]\nqueue = \"shipments\"\n",
         statements.join(", ")
     )
 }
@@ -138,7 +140,7 @@ async fn process_orders(
             processes.kill(victim, &orders.path, ledger).await?;
             moved_at = Instant::now();
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        tokio::time::sleep(KILL_POLL_INTERVAL).await;
     }
     Ok(())
 }

@@ -18,6 +18,8 @@ pub struct Settings {
     pub two_phase: bool,
     /// SQL for the user's own tables, instead of a table with the file's columns.
     pub own_sql: Option<OwnSql>,
+    /// The most orders in one transaction of the trigger. Without it, the number of orders decides.
+    pub batch: Option<u16>,
     pub kills: KillPlan,
     /// Chooses the process that is killed, and the moment.
     pub seed: u64,
