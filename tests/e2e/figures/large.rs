@@ -23,7 +23,7 @@ async fn large() {
     run(100).await;
 }
 
-fn serving_the_largest(args: &[&str]) -> std::process::Command {
+pub fn serving_the_largest(args: &[&str]) -> std::process::Command {
     let mut all = args.to_vec();
     all.splice(1..1, ["--max-body", "64MiB"]);
     handfast(&all)

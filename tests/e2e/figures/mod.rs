@@ -1,5 +1,5 @@
-//! Measures memory, disk and time under heavy load: many queues, connections and waiting receives, a long backlog, and
-//! large bodies.
+//! Measures memory, disk and time under heavy load: many queues, connections and waiting receives, a long backlog,
+//! large bodies, many order keys, and a trigger's batches.
 //!
 //! CI runs small loads. The figures in `docs/concepts/performance.md` come from the ignored tests, run one at a time:
 //!
@@ -12,7 +12,9 @@
 mod backlog;
 mod crowd;
 mod journal;
+mod keys;
 mod large;
+mod trigger;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -25,7 +27,11 @@ const MIB: u64 = 1 << 20;
 
 /// Resident memory of the server now, and the most that it has had.
 fn memory(server: &Server) -> (u64, u64) {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
+    memory_of(server.pid())
+}
+
+fn memory_of(pid: u32) -> (u64, u64) {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     let field = |name: &str| {
         let value = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
         value.trim().trim_end_matches(" kB").parse::<u64>().unwrap() << 10

@@ -1,0 +1,78 @@
+//! The memory of a trigger with the largest batch, which must not grow with the backlog or with the bodies.
+
+use std::time::Duration;
+
+use handfast_client::{Handfast, Message, QueueSettings};
+use rustix::process::Signal;
+
+use super::large::serving_the_largest;
+use super::{MIB, in_parallel, memory_of};
+use crate::harness::{Running, Server};
+
+const MEMORY_MAX: u64 = 100 * MIB;
+
+const TRIGGER: &str = r#"
+queue = "orders"
+batch = 1000
+
+[database]
+resource = "ledger"
+statements = ["insert into booking (id) values (:id)"]
+
+[send]
+queue = "shipments"
+"#;
+
+/// Together the bodies exceed the limit, and one batch could take them all by their number.
+#[tokio::test]
+async fn a_batch_of_large_bodies_takes_a_bounded_memory() {
+    run(&[(480, 256 << 10)]).await;
+}
+
+#[tokio::test]
+#[ignore = "takes minutes and 5 GB"]
+async fn nightly_a_trigger_takes_a_bounded_memory() {
+    run(&[(1_000_000, 100), (100_000, 3 << 10), (500, 1 << 20), (20, 16 << 20), (5, 64 << 20)]).await;
+}
+
+/// Each backlog is a number of messages, and their size.
+async fn run(backlogs: &[(usize, usize)]) {
+    let mut peaks = Vec::new();
+    for &(count, size) in backlogs {
+        let peak = peak_memory(count, size).await;
+        println!("{count:>8} messages of {size:>8} bytes: the trigger took {} MiB at most", peak / MIB);
+        peaks.push(peak);
+    }
+    assert!(peaks.iter().all(|peak| *peak < MEMORY_MAX), "{peaks:?}");
+}
+
+async fn peak_memory(count: usize, size: usize) -> u64 {
+    let server = Server::start_on(serving_the_largest, tempfile::tempdir().unwrap());
+    let handfast = Handfast::connect(&server.url()).await.unwrap();
+    for queue in ["orders", "shipments"] {
+        handfast.create_queue(queue, QueueSettings::default()).await.unwrap();
+    }
+    let ledger = rusqlite::Connection::open(server.path("ledger.db")).unwrap();
+    ledger.execute_batch("create table booking (id integer primary key)").unwrap();
+    server.run(&["resource", "add", "ledger", "--sqlite", "ledger.db"]).done();
+    std::fs::write(server.path("trigger.toml"), TRIGGER).unwrap();
+    let (note, per_send) = ("x".repeat(size - 32), ((512 << 10) / size).clamp(1, 500));
+    in_parallel(count.div_ceil(per_send), 4, |send| {
+        let ids = send * per_send..count.min((send + 1) * per_send);
+        let messages = ids.map(|id| Message::bytes(format!(r#"{{"id":{id},"note":"{note}"}}"#))).collect();
+        async { handfast.send_batch("orders", messages).await.unwrap() }
+    })
+    .await;
+
+    let mut trigger = Running::start(&mut server.command(&["trigger", "run", "trigger.toml"]));
+    while trigger.is_running() && handfast.queue("orders").await.unwrap().messages > 0 {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    assert!(trigger.is_running(), "{}", trigger.end().stderr);
+    let peak = memory_of(trigger.pid()).1;
+    trigger.signal(Signal::TERM);
+    assert_eq!(trigger.end().code, Some(0));
+    let rows: usize = ledger.query_row("select count(*) from booking", [], |row| row.get(0)).unwrap();
+    assert_eq!((rows, &server.queue("shipments")["messages"]), (count, &count.into()));
+    peak
+}
