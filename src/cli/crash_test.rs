@@ -6,6 +6,7 @@ use std::sync::Arc;
 pub use handfast_crash_test::CrashTestError;
 use handfast_crash_test::worker_recorder::WorkerRecorder;
 use handfast_crash_test::{Run, Settings, Work, draw_seed};
+use handfast_protocol::limits::RECEIVE_MESSAGES_MAX;
 use handfast_trigger::runner::{Observer, WORKERS_MAX};
 
 use super::database::{DatabaseArgs, kind};
@@ -17,7 +18,7 @@ use super::{CommandError, Ended, Options};
 #[command(after_help = "\
 Starts a separate server and a trigger, and kills them repeatedly with SIGKILL while they process messages: together, \
 separately, and during server recovery. The recorded history is then checked for messages that were lost, duplicated, \
-partially processed, reordered, dead-lettered without cause, or left in doubt or locked.
+partially processed, reordered, charged with a failure or dead-lettered without cause, or left in doubt or locked.
 
 The verdict, an HTML timeline and the full history are written to --dir. Exit code 1 means that a check failed; the \
 report then includes the smallest part of the history that shows the failure.
@@ -33,6 +34,7 @@ Examples:
   handfast crash-test
   handfast crash-test --kills 500 --seed 7
   handfast crash-test --trigger orders.toml --csv orders.csv --postgres postgres://test@db/ledger
+  handfast crash-test --batch 100 --keys 100 --workers 16
   handfast crash-test --remote --kills 200
   handfast crash-test --program 'python worker.py' --workers 4
   handfast crash-test --postgres postgres://test@db/ledger --two-phase \\
@@ -57,10 +59,18 @@ pub struct Args {
     /// Shell command that crashes and restarts the database; runs as often as processes are killed
     #[arg(long, value_name = "COMMAND")]
     crash_database: Option<String>,
-    /// Number of messages that the trigger processes concurrently; with 1, message order is also checked
+    /// Number of concurrent transactions of the trigger; with 1, message order is also checked
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(WORKERS_MAX)))]
     workers: u16,
+    /// Maximum number of messages in one transaction of the trigger
+    #[arg(long, value_name = "N", default_value_t = 1, conflicts_with_all = ["trigger", "program"])]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=RECEIVE_MESSAGES_MAX as i64))]
+    batch: u16,
+    /// Spread the orders over N order keys, and check the order of each key
+    #[arg(long, value_name = "N", conflicts_with_all = ["trigger", "program"])]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+    keys: Option<u32>,
     /// Number of kills
     #[arg(long, value_name = "N", default_value_t = 20)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
@@ -108,6 +118,8 @@ impl Args {
             database,
             two_phase: self.two_phase,
             workers: self.workers,
+            batch: self.batch,
+            keys: self.keys,
             kills: self.kills,
             reject_one_in: self.reject_one_in,
             journal: self.journal,

@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use handfast_checker::history::{
-    DeadLetter, Event, EventKind, Fact, Finding, History, Journaled, Known, Message, Op, Outcome,
+    DeadLetter, Event, EventKind, Fact, Finding, History, Journaled, Known, ListedKey, Message, Op, Outcome,
 };
-use handfast_client::{Handfast, KnownOutcome, PeekedMessage, TransactionFilter};
+use handfast_client::{Handfast, KeyState, KeyView, KnownOutcome, PeekedMessage, TransactionFilter};
 use handfast_protocol::{GlobalId, QueueName, QueuePart};
 
 use crate::database::Database;
 use crate::error::CrashTestError;
 use crate::limits::{OUTCOMES_QUERIED, PAGE, POLL_INTERVAL, SETTLE_WITHIN};
-use crate::worker_recorder::{history_message, now};
+use crate::worker_recorder::{now, stored_message};
 
 /// Reads the server's recovery metrics: what it found in its log at startup.
 pub async fn recovered(handfast: &Handfast) -> Result<Fact, CrashTestError> {
@@ -60,10 +60,23 @@ pub async fn audit_journal(server: &str, handfast: &Handfast, queue: &QueueName)
     let mut found = Found(Vec::new());
     let journaled = |(peeked, body): &(PeekedMessage, bytes::Bytes)| {
         let transaction = peeked.message.journaled.as_ref()?.transaction.clone();
-        Some(Journaled { message: history_message(&peeked.message.properties, body), transaction })
+        Some(Journaled { message: stored_message(&peeked.message, body), transaction })
     };
     let messages = messages(handfast, &queue.with(QueuePart::Journal)).await?.iter().filter_map(journaled).collect();
     found.record(server, Finding::Journal { queue: queue.to_string(), messages });
+    Ok(found.0)
+}
+
+/// Audits the keys of a queue that must be empty by now. Any that are listed have made no progress.
+pub async fn audit_keys(server: &str, handfast: &Handfast, queue: &QueueName) -> Result<Vec<Event>, CrashTestError> {
+    let mut found = Found(Vec::new());
+    let listed = |view: KeyView| ListedKey {
+        key: String::from_utf8_lossy(&view.key).into_owned(),
+        messages: view.messages,
+        blocked: (!matches!(view.state, KeyState::Ready)).then(|| format!("{:?}", view.state)),
+    };
+    let keys = handfast.keys(queue.as_str(), false, None, PAGE).await?.keys.into_iter().map(listed).collect();
+    found.record(server, Finding::Keys { queue: queue.to_string(), keys });
     Ok(found.0)
 }
 
@@ -71,7 +84,7 @@ pub async fn audit_journal(server: &str, handfast: &Handfast, queue: &QueueName)
 async fn audit_queue(handfast: &Handfast, queue: &QueueName, called: &QueueName) -> Result<Finding, CrashTestError> {
     let view = handfast.queue(queue.as_str()).await?;
     let messages = messages(handfast, queue).await?;
-    let messages = messages.iter().map(|(peeked, body)| history_message(&peeked.message.properties, body)).collect();
+    let messages = messages.iter().map(|(peeked, body)| stored_message(&peeked.message, body)).collect();
     Ok(Finding::Queue { queue: called.to_string(), messages, held: view.locked + view.in_doubt })
 }
 
@@ -164,7 +177,7 @@ impl Found {
 async fn dead_letters(handfast: &Handfast) -> Result<Vec<DeadLetter>, CrashTestError> {
     let mut dead_letters = Vec::new();
     for (peeked, body) in messages(handfast, &QueueName::dead_letter()).await? {
-        let message: Message = history_message(&peeked.message.properties, &body);
+        let message: Message = stored_message(&peeked.message, &body);
         let Some(dead) = &peeked.message.dead_letter else { continue };
         dead_letters.push(DeadLetter {
             message,

@@ -55,6 +55,20 @@ impl Database {
         Ok(self.connect_admin().await?.run(&sql).await?)
     }
 
+    /// Creates the table for generated orders with keys. Each marks its predecessor's row, which it finds by `id`.
+    pub async fn create_keyed_orders(&self) -> Result<(), CrashTestError> {
+        let exact = self.place.database.columns().exact;
+        let columns = format!("id bigint primary key, amount {exact} not null, followed integer not null default 0");
+        Ok(self.connect_admin().await?.run(&format!("create table {} ({columns})", self.orders)).await?)
+    }
+
+    /// The ids of the orders with keys that no later order has marked.
+    pub async fn orders_not_followed(&self) -> Result<Vec<u64>, CrashTestError> {
+        let sql = format!("select id from {} where followed = 0 order by id", self.orders);
+        let rows = self.connect_admin().await?.rows(&sql).await?;
+        Ok(rows.into_iter().flatten().filter_map(|id| id?.parse().ok()).collect())
+    }
+
     /// Drops the tables of the test.
     pub async fn clear(&self) -> Result<(), CrashTestError> {
         let sql = format!("drop table if exists {}; drop table if exists {};", self.table, self.orders);

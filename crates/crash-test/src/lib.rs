@@ -24,6 +24,7 @@ pub mod audit;
 mod database;
 pub mod demo;
 mod error;
+mod keys;
 mod launcher;
 pub mod limits;
 mod messages;

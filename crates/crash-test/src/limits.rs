@@ -6,6 +6,20 @@ use std::time::Duration;
 /// would be processed after the last kill.
 pub const ORDERS_PER_KILL: u64 = 30;
 
+/// With batches, this many full ones are sent between two kills, if that is more.
+pub const BATCHES_PER_KILL: u64 = 2;
+
+/// With batches or keys, about one more order in this many is rejected. Half of all batches of 100 have none.
+pub const POISON_ONE_IN: u32 = 150;
+
+/// The delay before the second attempt in such a run. The default would leave a single worker idle most of the time.
+pub const SHORT_RETRY: &str = "5ms";
+
+/// With batches or keys, the longest wait for the trigger to resume its work, and the longest time from then until the
+/// kill. The second is about as long as a batch takes.
+pub const WORKS_WITHIN: Duration = Duration::from_secs(1);
+pub const KILL_QUICK_WITHIN: Duration = Duration::from_millis(20);
+
 /// The number of generated orders that the database rejects. They must be dead-lettered (P22).
 pub const POISONS: u64 = 3;
 

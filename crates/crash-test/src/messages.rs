@@ -1,6 +1,7 @@
 //! The input messages of a crash test, generated or read from a CSV file. Each has a key that identifies it in every
 //! queue and table.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
@@ -10,33 +11,84 @@ use handfast_client::Message;
 use handfast_import::CsvRows;
 
 use crate::error::CrashTestError;
-use crate::limits::{ORDERS_PER_KILL, POISONS};
+use crate::limits::{BATCHES_PER_KILL, ORDERS_PER_KILL, POISON_ONE_IN, POISONS};
+use crate::worker_recorder::{ORDER_KEY, VALID};
 
 /// A message to send.
 #[derive(Debug, Clone)]
 pub struct Outgoing {
     pub key: String,
     pub body: Bytes,
-    /// The database rejects this message, so it must be dead-lettered.
-    pub is_poison: bool,
+    pub order_key: Option<String>,
+    pub validity: Validity,
+}
+
+/// What the trigger must do with a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Validity {
+    /// It must be committed, and no failed attempt may be counted against it.
+    Valid,
+    /// Its statements fail, so it must be dead-lettered.
+    Poison,
+    /// The user's own trigger decides.
+    Unknown,
 }
 
 impl Outgoing {
     pub fn message(&self) -> Message {
-        Message::bytes(self.body.clone()).correlation_id(self.key.clone())
+        let mut message = Message::bytes(self.body.clone()).correlation_id(self.key.clone());
+        if let Some(order_key) = &self.order_key {
+            message = message.header(ORDER_KEY, order_key.clone());
+        }
+        if self.validity == Validity::Valid { message.label(VALID) } else { message }
     }
 }
 
-/// Generates enough orders for `kills` kills. Some have no amount, so the database rejects them.
-pub fn generate(kills: u32) -> Vec<Outgoing> {
-    let count = ORDERS_PER_KILL * (u64::from(kills) + 1);
-    let order = |number: u64| {
-        let is_poison = number % (count / POISONS) == count / (2 * POISONS);
-        let amount =
-            if is_poison { String::new() } else { format!(",\"amount\":{}.{:02}", number * 37 % 1_000, number % 100) };
-        Outgoing { key: format!("order-{number}"), body: format!("{{\"id\":{number}{amount}}}").into(), is_poison }
-    };
-    (1..=count).map(order).collect()
+/// The shape of the generated orders.
+#[derive(Debug, Clone, Copy)]
+pub struct Orders {
+    pub kills: u32,
+    pub batch: u16,
+    /// The number of order keys.
+    pub keys: Option<u32>,
+    pub seed: u64,
+}
+
+impl Orders {
+    /// Generates enough orders for the kills. Some have no amount, so their statements fail.
+    ///
+    /// An order with a key names the previous valid order of that key, or 0. The keys are drawn at random, so that a
+    /// batch can have several orders of one.
+    pub fn generate(&self) -> Vec<Outgoing> {
+        let per_kill = ORDERS_PER_KILL.max(BATCHES_PER_KILL * u64::from(self.batch));
+        let count = per_kill * (u64::from(self.kills) + 1);
+        let (mut random, mut last) = (fastrand::Rng::with_seed(self.seed), BTreeMap::new());
+        let order = |number: u64| {
+            // Batches and keys must cope with failures at any position, also next to each other.
+            let is_often = self.batch > 1 || self.keys.is_some();
+            let is_poison =
+                number % (count / POISONS) == count / (2 * POISONS) || is_often && random.u32(..POISON_ONE_IN) == 0;
+            let mut body = format!("{{\"id\":{number}");
+            if !is_poison {
+                body += &format!(",\"amount\":{}.{:02}", number * 37 % 1_000, number % 100);
+            } else if is_often && random.bool() {
+                // The database rejects a null. A missing amount fails before the database gets any statement.
+                body += ",\"amount\":null";
+            }
+            let key = self.keys.map(|keys| random.u32(..keys));
+            if let Some(key) = key {
+                let previous = if is_poison { last.get(&key).copied() } else { last.insert(key, number) };
+                body += &format!(",\"previous\":{}", previous.unwrap_or(0));
+            }
+            Outgoing {
+                key: format!("order-{number}"),
+                body: (body + "}").into(),
+                order_key: key.map(|key| format!("customer-{key}")),
+                validity: if is_poison { Validity::Poison } else { Validity::Valid },
+            }
+        };
+        (1..=count).map(order).collect()
+    }
 }
 
 /// The rows of the user's file. The user's trigger decides which of them become dead letters.
@@ -46,7 +98,7 @@ pub fn of_csv(path: &Path) -> Result<Vec<Outgoing>, CrashTestError> {
     let rows = CsvRows::new(BufReader::new(file), None).map_err(unreadable)?;
     let outgoing = rows.map(|row| {
         let row = row.map_err(unreadable)?;
-        Ok(Outgoing { key: format!("line-{}", row.line), body: row.body, is_poison: false })
+        Ok(Outgoing { key: format!("line-{}", row.line), body: row.body, order_key: None, validity: Validity::Unknown })
     });
     let outgoing: Vec<Outgoing> = outgoing.collect::<Result<_, CrashTestError>>()?;
     if outgoing.is_empty() {
@@ -61,11 +113,12 @@ mod tests {
 
     #[test]
     fn generated_orders_have_unique_keys_and_some_are_poison() {
-        let orders = generate(1);
+        let orders = Orders { kills: 1, batch: 1, keys: None, seed: 1 }.generate();
         let keys: std::collections::BTreeSet<&str> = orders.iter().map(|order| order.key.as_str()).collect();
         assert_eq!(keys.len(), orders.len());
         assert_eq!(orders.len() as u64, 2 * ORDERS_PER_KILL);
-        let poison: Vec<&[u8]> = orders.iter().filter(|order| order.is_poison).map(|order| &order.body[..]).collect();
+        let poison: Vec<&[u8]> =
+            orders.iter().filter(|order| order.validity == Validity::Poison).map(|order| &order.body[..]).collect();
         assert_eq!(poison, [&b"{\"id\":10}"[..], b"{\"id\":30}", b"{\"id\":50}"]);
         assert_eq!(&orders[0].body[..], b"{\"id\":1,\"amount\":37.01}");
     }

@@ -2,12 +2,12 @@
 //! the history.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use handfast_checker::history::{Event, EventKind, Expectations, Fact, Finding, History, Op};
 use handfast_client::{Handfast, QueueSettings};
-use handfast_protocol::{QueueName, ResourceName};
+use handfast_protocol::{Order, QueueName, ResourceName};
 use handfast_trigger::TriggerFile;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -15,16 +15,17 @@ use tokio::task::JoinHandle;
 use crate::audit;
 use crate::database::Database;
 use crate::error::CrashTestError;
+use crate::keys;
 use crate::launcher::Launcher;
 use crate::limits::{
-    AGAIN_ONE_IN, AGAIN_WITHIN, ATTEMPTS, JOURNAL_AGE, KILL_WITHIN, KILLS_THAT_LEAVE_DOUBT, POLL_INTERVAL,
-    STALL_TIMEOUT, STARTS_WITHIN,
+    AGAIN_ONE_IN, AGAIN_WITHIN, ATTEMPTS, JOURNAL_AGE, KILL_QUICK_WITHIN, KILL_WITHIN, KILLS_THAT_LEAVE_DOUBT,
+    POLL_INTERVAL, SHORT_RETRY, STALL_TIMEOUT, STARTS_WITHIN, WORKS_WITHIN,
 };
-use crate::messages::{self, Outgoing};
+use crate::messages::{self, Orders, Outgoing, Validity};
 use crate::recorder::HistoryRecorder;
 use crate::remote::{self, REMOTE, Remote};
 use crate::report::Report;
-use crate::sender::send_all;
+use crate::sender::{Input, send_all};
 use crate::settings::{Settings, Work};
 use crate::supervisor::{DATABASE, SERVER, Supervisor, TriggerProcess, Victim, Worker};
 use crate::worker_recorder::{by_hand, now};
@@ -72,8 +73,8 @@ impl Run {
         let database = Database::new(settings.database.clone(), &settings.directory, &name);
         let (trigger_path, outgoing) = match &settings.work {
             Work::BuiltIn => {
-                let send_to = if settings.remote { format!("shipments@{REMOTE}") } else { "shipments".to_owned() };
-                (built_in_trigger(&settings.directory, &database, &send_to)?, messages::generate(settings.kills))
+                let Settings { kills, batch, keys, seed, .. } = settings;
+                (built_in_trigger(&settings, &database)?, Orders { kills, batch, keys, seed }.generate())
             }
             Work::Own { trigger, csv } => {
                 let path = std::path::absolute(trigger).map_err(CrashTestError::file(trigger))?;
@@ -84,7 +85,10 @@ impl Run {
         if trigger.queue == QueueName::dead_letter() {
             return Err(CrashTestError::Queue { queue: trigger.queue.to_string() });
         }
-        database.create(settings.work == Work::BuiltIn).await?;
+        database.create(settings.work == Work::BuiltIn && settings.keys.is_none()).await?;
+        if settings.keys.is_some() {
+            database.create_keyed_orders().await?;
+        }
         let prepared_before = database.prepared().await?.into_iter().collect();
         Ok(Run { settings, outgoing, trigger, trigger_path, database, prepared_before })
     }
@@ -110,9 +114,11 @@ impl Run {
 
         let (allow, allowed) = watch::channel(0);
         let (sent_sender, sent) = watch::channel(0);
-        let queue = self.trigger.queue.to_string();
+        // Groups of one and a half batches give the trigger both full and partial ones.
+        let group = usize::from(self.batch()) * 3 / 2;
+        let input = Input { queue: self.trigger.queue.to_string(), outgoing: self.outgoing.clone(), group };
         let (step_sender, mut steps) = mpsc::unbounded_channel();
-        let sending = send_all(handfast.clone(), queue, self.outgoing.clone(), allowed, sent_sender, step_sender);
+        let sending = send_all(handfast.clone(), input, allowed, sent_sender, step_sender);
         let sending = tokio::spawn(sending);
         let process = TriggerProcess {
             file: self.trigger_path.clone(),
@@ -187,6 +193,13 @@ impl Run {
         let max_attempts = (self.settings.work == Work::BuiltIn).then_some(ATTEMPTS);
         let settings = QueueSettings { max_attempts, max_abandoned };
         handfast.create_queue(self.trigger.queue.as_str(), settings).await?;
+        if self.settings.batch > 1 || self.settings.keys.is_some() {
+            let order = if self.settings.keys.is_some() { Order::Key } else { Order::Queue };
+            let retry = SHORT_RETRY.parse().expect("it is a delay");
+            handfast
+                .set_queue(self.trigger.queue.as_str(), handfast_client::Settings::new().order(order).retry(retry))
+                .await?;
+        }
         if self.settings.journal {
             let journal = handfast_client::Settings::new().journal(JOURNAL_AGE);
             handfast.set_queue(self.trigger.queue.as_str(), journal).await?;
@@ -207,6 +220,10 @@ impl Run {
         Ok(())
     }
 
+    fn batch(&self) -> u16 {
+        self.trigger.batch.unwrap_or(1)
+    }
+
     fn resource(&self) -> Option<&ResourceName> {
         self.trigger.database.as_ref().map(|database| &database.resource)
     }
@@ -222,21 +239,24 @@ impl Run {
         let names = |queues: &[QueueName]| queues.iter().map(QueueName::to_string).collect();
         // With a second server, half of the kills hit that one.
         let enough = KILLS_THAT_LEAVE_DOUBT * if self.settings.remote { 2 } else { 1 };
-        let required = ["A1", "A3", "A4", "A6", "A7", "A9", "A13", "A14", "A16"];
+        let is_keyed = self.settings.keys.is_some();
+        let required =
+            ["A1", "A3", "A4", "A6", "A7", "A9", "A13", "A14", "A16"].into_iter().chain(is_keyed.then_some("A41"));
         Expectations {
             plan: format!("crash-test, seed {}", self.settings.seed),
             // A trigger with one worker reads its queue exclusively. A custom worker might not.
-            ordered: if self.settings.workers == 1 && self.settings.worker.is_none() {
+            ordered: if self.settings.workers == 1 && self.settings.worker.is_none() && !is_keyed {
                 names(&self.queues())
             } else {
                 Vec::new()
             },
+            keyed: if is_keyed { vec![self.trigger.queue.to_string()] } else { Vec::new() },
             drained: names(std::slice::from_ref(&self.trigger.queue)),
             starts_within: Some(STARTS_WITHIN.as_micros() as u64),
             journaled: if self.settings.journal { vec![self.trigger.queue.to_string()] } else { Vec::new() },
             must_recover: self.settings.work == Work::BuiltIn && self.settings.kills >= enough,
             required: if self.settings.work == Work::BuiltIn {
-                required.map(str::to_owned).to_vec()
+                required.map(str::to_owned).collect()
             } else {
                 Vec::new()
             },
@@ -257,13 +277,10 @@ impl Run {
             let prepared_before = &self.prepared_before;
             found.extend(audit::audit_database(resource.as_str(), &self.database, prepared_before).await?);
         }
-        for outgoing in
-            self.outgoing.iter().filter(|outgoing| outgoing.is_poison || self.settings.work != Work::BuiltIn)
-        {
+        for outgoing in self.outgoing.iter().filter(|outgoing| outgoing.validity != Validity::Valid) {
             let (message, reason) = (outgoing.key.clone(), MAX_ATTEMPTS.to_owned());
-            supervisor
-                .recorder
-                .record("run", EventKind::Info(Fact::ExpectedDeadLetter { message, reason, may: !outgoing.is_poison }));
+            let may = outgoing.validity == Validity::Unknown;
+            supervisor.recorder.record("run", EventKind::Info(Fact::ExpectedDeadLetter { message, reason, may }));
         }
         let mut recorder = supervisor.take_recorder();
         if self.settings.work == Work::BuiltIn {
@@ -271,6 +288,12 @@ impl Run {
             let (orders, rows) = (self.database.orders_written().await?, self.database.rows().await?.len() as u64);
             if orders != rows {
                 let what = format!("{orders} orders were written, but the tracking table has {rows} rows");
+                recorder.record(DATABASE, EventKind::Audit(Finding::Broken { what }));
+            }
+        }
+        if self.settings.keys.is_some() {
+            found.extend(audit::audit_keys(SERVER, handfast, &self.trigger.queue).await?);
+            for what in keys::unseen(&self.outgoing, &self.database.orders_not_followed().await?) {
                 recorder.record(DATABASE, EventKind::Audit(Finding::Broken { what }));
             }
         }
@@ -311,10 +334,16 @@ impl<P: Fn(Progress)> KillPhase<'_, P> {
         while self.supervisor.kills.total() < self.run.settings.kills {
             turn += 1;
             self.allow.send_replace((messages * turn / (kills + 1)).min(messages));
+            // Batches and keys finish a share within milliseconds, so the kill is timed from the start of that work.
+            let is_quick = self.run.batch() > 1 || self.run.settings.keys.is_some();
+            if is_quick {
+                self.supervisor.trigger_works(WORKS_WITHIN).await;
+            }
             if random.bool() {
                 self.supervisor.trigger_commits(KILL_WITHIN).await;
             } else {
-                tokio::time::sleep(KILL_WITHIN.mul_f64(random.f64())).await;
+                let within = if is_quick { KILL_QUICK_WITHIN } else { KILL_WITHIN };
+                tokio::time::sleep(within.mul_f64(random.f64())).await;
             }
             self.supervisor.check()?;
             let victim = self.victim(&mut random);
@@ -380,12 +409,17 @@ impl<P: Fn(Progress)> KillPhase<'_, P> {
 }
 
 /// Writes the trigger file for the generated orders.
-fn built_in_trigger(directory: &Path, database: &Database, send_to: &str) -> Result<PathBuf, CrashTestError> {
-    let path = directory.join("trigger.toml");
+fn built_in_trigger(settings: &Settings, database: &Database) -> Result<PathBuf, CrashTestError> {
+    let path = settings.directory.join("trigger.toml");
+    let (batch, orders) = (settings.batch, database.orders());
+    let send_to = if settings.remote { format!("shipments@{REMOTE}") } else { "shipments".to_owned() };
+    let mut statements = format!("\"insert into {orders} (id, amount) values (:id, :amount)\"");
+    if settings.keys.is_some() {
+        statements += &format!(", \"update {orders} set followed = 1 where id = :previous\"");
+    }
     let text = format!(
-        "queue = \"orders\"\n\n[database]\nresource = \"ledger\"\n\
-         statements = [\"insert into {} (id, amount) values (:id, :amount)\"]\n\n[send]\nqueue = \"{send_to}\"\n",
-        database.orders()
+        "queue = \"orders\"\nbatch = {batch}\n\n[database]\nresource = \"ledger\"\nstatements = [{statements}]\n\n\
+         [send]\nqueue = \"{send_to}\"\n"
     );
     std::fs::write(&path, text).map_err(CrashTestError::file(&path))?;
     Ok(path)

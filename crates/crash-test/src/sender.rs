@@ -2,7 +2,7 @@
 //! crashes (P24).
 
 use handfast_checker::history::{Event, EventKind, Op};
-use handfast_client::Handfast;
+use handfast_client::{Handfast, Message, SendOptions};
 use tokio::sync::{mpsc, watch};
 
 use crate::error::CrashTestError;
@@ -12,30 +12,51 @@ use crate::worker_recorder::{history_message, now};
 /// The name of the sender in the history.
 const SENDER: &str = "sender";
 
-/// Sends the messages, never more than `allowed` so far. Reports each step to `steps` and the number of sent messages to `sent`.
-/// Ends when all are sent.
+/// The messages of a run, and their queue.
+#[derive(Debug)]
+pub struct Input {
+    pub queue: String,
+    pub outgoing: Vec<Outgoing>,
+    /// The most messages of one send. A trigger finds a full batch only if messages arrive faster than it works.
+    pub group: usize,
+}
+
+/// Sends the messages, never more than `allowed` so far. Reports each step to `steps` and the number of sent messages
+/// to `sent`. Ends when all are sent.
 pub async fn send_all(
     handfast: Handfast,
-    queue: String,
-    outgoing: Vec<Outgoing>,
+    Input { queue, outgoing, group }: Input,
     mut allowed: watch::Receiver<u64>,
     sent: watch::Sender<u64>,
     steps: mpsc::UnboundedSender<Event>,
 ) -> Result<(), CrashTestError> {
-    // The run reads the steps at its end, even if it fails.
-    let record = |what| steps.send(Event { at: now(), process: SENDER.to_owned(), what }).ok();
-    let mut producer = handfast.producer(SENDER).await?;
-    for (number, outgoing) in (1..).zip(&outgoing) {
-        if allowed.wait_for(|allowed| *allowed >= number).await.is_err() {
-            break;
+    // A process of the history runs one operation at a time, so each position in a group has a name of its own.
+    let record = |ops: &[Op], kind: fn(Op) -> EventKind| {
+        for (position, op) in ops.iter().enumerate() {
+            let process = if position == 0 { SENDER.to_owned() } else { format!("{SENDER}.{position}") };
+            // The run reads the steps at its end, even if it fails.
+            steps.send(Event { at: now(), process, what: kind(op.clone()) }).ok();
         }
-        let message = outgoing.message();
-        let sent_message = history_message(&message.properties, &message.body);
-        let op = Op::Send { transaction: None, queue: queue.clone(), message: sent_message };
-        record(EventKind::Invoke(op.clone()));
-        producer.send(&queue, message).await?;
-        record(EventKind::Ok(op));
-        sent.send_replace(number);
+    };
+    let producer = handfast.producer(SENDER).await?;
+    let mut done = 0;
+    while done < outgoing.len() {
+        let Ok(allowed) = allowed.wait_for(|allowed| *allowed > done as u64).await.map(|allowed| *allowed) else {
+            break;
+        };
+        let next = &outgoing[done..(done + group).min(allowed as usize)];
+        let messages: Vec<Message> = next.iter().map(Outgoing::message).collect();
+        let op = |message: &Message| {
+            let message = history_message(&message.properties, &message.body);
+            Op::Send { transaction: None, queue: queue.clone(), message }
+        };
+        let ops: Vec<Op> = messages.iter().map(op).collect();
+        let options = SendOptions::new().each_key(next.iter().map(|outgoing| outgoing.order_key.clone()).collect());
+        record(&ops, EventKind::Invoke);
+        producer.send_as_with(done as u64, 0, &queue, messages, options).await?;
+        record(&ops, EventKind::Ok);
+        done += next.len();
+        sent.send_replace(done as u64);
     }
     Ok(())
 }

@@ -14,8 +14,12 @@ pub struct Settings {
     pub database: Option<DatabaseLocation>,
     /// PostgreSQL commits by PREPARE TRANSACTION in place of the marker row.
     pub two_phase: bool,
-    /// The number of messages processed concurrently. With one worker, ordering is strict and is checked.
+    /// The number of concurrent transactions. With one worker, ordering is strict and is checked.
     pub workers: u16,
+    /// The most messages in one transaction of the built-in trigger.
+    pub batch: u16,
+    /// The generated orders have this many order keys, and the order of each key is checked.
+    pub keys: Option<u32>,
     pub kills: u32,
     /// About one in this many messages is moved to the queue `by-hand` instead of being forwarded.
     pub reject_one_in: Option<u32>,

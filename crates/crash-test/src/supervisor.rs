@@ -21,6 +21,9 @@ use crate::remote::{REMOTE, Remote};
 pub const SERVER: &str = "server";
 pub const DATABASE: &str = "database";
 
+/// About the size of one transaction in a history file.
+const TAIL_BYTES: u64 = 2_000;
+
 /// The number of kills of each process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
 pub struct Kills {
@@ -151,9 +154,17 @@ impl Supervisor {
     pub async fn trigger_commits(&self, within: Duration) {
         let history = self.trigger_process.history_file(self.generation);
         let began = Instant::now();
-        while !last_line(&history).is_ok_and(|line| line.contains(r#""invoke","op":{"commit""#))
-            && began.elapsed() < within
-        {
+        while !tail(&history).is_ok_and(|tail| is_committing(&tail)) && began.elapsed() < within {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    }
+
+    /// Waits up to `within` until the trigger has recorded more steps than an idle one does.
+    pub async fn trigger_works(&self, within: Duration) {
+        let history = self.trigger_process.history_file(self.generation);
+        let length = || std::fs::metadata(&history).map_or(0, |metadata| metadata.len());
+        let (began, before) = (Instant::now(), length());
+        while length() < before + TAIL_BYTES && began.elapsed() < within {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     }
@@ -232,14 +243,19 @@ impl Supervisor {
     }
 }
 
-/// The last line of a file, without its beginning if it is long.
-fn last_line(path: &Path) -> std::io::Result<String> {
+/// The last few lines of a history file.
+fn tail(path: &Path) -> std::io::Result<String> {
     let mut file = File::open(path)?;
     let length = file.metadata()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(500)))?;
+    file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES)))?;
     let mut end = Vec::new();
     file.read_to_end(&mut end)?;
-    Ok(String::from_utf8_lossy(&end).lines().next_back().unwrap_or_default().to_owned())
+    Ok(String::from_utf8_lossy(&end).into_owned())
+}
+
+/// Whether the last commit in these lines has no outcome yet. A worker may have asked for its next messages since.
+fn is_committing(lines: &str) -> bool {
+    lines.lines().rfind(|line| line.contains(r#""op":{"commit""#)).is_some_and(|line| line.contains(r#""invoke""#))
 }
 
 fn trigger_name(generation: u32) -> String {

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use crate::error::CrashTestError;
-use handfast_checker::history::{self, Event, EventKind, Fact, Op, Row};
+use handfast_checker::history::{self, Event, EventKind, Fact, Finding, Op, Row};
 use handfast_client::{CommitOutcome, Message, Received};
 use handfast_protocol::{GlobalId, Properties, QueueName, ResourceName};
 use handfast_trigger::runner::{MarkStatement, Observer, Receiving, WorkerStep};
@@ -18,6 +18,12 @@ use rustix::time::{ClockId, clock_gettime};
 
 /// The header that names the transaction which sent a message on.
 pub const SENT_BY: &str = "handfast-crash-test-transaction";
+
+/// The header with the order key that a message must have in every queue.
+pub const ORDER_KEY: &str = "handfast-crash-test-key";
+
+/// The label of a message whose statements never fail.
+pub const VALID: &str = "handfast-crash-test-valid";
 
 /// The queue for messages that need manual handling.
 pub fn by_hand() -> QueueName {
@@ -30,12 +36,20 @@ pub fn now() -> u64 {
     now.tv_sec.unsigned_abs() * 1_000_000 + now.tv_nsec.unsigned_abs() / 1_000
 }
 
-/// Converts a message for the history. Its key is the correlation id, which forwarding preserves.
+/// Converts a message that is sent for the history. Its key is the correlation id, which forwarding preserves.
 pub fn history_message(properties: &Properties, body: &[u8]) -> history::Message {
     let key = String::from_utf8_lossy(&properties.correlation_id).into_owned();
-    let by = properties.extension.iter().find(|(name, _)| name == SENT_BY);
-    let by = by.map(|(_, value)| String::from_utf8_lossy(value).into_owned());
-    history::Message { key, digest: u64::from(crc32c::crc32c(body)), by, order_key: None, tokens: 0 }
+    let header = |wanted: &str| {
+        let (_, value) = properties.extension.iter().find(|(name, _)| name == wanted)?;
+        Some(String::from_utf8_lossy(value).into_owned())
+    };
+    let digest = u64::from(crc32c::crc32c(body));
+    history::Message { key, digest, by: header(SENT_BY), order_key: header(ORDER_KEY), tokens: 0 }
+}
+
+/// Converts a message that a queue has returned, with the order key that it has there.
+pub fn stored_message(message: &Received, body: &[u8]) -> history::Message {
+    history::Message { order_key: message.order_key.clone(), ..history_message(&message.properties, body) }
 }
 
 /// Returns the SQL that inserts a tracking row. Its parameters are the message key and the transaction id.
@@ -87,6 +101,18 @@ impl Observer for WorkerRecorder {
     fn step(&self, worker: u16, transaction: GlobalId, step: WorkerStep<'_>) {
         let (at, process) = (now(), format!("{}.{worker}", self.name));
         self.write(&Event { at, process: process.clone(), what: what(transaction, step) });
+        if let WorkerStep::Received { answer: Some(Some(message)), .. } = step
+            && message.properties.label == VALID
+            && message.attempts > 0
+        {
+            let key = history_message(&message.properties, &message.body).key;
+            let what = format!("{key} is valid, but a failed attempt was counted against it");
+            self.write(&Event {
+                at: now(),
+                process: process.clone(),
+                what: EventKind::Audit(Finding::Broken { what }),
+            });
+        }
         if let WorkerStep::Ended(CommitOutcome::Heuristic { .. }) = step {
             let what = EventKind::Info(Fact::ReportedHeuristic { transaction: transaction.to_string() });
             self.write(&Event { at: now(), process, what });
@@ -146,7 +172,7 @@ fn what(id: GlobalId, step: WorkerStep<'_>) -> EventKind {
 }
 
 fn receive(id: GlobalId, queue: &QueueName, message: Option<&Received>) -> Op {
-    let message = message.map(|message| history_message(&message.properties, &message.body));
+    let message = message.map(|message| stored_message(message, &message.body));
     Op::Receive { transaction: Some(id.to_string()), queue: queue.to_string(), message }
 }
 

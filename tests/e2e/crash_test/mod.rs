@@ -3,6 +3,7 @@
 //!
 //! `HANDFAST_KILLS` (default 60) sets the number of kills per run, and `HANDFAST_SEED` (default 1) selects the victims.
 
+mod batches_and_keys;
 mod database_crasher;
 
 use std::os::unix::fs::{MetadataExt, chown};
@@ -58,11 +59,14 @@ fn wrong(report: &Value) -> Vec<&Value> {
         .collect()
 }
 
+fn variable(name: &str, default: &str) -> String {
+    std::env::var(name).unwrap_or_else(|_| default.to_owned())
+}
+
 /// Nothing is wrong after so many kills, and the report says what happened.
 fn all_is_well(args: &[&str]) {
     let dir = memory_directory();
-    let kills = std::env::var("HANDFAST_KILLS").unwrap_or_else(|_| "60".to_owned());
-    let seed = std::env::var("HANDFAST_SEED").unwrap_or_else(|_| "1".to_owned());
+    let (kills, seed) = (variable("HANDFAST_KILLS", "60"), variable("HANDFAST_SEED", "1"));
     let (code, report) = crash_test(dir.path(), &[&["--kills", &kills, "--seed", &seed], args].concat());
     assert_eq!((code, wrong(&report)), (Some(0), Vec::new()), "{report:#}");
     println!("{}", std::fs::read_to_string(dir.path().join("report/report.txt")).unwrap());

@@ -10,7 +10,9 @@ pub async fn work(shared: &Shared) -> Result<(), BenchError> {
     let mut connection = shared.tables.connect().await?;
     // The default isolation level would also lock the gaps between the rows of a queue. Without safe updates, the
     // last rows of a queue would be deleted by a table scan, which deadlocks with other workers.
-    connection.run("set session transaction isolation level read committed; set autocommit = 0, sql_safe_updates = 1").await?;
+    connection
+        .run("set session transaction isolation level read committed; set autocommit = 0, sql_safe_updates = 1")
+        .await?;
     let take =
         format!("select id, body from {SOURCE} order by id limit {} for update skip locked", shared.workload.batch);
     while !shared.meter.is_over() {

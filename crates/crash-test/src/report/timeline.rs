@@ -1,6 +1,6 @@
 //! Extracts the data for the report's charts from a history: kills, downtime and commit latencies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_checker::history::{EventKind, Fact, Finding, History, Op};
 
@@ -48,7 +48,7 @@ impl Timeline {
         let mut gone: BTreeMap<&str, u64> = BTreeMap::new();
         let mut starting: Option<(u64, bool)> = None;
         let mut received: BTreeMap<&str, u64> = BTreeMap::new();
-        let mut committing: BTreeMap<&str, &str> = BTreeMap::new();
+        let mut committing: BTreeSet<&str> = BTreeSet::new();
         for event in &history.events {
             let (at, process) = (event.at, event.process.as_str());
             if !matches!(event.what, EventKind::Audit(_)) {
@@ -74,13 +74,13 @@ impl Timeline {
                 EventKind::Ok(Op::Receive { transaction: Some(transaction), message: Some(_), .. }) => {
                     received.insert(transaction, at);
                 }
-                EventKind::Invoke(Op::Commit { transaction }) => drop(committing.insert(process, transaction)),
+                EventKind::Invoke(Op::Commit { transaction }) => drop(committing.insert(transaction)),
                 EventKind::Ok(Op::Commit { transaction }) => {
-                    committing.remove(process);
+                    committing.remove(transaction.as_str());
                     let from = received.get(transaction.as_str()).copied();
                     timeline.commits.extend(from.map(|from| Interval { from, to: at }));
                 }
-                EventKind::Fail(Op::Commit { .. }) => drop(committing.remove(process)),
+                EventKind::Fail(Op::Commit { transaction }) => drop(committing.remove(transaction.as_str())),
                 EventKind::Audit(Finding::DeadLetters { dead_letters }) => timeline.dead_letters += dead_letters.len(),
                 _ => {}
             }
