@@ -111,7 +111,12 @@ impl Producer {
             let producer = ProducerSequence { producer: self.name.clone(), epoch: self.epoch, sequence, mark };
             let envelope = Envelope { producer: Some(producer), ..Envelope::default() };
             let copies = messages.iter().map(|message| (queue, message.clone()));
-            match send::send(&self.session, envelope, options.apply(Outgoing::of(copies)?)?).await {
+            let attempt = async {
+                // This check may need a connection, so it is retried like the send.
+                options.without_id("a producer", &self.session).await?;
+                send::send(&self.session, envelope, options.apply(Outgoing::of(copies)?)?).await
+            };
+            match attempt.await {
                 Err(SendError::Request(error)) if error.is_indefinite() => {
                     tracing::debug!(producer = %self.name, sequence, %error, "tried again");
                 }
@@ -131,7 +136,6 @@ impl Producer {
         messages: Vec<Message>,
         options: SendOptions,
     ) -> Result<Sent, SendError> {
-        options.without_id("a producer", &self.session).await?;
         let send = || self.send_at(sequence, mark, queue, messages.clone(), &options);
         options.send(&self.session, queue, &messages, send).await
     }
