@@ -20,7 +20,8 @@ const ARGUMENTS: &str = "\
 /// A session's cache of column types. A column that was not found has no type, and its value acts as a literal.
 #[derive(Debug, Default)]
 pub struct ColumnTypes {
-    found: BTreeMap<TypeQuery, Vec<Column>>,
+    /// `None` if the database has refused the lookup.
+    found: BTreeMap<TypeQuery, Option<Vec<Column>>>,
     since: Option<Instant>,
 }
 
@@ -56,8 +57,8 @@ impl ColumnTypes {
         for (_, source) in statement.places.iter().filter_map(|place| place.context.column.as_ref()) {
             if let Entry::Vacant(unknown) = self.found.entry(TypeQuery::of(source)) {
                 let columns = match unknown.key().run(conn).await {
-                    Err(error) if of_mysql(&error, StatementStage::Read) == Fault::Statement => Vec::new(),
-                    columns => columns?,
+                    Err(error) if of_mysql(&error, StatementStage::Read) == Fault::Statement => None,
+                    columns => Some(columns?),
                 };
                 unknown.insert(columns);
             }
@@ -65,8 +66,22 @@ impl ColumnTypes {
         Ok(())
     }
 
+    /// Whether the statement got a value without its type, because a lookup was refused that succeeds now. The cache then
+    /// has the result.
+    pub async fn was_incomplete(&mut self, conn: &mut Conn, statement: &Statement) -> bool {
+        let mut was_incomplete = false;
+        for (_, source) in statement.places.iter().filter_map(|place| place.context.column.as_ref()) {
+            let query = TypeQuery::of(source);
+            if let Some(refused @ None) = self.found.get_mut(&query) {
+                *refused = query.run(conn).await.ok();
+                was_incomplete |= refused.is_some();
+            }
+        }
+        was_incomplete
+    }
+
     pub fn get(&self, source: &ColumnSource) -> Option<ColumnType> {
-        let mut columns = self.found.get(&TypeQuery::of(source))?.iter();
+        let mut columns = self.found.get(&TypeQuery::of(source))?.as_ref()?.iter();
         let column = match source {
             ColumnSource::Query(_) => columns.next(),
             ColumnSource::Named { column, .. } => {

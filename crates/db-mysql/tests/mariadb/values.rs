@@ -93,6 +93,20 @@ async fn the_lookup_of_columns_finds_temporary_tables_and_keeps_the_row_count() 
     assert_eq!(world.commit(&statements, r#"{"code": 815}"#, "SELECT id FROM booking").await, "2");
 }
 
+/// The refused lookup stays in the cache for a second.
+#[tokio::test]
+async fn p22_a_value_that_lacked_its_type_is_no_fault_of_its_message() {
+    let world = World::new(&[]).await;
+    let (insert, message) = ("insert into flag values (:paid)", r#"{"paid": "true"}"#);
+    assert_eq!(world.refusal(insert, message).await.fault, Fault::Statement);
+    world.client.run("CREATE TABLE flag (paid boolean)").await;
+    let mut branch = world.join().await;
+    let first = run_for(&mut branch, insert, message).await;
+    assert!(first.as_ref().err().is_none_or(|stopped| stopped.fault == Fault::Cut), "{first:?}");
+    branch.roll_back().await;
+    assert_eq!(world.commit(&[insert], message, "SELECT paid FROM flag").await, "1");
+}
+
 #[tokio::test]
 async fn a_text_beside_a_number_stays_a_text() {
     let world = World::new(&[]).await;

@@ -134,6 +134,12 @@ impl MysqlBranch {
             _ if is_statement_error(bound.statement, cause) => Fault::Statement,
             fault => fault,
         };
+        let MysqlConnection { conn, column_types, .. } = self.connection_mut();
+        let blames_message = matches!(fault, Fault::Message | Fault::Unlisted);
+        if blames_message && column_types.was_incomplete(conn, bound.statement).await {
+            // With its type the value may fit, so the first such failure does not count.
+            return Err(Stopped::new(index, Fault::Cut, words));
+        }
         Err(Stopped::new(index, fault, words))
     }
 
