@@ -229,12 +229,10 @@ fn a_long_backlog_without_the_setting_gets_one_hint() {
 #[ignore = "sends 1 GB"]
 fn nightly_a_trigger_stays_below_100_mib() {
     for (bytes, count, workers) in
-        [(100, 100_000, "64"), (60_000, 4_000, "64"), (1 << 20, 300, "64"), (60 << 20, 6, "8")]
+        [(100, 100_000, "64"), (60_000, 4_000, "64"), (1 << 20, 300, "64"), (4_000_000, 60, "64")]
     {
         let (server, _ledger) = sqlite::with_ledger("1", "create table line (id int, length int)");
-        // The largest body leaves no room for a copy.
-        let name = if bytes > 1 << 20 { "unused" } else { "text" };
-        let body = json!({"id": 1, "text": "", name: "x".repeat(bytes)}).to_string();
+        let body = json!({"id": 1, "text": "x".repeat(bytes)}).to_string();
         send(&server, &vec![body; count]);
         write(&server, "batch = 1000", &["insert into line values (:id, length(:text))"], SEND);
         let trigger = Running::start(&mut server.command(&["trigger", "run", "trigger.toml", "--workers", workers]));

@@ -33,7 +33,7 @@ async fn a_pipelined_value_means_the_same_as_a_parameter() {
     let messages = values.map(|value| format!(r#"{{"v": {value}}}"#));
     let messages = messages.each_ref().map(String::as_str);
     let statements = [
-        "insert into seen (kept, derived) values (:v, concat_ws('|', :v, :v = 'ü😀', collation(:v), \
+        "insert into seen (kept, derived) values (:v, concat_ws('|', :v, concat(:v) = 'ü😀', collation(:v), \
          coalesce(:v, 0), (select count(*) from word where word = :v)))",
         "insert into seen (kept) values (row_count())",
     ];
