@@ -54,6 +54,9 @@ transfer --concurrency 4
 transfer --concurrency 64
 pair --sqlite $scratch/pair.db --concurrency 4
 compare pair --concurrency 16 --runs 1
+compare trigger --runs 1
+compare trigger --batch 100 --runs 1
+compare trigger --batch 100 --sqlite $scratch/trigger.db --runs 1
 END
 # The server writes its profile when it exits.
 kill "$server"
