@@ -2,9 +2,10 @@
 //! every message order, loss, duplication and crash. They share no code with the implementation, so a violation here is
 //! a flaw in the rules; the simulation tests the code.
 //!
-//! [`delivery`] models forwarding to another queue manager. The rest of the crate is [`Protocol`], the model of atomic
-//! commit. One transaction is enough, because ids are never reused (P1) and every message names its branch and request
-//! (D5). The implementation must ensure that a response is never matched to the wrong request.
+//! [`delivery`] models forwarding to another queue manager, and [`keys`] a queue that keeps the order of each key. The
+//! rest of the crate is [`Protocol`], the model of atomic commit. One transaction is enough, because ids are never
+//! reused (P1) and every message names its branch and request (D5). The implementation must ensure that a response is
+//! never matched to the wrong request.
 //!
 //! - [`Protocol`]: a [`Configuration`] and, to test the properties themselves, an optional [`Mutant`].
 //! - [`state`]: the durable and volatile state of all parties.
@@ -29,6 +30,7 @@ pub mod delivery;
 mod deposed;
 mod faults;
 mod impostor;
+pub mod keys;
 mod last_resource;
 mod liveness;
 mod mutant;

@@ -4,6 +4,7 @@
 
 mod configurations;
 mod delivery;
+mod keys;
 mod mutants;
 mod network;
 
