@@ -1,6 +1,8 @@
 //! The message bodies of the simulated orders, and the keys by which the checker identifies them.
 
 use handfast_checker::history::{Message, Row};
+use handfast_protocol::Properties;
+use handfast_queue::leader::{NewBody, NewMessage, Received};
 
 use crate::database::OrderRow;
 
@@ -19,6 +21,16 @@ pub fn invoice(body: &str) -> String {
 /// The key of an order.
 pub fn name(number: u32) -> String {
     format!("order-{number}")
+}
+
+/// The order key with this number.
+pub fn order_key(number: u32) -> String {
+    format!("customer-{number}")
+}
+
+/// The order key of an order. Neighbours often share a key, and every seventh order has none.
+pub fn order_key_of(order: u32, keys: u32) -> Option<String> {
+    (keys > 0 && !order.is_multiple_of(7)).then(|| order_key(order / 2 % keys))
 }
 
 /// Whether every attempt to process this order fails.
@@ -41,14 +53,29 @@ fn tokens(body: &str) -> i64 {
     body.split(' ').nth(1).and_then(|tokens| tokens.parse().ok()).unwrap_or_default()
 }
 
-/// `by` is the message's label: a shipment names its transaction there.
-pub fn message(body: &str, by: &str) -> Message {
+pub fn text(received: &Received) -> String {
+    String::from_utf8_lossy(&received.message.body).into_owned()
+}
+
+pub fn sent(new: &NewMessage) -> Message {
+    let NewBody::Inline(body) = &new.body else { panic!("no client sends {:?}", new.body) };
+    message(body, &new.properties, new.order_key.as_deref())
+}
+
+pub fn received(received: &Received) -> Message {
+    message(&received.message.body, &received.message.properties, received.order_key.as_deref())
+}
+
+/// A shipment names its transaction in its label.
+fn message(body: &[u8], properties: &Properties, order_key: Option<&str>) -> Message {
+    let (text, by) = (String::from_utf8_lossy(body), &properties.label);
+    let order_key = order_key.map_or(&properties.correlation_id[..], str::as_bytes);
     Message {
-        key: key(body).to_owned(),
-        digest: u64::from(crc32c::crc32c(body.as_bytes())),
-        by: (!by.is_empty()).then(|| by.to_owned()),
-        order_key: None,
-        tokens: tokens(body),
+        key: key(&text).to_owned(),
+        digest: u64::from(crc32c::crc32c(body)),
+        by: (!by.is_empty()).then(|| by.clone()),
+        order_key: (!order_key.is_empty()).then(|| String::from_utf8_lossy(order_key).into_owned()),
+        tokens: tokens(&text),
     }
 }
 

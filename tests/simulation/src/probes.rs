@@ -33,7 +33,7 @@ pub enum Probe {
     /// Power that failed while a row was seen and not durable.
     Unplugged,
     ReportedCommitted,
-    /// Transactions that received a message, whether or not they committed.
+    /// Messages that transactions received, whether or not they committed.
     Worked,
     ReportedRolledBack,
     ReportedUnknown,
@@ -118,11 +118,27 @@ pub enum Probe {
     LostTransactions,
     /// Commits that MariaDB refused because it did not flush them (P49).
     Unflushed,
+    /// Receives that returned several messages.
+    Batches,
+    /// Batches with several messages of one key.
+    KeyBatches,
+    /// Messages with a counted failure that a receive of many returned (Q30).
+    FailedAlone,
+    /// Receives that named a key and got a message.
+    ReceivedByKey,
+    /// Receives of an exclusive reader that were served before its previous commit was applied (P23).
+    ReadAhead,
+    /// Messages of keyed queues that a restarted server found waiting for a retry (Q17).
+    KeysInRetry,
+    /// Keys that a restarted server found held by a transaction whose database had yet to commit (Q27).
+    KeysInDoubt,
+    /// Attempts to change `order` of a queue that had messages (Q19).
+    OrderChanges,
 }
 
 impl Probe {
     /// All probes with their words, in the order of the report.
-    pub const ALL: [(Probe, &'static str); 62] = [
+    pub const ALL: [(Probe, &'static str); 70] = [
         (Probe::Runs, "runs"),
         (Probe::Steps, "steps"),
         (Probe::Faults, "strikes"),
@@ -140,7 +156,7 @@ impl Probe {
         (Probe::VisibleEarly, "visible before durable"),
         (Probe::Unplugged, "power lost under a visible row"),
         (Probe::ReportedCommitted, "told: committed"),
-        (Probe::Worked, "transactions with a message"),
+        (Probe::Worked, "messages received"),
         (Probe::ReportedRolledBack, "told: rolled back"),
         (Probe::ReportedUnknown, "told: unknown"),
         (Probe::OutcomesAsked, "outcomes asked for"),
@@ -185,6 +201,14 @@ impl Probe {
         (Probe::FailedBlocks, "failed blocks ended"),
         (Probe::LostTransactions, "commits of lost transactions"),
         (Probe::Unflushed, "commits refused without a flush"),
+        (Probe::Batches, "batches"),
+        (Probe::KeyBatches, "batches within a key"),
+        (Probe::FailedAlone, "failed messages received alone"),
+        (Probe::ReceivedByKey, "receives by key"),
+        (Probe::ReadAhead, "receives ahead of a commit"),
+        (Probe::KeysInRetry, "keys recovered in retry"),
+        (Probe::KeysInDoubt, "keys recovered in doubt"),
+        (Probe::OrderChanges, "changes of order tried"),
     ];
 }
 

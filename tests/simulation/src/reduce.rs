@@ -53,6 +53,11 @@ fn smaller(scenario: &Scenario) -> Vec<Scenario> {
     smaller.push(Scenario { moves: 0, ..scenario.clone() });
     smaller.push(Scenario { dead_letters: 0, ..scenario.clone() });
     smaller.push(Scenario { journal: 0, ..scenario.clone() });
+    smaller.push(Scenario { keys: 0, ..scenario.clone() });
+    smaller.push(Scenario { correlated: 0, ..scenario.clone() });
+    smaller.push(Scenario { by_key: 0, ..scenario.clone() });
+    smaller.push(Scenario { receives: 0, ..scenario.clone() });
+    smaller.push(Scenario { ahead: 0, ..scenario.clone() });
     smaller.push(Scenario { clients: 1, ..scenario.clone() });
     smaller.extend(scenario.sizes.plainer().map(|sizes| Scenario { sizes, ..scenario.clone() }));
     smaller

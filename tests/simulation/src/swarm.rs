@@ -27,7 +27,7 @@ pub fn plan(seed: u64) -> Plan {
     };
     let mut some = |most: u64| if generator.below(3) == 0 { 0 } else { generator.below(most + 1) as u32 };
     let orders = 1 + some(SHORT).max(some(LONG) * (some(1) + 1) / 2);
-    Plan::new(Scenario {
+    let scenario = Scenario {
         commit_mode,
         orders,
         poisons: some(3).min(orders / 3),
@@ -46,8 +46,37 @@ pub fn plan(seed: u64) -> Plan {
         moves: u32::from(generator.below(3) == 0),
         dead_letters: u32::from(generator.below(3) == 0),
         journal: generator.below(3) as u32,
-    })
+        ..Scenario::default()
+    };
+    Plan::new(with_keys_and_batches(scenario, &mut generator))
 }
+
+/// A quarter of the runs have keys, and a quarter have batches.
+fn with_keys_and_batches(mut scenario: Scenario, generator: &mut SplitMix64) -> Scenario {
+    let (has_keys, has_batches) = match generator.below(8) {
+        0 => (true, true),
+        1 => (true, false),
+        2 => (false, true),
+        _ => (false, false),
+    };
+    if has_keys {
+        scenario.keys = 1 + generator.below(KEYS) as u32;
+        scenario.correlated = u32::from(generator.below(3) == 0);
+        scenario.by_key = u32::from(generator.coin());
+    }
+    if has_batches {
+        scenario.receives = 2 + generator.below(RECEIVES - 1) as u32;
+        // The commit of a batch must fit into a segment of the log.
+        scenario.padding /= scenario.receives;
+        scenario.sizes.segment = scenario.sizes.segment.max(8_192);
+    }
+    scenario.ahead = u32::from(scenario.clients == 1 && scenario.combined > 2 && generator.below(3) > 0);
+    scenario
+}
+
+/// The most keys of a run, and the most messages of a receive.
+const KEYS: u64 = 5;
+const RECEIVES: u64 = 5;
 
 /// Roughly the largest number of orders in a short run, and in a long one.
 const SHORT: u64 = 5;

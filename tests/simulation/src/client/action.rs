@@ -32,6 +32,12 @@ pub struct Job {
     pub delegates: bool,
     /// The client goes on when the last resource has committed, without waiting for the queues (phase one).
     pub goes_on: bool,
+    /// The most messages of one receive. With 0 the client uses the request for a single message.
+    pub receives: u32,
+    /// A batch that fails may be blamed as a whole. Otherwise the client rolls it back without counting an attempt.
+    pub blames_batches: bool,
+    /// The number of keys that the client names in turn, in every third receive.
+    pub named_keys: u32,
     pub timeout: Duration,
 }
 
@@ -76,8 +82,8 @@ pub enum ClientAction {
     End {
         id: GlobalId,
         told: ClientOutcome,
-        /// The transaction received a message.
-        has_worked: bool,
+        /// The number of messages that the transaction received.
+        messages: usize,
     },
     /// The client has nothing more to do.
     Leave,

@@ -46,6 +46,11 @@ impl Client {
         matches!(self, Client::Worker(worker) if worker.holds)
     }
 
+    /// Whether the client's latest receive has named a key.
+    pub fn receives_by_key(&self) -> bool {
+        matches!(self, Client::Worker(worker) if worker.named_key().is_some())
+    }
+
     pub fn take_actions(&mut self) -> Vec<ClientAction> {
         match self {
             Client::Worker(worker) => worker.take_actions(),

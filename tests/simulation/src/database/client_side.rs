@@ -12,6 +12,8 @@ use crate::server::ServerId;
 pub enum Statement {
     /// Begins a transaction and puts the order in.
     Insert(OrderRow),
+    /// Puts a further order into the open transaction.
+    Append(OrderRow),
     /// Checks that the transaction has not failed and is the one that was begun, and sets the options that make its commit
     /// durable (P6, P13, P48).
     Check,
@@ -67,6 +69,11 @@ impl Database {
                     return self.reply(connection, Reply::Busy);
                 }
                 let reply = self.insert(connection, row);
+                self.reply(connection, reply);
+            }
+            Statement::Append(row) => {
+                let is_open = self.blocks.contains_key(&connection);
+                let reply = if is_open { self.insert(connection, row) } else { Reply::NoTransaction };
                 self.reply(connection, reply);
             }
             Statement::Check => {

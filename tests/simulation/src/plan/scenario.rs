@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use handfast_protocol::Order;
+
 use super::commit_mode::CommitMode;
 use super::keyword::Keyword;
 use super::mutant::Mutant;
@@ -12,7 +14,7 @@ use super::sizes::Sizes;
 pub struct Scenario {
     pub commit_mode: CommitMode,
     pub orders: u32,
-    /// The number of orders that always fail and become dead letters. They are the first ones.
+    /// The number of orders that always fail and become dead letters. See [`Self::is_poison`].
     pub poisons: u32,
     /// A message may fail this many times before it becomes a dead letter. 0 stands for a queue's default.
     pub attempts: u32,
@@ -47,6 +49,16 @@ pub struct Scenario {
     pub dead_letters: u32,
     /// With 1, the orders have a journal. With 2, an operator turns it on and off while transactions are in doubt.
     pub journal: u32,
+    /// The number of keys. If there are any, the queues of orders and shipments keep the order of each key.
+    pub keys: u32,
+    /// With 1, the key is the message's correlation id.
+    pub correlated: u32,
+    /// With 1, every third receive from a keyed queue names a key.
+    pub by_key: u32,
+    /// The most messages that a client asks for in one receive. With 0 it uses the request for a single message.
+    pub receives: u32,
+    /// With 1, an exclusive reader too goes on once the last resource has committed. It needs level 3 of `combined`.
+    pub ahead: u32,
     pub sizes: Sizes,
     pub mutant: Mutant,
     /// Random choices and random faults. Without it, the oldest pending event always happens next.
@@ -91,6 +103,11 @@ impl Default for Scenario {
             moves: 0,
             dead_letters: 0,
             journal: 0,
+            keys: 0,
+            correlated: 0,
+            by_key: 0,
+            receives: 0,
+            ahead: 0,
             sizes: Sizes::default(),
             mutant: Mutant::None,
             random_faults: None,
@@ -99,6 +116,22 @@ impl Default for Scenario {
 }
 
 impl Scenario {
+    /// Whether the order with this number, counted from 1, always fails. These are the first orders. With batches or
+    /// keys they alternate with good orders, so that a good one precedes each.
+    pub(crate) fn is_poison(&self, order: u32) -> bool {
+        let spacing = if self.keys > 0 || self.receives > 1 { 2 } else { 1 };
+        order.is_multiple_of(spacing) && order / spacing <= self.poisons
+    }
+
+    /// The `order` setting of the queues of orders and shipments.
+    pub(crate) fn order(&self) -> Order {
+        match (self.keys, self.correlated) {
+            (0, _) => Order::Queue,
+            (_, 0) => Order::Key,
+            (_, _) => Order::Correlation,
+        }
+    }
+
     /// Takes one word of the text. Returns false if the word is unknown.
     pub(super) fn set(&mut self, keyword: &str) -> bool {
         if let Some(commit_mode) = CommitMode::from_keyword(keyword) {
@@ -120,6 +153,11 @@ impl Scenario {
             "moves" => value.parse().map(|moves| self.moves = moves).is_ok(),
             "letters" => value.parse().map(|dead_letters| self.dead_letters = dead_letters).is_ok(),
             "journal" => value.parse().map(|journal| self.journal = journal).is_ok(),
+            "keys" => value.parse().map(|keys| self.keys = keys).is_ok(),
+            "correlated" => value.parse().map(|correlated| self.correlated = correlated).is_ok(),
+            "by-key" => value.parse().map(|by_key| self.by_key = by_key).is_ok(),
+            "receives" => value.parse().map(|receives| self.receives = receives).is_ok(),
+            "ahead" => value.parse().map(|ahead| self.ahead = ahead).is_ok(),
             "clients" => value.parse().map(|clients| self.clients = clients).is_ok(),
             "mutant" => Mutant::of_name(value).map(|mutant| self.mutant = mutant).is_some(),
             "seed" => value.parse().map(|seed| self.random_faults = Some(RandomFaults::of_seed(seed))).is_ok(),
@@ -162,6 +200,11 @@ impl std::fmt::Display for Scenario {
             moves,
             dead_letters,
             journal,
+            keys,
+            correlated,
+            by_key,
+            receives,
+            ahead,
             sizes,
             mutant,
             random_faults,
@@ -180,6 +223,11 @@ impl std::fmt::Display for Scenario {
             ("moves", moves),
             ("letters", dead_letters),
             ("journal", journal),
+            ("keys", keys),
+            ("correlated", correlated),
+            ("by-key", by_key),
+            ("receives", receives),
+            ("ahead", ahead),
         ] {
             if *number > 0 {
                 write!(f, " {name}={number}")?;

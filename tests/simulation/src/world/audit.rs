@@ -1,13 +1,14 @@
 //! Audits the final state of a run, mostly through the same requests that users have.
 
-use handfast_checker::history::{DeadLetter, EventKind, Fact, Finding, Journaled, Known, Message, Op, Size};
+use handfast_checker::history::{DeadLetter, EventKind, Fact, Finding, Journaled, Known, ListedKey, Op, Size};
 use handfast_coordinator::{self as coordinator, KnownOutcome};
 use handfast_protocol::{self as protocol, GlobalId, QueueName, QueuePart};
 use handfast_queue::leader;
-use handfast_state_machine::{Request, Response};
+use handfast_state_machine::{Refusal, Request, Response};
 
 use super::setup::queues;
-use super::{RunResult, World, recording};
+use super::{RunResult, World};
+use crate::batch::Batch;
 use crate::names;
 use crate::payload;
 use crate::probes::Probe;
@@ -87,9 +88,10 @@ impl World {
             let queue = name.to_string();
             let counted = Size { messages: counted, bytes: 0 };
             let recounted = Size { messages: messages.len() as u64, bytes: 0 };
-            let messages = messages.iter().map(told).collect();
+            let messages = messages.iter().map(payload::received).collect();
             self.found(ServerId::Queues.name(), Finding::Queue { queue: queue.clone(), messages, held });
             self.found(ServerId::Queues.name(), Finding::Counted { queue, counted, recounted });
+            self.audit_keys(&name);
         }
         self.audit_journal();
         let dead_orders = self.look(names::dead_orders()).map(|(messages, ..)| messages).unwrap_or_default();
@@ -98,7 +100,7 @@ impl World {
     }
 
     /// The messages that can be received, the number of those that are held, and the number of all. `None`: there is no such queue.
-    fn look(&mut self, name: QueueName) -> Option<(Vec<protocol::Message>, u64, u64)> {
+    fn look(&mut self, name: QueueName) -> Option<(Vec<leader::Received>, u64, u64)> {
         let show = Request::Queue(leader::Request::ShowQueue { name: name.clone() });
         match self.audit_request(ServerId::Queues, show) {
             Ok(Response::Queue(leader::Response::Queue(view))) => {
@@ -108,11 +110,30 @@ impl World {
         }
     }
 
+    /// Lists the keys of a queue, if it is keyed. The pages are short, so that there are several.
+    fn audit_keys(&mut self, queue: &QueueName) {
+        let (mut listed, mut after) = (Vec::new(), None);
+        loop {
+            let list = leader::Request::ListKeys { queue: queue.clone(), blocked: false, after, limit: 2 };
+            match self.audit_request(ServerId::Queues, Request::Queue(list)) {
+                Ok(Response::Queue(leader::Response::Keys { keys, next })) => {
+                    listed.extend(keys.iter().map(listed_key));
+                    after = next;
+                }
+                Err(Refusal::Queue(leader::RequestRefused::NotKeyed { .. })) => return,
+                other => panic!("a keyed queue lists its keys: {other:?}"),
+            }
+            if after.is_none() {
+                return self.found(ServerId::Queues.name(), Finding::Keys { queue: queue.to_string(), keys: listed });
+            }
+        }
+    }
+
     fn audit_journal(&mut self) {
         let mut messages = Vec::new();
-        for received in self.peeked(names::orders().with(QueuePart::Journal)) {
+        for received in self.peek(names::orders().with(QueuePart::Journal)) {
             let (_, transaction) = received.journaled.clone().expect("a message of a journal was received");
-            messages.push(Journaled { message: told(&self.whole(received)), transaction });
+            messages.push(Journaled { message: payload::received(&received), transaction });
         }
         if !messages.is_empty() || self.plan.scenario.journal > 0 {
             let queue = names::orders().to_string();
@@ -120,28 +141,19 @@ impl World {
         }
     }
 
-    fn peek(&mut self, queue: QueueName) -> Vec<protocol::Message> {
-        self.peeked(queue).into_iter().map(|received| self.whole(received)).collect()
-    }
-
-    fn peeked(&mut self, queue: QueueName) -> Vec<leader::Received> {
+    fn peek(&mut self, queue: QueueName) -> Vec<leader::Received> {
         let peek = leader::Request::Peek { queue, after: None, limit: ALL, body_bytes: BODY_BYTES, held: false };
-        match self.audit_request(ServerId::Queues, Request::Queue(peek)) {
-            Ok(Response::Queue(leader::Response::Peeked(messages))) => messages,
+        let mut batch = match self.audit_request(ServerId::Queues, Request::Queue(peek)) {
+            Ok(Response::Queue(leader::Response::Peeked(messages))) => Batch { messages },
             other => panic!("a queue of the scene can be peeked at: {other:?}"),
-        }
-    }
-
-    fn whole(&mut self, received: leader::Received) -> protocol::Message {
-        let mut message = received.message;
-        if let Some((body, _)) = received.apart {
-            let read = leader::Request::ReadBody { body, part: 0 };
-            message.body = match self.audit_request(ServerId::Queues, Request::Queue(read)) {
-                Ok(Response::Queue(leader::Response::BodyPart(part))) => part,
+        };
+        while let Some(read) = batch.next_read() {
+            match self.audit_request(ServerId::Queues, Request::Queue(read)) {
+                Ok(Response::Queue(leader::Response::BodyPart(body))) => batch.fill(body),
                 other => panic!("the body of a message can be read: {other:?}"),
-            };
+            }
         }
-        message
+        batch.messages
     }
 
     pub(super) fn audit_transactions(&mut self) {
@@ -239,15 +251,21 @@ impl World {
     }
 }
 
-fn told(message: &protocol::Message) -> Message {
-    recording::message(&message.body, &message.properties.label)
+fn listed_key(view: &leader::KeyView) -> ListedKey {
+    let blocked = view.blocked.as_ref().map(|blocked| match blocked {
+        leader::Blocked::Held(xid) => format!("held by {}", watcher::transaction(xid)),
+        leader::Blocked::InDoubt(xid) => format!("in doubt in {}", watcher::transaction(xid)),
+        leader::Blocked::Retry(at) => format!("retry at {}", at.0),
+    });
+    ListedKey { key: String::from_utf8_lossy(&view.key).into_owned(), messages: view.messages, blocked }
 }
 
-fn dead(message: &protocol::Message) -> Option<DeadLetter> {
+fn dead(received: &leader::Received) -> Option<DeadLetter> {
+    let message = &received.message;
     let letter = message.dead_letter.as_ref()?;
     let lives = message.properties.time_to_be_received;
     Some(DeadLetter {
-        message: told(message),
+        message: payload::received(received),
         queue: letter.queue.to_string(),
         reason: format!("{:?}", letter.reason),
         dead_lettered_at: letter.dead_at.0,

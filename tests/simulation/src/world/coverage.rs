@@ -1,13 +1,21 @@
 //! Updates the coverage probes for rare states that are visible only from outside a server. Nothing here affects the
 //! run.
 
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
 use handfast_coordinator::{self as coordinator, CallFailed, KnownOutcome, ResourceRequest, ResourceResponse};
 use handfast_protocol::{PrepareVote, RollbackReason, Xid};
+use handfast_queue::MessageKey;
 use handfast_queue::leader::RequestRefused;
 use handfast_state_machine::{Refusal, Response};
 
-use super::World;
 use super::event::SimEvent;
+use super::{ClientId, SessionId, World};
+use crate::batch::Batch;
+use crate::client::Role;
+use crate::names;
+use crate::payload;
 use crate::probes::Probe;
 use crate::server::{Caller, ServerId, Waiter};
 
@@ -20,6 +28,38 @@ impl World {
         let stored_and_logged = process.stored_branches.iter().filter(is_logged).count() as u64;
         self.probes[Probe::TornTails] += u64::from(process.cut_torn_tail());
         self.probes[Probe::StoredAndLogged] += stored_and_logged;
+        let (queue, store) = (&process.node().state().queue, process.node().store());
+        let Some(orders) = queue.queue_named(&names::orders()).filter(|_| self.plan.scenario.keys > 0) else { return };
+        let time = process.time(self.now);
+        let mut places = Vec::new();
+        let scanned = queue.scan(store, orders.id, None, usize::MAX, usize::MAX, &mut |place, _| {
+            places.push(place);
+            ControlFlow::Continue(())
+        });
+        scanned.expect("a store that has just started can be read");
+        let is_delayed = |place: &&MessageKey| queue.status(store, place).is_ok_and(|status| status.not_before > time);
+        self.probes[Probe::KeysInRetry] += places.iter().filter(is_delayed).count() as u64;
+        self.probes[Probe::KeysInDoubt] += queue.held_keys_of(orders.id).count() as u64;
+    }
+
+    /// Counts the kinds of batch that a client has received.
+    pub(super) fn notice_batch(&mut self, id: ClientId, batch: &Batch) {
+        let Role::Work(job) = &self.slots[id.0].role else { return };
+        let keys = || batch.messages.iter().filter_map(|received| payload::received(received).order_key);
+        let has_failed = batch.messages.iter().any(|received| received.message.attempts > 0);
+        self.probes[Probe::Batches] += u64::from(batch.messages.len() > 1);
+        self.probes[Probe::KeyBatches] += u64::from(keys().count() > keys().collect::<BTreeSet<_>>().len());
+        self.probes[Probe::FailedAlone] += u64::from(job.receives > 1 && has_failed);
+        self.probes[Probe::ReceivedByKey] += u64::from(self.slots[id.0].client.receives_by_key());
+    }
+
+    /// Counts the messages that an exclusive reader gets while its previous transaction is still prepared.
+    fn notice_read_ahead(&mut self, session: SessionId) {
+        let Some(process) = &self.servers[&ServerId::Queues].process else { return };
+        let Role::Work(job) = &self.slots[self.sessions[&session].client.0].role else { return };
+        let queue = &process.node().state().queue;
+        let is_in_doubt = queue.queue_named(&job.from).is_some_and(|from| queue.in_doubt_on(from.id) > 0);
+        self.probes[Probe::ReadAhead] += u64::from(job.reads_alone && self.plan.scenario.keys == 0 && is_in_doubt);
     }
 
     /// Counts the expired messages that prepared branches still hold.
@@ -28,7 +68,7 @@ impl World {
         let time = process.time(self.now);
         let (queue, store) = (&process.node().state().queue, process.node().store());
         let held = queue.branches().filter_map(|xid| queue.branch(xid)).flat_map(|branch| &branch.receives);
-        let is_overdue = |key: &&handfast_queue::MessageKey| {
+        let is_overdue = |key: &&MessageKey| {
             let message = queue.message(store, key).ok().flatten();
             message.and_then(|message| message.expires_at()).is_some_and(|expires| expires <= time)
         };
@@ -60,6 +100,9 @@ impl World {
                 Waiter::Caller { request: ResourceRequest::Commit { .. }, .. },
                 Err(Refusal::Queue(RequestRefused::TransactionNotActive { .. })),
             ) => self.probes[Probe::LateCommits] += 1,
+            (Waiter::Session { session, .. }, Ok(Response::Begun { .. } | Response::BegunMany { .. })) => {
+                self.notice_read_ahead(*session);
+            }
             _ => {}
         }
     }

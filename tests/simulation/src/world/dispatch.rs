@@ -390,8 +390,8 @@ impl World {
             ClientAction::KeepAlive => {
                 self.push_at(self.now.after(KEEP_ALIVE), SimEvent::KeepAliveDue { client: id, generation });
             }
-            ClientAction::End { id: transaction, told, has_worked } => {
-                self.probes[Probe::Worked] += u64::from(has_worked);
+            ClientAction::End { id: transaction, told, messages } => {
+                self.probes[Probe::Worked] += messages as u64;
                 self.ends(id, transaction.to_string(), told);
             }
             ClientAction::Leave => self.leave(id),

@@ -273,7 +273,7 @@ impl World {
         if let Role::Work(_) = slot.role {
             slot.asked = None;
         }
-        slot.awaiting_body = None;
+        slot.awaiting_bodies.messages.clear();
         let is_open = slot.client.open_attempt().is_some();
         let links: Vec<SessionId> = slot.links.values().copied().collect();
         let connection = slot.connection;

@@ -29,6 +29,7 @@ use handfast_protocol::{Timestamp, Xid};
 use handfast_state_machine::{Refusal, Response};
 use handfast_wal::disk::SplitMix64;
 
+use crate::batch::Batch;
 use crate::client::{Client, Role};
 use crate::database::{Connection, Database};
 use crate::plan::Plan;
@@ -77,8 +78,8 @@ struct ClientSlot {
     asked: Option<Op>,
     /// The number of the importer's sends in the history. A send that a later generation repeats counts once.
     imports_recorded: u64,
-    /// The label of a received message whose body the client has yet to read.
-    awaiting_body: Option<String>,
+    /// The messages of a receive, until the client has read all their bodies.
+    awaiting_bodies: Batch,
 }
 
 /// The reason why a run failed before the checker could check it.

@@ -5,9 +5,10 @@ use handfast_protocol::{QueueName, Settings};
 use handfast_queue::leader;
 use handfast_state_machine::Request;
 
-use super::World;
 use super::nemesis::Nemesis;
 use super::setup::{AUDITOR, queues};
+use super::{ClientSlot, World};
+use crate::client::Role;
 use crate::names;
 use crate::probes::Probe;
 use crate::server::{ServerId, Waiter};
@@ -50,12 +51,27 @@ impl World {
         if !self.nemesis.as_mut().is_some_and(Nemesis::admit_fault) {
             return;
         }
+        if what == 2 && self.plan.scenario.keys > 0 {
+            return self.drop_keys();
+        }
+        // A good message must survive the blame for its batch.
+        let attempts_min = if self.plan.scenario.receives > 1 { 2 } else { 1 };
         let (name, value) = match what {
-            0 => ("max-attempts", (number + 1).to_string()),
+            0 => ("max-attempts", (number + attempts_min).to_string()),
             1 => ("retry", ["0s", "1s,3s", "100ms*4..60s", "10s"][number as usize].to_owned()),
             _ => ("quota-messages", (number + 1).to_string()),
         };
         self.set_queue(queue, name, &value);
+    }
+
+    /// Tries to turn the orders into a queue without keys, which must fail while it has messages (Q19). It may succeed
+    /// after the last order, so it waits until all orders are sent.
+    fn drop_keys(&mut self) {
+        let is_importing = |slot: &ClientSlot| matches!(slot.role, Role::Import(_)) && !slot.client.is_finished();
+        if self.has(&names::orders()) && !self.slots.iter().any(is_importing) {
+            self.probes[Probe::OrderChanges] += 1;
+            self.set_queue(names::orders(), "order", "queue");
+        }
     }
 
     /// Removes the quotas after the nemesis has stopped, so that no sender waits for capacity forever. This repeats

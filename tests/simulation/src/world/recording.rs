@@ -3,7 +3,7 @@
 use handfast_checker::history::{Event, EventKind, Fact, Finding, Message, Op, State};
 use handfast_coordinator::{self as coordinator, KnownOutcome};
 use handfast_protocol::{RollbackReason, Xid};
-use handfast_queue::leader::{self, NewBody, NewMessage};
+use handfast_queue::leader;
 use handfast_state_machine::{Refusal, Request, Response};
 
 use super::{ClientId, ClientSlot, World};
@@ -84,7 +84,7 @@ impl World {
             // The messages exist only if the transaction commits. So the history may record the sends as done.
             Request::SendCommit { id: committed, messages, .. } => {
                 for message in messages {
-                    let (queue, message) = (message.queue.to_string(), sent(message));
+                    let (queue, message) = (message.queue.to_string(), payload::sent(message));
                     let op = Op::Send { transaction: transaction.clone(), queue, message };
                     self.invoke(id, op.clone());
                     self.answered(id, EventKind::Ok(op));
@@ -96,13 +96,15 @@ impl World {
                 Op::Commit { transaction: committed.to_string() }
             }
             // The message keeps its label, so it does not name this transaction.
-            Request::Queue(leader::Request::MoveReceived { way: leader::MoveTarget::To(queue), .. }) => {
+            Request::Queue(leader::Request::MoveReceived { from, way: leader::MoveTarget::To(queue), .. }) => {
                 let attempt = self.slots[id.0].client.open_attempt();
-                let moved = attempt.and_then(|attempt| Some((attempt.order.as_ref()?, attempt.received.as_ref()?)));
-                let (body, (_, _, label)) = moved.expect("only a received message is moved");
-                Op::Send { transaction, queue: queue.to_string(), message: message(body.as_bytes(), label) }
+                let moved = attempt.and_then(|attempt| attempt.batch.messages.iter().find(|order| order.key == *from));
+                let message = payload::received(moved.expect("only a received message is moved"));
+                Op::Send { transaction, queue: queue.to_string(), message }
             }
-            Request::BeginReceive { queue, .. } | Request::Queue(leader::Request::Receive { queue, .. }) => {
+            Request::BeginReceive { queue, .. }
+            | Request::BeginReceiveMany { queue, .. }
+            | Request::Queue(leader::Request::Receive { queue, .. } | leader::Request::ReceiveMany { queue, .. }) => {
                 Op::Receive { transaction, queue: queue.to_string(), message: None }
             }
             Request::Queue(leader::Request::Send { producer: Some(at), .. })
@@ -113,7 +115,7 @@ impl World {
             Request::Queue(leader::Request::Send { messages, producer, .. }) => match messages.as_slice() {
                 [message] => {
                     self.slots[id.0].imports_recorded += u64::from(producer.is_some());
-                    Op::Send { transaction, queue: message.queue.to_string(), message: sent(message) }
+                    Op::Send { transaction, queue: message.queue.to_string(), message: payload::sent(message) }
                 }
                 _ => return,
             },
@@ -129,7 +131,7 @@ impl World {
     }
 
     pub(super) fn executes(&mut self, id: ClientId, statement: &Statement) {
-        if let Statement::Insert(row) = statement {
+        if let Statement::Insert(row) | Statement::Append(row) = statement {
             let row = payload::row(row);
             self.invoke(id, Op::Write { transaction: row.by.clone(), resource: names::ledger().to_string(), row });
         }
@@ -193,24 +195,13 @@ impl World {
             (_, RequestResult::Response(Ok(Response::Coordinator(coordinator::Response::Begun { id, .. })))) => {
                 EventKind::Ok(Op::Begin { transaction: id.to_string() })
             }
-            (Op::Receive { queue, .. }, RequestResult::Response(Ok(Response::Begun { id: begun, received, .. }))) => {
-                self.probes[Probe::BegunWithMessage] += 1;
-                let (transaction, name) = (begun.to_string(), self.client_name(id));
-                self.record(&name, EventKind::Ok(Op::Begin { transaction: transaction.clone() }));
-                return self.has_message(id, Some(transaction), queue, received);
+            (Op::Receive { transaction, queue, .. }, RequestResult::Response(Ok(response))) => {
+                return self.record_receive(id, transaction, queue, response);
             }
-            (Op::Receive { transaction, queue, .. }, RequestResult::Response(Ok(response))) => match response {
-                Response::Queue(leader::Response::Received(received)) => {
-                    return self.has_message(id, transaction, queue, received);
-                }
-                Response::Queue(leader::Response::BodyPart(body)) => {
-                    let label = self.slots[id.0].awaiting_body.take().expect("the message came before its body");
-                    self.probes[Probe::BodiesRead] += 1;
-                    EventKind::Ok(Op::Receive { transaction, queue, message: Some(message(body, &label)) })
-                }
-                _ => EventKind::Ok(Op::Receive { transaction, queue, message: None }),
-            },
-            (op @ Op::Receive { .. }, _) if self.slots[id.0].awaiting_body.take().is_some() => EventKind::Unknown(op),
+            (op @ Op::Receive { .. }, _) if !self.slots[id.0].awaiting_bodies.messages.is_empty() => {
+                self.slots[id.0].awaiting_bodies.messages.clear();
+                EventKind::Unknown(op)
+            }
             (op, RequestResult::Response(Ok(_))) => EventKind::Ok(op),
             (op, RequestResult::Response(Err(_)) | RequestResult::Unreachable) => EventKind::Fail(op),
             (op, RequestResult::Lost) => EventKind::Unknown(op),
@@ -218,16 +209,37 @@ impl World {
         self.answered(id, what);
     }
 
-    /// The client has received a message. If the body is stored apart, the receive ends only when the client has read the body.
-    fn has_message(&mut self, id: ClientId, transaction: Option<String>, queue: String, received: &leader::Received) {
-        let label = &received.message.properties.label;
-        if received.apart.is_some() {
-            self.slots[id.0].awaiting_body = Some(label.clone());
+    /// Takes the response to a receive, or a body that it lacked. The receive ends when the client has all bodies.
+    fn record_receive(&mut self, id: ClientId, transaction: Option<String>, queue: String, response: &Response) {
+        let mut batch = std::mem::take(&mut self.slots[id.0].awaiting_bodies);
+        let mut begun = None;
+        match response {
+            Response::Begun { id, received, .. } => (begun, batch.messages) = (Some(id), vec![(**received).clone()]),
+            Response::BegunMany { id, received, .. } => (begun, batch.messages) = (Some(id), received.clone()),
+            Response::Queue(leader::Response::Received(received)) => batch.messages.push((**received).clone()),
+            Response::Queue(leader::Response::ReceivedMany(received)) => batch.messages.clone_from(received),
+            Response::Queue(leader::Response::BodyPart(body)) => {
+                self.probes[Probe::BodiesRead] += 1;
+                batch.fill(body.clone());
+            }
+            _ => return self.answered(id, EventKind::Ok(Op::Receive { transaction, queue, message: None })),
+        }
+        let begun = begun.map(ToString::to_string);
+        if let Some(transaction) = begun.clone() {
+            self.probes[Probe::BegunWithMessage] += 1;
+            self.record(&self.client_name(id), EventKind::Ok(Op::Begin { transaction }));
+        }
+        let transaction = begun.or(transaction);
+        if batch.next_read().is_some() {
+            self.slots[id.0].awaiting_bodies = batch;
             self.slots[id.0].asked = Some(Op::Receive { transaction, queue, message: None });
             return;
         }
-        let message = Some(message(&received.message.body, label));
-        self.answered(id, EventKind::Ok(Op::Receive { transaction, queue, message }));
+        self.notice_batch(id, &batch);
+        for received in &batch.messages {
+            let (transaction, queue, message) = (transaction.clone(), queue.clone(), Some(payload::received(received)));
+            self.answered(id, EventKind::Ok(Op::Receive { transaction, queue, message }));
+        }
     }
 
     /// A send of the importer is open until an answer confirms it, in this generation or a later one. The queue
@@ -357,17 +369,6 @@ impl World {
         self.record_fact(id.name(), Fact::Applied { index: last, digest });
         self.record_fact(id.name(), Fact::Applied { index, digest: live });
     }
-}
-
-fn sent(message: &NewMessage) -> Message {
-    match &message.body {
-        NewBody::Inline(body) => self::message(body, &message.properties.label),
-        other => panic!("no client sends {other:?}"),
-    }
-}
-
-pub(super) fn message(body: &[u8], label: &str) -> Message {
-    payload::message(&String::from_utf8_lossy(body), label)
 }
 
 /// The events of a send by the driver, which sets up the scenario.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use handfast_checker::history::{EventKind, Expectations, Fact, Finding, History, Op};
 use handfast_coordinator::{self as coordinator, Identity, Resource};
-use handfast_protocol::{ConnectionId, Properties, QueueName, ResourceKind, ResourceName, Timestamp};
+use handfast_protocol::{ConnectionId, Order, Properties, QueueName, ResourceKind, ResourceName, Timestamp};
 use handfast_queue::SettingsInForce;
 use handfast_queue::leader::{self, NewBody, NewMessage};
 use handfast_state_machine::{Approach, Refusal, Request, Response};
@@ -20,6 +20,7 @@ use super::nemesis::Nemesis;
 use super::pending::Pending;
 use super::recording::plain_send;
 use super::{ClientId, ClientSlot, World};
+use crate::batch::Batch;
 use crate::client::{Client, Job, Role};
 use crate::database::Database;
 use crate::limits::{ABANDONED_MAX, HEALTHY, LIFETIME, SHORT_TIMEOUT, STARTS, TRANSACTION_TIMEOUT};
@@ -107,7 +108,7 @@ impl World {
                 awaited: None,
                 asked: None,
                 imports_recorded: 0,
-                awaiting_body: None,
+                awaiting_bodies: Batch::default(),
             });
             world.push(SimEvent::Wake { client: ClientId(at), generation: 1 });
         }
@@ -129,6 +130,9 @@ impl World {
             let has_dead_letter_queue = scenario.dead_letters > 0 && name == names::orders();
             settings.dead_letter = has_dead_letter_queue.then(|| names::dead_orders().to_string());
             settings.journal = (scenario.journal == 1 && name == names::orders()).then_some(JOURNAL);
+            if name != names::delivered() {
+                settings.order = scenario.order();
+            }
             let create = leader::Request::CreateQueue { name, settings: Arc::new(settings) };
             self.demand(ServerId::Queues, Request::Queue(create));
         }
@@ -136,25 +140,20 @@ impl World {
             self.try_to_overtake();
         }
         let mut imported = Vec::new();
+        let mut good = 0;
         for order in 1..=scenario.orders {
-            let is_poison = order <= scenario.poisons;
+            let is_poison = scenario.is_poison(order);
+            good += u32::from(!is_poison);
             let (first, last) = (scenario.expiring / 2, scenario.expiring.div_ceil(2));
-            let expires = !is_poison && (order <= scenario.poisons + first || order + last > scenario.orders);
-            let body = payload::body(order, is_poison, scenario.padding);
+            let expires = !is_poison && (good <= first || order + last > scenario.orders);
             if is_poison {
                 self.expect_dead_letter(order, "MaxAttempts", false);
             }
             if expires {
                 self.expect_dead_letter(order, "ReceiveTimeout", true);
             }
-            let message = payload::message(&body, "");
-            let new = NewMessage {
-                queue: names::orders(),
-                properties: Properties { time_to_be_received: expires.then_some(LIFETIME), ..Properties::default() },
-                body: NewBody::Inline(Bytes::from(body)),
-                deliver: None,
-                order_key: None,
-            };
+            let new = new_order(scenario, order, expires);
+            let message = payload::sent(&new);
             if order + scenario.imported > scenario.orders {
                 imported.push(new);
                 continue;
@@ -255,6 +254,16 @@ impl World {
     }
 }
 
+fn new_order(scenario: &Scenario, order: u32, expires: bool) -> NewMessage {
+    let mut properties = Properties { time_to_be_received: expires.then_some(LIFETIME), ..Properties::default() };
+    let mut order_key = payload::order_key_of(order, scenario.keys);
+    if scenario.order() == Order::Correlation {
+        properties.correlation_id = order_key.take().unwrap_or_default().into();
+    }
+    let body = NewBody::Inline(Bytes::from(payload::body(order, scenario.is_poison(order), scenario.padding)));
+    NewMessage { queue: names::orders(), properties, body, deliver: None, order_key }
+}
+
 /// The queues of every scenario, in the order in which messages go through them.
 pub(super) fn queues() -> [QueueName; 3] {
     [names::orders(), names::shipments(), names::delivered()]
@@ -272,9 +281,12 @@ fn job(scenario: &Scenario, slot: usize) -> Job {
     // A standalone coordinator and its queue manager get separate requests.
     let combines = |commit_mode: CommitMode| scenario.combined > 0 && !commit_mode.is_standalone();
     let last = scenario.commit_mode.database().filter(|kind| scenario.combined > 1 && kind.is_last_resource());
-    // Like the real client, an exclusive reader waits for the queues, because its next receive would wait for the messages that
-    // the transaction still holds.
-    let goes_on = |reads_alone: bool| scenario.combined > 2 && !scenario.commit_mode.is_standalone() && !reads_alone;
+    let goes_on = |reads_alone: bool| {
+        scenario.combined > 2 && !scenario.commit_mode.is_standalone() && (!reads_alone || scenario.ahead > 0)
+    };
+    // With a single attempt, a good message survives the blame for its batch only while the branch is active (Q30).
+    let (receives, blames_batches) = (scenario.receives, scenario.attempts != 1 || scenario.combined < 4);
+    let named_keys = if scenario.by_key > 0 { scenario.keys } else { 0 };
     let joining = last.map(|kind| resource(names::ledger(), kind));
     if slot < scenario.clients as usize {
         let (commit_mode, reads_alone) = (scenario.commit_mode, scenario.clients == 1);
@@ -289,6 +301,9 @@ fn job(scenario: &Scenario, slot: usize) -> Job {
             delegates: scenario.combined > 3 && !commit_mode.is_standalone() && joining.is_some(),
             joining,
             goes_on: goes_on(reads_alone),
+            receives,
+            blames_batches,
+            named_keys,
             timeout,
         }
     } else {
@@ -303,6 +318,9 @@ fn job(scenario: &Scenario, slot: usize) -> Job {
             joining: None,
             delegates: false,
             goes_on: false,
+            receives,
+            blames_batches,
+            named_keys,
             timeout,
         }
     }
@@ -313,7 +331,9 @@ fn expectations(plan: &Plan) -> Expectations {
     let Scenario { clients, onward, invoices, .. } = plan.scenario;
     let of = |names: &[QueueName]| names.iter().map(ToString::to_string).collect();
     let all = queues();
+    let is_keyed = plan.scenario.keys > 0;
     let ordered = match (clients, onward) {
+        _ if is_keyed => Vec::new(),
         // A shipment that a transaction holds stays when the others are moved aside.
         (1, 0) if plan.scenario.moves > 0 => of(&all[..1]),
         // Invoices have no counterpart in the queue of orders, so the order of the shipments' queue cannot be checked.
@@ -327,8 +347,8 @@ fn expectations(plan: &Plan) -> Expectations {
         // Filled in at the end, because faults may still be added.
         plan: String::new(),
         ordered,
-        read_alone: if onward == 1 { of(&all[1..2]) } else { Vec::new() },
-        keyed: Vec::new(),
+        read_alone: if onward == 1 && !is_keyed { of(&all[1..2]) } else { Vec::new() },
+        keyed: if is_keyed { of(&all[..2]) } else { Vec::new() },
         moved: if plan.scenario.moves > 0 && onward == 0 { of(&all[1..2]) } else { Vec::new() },
         // A message that moves is in no journal.
         journaled: if plan.scenario.journal == 1 && plan.scenario.moves == 0 { of(&all[..1]) } else { Vec::new() },

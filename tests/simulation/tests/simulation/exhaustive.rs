@@ -1,9 +1,10 @@
 //! Injects every single fault in each commit mode. The scenarios cover two orders, two competing clients, a dead
 //! letter, a checkpoint after every entry, log segment rollover, and a second stage that must not wait for the database
-//! (A24). `.ci/run` runs the most productive scenarios, and `HANDFAST_NIGHTLY` enables all.
+//! (A24). Further scenarios have keys, batches and a reader that reads ahead. `.ci/run` runs the most productive
+//! scenarios, and `HANDFAST_NIGHTLY` enables all.
 
 use handfast_simulation::exhaustive::single;
-use handfast_simulation::plan::{CommitMode, Scenario, Sizes};
+use handfast_simulation::plan::{CommitMode, Keyword, Scenario, Sizes};
 use handfast_simulation::probes::Probe::{self, *};
 use handfast_simulation::probes::Probes;
 
@@ -32,8 +33,14 @@ fn all(commit_mode: CommitMode, rare: &[Probe]) {
             Scenario { orders: 1, onward: 1, ..scenario },
         ]);
     }
+    let begins = combined.first().map(|_| BegunWithMessage);
+    let rare: Vec<Probe> = rare.iter().copied().chain([Repeated]).chain(begins).collect();
+    search_all(scenarios.into_iter().chain(combined), &rare);
+}
+
+fn search_all(scenarios: impl Iterator<Item = Scenario>, rare: &[Probe]) {
     let mut probes = Probes::default();
-    for scenario in scenarios.into_iter().chain(combined.clone()) {
+    for scenario in scenarios {
         let search = single(&scenario);
         if let Some(failed) = &search.failed {
             panic!("{failed}");
@@ -47,8 +54,8 @@ fn all(commit_mode: CommitMode, rare: &[Probe]) {
         assert!(scenario.padding == 0 || search.probes[Probe::Rolled] > 0, "the log fills no segment");
         probes.add(&search.probes);
     }
-    println!("{commit_mode:?}: {probes}");
-    for probe in rare.iter().chain(&[Repeated]).chain(combined.first().map(|_| &BegunWithMessage)) {
+    println!("{probes}");
+    for probe in rare {
         assert!(probes[*probe] > 0, "no crash reached {probe:?}: {probes}");
     }
 }
@@ -93,4 +100,26 @@ fn standalone_marker() {
 #[test]
 fn standalone_two_phase() {
     all(CommitMode::StandaloneTwoPhase, &[InDoubtRecovered, CommittedBefore, PreparedRolledBack, BranchesRecovered]);
+}
+
+/// The given commit mode, or all of them at night.
+fn sampled(sample: CommitMode) -> impl Iterator<Item = CommitMode> {
+    let is_all = std::env::var_os("HANDFAST_NIGHTLY").is_some();
+    CommitMode::all().filter(move |commit_mode| is_all || *commit_mode == sample)
+}
+
+/// One client holds a batch of a key, and the other one waits for the third message of that key (Q16, Q27).
+#[test]
+fn keys_and_batches() {
+    let scenario = Scenario { orders: 3, clients: 2, keys: 1, receives: 2, combined: 1, ..Scenario::default() };
+    let scenarios = sampled(CommitMode::TwoPhase).map(|commit_mode| Scenario { commit_mode, ..scenario.clone() });
+    search_all(scenarios, &[KeyBatches, KeysInDoubt]);
+}
+
+/// An exclusive reader gets its second batch before the commit of the first one is durable (P23).
+#[test]
+fn reading_ahead() {
+    let scenario = Scenario { orders: 3, receives: 2, combined: 4, ahead: 1, ..Scenario::default() };
+    let scenarios = sampled(CommitMode::MarkerPostgres).map(|commit_mode| Scenario { commit_mode, ..scenario.clone() });
+    search_all(scenarios, &[Batches, ReadAhead, InDoubtRecovered]);
 }

@@ -20,7 +20,7 @@ const THREADS: usize = 2;
 
 /// Each mutant with its expected failure: the property that does not hold or the way in which the run gets stuck, and
 /// sometimes words of the message.
-const EXPECTED: [(&str, &str); 75] = [
+const EXPECTED: [(&str, &str); 82] = [
     ("answers-before-sync", "A11"),
     ("purges-before-flush", "broken"),
     ("skips-replay", "A10"),
@@ -94,6 +94,13 @@ const EXPECTED: [(&str, &str); 75] = [
     ("drops-without-target", "A9"),
     ("refuses-prepared-when-full", "A40"),
     ("overtakes-refusal", "A17: Q5"),
+    ("reads-past-undecided", "A8"),
+    ("batches-failed", "A9: unexpectedly"),
+    ("passes-locked-key", "A41: was delivered from"),
+    ("passes-retrying-key", "A41: was delivered from"),
+    ("stalls-key", "not done"),
+    ("reorders-non-empty", "invariant: Keys"),
+    ("releases-key-early", "A41: had committed"),
     ("authorizes-only-at-connect", "A50"),
     ("skips-permission-check", "A50"),
 ];

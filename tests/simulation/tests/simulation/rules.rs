@@ -6,7 +6,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault.
-const RULES: [(&str, &str, &[&str]); 36] = [
+const RULES: [(&str, &str, &[&str]); 43] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -91,6 +91,12 @@ const RULES: [(&str, &str, &[&str]); 36] = [
     ("P22", "PostgreSQL is down for five retries, and a valid order is dead-lettered", &["blames-for-outages"]),
     ("P103", "one message that its consumer cannot handle blocks the queue forever", &["ignores-unknown-causes"]),
     (
+        "P23",
+        "the reader takes the second message while the first is undecided, the first rolls back, and their rows are \
+         written in the wrong order",
+        &["reads-past-undecided"],
+    ),
+    (
         "P24",
         "different input under the same producer name is mistaken for input that was already sent",
         &["takes-any-stream"],
@@ -119,6 +125,21 @@ const RULES: [(&str, &str, &[&str]); 36] = [
          then the cancellation commits",
         &["delivers-cancelled"],
     ),
+    (
+        "Q16",
+        "the first message of a key is handed out and the second moves up, the first rolls back, and the second is \
+         committed before it",
+        &["passes-locked-key"],
+    ),
+    ("Q17", "the second message of a key finds nothing in front of it", &["passes-retrying-key"]),
+    ("Q18", "the first message is dead-lettered, and its key stands still forever", &["stalls-key"]),
+    ("Q19", "the older messages are in no index, and are never received", &["reorders-non-empty"]),
+    (
+        "Q27",
+        "the first message of a key inserts a row in two phases, and the second message's update finds no row",
+        &["releases-key-early"],
+    ),
+    ("Q30", "one bad message takes 99 good ones to the dead letters", &["batches-failed"]),
     (
         "Q20",
         "a client retries a send that a full queue refused and is told that it was already sent, although no \

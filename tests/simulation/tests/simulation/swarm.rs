@@ -12,8 +12,8 @@ fn seeds() -> u64 {
     if std::env::var_os("HANDFAST_NIGHTLY").is_some() { 20_000 } else { 6_000 }
 }
 
-/// The average for each seed. Transactions that found no message do not count.
-const TRANSACTIONS: u64 = 50;
+/// The average number of received messages for each seed.
+const MESSAGES: u64 = 50;
 
 /// The seeds must also reach every rare state, because runs in which nothing happens prove nothing.
 #[test]
@@ -24,7 +24,7 @@ fn random_seeds_pass() {
             let never: Vec<&str> =
                 Probe::ALL.into_iter().filter(|(probe, _)| probes[*probe] == 0).map(|(_, what)| what).collect();
             assert!(never.is_empty(), "never reached: {never:?}");
-            assert!(probes[Probe::Worked] >= seeds() * TRANSACTIONS, "these are too few transactions: {probes}");
+            assert!(probes[Probe::Worked] >= seeds() * MESSAGES, "these are too few messages: {probes}");
         }
         Err(failed) => panic!("{failed}"),
     }

@@ -1,8 +1,9 @@
-//! A simulated client that repeats the standard job until the queue is empty: receive an order, insert it into the
-//! database, send a shipment, commit. It follows the same steps as the real client and trigger, and queries an unknown
-//! outcome instead of guessing it.
+//! A simulated client that repeats the standard job until the queue is empty: receive orders, insert them into the
+//! database, send a shipment for each, commit. It follows the same steps as the real client and trigger, and queries an
+//! unknown outcome instead of guessing it.
 
 mod commit;
+mod receiving;
 mod step;
 mod working;
 
@@ -34,6 +35,10 @@ pub struct Worker {
     has_rows: bool,
     /// Pauses in a row. Each is longer than the one before, until the client makes progress.
     retries: u32,
+    /// The number of receives that it has requested.
+    receives: u32,
+    /// After a batch has failed, it takes this many messages one at a time.
+    singles: usize,
     actions: Vec<ClientAction>,
 }
 
@@ -49,6 +54,8 @@ impl Worker {
             attempt: None,
             has_rows: false,
             retries: 0,
+            receives: 0,
+            singles: 0,
             actions: Vec::new(),
         }
     }
@@ -86,6 +93,7 @@ impl Worker {
             | Step::EnlistingQueues
             | Step::StartingBranch
             | Step::Receiving
+            | Step::ToppingUp
             | Step::ReadingBody
             | Step::EnlistingDatabase
             | Step::Sending
@@ -118,13 +126,10 @@ impl Worker {
             reply => reply,
         };
         match (self.step, reply) {
-            (Step::Inserting, Reply::Done) if self.attempt().is_delegated => {
-                self.has_rows = true;
-                self.decide();
-            }
             (Step::Inserting, Reply::Done) => {
                 self.has_rows = true;
-                self.send();
+                self.attempt_mut().inserted += 1;
+                self.insert();
             }
             (Step::Checking, Reply::Done) => self.commit(),
             (Step::Preparing, Reply::Done) => {
@@ -175,14 +180,11 @@ impl Worker {
             let request = leader::Request::OpenExclusive { queue: self.job.from.clone(), wait: CLIENT_WAIT };
             return self.request_queues(request);
         }
-        let timeout = self.job.timeout;
         if self.job.combines {
-            self.step = Step::BeginReceiving;
-            let request = Request::BeginReceive { timeout, queue: self.job.from.clone(), wait: CLIENT_WAIT };
-            return self.actions.push(ClientAction::Request { server: ServerId::Queues, request });
+            return self.begin_receive();
         }
         self.step = Step::Beginning;
-        self.request_coordinator(coordinator::Request::Begin { timeout });
+        self.request_coordinator(coordinator::Request::Begin { timeout: self.job.timeout });
     }
 
     fn pause(&mut self, step: Step) {
@@ -192,11 +194,21 @@ impl Worker {
         self.actions.push(ClientAction::Sleep(pause));
     }
 
-    /// Rolls back, and blames the order itself (P22).
+    /// Rolls back, and blames the order itself (P22). A failed batch is either blamed as a whole, which Q30 makes safe,
+    /// or tried again one message at a time.
     fn give_up(&mut self, why: &str) {
-        let error = why.to_owned();
-        self.attempt.as_mut().expect("it has taken an order").blame = Some(Blame::Message { error });
+        let Attempt { id, batch, has_topped_up, .. } = self.attempt();
+        let blames_all = self.job.blames_batches && !has_topped_up && id.sequence % 3 > 0;
+        if batch.messages.len() == 1 || blames_all {
+            self.attempt_mut().blame = Some(Blame::Message { error: why.to_owned() });
+        } else {
+            self.singles = batch.messages.len();
+        }
         self.roll_back();
+    }
+
+    fn attempt_mut(&mut self) -> &mut Attempt {
+        self.attempt.as_mut().expect("between its begin and its end a transaction is known")
     }
 
     fn attempt(&self) -> &Attempt {
@@ -210,7 +222,7 @@ impl Worker {
             return self.roll_back_branch();
         }
         let attempt = self.attempt.take().expect("a transaction ends once");
-        self.actions.push(ClientAction::End { id: attempt.id, told: outcome, has_worked: attempt.order.is_some() });
+        self.actions.push(ClientAction::End { id: attempt.id, told: outcome, messages: attempt.batch.messages.len() });
         if matches!(outcome, ClientOutcome::Committed | ClientOutcome::Decided)
             || attempt.found_nothing
             || attempt.blame.is_some()

@@ -1,8 +1,10 @@
 //! The states of a worker and of its current transaction.
 
-use handfast_protocol::{GlobalId, MessageId, Xid};
-use handfast_queue::{Blame, MessageKey};
+use handfast_protocol::{GlobalId, Xid};
+use handfast_queue::Blame;
 use handfast_state_machine::local_branch;
+
+use crate::batch::Batch;
 
 /// The event that the client waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,7 +18,9 @@ pub enum Step {
     EnlistingQueues,
     StartingBranch,
     Receiving,
-    /// The body of the received message, which is stored apart from it.
+    /// A further message for a transaction that holds some.
+    ToppingUp,
+    /// The body of a received message, which is stored apart from it.
     ReadingBody,
     EnlistingDatabase,
     Inserting,
@@ -70,10 +74,12 @@ pub struct Attempt {
     /// The branch has begun at a separate queue manager. If the transaction does not commit, the client also rolls back the
     /// branch there.
     pub has_branch: bool,
-    pub order: Option<String>,
-    /// The received message: its id, its place and its label.
-    pub received: Option<(MessageId, MessageKey, String)>,
-    /// The number of messages that are already sent for the order.
+    /// The received orders.
+    pub batch: Batch,
+    /// The transaction has received twice.
+    pub has_topped_up: bool,
+    /// The number of orders that are already inserted, and of messages that are already sent for them.
+    pub inserted: usize,
     pub sent: usize,
     /// The decision is delegated to the last resource, which has yet to do its work.
     pub is_delegated: bool,
@@ -89,8 +95,9 @@ impl Attempt {
         Attempt {
             id,
             xid,
-            order: None,
-            received: None,
+            batch: Batch::default(),
+            has_topped_up: false,
+            inserted: 0,
             sent: 0,
             has_branch: false,
             is_delegated: false,

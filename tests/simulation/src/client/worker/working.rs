@@ -10,7 +10,6 @@ use super::Worker;
 use super::step::{Attempt, Step};
 use crate::client::{ClientAction, RequestResult};
 use crate::database::{OrderRow, Statement};
-use crate::limits::CLIENT_WAIT;
 use crate::names;
 use crate::payload;
 use crate::server::ServerId;
@@ -45,29 +44,40 @@ impl Worker {
             (Step::EnlistingQueues, Response::Coordinator(coordinator::Response::Enlisted(enlisted))) => {
                 self.step = Step::StartingBranch;
                 let xid = enlisted.xid;
-                self.attempt.as_mut().expect("it has begun").xid = xid.clone();
+                self.attempt_mut().xid = xid.clone();
                 self.request_queues(leader::Request::Start { xid, timeout: self.job.timeout });
             }
             (Step::StartingBranch, Response::Queue(leader::Response::Done)) => {
-                self.attempt.as_mut().expect("it has begun").has_branch = true;
+                self.attempt_mut().has_branch = true;
                 self.receive();
             }
             (Step::BeginReceiving, Response::Begun { id, received, .. }) => {
                 self.attempt = Some(Attempt::new(id));
-                self.has_message(&received);
+                self.has_messages(vec![*received]);
+            }
+            (Step::BeginReceiving, Response::BegunMany { id, received, .. }) => {
+                self.attempt = Some(Attempt::new(id));
+                self.has_messages(received);
             }
             (Step::BeginReceiving, Response::Queue(leader::Response::NoMessage)) => {
                 self.retries = 0;
                 self.look();
             }
-            (Step::Receiving, Response::Queue(leader::Response::Received(received))) => self.has_message(&received),
-            (Step::ReadingBody, Response::Queue(leader::Response::BodyPart(body))) => self.received(&body),
+            (Step::Receiving | Step::ToppingUp, Response::Queue(leader::Response::Received(received))) => {
+                self.has_messages(vec![*received]);
+            }
+            (Step::Receiving, Response::Queue(leader::Response::ReceivedMany(received))) => self.has_messages(received),
+            (Step::ToppingUp, Response::Queue(leader::Response::NoMessage)) => self.complete_batch(),
+            (Step::ReadingBody, Response::Queue(leader::Response::BodyPart(body))) => {
+                self.attempt_mut().batch.fill(body);
+                self.complete_batch();
+            }
             (Step::Receiving, Response::Queue(leader::Response::NoMessage)) => self.found_nothing(),
             (Step::EnlistingDatabase, Response::Coordinator(coordinator::Response::Enlisted(_))) => {
                 self.insert();
             }
             (Step::Sending, Response::Queue(leader::Response::Sent { .. } | leader::Response::Done)) => {
-                self.attempt.as_mut().expect("it has begun").sent += 1;
+                self.attempt_mut().sent += 1;
                 self.send();
             }
             (Step::EndingBranch, Response::Queue(leader::Response::Done)) => self.make_ready(),
@@ -97,29 +107,8 @@ impl Worker {
         if self.attempt.is_some() { self.roll_back() } else { self.pause(Step::Pausing) }
     }
 
-    fn receive(&mut self) {
-        self.step = Step::Receiving;
-        let xid = Some(self.attempt().xid.clone());
-        self.request_queues(leader::Request::Receive { xid, queue: self.job.from.clone(), wait: CLIENT_WAIT });
-    }
-
-    fn has_message(&mut self, received: &leader::Received) {
-        let message = &received.message;
-        self.attempt.as_mut().expect("it has begun").received =
-            Some((message.id, received.key, message.properties.label.clone()));
-        match received.apart {
-            Some((body, _)) => {
-                self.step = Step::ReadingBody;
-                self.request_queues(leader::Request::ReadBody { body, part: 0 });
-            }
-            None => self.received(&received.message.body),
-        }
-    }
-
-    fn received(&mut self, body: &[u8]) {
-        let attempt = self.attempt.as_mut().expect("it has begun");
-        let id = attempt.id;
-        attempt.order = Some(String::from_utf8_lossy(body).into_owned());
+    /// Starts the work on the received orders.
+    pub(super) fn work(&mut self) {
         // The client may have lost the exclusive right since it received the order. Then the order returns to its place in the
         // queue.
         if self.job.reads_alone && !self.holds {
@@ -128,42 +117,50 @@ impl Worker {
         if self.job.delegates {
             // With the real client the database works during the request. Only the client and the database can tell the
             // difference.
-            self.attempt.as_mut().expect("it has begun").is_delegated = true;
+            self.attempt_mut().is_delegated = true;
             self.commit();
         } else if self.job.joining.is_some() {
             self.insert();
         } else if self.job.commit_mode.database().is_some() {
             self.step = Step::EnlistingDatabase;
-            self.request_coordinator(coordinator::Request::Enlist { id, resource: names::ledger() });
-        } else if payload::is_poison(self.attempt().order.as_deref().unwrap_or_default()) {
+            self.request_coordinator(coordinator::Request::Enlist { id: self.attempt().id, resource: names::ledger() });
+        } else if self.attempt().batch.messages.iter().any(|order| payload::is_poison(&payload::text(order))) {
             self.give_up("nobody can do it");
         } else {
             self.send();
         }
     }
 
+    /// Inserts the next order, or goes on after the last one.
     pub(super) fn insert(&mut self) {
+        let Attempt { id, batch, inserted, is_delegated, .. } = self.attempt();
+        let Some(order) = batch.messages.get(*inserted) else {
+            return if *is_delegated { self.decide() } else { self.send() };
+        };
+        let row = OrderRow { order: payload::text(order), id: *id };
+        let statement = if *inserted == 0 { Statement::Insert(row) } else { Statement::Append(row) };
         self.step = Step::Inserting;
-        let Attempt { id, order, .. } = self.attempt();
-        let row = OrderRow { order: order.clone().unwrap_or_default(), id: *id };
-        self.actions.push(ClientAction::Execute(Statement::Insert(row)));
+        self.actions.push(ClientAction::Execute(statement));
     }
 
     fn found_nothing(&mut self) {
-        let attempt = self.attempt.as_mut().expect("it has begun");
+        let attempt = self.attempt_mut();
         attempt.found_nothing = true;
         // An empty transaction may also commit. The queue manager then votes read-only.
         if attempt.has_branch && attempt.id.sequence.is_multiple_of(2) { self.end_branch() } else { self.roll_back() }
     }
 
-    pub(super) fn send(&mut self) {
+    fn send(&mut self) {
         if self.job.combines {
             return self.make_ready();
         }
         let Some(next) = self.messages_to_send().into_iter().nth(self.attempt().sent) else { return self.end_branch() };
         self.step = Step::Sending;
-        let Attempt { id, xid, sent, received, .. } = self.attempt();
-        if let Some((id, from, _)) = received.clone().filter(|_| self.job.moves && *sent == 0 && id.sequence % 4 < 2) {
+        let Attempt { id, xid, sent, batch, .. } = self.attempt();
+        let per_order = 1 + usize::from(self.job.sends_invoices);
+        if self.job.moves && sent.is_multiple_of(per_order) && id.sequence % 4 < 2 {
+            let order = &batch.messages[sent / per_order];
+            let (id, from) = (order.message.id, order.key);
             let (xid, way) = (xid.clone(), MoveTarget::To(self.job.to.clone()));
             return self.request_queues(leader::Request::MoveReceived { xid, id, from, way });
         }
@@ -171,20 +168,28 @@ impl Worker {
         self.request_queues(leader::Request::Send { xid, producer: None, messages });
     }
 
-    /// The messages to send for the order: the shipment, and the invoice if the client sends one.
+    /// The messages to send for each order: the shipment, and the invoice if the client sends one. They keep the key.
     pub(super) fn messages_to_send(&self) -> Vec<NewMessage> {
-        let Attempt { id, order, .. } = self.attempt();
-        let order = order.clone().unwrap_or_default();
-        let invoice = self.job.sends_invoices.then(|| payload::invoice(&order));
-        let message = |body: String| NewMessage {
-            queue: self.job.to.clone(),
-            // The label tells the checker which transaction sent the message.
-            properties: Properties { label: id.to_string(), ..Properties::default() },
-            body: NewBody::Inline(Bytes::from(body)),
-            deliver: None,
-            order_key: None,
-        };
-        std::iter::once(order).chain(invoice).map(message).collect()
+        let Attempt { id, batch, .. } = self.attempt();
+        let mut messages = Vec::new();
+        for order in &batch.messages {
+            let shipment = payload::text(order);
+            let invoice = self.job.sends_invoices.then(|| payload::invoice(&shipment));
+            let correlation_id = &order.message.properties.correlation_id;
+            messages.extend(std::iter::once(shipment).chain(invoice).map(|body| NewMessage {
+                queue: self.job.to.clone(),
+                // The label tells the checker which transaction sent the message.
+                properties: Properties {
+                    label: id.to_string(),
+                    correlation_id: correlation_id.clone(),
+                    ..Properties::default()
+                },
+                body: NewBody::Inline(Bytes::from(body)),
+                deliver: None,
+                order_key: order.order_key.clone(),
+            }));
+        }
+        messages
     }
 
     /// The client must end the branch of a standalone coordinator before that can prepare it (XA+ 2.3).
