@@ -10,7 +10,7 @@ use super::context::StepContext;
 use super::dispatch::{Found, Search};
 use super::limits::RECEIVE_BYTES;
 use super::waiting::Waiter;
-use super::window::{Reading, WindowEntry};
+use super::window::Reading;
 use super::{Manager, Received};
 use crate::limits::{BODY_PART_BYTES, INLINE_BODY_BYTES_MAX};
 use crate::{Blame, QueueId};
@@ -72,7 +72,7 @@ impl Manager {
             let Some((key, reading)) = found else { return Ok(batch) };
             let fits = bytes + response_bytes(&reading) <= u64::from(limits.bytes);
             if has_failed(&reading) || !fits || !self.active.charge(RECEIVE_BYTES) {
-                self.ready.insert(key, WindowEntry::Unread);
+                self.ready.touch(key.queue, |window| window.put_back(key));
                 return Ok(batch);
             }
             next = (key, reading);

@@ -91,6 +91,16 @@ impl Window {
         }
     }
 
+    /// Returns a message that was taken but not handed out. After a retreat the window can have entries beyond its
+    /// frontier, and these must not overtake the message.
+    pub fn put_back(&mut self, key: MessageKey) {
+        if !self.covers(&key) && self.entries.last_key_value().is_some_and(|(last, _)| key < *last) {
+            self.put(key, WindowEntry::Unread);
+        } else {
+            self.insert(key, WindowEntry::Unread);
+        }
+    }
+
     /// Adds the next message that a refill found, and moves the frontier to it.
     pub fn append(&mut self, key: MessageKey, entry: WindowEntry) {
         self.put(key, entry);

@@ -7,7 +7,7 @@ use handfast_simulation::plan::{Mutant, Plan};
 use handfast_simulation::swarm;
 use handfast_simulation::trial::try_plan;
 
-const FOUND: [(&str, &str); 4] = [
+const FOUND: [(&str, &str); 5] = [
     (
         "the loss of a client's old connection, heard after its new one had asked for commit, kept the go from it: the client \
          waited with SQLite locked, the coordinator for the lock",
@@ -24,6 +24,10 @@ const FOUND: [(&str, &str); 4] = [
     (
         "a transaction that had found no message was judged as if it could end without the queue manager, which stood still",
         "standalone-two-phase orders=3 clients=3 poisons=1 imported=3 onward=2 seed=2882303761517117875 only=2,6,11,26,29,30",
+    ),
+    (
+        "with too many retries pending, a batch that ended at its byte limit let later messages overtake the next one",
+        "local orders=24 clients=2 delayed=1 poisons=1 receives=3",
     ),
 ];
 
