@@ -253,7 +253,12 @@ impl Run {
             keyed: if is_keyed { vec![self.trigger.queue.to_string()] } else { Vec::new() },
             drained: names(std::slice::from_ref(&self.trigger.queue)),
             starts_within: Some(STARTS_WITHIN.as_micros() as u64),
-            journaled: if self.settings.journal { vec![self.trigger.queue.to_string()] } else { Vec::new() },
+            // A message that is moved to `by-hand` is not journaled, so such a run cannot require a complete journal.
+            journaled: if self.settings.journal && self.settings.reject_one_in.is_none() {
+                vec![self.trigger.queue.to_string()]
+            } else {
+                Vec::new()
+            },
             must_recover: self.settings.work == Work::BuiltIn && self.settings.kills >= enough,
             required: if self.settings.work == Work::BuiltIn {
                 required.map(str::to_owned).collect()

@@ -60,7 +60,8 @@ fn nightly_other_combinations() {
     holds(&[&BATCHES, &KEYS]);
     holds(&[&BATCHES, &KEYS, &postgres]);
     holds(&[&BATCHES, &KEYS, &postgres, &["--two-phase"]]);
-    holds(&[&BATCHES, &KEYS, &["--remote", "--journal", "--reject-one-in", "20"]]);
+    holds(&[&BATCHES, &KEYS, &["--remote", "--journal"]]);
+    holds(&[&BATCHES, &KEYS, &["--journal", "--reject-one-in", "20"]]);
     holds(&[&KEYS]);
     holds(&[&KEYS, &postgres]);
     holds(&[&KEYS, &mariadb]);
