@@ -18,8 +18,8 @@ pub async fn work(shared: &Shared) -> Result<(), BenchError> {
     let statements = shared.tables.statements(&shared.workload, ["$3", "$1", "$2::text::numeric"]);
     let statements = try_join_all(statements.iter().map(|sql| client.prepare(sql))).await?;
     let take = format!(
-        "delete from {SOURCE} where id = any(array(select id from {SOURCE} order by id limit {} for update skip locked)) \
-         returning id, body",
+        "delete from {SOURCE} where id = any(array( \
+         select id from {SOURCE} order by id limit {} for update skip locked)) returning id, body",
         shared.workload.batch
     );
     let take = client.prepare(&take).await?;

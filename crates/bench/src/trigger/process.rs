@@ -164,7 +164,7 @@ fn trigger_file(names: &QueueNames, resource: &str, tables: &Tables, workload: &
     let (QueueNames { from, to, .. }, batch) = (names, workload.batch);
     let statements = tables.statements(workload, [":id", ":customer", ":amount"]).join("\", \"");
     format!(
-        "queue = \"{from}\"\nbatch = {batch}\n\n[database]\nresource = \"{resource}\"\nstatements = [\"{statements}\"]\n\n\
-         [send]\nqueue = \"{to}\"\n"
+        "queue = \"{from}\"\nbatch = {batch}\n\n[database]\nresource = \"{resource}\"\n\
+         statements = [\"{statements}\"]\n\n[send]\nqueue = \"{to}\"\n"
     )
 }

@@ -90,7 +90,7 @@ mod tests {
         assert_eq!(rows.verify(3), Ok(()));
         assert!(rows.verify(4).unwrap_err().contains("3 are booked"));
         assert!(Rows { cents: 115, ..rows.clone() }.verify(3).unwrap_err().contains("the balances to 115"));
-        let table: [(u64, &[u64], &[u64], Option<&str>); 5] = [
+        let table = [
             // Left, sent, dead letters: the fault.
             (2, &[1, 0, 2], &[3], None),
             (2, &[0, 1, 1], &[3], Some("the 3 sent orders are not the 3 booked ones")),
