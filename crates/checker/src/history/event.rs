@@ -17,7 +17,8 @@ pub struct Event {
 }
 
 /// The type and content of an event. A process records `Invoke` when it starts an operation and a second event when it
-/// knows the result. It runs one operation at a time in each transaction. Without a second event, the result is unknown.
+/// knows the result. It runs one operation at a time in each transaction. Without a second event, the result is
+/// unknown.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum EventKind {
     Invoke(Op),

@@ -146,7 +146,10 @@ fn has_ended(analysis: &Analysis<'_>, consumed: &Receive<'_>, next: &Receive<'_>
     if has_decided && is_coordinated_by_host(analysis, record, queue) {
         for resource in record.prepared_databases() {
             verdict.check(record.has_committed_at(resource, next.moment), || {
-                format!("{second} was delivered before {resource} had committed {id}, which consumed {first} of the same key")
+                format!(
+                    "{second} was delivered before {resource} had committed {id}, which consumed {first} of the \
+                     same key"
+                )
             });
         }
     }

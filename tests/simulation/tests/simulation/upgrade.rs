@@ -18,7 +18,8 @@ use handfast_store::Family;
 
 /// The scenario in which servers of this version are killed, after a user has come and lost its permissions, and the
 /// number of steps before that. At that step a key waits for a retry, and in two phases one waits for the database.
-const LEFT: &str = "orders=30 keys=4 receives=2 clients=3 poisons=1 expiring=2 imported=3 onward=1 ballast=300 flush-every=12 settings=1 journal=1 60:guest:kill:arrive:at-once";
+const LEFT: &str = "orders=30 keys=4 receives=2 clients=3 poisons=1 expiring=2 imported=3 onward=1 ballast=300 \
+                    flush-every=12 settings=1 journal=1 60:guest:kill:arrive:at-once";
 const STEPS: u64 = 302;
 
 /// A log is cut after every multiple of this many bytes. The number is prime, so that the cuts hit all parts of records.
