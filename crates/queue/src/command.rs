@@ -266,7 +266,7 @@ pub enum Refused {
     #[error("dead letter {message:?} no longer exists")]
     DeadLetterGone { message: MessageKey },
     #[error(
-        "{id} was used for another message at {at}, or for another queue or delivery time; ids are shared by \
+        "{id} was used for another message at {at}, or for another queue, key or delivery time; ids are shared by \
          all queues, so use a unique id for each send"
     )]
     IdUsed { id: String, at: Timestamp },

@@ -86,7 +86,7 @@ fn an_id_is_refused_for_another_delivery_time_or_queue() {
     let id = send("r", "a", &["--at", &first]).done().to_owned();
     assert_eq!(send("r", "a", &["--at", &first]).done(), id);
     for (queue, when) in [("r", &["--at", &second][..]), ("r", &[]), ("other", &["--at", &first])] {
-        assert!(send(queue, "a", when).refused(1).contains("another queue or delivery time"), "{queue} {when:?}");
+        assert!(send(queue, "a", when).refused(1).contains("another queue, key or delivery time"), "{queue} {when:?}");
     }
     let id = send("r", "b", &["--after", "15m"]).done().to_owned();
     assert_eq!(send("r", "b", &["--after", "15m"]).done(), id);

@@ -330,7 +330,7 @@ impl Contents {
             Key::IdempotencyTime(time, id) => {
                 self.idempotency_times.insert((*time, id.clone()));
             }
-            Key::OrderKey(key) => {
+            Key::Front(key) => {
                 self.keys.records.insert(*key, codec::decode_key_record(value).map_err(unreadable)?);
             }
             Key::Follower(key, sequence) => {

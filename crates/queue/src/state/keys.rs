@@ -22,8 +22,8 @@
 //! | State | 2f Refusal | source 16 bytes, priority u8, queue with length bytes, number u64 | reason, text | see P37 |
 //! | State | 35 HeldKeys | as Branch | queues and key hashes | from a held commit to its release (Q27) |
 //! | State | 39 Group | group u64 | a group of dead letters | while it has dead letters |
-//! | State | 3a OrderKey | queue u32, key hash 16 bytes | first sequence, count | while the key has messages |
-//! | State | 3a Follower | as OrderKey, sequence u64 | - | while the message is behind another one of its key |
+//! | State | 3a Front | queue u32, key hash 16 bytes | first sequence, count | while the key has messages |
+//! | State | 3a Follower | as Front, sequence u64 | - | while the message is behind another one of its key |
 //! | State | 3b First | queue u32, sequence u64 | - | while the message is the first of its key, with no retry delay |
 //! | State | 3c Once | name | the first send with an idempotency key | 24 hours, or until there are too many (Q20) |
 //! | State | 3d OnceTime | time u64, name | - | as Once |
@@ -65,7 +65,7 @@ pub(crate) enum Key {
     Refusal(StreamKey, u64),
     HeldKeys(Xid),
     Group(GroupId),
-    OrderKey(QueueKey),
+    Front(QueueKey),
     Follower(QueueKey, u64),
     First(QueueId, u64),
     Idempotency(ProducerName),
@@ -94,7 +94,7 @@ pub(crate) enum KeyKind {
     Refusal = 0x2f,
     HeldKeys = 0x35,
     Group = 0x39,
-    OrderKey = 0x3a,
+    Front = 0x3a,
     First = 0x3b,
     Idempotency = 0x3c,
     IdempotencyTime = 0x3d,
@@ -120,7 +120,7 @@ impl KeyKind {
         KeyKind::Refusal,
         KeyKind::HeldKeys,
         KeyKind::Group,
-        KeyKind::OrderKey,
+        KeyKind::Front,
         KeyKind::First,
         KeyKind::Idempotency,
         KeyKind::IdempotencyTime,
@@ -156,7 +156,7 @@ impl Key {
             | Key::Refusal(..)
             | Key::HeldKeys(_)
             | Key::Group(_)
-            | Key::OrderKey(_)
+            | Key::Front(_)
             | Key::Follower(..)
             | Key::First(..)
             | Key::Idempotency(_)
@@ -210,7 +210,7 @@ impl Key {
             }
             Key::Group(group) => put(&mut bytes, KeyKind::Group, &group.0.to_be_bytes()),
             Key::HeldKeys(xid) => put_xid(&mut bytes, KeyKind::HeldKeys, xid),
-            Key::OrderKey(key) => put_order_key(&mut bytes, key),
+            Key::Front(key) => put_order_key(&mut bytes, key),
             Key::Follower(key, sequence) => {
                 put_order_key(&mut bytes, key);
                 bytes.put_u64(*sequence);
@@ -265,9 +265,9 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
         KeyKind::Refusal => Key::Refusal(rest.stream()?, rest.u64()?),
         KeyKind::Group => Key::Group(GroupId(rest.u64()?)),
         KeyKind::HeldKeys => Key::HeldKeys(rest.xid()?),
-        KeyKind::OrderKey => {
+        KeyKind::Front => {
             let key = QueueKey { queue: QueueId(rest.u32()?), hash: KeyHash(rest.take(16)?.try_into().ok()?) };
-            if rest.0.is_empty() { Key::OrderKey(key) } else { Key::Follower(key, rest.u64()?) }
+            if rest.0.is_empty() { Key::Front(key) } else { Key::Follower(key, rest.u64()?) }
         }
         KeyKind::First => Key::First(QueueId(rest.u32()?), rest.u64()?),
         KeyKind::Idempotency => Key::Idempotency(producer_name(rest.take(rest.0.len())?)?),
@@ -289,7 +289,7 @@ fn put_message_key(bytes: &mut Vec<u8>, key: &MessageKey) {
 }
 
 fn put_order_key(bytes: &mut Vec<u8>, key: &QueueKey) {
-    put(bytes, KeyKind::OrderKey, &key.queue.0.to_be_bytes());
+    put(bytes, KeyKind::Front, &key.queue.0.to_be_bytes());
     bytes.put_slice(&key.hash.0);
 }
 
@@ -433,7 +433,7 @@ mod tests {
             (streams(), any::<u64>()).prop_map(|(stream, number)| Key::Refusal(stream, number)),
             any::<u64>().prop_map(|group| Key::Group(GroupId(group))),
             xids().prop_map(Key::HeldKeys),
-            order_keys().prop_map(Key::OrderKey),
+            order_keys().prop_map(Key::Front),
             (order_keys(), any::<u64>()).prop_map(|(key, sequence)| Key::Follower(key, sequence)),
             any::<(u32, u64)>().prop_map(|(queue, sequence)| Key::First(QueueId(queue), sequence)),
             names().prop_map(Key::Idempotency),

@@ -71,7 +71,7 @@ impl State {
         let place = message.key;
         if let Some(hash) = message.key_hash {
             let key = QueueKey { queue: place.queue, hash };
-            let missing = || records::gone(&Key::OrderKey(key));
+            let missing = || records::gone(&Key::Front(key));
             let KeyRecord { first, messages } = key_record(overlay, key)?.ok_or_else(missing)?;
             if first != place.sequence {
                 records::delete(overlay, &Key::Follower(key, place.sequence));
@@ -79,7 +79,7 @@ impl State {
                 return Ok(());
             }
             if messages == 1 {
-                records::delete(overlay, &Key::OrderKey(key));
+                records::delete(overlay, &Key::Front(key));
             } else {
                 let next = follower(overlay, key, first)?.ok_or_else(missing)?;
                 records::delete(overlay, &Key::Follower(key, next.sequence));
@@ -236,11 +236,11 @@ impl State {
 }
 
 fn key_record(overlay: &Overlay<'_>, key: QueueKey) -> Result<Option<KeyRecord>, StoreError> {
-    records::get(overlay, &Key::OrderKey(key), |bytes| codec::decode_key_record(bytes))
+    records::get(overlay, &Key::Front(key), |bytes| codec::decode_key_record(bytes))
 }
 
 fn put_key_record(overlay: &mut Overlay<'_>, key: QueueKey, first: u64, messages: u64) {
-    records::put(overlay, &Key::OrderKey(key), codec::encode_key_record(&KeyRecord { first, messages }));
+    records::put(overlay, &Key::Front(key), codec::encode_key_record(&KeyRecord { first, messages }));
 }
 
 /// The search starts behind a message that exists, so it never reads the deleted entries of a busy key.
