@@ -210,7 +210,7 @@ impl Args {
                 let stayed = match held {
                     0 => String::new(),
                     1 => "; 1 was not moved because it is locked by a transaction".to_owned(),
-                    held => format!("; {held} were not moved because they are locked by a transaction"),
+                    held => format!("; {held} were not moved because a transaction has locked them or their key"),
                 };
                 let moved = counted(moved, "message");
                 print_done(output, &record, &format!("{moved} moved from queue {queue} to {to}{stayed}"))?;

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use handfast_protocol::{QueueName, Timestamp, Xid};
-use handfast_store::StoreError;
+use handfast_store::{Overlay, StoreError};
 
 use super::context::{Reply, StepContext};
 use super::limits::KEYS_LISTED_MAX;
 use super::queues::named;
 use super::{Manager, RequestRefused, Response};
-use crate::{KeyHash, MessageKey, QueueKey};
+use crate::{KeyHash, MessageKey, QueueId, QueueKey};
 
 /// A key that has messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,6 +66,23 @@ impl Manager {
         }
         let next = candidates.iter().nth(limit).map(|place| place.sequence - 1);
         Ok(Some(Response::Keys { keys, next }))
+    }
+
+    /// Counts the messages of a keyed queue that transactions hold, and those behind them in their keys.
+    pub(super) fn count_behind_locks(&self, cx: &StepContext<'_>, queue: QueueId) -> Result<u64, StoreError> {
+        let at = |sequence| MessageKey::keyed(queue, sequence);
+        let locked = self.locks.range(at(0), at(u64::MAX)).map(|(place, _)| *place);
+        let (mut keys, mut count): (BTreeSet<QueueKey>, u64) = (cx.state.held_keys_of(queue).collect(), 0);
+        for place in locked.chain(cx.state.scan_held(at(0), usize::MAX)) {
+            match cx.state.key_of(&Overlay::new(cx.store), &place)? {
+                Some(key) => drop(keys.insert(key)),
+                None => count += 1,
+            }
+        }
+        for key in keys {
+            count += cx.state.key_front(cx.store, key)?.map_or(0, |front| front.messages);
+        }
+        Ok(count)
     }
 
     /// Returns `None` unless the message is the first of a key.

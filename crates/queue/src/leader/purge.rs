@@ -149,7 +149,7 @@ impl Manager {
                         RemovalFate::ReturnGroup { group, .. } | RemovalFate::DiscardGroup(group) => {
                             cx.state.group(group).map_or(0, |group| group.letters)
                         }
-                        _ => self.locks.count(queue) as u64 + cx.state.in_doubt_on(queue),
+                        _ => first.behind_locks.max(self.locks.count(queue) as u64 + cx.state.in_doubt_on(queue)),
                     };
                     Ok(Response::Moved { moved: first.removed, held })
                 }
@@ -189,7 +189,9 @@ impl Manager {
         locked: &[MessageKey],
         result: Result<Done, Refused>,
     ) -> Result<(), StoreError> {
+        let behind_locks = if cx.state.order_of(queue).is_keyed() { self.count_behind_locks(cx, queue)? } else { 0 };
         let first = self.removals.first_mut(queue).expect("the removal that stepped is first in line");
+        first.behind_locks = behind_locks;
         let (fate, first_is_move) = (first.fate, first.kind == Kind::Move);
         // A limited step may stop before the end of its range. It has not skipped the messages beyond that point.
         let mut end = None;

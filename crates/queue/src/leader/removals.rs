@@ -26,6 +26,8 @@ pub(super) struct Removal {
     /// requested, one range per priority level. A delete covers the whole queue.
     pub ranges: VecDeque<(MessageKey, MessageKey)>,
     pub removed: u64,
+    /// In a keyed queue, the messages of the keys that were held after the last step. A move leaves them.
+    pub behind_locks: u64,
     /// The number of messages that may still be removed.
     pub left: u64,
     pub running: bool,
@@ -45,7 +47,17 @@ impl Removal {
 
     /// A removal that the leader starts itself, with no request to respond to.
     pub fn internal(kind: Kind, fate: RemovalFate, ranges: VecDeque<(MessageKey, MessageKey)>) -> Removal {
-        Removal { kind, request: None, fate, ranges, removed: 0, left: u64::MAX, running: false, refused: None }
+        Removal {
+            kind,
+            request: None,
+            fate,
+            ranges,
+            removed: 0,
+            behind_locks: 0,
+            left: u64::MAX,
+            running: false,
+            refused: None,
+        }
     }
 }
 

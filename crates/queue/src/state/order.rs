@@ -14,7 +14,7 @@ use super::keys::Key;
 use super::messages::{RemovableMessage, time_of};
 use super::{State, records};
 use crate::codec::{self, KeyRecord};
-use crate::{KeyHash, MessageKey, QueueId, QueueKey, Status};
+use crate::{KeyHash, MessageKey, QueueId, QueueKey, Status, StoredMessage};
 
 /// What a log entry changed at the front of keys. No command's result names these messages.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -154,6 +154,20 @@ impl State {
         } else if expires != Some(not_before) {
             records::delete(overlay, &Key::Time(not_before, place));
         }
+    }
+
+    /// Whether an earlier message or transaction of its key is outstanding. A move leaves such a message in its queue, or
+    /// it would overtake them.
+    pub(super) fn waits_for_key(
+        &self,
+        overlay: &Overlay<'_>,
+        place: &MessageKey,
+        message: &StoredMessage,
+    ) -> Result<bool, StoreError> {
+        let Some(hash) = message.key_hash(self.order_of(place.queue)) else { return Ok(false) };
+        let key = QueueKey { queue: place.queue, hash };
+        let is_behind = key_record(overlay, key)?.is_some_and(|record| record.first != place.sequence);
+        Ok(is_behind || self.key_holder(&key).is_some())
     }
 
     /// Reports the first message of a key that is no longer held.

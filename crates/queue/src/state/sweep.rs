@@ -127,6 +127,9 @@ impl State {
         if self.is_in_flight(key) {
             return Ok(false);
         }
+        if matches!(step.fate, RemovalFate::MoveTo(_)) && self.waits_for_key(overlay, key, &message)? {
+            return Ok(false);
+        }
         let is_free = self.branches.holder(key).is_none() && !step.locked.contains(key);
         if is_free || (is(Mutant::MovesHeld) && matches!(fate, RemovalFate::MoveTo(_))) {
             self.remove_swept(overlay, now, key, message, fate)?;
