@@ -163,8 +163,8 @@ impl Transaction {
     /// Receives up to `max` messages from `queue`, waiting up to `wait` for the first one. Returns no messages if none
     /// arrives. See [`ReceiveOptions::max`] for the limits.
     ///
-    /// A rollback blames all messages of its transaction. They are then redelivered one at a time, so a bad message costs
-    /// each of the others one attempt at most. Roll back with [`Blame::None`] to count nothing.
+    /// If the transaction fails, all its messages count as abandoned once, and are redelivered one at a time. A bad
+    /// message therefore costs the others no attempt. [`Blame::Reject`] dead-letters all of them.
     pub async fn receive_many(
         &mut self,
         queue: &str,

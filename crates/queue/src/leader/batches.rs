@@ -5,15 +5,15 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::{RECEIVE_BYTES_MAX, RECEIVE_MESSAGES_MAX};
 use handfast_store::StoreError;
 
-use super::branch::{LiveBranch, envelope_bytes};
+use super::branch::envelope_bytes;
 use super::context::StepContext;
 use super::dispatch::{Found, Search};
 use super::limits::RECEIVE_BYTES;
 use super::waiting::Waiter;
 use super::window::Reading;
 use super::{Manager, Received};
+use crate::Blame;
 use crate::limits::{BODY_PART_BYTES, INLINE_BODY_BYTES_MAX};
-use crate::{Blame, QueueId};
 
 /// Selects the messages of one receive.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,16 +80,14 @@ impl Manager {
     }
 }
 
-/// Returns the blame to count for a branch's messages. In a queue that allows only one attempt, the failure of a batch
-/// counts as abandoned, so that its messages are tried alone before any is dead-lettered (Q30).
-pub(super) fn blame_for(cx: &StepContext<'_>, branch: &LiveBranch, blame: Blame) -> Blame {
-    let has_one_attempt =
-        |queue: &QueueId| cx.state.queue(*queue).is_some_and(|queue| queue.settings.max_attempts <= 1);
-    match blame {
-        Blame::Message { error } if branch.has_batch && branch.receives.keys().any(has_one_attempt) => {
-            Blame::Unknown { error }
+impl Blame {
+    /// Returns the blame for the messages of a batch. It is unknown which of them caused a failure, so none loses an
+    /// attempt or waits for a retry before it has been tried alone (Q30).
+    pub(super) fn of_batch(self) -> Blame {
+        match self {
+            Blame::Message { error } => Blame::Unknown { error },
+            blame => blame,
         }
-        blame => blame,
     }
 }
 

@@ -3,7 +3,6 @@
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{ConnectionId, RequestId, RollbackReason, Xid};
 
-use super::batches::blame_for;
 use super::branch::{BranchId, LiveBranch, Phase};
 use super::context::StepContext;
 use super::in_flight::Continuation;
@@ -86,7 +85,7 @@ impl Manager {
         }
         self.unstage(cx, branch.stage(), &branch.bodies, branch.staged_charge);
         let keys: Vec<MessageKey> = branch.locked().collect();
-        let blame = blame.map(|blame| blame_for(cx, &branch, blame));
+        let blame = if branch.has_batch { blame.map(Blame::of_batch) } else { blame };
         self.branches.remember(branch.xid, reason);
         match blame {
             Some(blame) if !keys.is_empty() => self.count_attempt(cx, &keys, &blame.shortened(), to),

@@ -88,10 +88,18 @@ impl Manager {
                 self.branch_done(id);
                 places.into_iter().for_each(|key| self.arrive(&cx, key, WindowEntry::Fresh));
             }
-            Resolved::Prepared => self.branch_done(id),
+            Resolved::Prepared => {
+                self.prepared_batches.extend(branch.has_batch.then(|| xid.clone()));
+                self.branch_done(id);
+            }
             Resolved::RolledBack => self.roll_back(&mut cx, id, RollbackReason::Conflict, None, RespondTo::Nobody),
         }
         self.finish_step(&mut cx)
+    }
+
+    /// Call this when proposing the outcome of a prepared branch. Returns the blame to pass to [`Manager::released`].
+    pub fn conclude(&mut self, xid: &Xid, blame: Option<Blame>) -> Option<Blame> {
+        if self.prepared_batches.remove(xid) { blame.map(Blame::of_batch) } else { blame }
     }
 
     /// Records that the caller has proposed the commit of a prepared branch. An exclusive reader may then receive the

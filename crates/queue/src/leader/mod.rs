@@ -110,6 +110,8 @@ pub struct Manager {
     exclusive: ExclusiveReaders,
     /// Prepared branches whose commit has been proposed, though perhaps not yet applied (P23).
     committing: Vec<Xid>,
+    /// The prepared branches of the local coordinator that have received a batch, until their outcome is proposed.
+    prepared_batches: BTreeSet<Xid>,
     removals: Removals,
     expiry: Expiry,
     journal_checks: JournalChecks,
@@ -149,6 +151,7 @@ impl Manager {
             waiting: Waiting::default(),
             exclusive: ExclusiveReaders::default(),
             committing: Vec::new(),
+            prepared_batches: BTreeSet::new(),
             removals: Removals::default(),
             expiry: Expiry::default(),
             journal_checks: JournalChecks::default(),

@@ -46,15 +46,14 @@ impl Leader {
             coordinator::Command::Decide { id, branches } => {
                 (*id, false, !branches.is_empty() && !is(Mutant::ShowsHeldSends))
             }
+            coordinator::Command::Conclude { id, outcome, .. } => {
+                let (id, outcome) = (*id, *outcome);
+                return self.propose_conclusion(context, proposal, command, (id, outcome), out);
+            }
             _ => {
-                let blame = self.blame_for(&command);
-                let continuation = Continuation::Coordinator { proposal, blame };
-                let committed = match &command {
-                    coordinator::Command::Conclude { id, outcome: Outcome::Committed, .. } => Some(local_branch(*id)),
-                    _ => None,
-                };
+                let continuation = Continuation::Coordinator { proposal, blame: None };
                 self.propose(context, Command::Coordinator(command), continuation, out);
-                return committed.map_or(Ok(()), |xid| self.commit_proposed(context, xid, out));
+                return Ok(());
             }
         };
         let xid = local_branch(id);
@@ -80,7 +79,24 @@ impl Leader {
         Ok(())
     }
 
-    fn commit_proposed(&mut self, context: StepContext<'_>, xid: Xid, out: &mut Vec<Action>) -> Result<(), StoreError> {
+    /// Proposes the outcome of a delegated transaction. After a rollback, its messages are blamed for the cause that its
+    /// client reported, or for the client's disconnect (P22).
+    fn propose_conclusion(
+        &mut self,
+        context: StepContext<'_>,
+        proposal: coordinator::Proposal,
+        command: coordinator::Command,
+        (id, outcome): (GlobalId, Outcome),
+        out: &mut Vec<Action>,
+    ) -> Result<(), StoreError> {
+        let vanished = || self.coordinator.has_vanished(id).then_some(queue::Blame::Vanished);
+        let blame = if outcome == Outcome::RolledBack { self.blame.clone().or_else(vanished) } else { None };
+        let xid = local_branch(id);
+        let continuation = Continuation::Coordinator { proposal, blame: self.manager.conclude(&xid, blame) };
+        self.propose(context, Command::Coordinator(command), continuation, out);
+        if outcome != Outcome::Committed {
+            return Ok(());
+        }
         if self.entries.due().is_some() {
             let queues = &context.state.queue;
             let received = queues.branch(&xid).into_iter().flat_map(|branch| &branch.receives);
@@ -107,14 +123,6 @@ impl Leader {
             }
             blame => blame,
         }
-    }
-
-    /// Returns the blame for the messages of a delegated transaction that is rolled back: the cause that its client
-    /// reported, or the client's disconnect (P22).
-    fn blame_for(&self, command: &coordinator::Command) -> Option<queue::Blame> {
-        let coordinator::Command::Conclude { id, outcome: Outcome::RolledBack, .. } = command else { return None };
-        let vanished = || self.coordinator.has_vanished(*id).then_some(queue::Blame::Vanished);
-        self.blame.clone().or_else(vanished)
     }
 
     pub(super) fn resolve_local(

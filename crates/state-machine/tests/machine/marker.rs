@@ -86,6 +86,26 @@ fn a_report_does_not_linger_while_a_receive_waits_for_its_key() {
     assert!(matches!(&next, Ok(leader::Response::Received(next)) if next.message.body == "two"), "{next:?}");
 }
 
+/// As when a deferred constraint fails at the database's commit.
+#[test]
+fn q30_the_failure_of_a_delegated_batch_costs_no_attempt() {
+    use handfast_state_machine::{Request as Combined, Response as Reply};
+    let mut world = World::new();
+    world.create("orders");
+    world.add(resource("ledger", ResourceKind::SqliteMarker));
+    ["one", "two"].into_iter().for_each(|body| world.send(None, "orders", body));
+    let (wait, batch) = (Duration::from_secs(5), leader::Batch::of(10));
+    let begin = Combined::BeginReceiveMany { timeout: wait, queue: queue("orders"), wait, batch };
+    let Ok(Reply::BegunMany { id, .. }) = world.get(begin) else { panic!("no batch") };
+    world.enlist(id, "ledger");
+    assert_eq!(world.coordinator(Request::Commit { id, votes: Votes::default() }), Ok(Response::Go));
+    let blame = Some(handfast_queue::Blame::Message { error: "no such customer".to_owned() });
+    world.get(Combined::Rollback { id, blame }).unwrap();
+    let again = world.queues(leader::Request::Receive { xid: None, queue: queue("orders"), wait: Duration::ZERO });
+    let Ok(leader::Response::Received(again)) = again else { panic!("{again:?}") };
+    assert_eq!((again.message.attempts, again.message.abandoned), (0, 1));
+}
+
 /// A report that its client does not wait for, and that has no response yet.
 fn reported_ahead() -> (World, RequestId, usize) {
     let (mut world, id) = delegated();

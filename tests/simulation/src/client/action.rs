@@ -34,8 +34,6 @@ pub struct Job {
     pub goes_on: bool,
     /// The most messages of one receive. With 0 the client uses the request for a single message.
     pub receives: u32,
-    /// A batch that fails may be blamed as a whole. Otherwise the client rolls it back without counting an attempt.
-    pub blames_batches: bool,
     /// The number of keys that the client names in turn, in every third receive.
     pub named_keys: u32,
     pub timeout: Duration,

@@ -284,8 +284,7 @@ fn job(scenario: &Scenario, slot: usize) -> Job {
     let goes_on = |reads_alone: bool| {
         scenario.combined > 2 && !scenario.commit_mode.is_standalone() && (!reads_alone || scenario.ahead > 0)
     };
-    // With a single attempt, a good message survives the blame for its batch only while the branch is active (Q30).
-    let (receives, blames_batches) = (scenario.receives, scenario.attempts != 1 || scenario.combined < 4);
+    let receives = scenario.receives;
     let named_keys = if scenario.by_key > 0 { scenario.keys } else { 0 };
     let joining = last.map(|kind| resource(names::ledger(), kind));
     if slot < scenario.clients as usize {
@@ -302,7 +301,6 @@ fn job(scenario: &Scenario, slot: usize) -> Job {
             joining,
             goes_on: goes_on(reads_alone),
             receives,
-            blames_batches,
             named_keys,
             timeout,
         }
@@ -319,7 +317,6 @@ fn job(scenario: &Scenario, slot: usize) -> Job {
             delegates: false,
             goes_on: false,
             receives,
-            blames_batches,
             named_keys,
             timeout,
         }

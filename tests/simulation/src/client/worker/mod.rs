@@ -198,7 +198,7 @@ impl Worker {
     /// or tried again one message at a time.
     fn give_up(&mut self, why: &str) {
         let Attempt { id, batch, has_topped_up, .. } = self.attempt();
-        let blames_all = self.job.blames_batches && !has_topped_up && id.sequence % 3 > 0;
+        let blames_all = !has_topped_up && id.sequence % 3 > 0;
         if batch.messages.len() == 1 || blames_all {
             self.attempt_mut().blame = Some(Blame::Message { error: why.to_owned() });
         } else {
