@@ -157,14 +157,15 @@ fn the_timeout_applies_to_each_message() {
     assert!(largest.unwrap().parse::<u32>().unwrap() <= 5, "a batch held its locks for more than half a second");
 }
 
-/// After quick messages the trigger delegates, which the server allows only for a short time.
+/// A batch would be cancelled after four seconds. A sequence counts the runs, because a rollback does not reset it.
 #[test]
-fn a_slow_message_after_quick_ones_gets_the_whole_timeout() {
-    let (server, _database) = postgres::with_ledger(&[], "select");
+fn a_slow_message_after_quick_ones_runs_once() {
+    let (server, database) = postgres::with_ledger(&[], "create sequence runs");
     let bodies = [0.0, 0.0, 4.2, 0.0].map(|seconds| json!({"seconds": seconds}).to_string());
     send(&server, &bodies);
-    write(&server, "", &["select pg_sleep(:seconds)"], SEND);
+    write(&server, "", &["select nextval('runs'), pg_sleep(:seconds)"], SEND);
     assert_eq!(counts(&drain(&server, "1")), summary(4, 0, 0));
+    assert_eq!(database.psql("select last_value from runs").unwrap(), "4");
     assert_eq!(shipments(&server), bodies);
 }
 
@@ -194,6 +195,23 @@ fn a_batch_shrinks_to_the_room_in_the_next_queue() {
     server.run(&["queue", "set", "shipments", "--quota-messages", "20"]).ok();
     assert_eq!(trigger.end().code, Some(0));
     assert_eq!(shipments(&server), bodies);
+}
+
+#[test]
+fn batches_without_a_database_grow_again_after_a_full_queue() {
+    let server = with_queues("1");
+    server.run(&["queue", "set", "orders", "--journal", "1h"]).ok();
+    server.run(&["queue", "set", "shipments", "--quota-messages", "1"]).ok();
+    send(&server, &orders(2));
+    write(&server, "batch = 2", &[], SEND);
+    let _trigger = Running::start(&mut server.command(&["trigger", "run", "trigger.toml"]));
+    until("a single message is sent on", || server.queue("shipments")["messages"] == 1);
+    server.run(&["queue", "set", "shipments", "--quota-messages", "none"]).ok();
+    until("two messages share a transaction", || {
+        send(&server, &orders(4));
+        let journal = server.run(&["peek", "orders+journal", "--count", "1000", "--output", "json"]).json();
+        journal.as_array().unwrap().windows(2).any(|pair| pair[0]["transaction"] == pair[1]["transaction"])
+    });
 }
 
 /// Together the bodies exceed one request, and some are stored apart.

@@ -45,10 +45,12 @@ pub const SUSPECTS_MAX: usize = 2 * WORKERS_MAX as usize * crate::limits::BATCH_
 /// commit adds less than 1% to it.
 pub const BATCH_TIME: Duration = Duration::from_millis(500);
 
-/// The statements of a batch or of a delegated transaction are cancelled after this time. The message that was running
-/// is then tried alone, with the trigger's whole timeout. The server allows a delegated transaction 30 s, and its commit
-/// may need 20 s of them.
-pub const QUICK_WITHIN: Duration = Duration::from_secs(4);
+/// The statements of a batch are cancelled after this time. The message that was running is then tried alone.
+pub const BATCH_WITHIN: Duration = Duration::from_secs(4);
+
+/// The statements of a single message in a delegated transaction are cancelled after this time, and run again with the
+/// trigger's whole timeout. The server rolls a delegated transaction back after 30 s.
+pub const DELEGATED_WITHIN: Duration = Duration::from_secs(25);
 
 /// After a conflict, batches stay small for this multiple of the time that it cost, up to the maximum. PostgreSQL needs a
 /// second to detect a deadlock.

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::runner::failure::{Failure, FailureKind};
 use crate::runner::health::Dependency;
-use crate::runner::limits::QUICK_WITHIN;
+use crate::runner::limits::{BATCH_WITHIN, DELEGATED_WITHIN};
 use crate::runner::observer::Reporter;
 use crate::runner::work::{Plan, Progress};
 use crate::{Database, Parameters, TriggerFileError};
@@ -41,12 +41,18 @@ pub struct Limit {
 }
 
 impl Limit {
-    pub fn new(plan: Plan, must_be_quick: bool) -> Limit {
-        Limit { span: if must_be_quick { plan.timeout.min(QUICK_WITHIN) } else { plan.timeout }, plan }
+    pub fn new(plan: Plan, messages: usize, is_delegated: bool) -> Limit {
+        let most = match messages {
+            1 if is_delegated => DELEGATED_WITHIN,
+            1 => plan.timeout,
+            _ => BATCH_WITHIN,
+        };
+        Limit { span: plan.timeout.min(most), plan }
     }
 
     fn exceeded(self) -> FailureKind {
         if self.span < self.plan.timeout {
+            tracing::warn!("the statements took more than {:?}; running them again without counting", self.span);
             return FailureKind::Shortcut;
         }
         let error = format!("the statements did not finish within the trigger's timeout of {:?}", self.span);
@@ -115,7 +121,7 @@ impl Statements {
     pub async fn run(
         &self,
         transaction: &mut Transaction,
-        (bound, marks): (&[Bound<'_>], &[Option<Mark>]),
+        (batch, bound, marks): (&[Received], &[Bound<'_>], &[Option<Mark>]),
         limit: Limit,
         progress: &mut Option<Progress>,
     ) -> Result<(), Failure> {
@@ -127,7 +133,7 @@ impl Statements {
         let running = if marks.len() > 1 { branch.run_batch(bound, time) } else { branch.run(bound, time) };
         let (messages, done) = match timeout_at(time.until, running).await {
             Ok(Ok(())) => (marks.len(), Ok(())),
-            Ok(Err(stopped)) => return Err(self.failure(stopped, marks)),
+            Ok(Err(stopped)) => return Err(self.failure(stopped, batch, marks)),
             Err(_) => {
                 let message = self.locate(branch.finished(), marks).map(|(message, _)| message);
                 (message.unwrap_or(marks.len()), Err(Failure { kind: limit.exceeded(), message }))
@@ -158,8 +164,14 @@ impl Statements {
         None
     }
 
-    fn failure(&self, Stopped { index, fault, error, has_ended }: Stopped, marks: &[Option<Mark>]) -> Failure {
+    fn failure(&self, stopped: Stopped, batch: &[Received], marks: &[Option<Mark>]) -> Failure {
+        let Stopped { index, fault, mut error, has_ended } = stopped;
         let (message, statement) = index.and_then(|index| self.locate(index, marks)).unzip();
+        if let Some(last) = message.filter(|_| has_ended && batch.len() > 1) {
+            let ids: Vec<String> = batch[..=last].iter().map(|message| message.id.to_string()).collect();
+            error += "; these messages are still in the queue, although their rows may be committed: ";
+            error += &ids.join(", ");
+        }
         let kind = match (fault, statement.flatten()) {
             (Fault::Statement, Some(index)) => FailureKind::Fatal(self.database.refused(index, error).into()),
             (Fault::Cut, _) => FailureKind::Cut { error },

@@ -66,7 +66,9 @@ impl Work {
             add().map_err(|kind: FailureKind| kind.at(index))?;
         }
         let Some((database, marks)) = self.database.as_ref().zip(marks.as_ref()) else {
-            return forwarding.run(transaction, plan.overlaps, reporter).await;
+            forwarding.run(transaction, plan.overlaps, reporter).await?;
+            *progress = Some(Progress { messages: batch.len(), elapsed: Duration::ZERO });
+            return Ok(());
         };
         let resource = database.resource();
         let (mut later, mut is_delegated) = (Some(forwarding), false);
@@ -74,10 +76,10 @@ impl Work {
             forwarding.run(transaction, true, reporter).await?;
             is_delegated = transaction.request_commit_ahead(resource.as_str()).await?;
         }
-        let limit = Limit::new(plan, is_delegated || batch.len() > 1);
+        let limit = Limit::new(plan, batch.len(), is_delegated);
         let pair = |message| [WorkerStep::Writes { resource, message }, WorkerStep::Wrote { resource, message }];
         let steps = reporter.steps(batch.iter().map(pair));
-        reporter.around(id, steps, database.run(transaction, (&bound, marks), limit, progress)).await?;
+        reporter.around(id, steps, database.run(transaction, (batch, &bound, marks), limit, progress)).await?;
         match later {
             Some(forwarding) => forwarding.run(transaction, false, reporter).await,
             None => Ok(()),
