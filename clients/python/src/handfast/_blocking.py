@@ -41,8 +41,8 @@ class Handfast:
 
     def __init__(self, url: str | None = None) -> None:
         self._server = Server(server_url(url), Blocking())
-        # Messages whose receive was interrupted too late to stop it, by process, queue and requested key.
-        self._kept: dict[tuple[int, str, bytes], list[Received]] = {}
+        # Messages whose receive was interrupted too late to stop it, by process and queue.
+        self._kept: dict[tuple[int, str], list[Received]] = {}
 
     def __reduce__(self) -> tuple[Any, ...]:
         return type(self), (self._server.url_with_fingerprint,)
@@ -69,14 +69,18 @@ class Handfast:
 
     def receive(self, queue: str, wait: float = TIMEOUT, *, key: str | bytes | None = None) -> Received:
         """Receives and consumes a message in its own transaction. Use `transaction()` if processing can fail."""
-        asked = (os.getpid(), as_text("queue", queue), as_wanted_key(key))
+        asked, wanted = (os.getpid(), as_text("queue", queue)), as_wanted_key(key)
 
         def keep(message: Received) -> None:
             self._kept.setdefault(asked, []).append(message)
             atexit.register(self.close)
 
-        with contextlib.suppress(KeyError, IndexError):
-            return self._kept[asked].pop(0)
+        for kept in list(self._kept.get(asked, [])):
+            if wanted in (b"", (kept.key or "").encode(), kept.correlation_id):
+                # Another thread may have taken it.
+                with contextlib.suppress(KeyError, ValueError):
+                    self._kept[asked].remove(kept)
+                    return kept
         return run(single.receive(self._server, queue, wait, key, keep))
 
     def outcome(self, id: str) -> Outcome:  # noqa: A002
@@ -89,13 +93,13 @@ class Handfast:
 
     def close(self) -> None:
         """Closes idle connections. The client remains usable."""
-        for process, queue, key in list(self._kept):
-            messages = self._kept.pop((process, queue, key), [])
+        for process, queue in list(self._kept):
+            messages = self._kept.pop((process, queue), [])
             if process == os.getpid():
-                self._send_back(queue, key, messages)
+                self._send_back(queue, messages)
         self._server.close()
 
-    def _send_back(self, queue: str, asked_key: bytes, messages: list[Received]) -> None:
+    def _send_back(self, queue: str, messages: list[Received]) -> None:
         for old in messages:
             new = Message(
                 old.body, old.label, old.correlation_id, old.response_queue, old.priority, headers=old.headers
@@ -103,7 +107,7 @@ class Handfast:
             try:
                 self.send(queue, new, key=old.key)
             except HandfastError as error:
-                self._kept.setdefault((os.getpid(), queue, asked_key), []).append(old)
+                self._kept.setdefault((os.getpid(), queue), []).append(old)
                 logging.getLogger("handfast").error("%r was received and cannot be sent back: %s", old, error)  # noqa: TRY400
 
     def __enter__(self) -> Handfast:
