@@ -41,7 +41,7 @@ Examples:
   handfast send orders --csv --producer orders-2026 < orders.csv
   handfast send orders --csv --key-from customer < orders.csv
   handfast send orders --csv --decimal-comma --dry-run < orders.csv
-  handfast receive orders --count 100 --output json | handfast send others --messages")]
+  handfast peek orders --count 100 --output json | handfast send others --messages")]
 pub struct Args {
     /// Name of the queue
     #[arg(value_parser = queue_name)]
