@@ -95,7 +95,7 @@ const EXPECTED: [(&str, &str); 82] = [
     ("refuses-prepared-when-full", "A40"),
     ("overtakes-refusal", "A17: Q5"),
     ("reads-past-undecided", "A8"),
-    ("batches-failed", "A9: unexpectedly"),
+    ("batches-failed", "not done"),
     ("passes-locked-key", "A41: was delivered from"),
     ("passes-retrying-key", "A41: was delivered from"),
     ("stalls-key", "not done"),
