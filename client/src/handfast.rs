@@ -101,6 +101,12 @@ impl Handfast {
         Transaction::begin_receive_unread(self.session.clone(), Arc::clone(&self.pool), queue, options).await
     }
 
+    /// A number that changes whenever the client reconnects. Used by triggers.
+    #[doc(hidden)]
+    pub fn connection_number(&self) -> u64 {
+        self.session.generation()
+    }
+
     /// Fails if the server is too old for order keys. Used by triggers.
     #[doc(hidden)]
     pub async fn check_order_keys(&self) -> Result<(), RequestError> {

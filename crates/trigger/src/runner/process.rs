@@ -29,6 +29,13 @@ impl Runner {
         batch: &[Received],
     ) -> Result<(), FailureKind> {
         let ids: Vec<MessageId> = batch.iter().map(|message| message.id).collect();
+        let connection = self.handfast.connection_number();
+        if std::mem::replace(&mut worker.connection, connection) != connection && worker.is_committing() {
+            // The last commit is in doubt at the server, and this batch could overtake its sends.
+            release(transaction, &worker.reporter).await;
+            worker.finish_commit().await;
+            return Ok(());
+        }
         let fitting = self.suspects().fitting(&ids);
         if fitting < ids.len() {
             // Some of these messages have failed before, and a transaction cannot return only those.

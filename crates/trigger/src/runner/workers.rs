@@ -71,11 +71,17 @@ pub(super) struct Worker {
     pub returned: Vec<MessageId>,
     /// The task that waits for the queues to complete its last commit.
     pub phase_two: Option<JoinHandle<()>>,
+    /// The connection to the server on which it processed its last batch.
+    pub connection: u64,
 }
 
 impl Worker {
     fn new(reporter: Reporter) -> Worker {
-        Worker { reporter, reader: None, is_idle: false, returned: Vec::new(), phase_two: None }
+        Worker { reporter, reader: None, is_idle: false, returned: Vec::new(), phase_two: None, connection: 0 }
+    }
+
+    pub fn is_committing(&self) -> bool {
+        self.phase_two.as_ref().is_some_and(|phase_two| !phase_two.is_finished())
     }
 
     pub async fn finish_commit(&mut self) {
