@@ -8,7 +8,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let out = std::path::PathBuf::from(std::env::var_os("OUT_DIR").ok_or("cargo names a place for what is built")?);
     std::fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
     // `received` is three times larger than any other response. Boxing it keeps all responses small and cheap to move.
-    let build = tonic_prost_build::configure().bytes(".").boxed("Reply.answer.received");
+    let build = tonic_prost_build::configure().bytes(".").btree_map(".").boxed("Reply.answer.received");
     build.codec_path("crate::SparingCodec").compile_fds(descriptors)?;
     Ok(())
 }

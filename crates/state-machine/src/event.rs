@@ -61,6 +61,8 @@ pub enum Event {
         leadership: Uuid,
         manager_id: Uuid,
         incarnation: Incarnation,
+        /// The highest feature level that every member supports (P64).
+        level: u16,
     },
     /// This member is no longer the Raft leader, or the process is stopping.
     Follow,

@@ -16,7 +16,6 @@ use crate::command::{Applied, Batch, Command};
 use crate::event::{Action, Entry, Event, Recovery};
 use crate::fatal::Fatal;
 use crate::leader::Leader;
-use crate::limits::FEATURE_LEVEL;
 use crate::request::Refusal;
 use crate::sizes::Sizes;
 use crate::state::State;
@@ -130,10 +129,10 @@ impl<S: Store> Node<S> {
     pub fn step(&mut self, now: Timestamp, event: Event, out: &mut Vec<Action>) -> Result<(), Fatal> {
         match event {
             Event::Committed { entries } => self.committed(now, entries, out),
-            Event::Lead { leadership, manager_id, incarnation } => {
+            Event::Lead { leadership, manager_id, incarnation, level } => {
                 self.settle(out);
                 self.awaited = Some(leadership);
-                let commands = vec![Command::BeginEpoch { leadership, manager_id, incarnation, level: FEATURE_LEVEL }];
+                let commands = vec![Command::BeginEpoch { leadership, manager_id, incarnation, level }];
                 out.push(Action::Propose(encode_batch(&Batch { epoch: 0, now, number: 0, commands })));
                 Ok(())
             }

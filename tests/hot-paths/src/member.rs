@@ -30,7 +30,12 @@ impl Member {
     /// Leads its first epoch.
     pub fn lead(&mut self) {
         let leadership = Uuid::from_u128(1);
-        self.step(Event::Lead { leadership, manager_id: Uuid::from_u128(7), incarnation: Incarnation(1) });
+        self.step(Event::Lead {
+            leadership,
+            manager_id: Uuid::from_u128(7),
+            incarnation: Incarnation(1),
+            level: handfast_state_machine::limits::FEATURE_LEVEL,
+        });
         self.settle();
     }
 

@@ -37,7 +37,15 @@ impl Member {
     fn lead(&mut self, now: Timestamp) {
         self.leaderships += 1;
         let (leadership, manager_id) = (Uuid::from_u128(self.leaderships), Uuid::from_u128(self.id));
-        self.step(now, Event::Lead { leadership, manager_id, incarnation: Incarnation(1) });
+        self.step(
+            now,
+            Event::Lead {
+                leadership,
+                manager_id,
+                incarnation: Incarnation(1),
+                level: handfast_state_machine::limits::FEATURE_LEVEL,
+            },
+        );
         while self.commit(now) {}
     }
 

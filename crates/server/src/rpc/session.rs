@@ -250,6 +250,7 @@ impl SessionIdentity {
             manager_id: self.manager_id.into_bytes().to_vec().into(),
             staging_window: STAGING_WINDOW,
             keep_alive_ms: u32::try_from(KEEP_ALIVE.as_millis()).unwrap_or(u32::MAX),
+            ..v1::Welcome::default()
         }
     }
 

@@ -57,6 +57,7 @@ impl AdminService {
             | Decoded::TestResource { .. }
             | Decoded::BackUp { .. }
             | Decoded::OpenConsole
+            | Decoded::Cluster(_)
             | Decoded::MakeKey(_) => Ok(asked),
         }
     }
@@ -70,6 +71,7 @@ impl AdminService {
             }
             Decoded::ShowStatus => (Rights::GET_PROPERTIES, "see the status"),
             Decoded::BackUp { .. } => (Rights::NONE, "back up the server"),
+            Decoded::Cluster(_) => return convert::refused(Code::NotHere, "this server is not a member of a cluster"),
             // The login link carries only this user's own permissions.
             Decoded::OpenConsole => return self.open_console(principal),
             // The leader authorizes the resulting change.

@@ -94,7 +94,12 @@ pub async fn follow_leadership(
 ) -> StopReason {
     loop {
         let event = match &*leadership.borrow_and_update() {
-            Leadership::Leader { .. } => Event::Lead { leadership: Uuid::now_v7(), manager_id, incarnation },
+            Leadership::Leader { .. } => Event::Lead {
+                leadership: Uuid::now_v7(),
+                manager_id,
+                incarnation,
+                level: handfast_state_machine::limits::FEATURE_LEVEL,
+            },
             Leadership::Follower { .. } => Event::Follow,
             Leadership::Stopped { reason } => return reason.clone(),
         };

@@ -98,6 +98,7 @@ impl World {
             leadership: Uuid::from_u128(self.leaderships),
             manager_id: Uuid::from_u128(7),
             incarnation: Incarnation(1),
+            level: handfast_state_machine::limits::FEATURE_LEVEL,
         };
         self.step(event);
     }

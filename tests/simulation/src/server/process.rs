@@ -196,7 +196,15 @@ impl Process {
     fn lead(&mut self, now: Timestamp) -> Result<(), Failure> {
         self.leads += 1;
         let leadership = Uuid::from_u128(u128::from(self.generation) << 64 | self.leads);
-        self.step(now, Event::Lead { leadership, manager_id: self.manager_id, incarnation: self.incarnation })
+        self.step(
+            now,
+            Event::Lead {
+                leadership,
+                manager_id: self.manager_id,
+                incarnation: self.incarnation,
+                level: handfast_state_machine::limits::FEATURE_LEVEL,
+            },
+        )
     }
 
     /// The bytes of an entry that the log knows to be synced. They are long enough to be found on the disk.

@@ -278,6 +278,7 @@ impl ShellState {
             leadership: Uuid::from_u128(self.next_leadership),
             manager_id: Uuid::from_u128(7),
             incarnation: Incarnation(1),
+            level: handfast_state_machine::limits::FEATURE_LEVEL,
         }
     }
 

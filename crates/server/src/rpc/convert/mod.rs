@@ -20,7 +20,7 @@ mod transactions;
 
 pub use older::{OLDEST, for_version};
 pub use refusal::{malformed, refusal, refused, stopping};
-pub use request::{Decoded, request};
+pub use request::{ClusterRequest, Decoded, request};
 pub use response::reply;
 
 /// The maximum number of transactions or branches in one page of a list.

@@ -36,6 +36,17 @@ pub enum Decoded {
     },
     /// The server generates the key, and passes only its hash to the state machine.
     MakeKey(KeyRequest),
+    Cluster(ClusterRequest),
+}
+
+/// A request about the members of the cluster.
+#[derive(Debug)]
+pub enum ClusterRequest {
+    List,
+    Remove { name: String },
+    Transfer { name: String },
+    Compare,
+    Join(v1::Join),
 }
 
 /// Validates and decodes a request from a client.
@@ -109,6 +120,12 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::ChangeRemote(wire) => Request::Remote(remotes::change(wire)?),
         Ask::RemoveRemote(wire) => Request::Remote(remotes::remove(wire)?),
         Ask::ListRemotes(_) => Request::Remote(RemoteRequest::List),
+
+        Ask::ListMembers(_) => return Ok(Decoded::Cluster(ClusterRequest::List)),
+        Ask::RemoveMember(wire) => return Ok(Decoded::Cluster(ClusterRequest::Remove { name: wire.name })),
+        Ask::TransferLeadership(wire) => return Ok(Decoded::Cluster(ClusterRequest::Transfer { name: wire.name })),
+        Ask::CompareMembers(_) => return Ok(Decoded::Cluster(ClusterRequest::Compare)),
+        Ask::Join(wire) => return Ok(Decoded::Cluster(ClusterRequest::Join(wire))),
 
         Ask::ChangeAccess(wire) => return access::change(wire),
         Ask::ListUsers(_) => Request::Access(handfast_access::Request::ListMembers),
