@@ -70,8 +70,8 @@ impl Database for Mysql {
         Arc::new(client::MysqlPool::default())
     }
 
-    fn driver(&self, of: &Resource, secrets: &Secrets) -> Arc<dyn Driver> {
-        Arc::new(coordinator::MysqlMarker::new(of, secrets))
+    fn driver(&self, of: &Resource, secrets: &Secrets, member: u64) -> Arc<dyn Driver> {
+        Arc::new(coordinator::MysqlMarker::new(of, secrets, member))
     }
 
     async fn connect_admin(&self, address: &str, within: Duration) -> Result<Box<dyn AdminConnection>, AdminError> {

@@ -98,10 +98,14 @@ impl Tables {
         format!("INSERT INTO {} (resource_id) VALUES (?)", self.resource)
     }
 
-    /// Locks the row until the end of the transaction. `?`: the coordinator.
+    /// `?`: the coordinator.
     pub fn select_attachment(&self) -> String {
-        let coordinator = &self.coordinator;
-        format!("SELECT incarnation, CAST(epoch AS CHAR) FROM {coordinator} WHERE coordinator = ? FOR UPDATE")
+        format!("SELECT incarnation, CAST(epoch AS CHAR) FROM {} WHERE coordinator = ?", self.coordinator)
+    }
+
+    /// Leaves a row that is missing or ahead. `?`: the epoch, the coordinator, its incarnation, the epoch again.
+    pub fn advance_attachment(&self) -> String {
+        format!("UPDATE {} SET epoch = ? WHERE coordinator = ? AND incarnation = ? AND epoch <= ?", self.coordinator)
     }
 
     /// `?`: the coordinator, its incarnation, its epoch.

@@ -57,10 +57,10 @@ impl Database for Postgres {
         Arc::new(client::PostgresPool::default())
     }
 
-    fn driver(&self, of: &Resource, secrets: &Secrets) -> Arc<dyn Driver> {
+    fn driver(&self, of: &Resource, secrets: &Secrets, member: u64) -> Arc<dyn Driver> {
         match of.kind {
-            ResourceKind::PostgresTwoPhase => Arc::new(coordinator::PostgresTwoPhase::new(of, secrets)),
-            _ => Arc::new(coordinator::PostgresMarker::new(of, secrets)),
+            ResourceKind::PostgresTwoPhase => Arc::new(coordinator::PostgresTwoPhase::new(of, secrets, member)),
+            _ => Arc::new(coordinator::PostgresMarker::new(of, secrets, member)),
         }
     }
 

@@ -78,7 +78,7 @@ impl Database for Sqlite {
         Arc::new(client::SqlitePool::default())
     }
 
-    fn driver(&self, of: &Resource, _: &Secrets) -> Arc<dyn Driver> {
+    fn driver(&self, of: &Resource, _: &Secrets, _: u64) -> Arc<dyn Driver> {
         Arc::new(coordinator::SqliteMarker::new(of))
     }
 

@@ -1,6 +1,7 @@
 //! Decides whether a coordinator may use a database (P3). The rule is the same for every kind of database.
 
-use handfast_protocol::{Identity, Incarnation, ResourceResponse};
+use handfast_protocol::{CoordinatorId, Identity, Incarnation, ResourceResponse};
+use uuid::Uuid;
 
 /// The row that a coordinator wrote to a database when it last attached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +48,12 @@ impl AttachVerdict {
     }
 }
 
+/// The id from which a database derives the key of a member's lock (P81). That of member 1 is the coordinator's id,
+/// which earlier releases lock too.
+pub fn lock_id(coordinator: CoordinatorId, member: u64) -> Uuid {
+    Uuid::from_u128(coordinator.0.as_u128() ^ u128::from(member ^ 1))
+}
+
 /// The text of an incarnation in a database's row: sixteen hexadecimal digits.
 pub fn incarnation_text(incarnation: Incarnation) -> String {
     format!("{:016x}", incarnation.0)
@@ -61,9 +68,6 @@ pub fn attachment_record(incarnation: &str, epoch: &str) -> Option<AttachmentRec
 
 #[cfg(test)]
 mod tests {
-    use handfast_protocol::CoordinatorId;
-    use uuid::Uuid;
-
     use super::*;
 
     fn identity(incarnation: u64, epoch: u64) -> Identity {

@@ -45,8 +45,9 @@ pub trait Database: Debug + Send + Sync {
     /// Creates the connection pool that a client process uses for one registered database.
     fn new_pool(&self) -> Arc<dyn ConnectionPool>;
 
-    /// Creates the coordinator's driver for a registered database. The driver connects on its first call.
-    fn driver(&self, of: &Resource, secrets: &Secrets) -> Arc<dyn Driver>;
+    /// Creates the coordinator's driver for a registered database. The driver connects on its first call. `member` is
+    /// this server's number in its cluster, and selects the lock that it holds (P81).
+    fn driver(&self, of: &Resource, secrets: &Secrets, member: u64) -> Arc<dyn Driver>;
 
     /// Opens a connection outside any Handfast transaction, retrying for up to `within` while the server is
     /// unreachable.

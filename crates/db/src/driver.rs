@@ -5,7 +5,7 @@ use std::error::Error;
 
 use async_trait::async_trait;
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
-use handfast_protocol::{CallFailed, Resource, ResourceRequest, ResourceResponse};
+use handfast_protocol::{CallFailed, Identity, Resource, ResourceRequest, ResourceResponse};
 use uuid::Uuid;
 
 /// The coordinator's interface to one resource. A driver holds only connections: it makes no decisions, keeps no
@@ -15,6 +15,13 @@ pub trait Driver: Send + Sync {
     /// Sends one request and returns within [`crate::limits::CALL_TIMEOUT`]. If the call fails or the future is
     /// dropped, the request may or may not have taken effect, and is safe to repeat.
     async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed>;
+
+    /// Checks that a member which does not lead could use the database, and takes its lock there if the database has
+    /// such locks (P81). It writes nothing. The response is the one that an attach would get.
+    async fn stand_by(&self, identity: Identity) -> Result<ResourceResponse, CallFailed> {
+        self.call(ResourceRequest::Scan { coordinator: identity.coordinator }).await?;
+        Ok(ResourceResponse::Attached { slots: None })
+    }
 }
 
 /// The classes of failed calls that the coordinator distinguishes.

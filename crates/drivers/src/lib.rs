@@ -26,10 +26,17 @@ pub use handfast_db::{
 pub use pool::Drivers;
 pub use registration::setting;
 
-/// The driver of a registered resource. It connects when it is first called.
+/// The driver of a registered resource for a single server. It connects when it is first called.
 pub fn driver(resource: &Resource, secrets: &Secrets) -> Arc<dyn Driver> {
+    driver_of_member(resource, secrets, FIRST_MEMBER)
+}
+
+/// The number of a single server (P68).
+const FIRST_MEMBER: u64 = 1;
+
+fn driver_of_member(resource: &Resource, secrets: &Secrets, member: u64) -> Arc<dyn Driver> {
     match crate::databases::of(resource.kind) {
-        Some(database) => database.driver(resource, secrets),
+        Some(database) => database.driver(resource, secrets, member),
         None => Arc::new(service::Service::new(resource, secrets)),
     }
 }

@@ -8,18 +8,20 @@ use handfast_db::{
     BranchStatus, CallError, Driver, Finding, InstallError, Installed, Registration, Secrets, Target, catch_panic,
 };
 use handfast_protocol::{
-    CallFailed, GlobalId, Identity, Resource, ResourceKind, ResourceName, ResourceRequest, ResourceResponse,
+    CallFailed, CoordinatorId, GlobalId, Identity, Incarnation, Resource, ResourceKind, ResourceName, ResourceRequest,
+    ResourceResponse,
 };
 use tokio::time::Instant;
 
-use super::driver;
 use super::limits::DRIVERS;
 use super::registration::{examine, install};
+use super::{FIRST_MEMBER, driver_of_member};
 
 /// The server's entry point for calling resources. A driver is created on first use and cached. A panic in a driver
 /// fails only the affected call.
 pub struct Drivers {
     secrets: Secrets,
+    member: u64,
     /// Locked only for a lookup, never across an await.
     ready: Mutex<BTreeMap<ResourceName, Ready>>,
 }
@@ -33,7 +35,13 @@ struct Ready {
 
 impl Drivers {
     pub fn new(secrets: Secrets) -> Drivers {
-        Drivers { secrets, ready: Mutex::new(BTreeMap::new()) }
+        Drivers { secrets, member: FIRST_MEMBER, ready: Mutex::new(BTreeMap::new()) }
+    }
+
+    /// Sets this server's number in its cluster, which selects its lock in each database (P81).
+    #[must_use]
+    pub fn for_member(self, number: u64) -> Drivers {
+        Drivers { member: number, ..self }
     }
 
     /// Sends one request to a resource, and returns within [`handfast_db::limits::CALL_TIMEOUT`].
@@ -87,6 +95,33 @@ impl Drivers {
         Some(called.unwrap_or_else(|panic| Err(panic.at(resource))).map(drop))
     }
 
+    /// Checks at a member that does not lead whether it could use a resource, and holds its lock in a database (P81).
+    /// This attaches nothing.
+    ///
+    /// # Errors
+    /// The reason why the member could not use the resource.
+    pub async fn stand_by(
+        &self,
+        resource: &Resource,
+        coordinator: CoordinatorId,
+        incarnation: Incarnation,
+    ) -> Result<(), String> {
+        if resource.kind == ResourceKind::Service {
+            let findings = self.test(Target::Registered(resource)).await;
+            return findings.iter().find(|finding| !finding.ok).map_or(Ok(()), |finding| Err(finding.to_string()));
+        }
+        // The leader may have attached in an epoch that this member has not applied yet.
+        let identity = Identity { coordinator, incarnation, epoch: u64::MAX };
+        let called = catch_panic(async { self.ready(resource).stand_by(identity).await }).await;
+        match called.unwrap_or_else(|panic| Err(panic.at(resource))) {
+            Ok(ResourceResponse::Ahead { .. }) => Err("another server with the same id uses the database".to_owned()),
+            Ok(ResourceResponse::UnknownCoordinator) => Err("the database has no record of this cluster".to_owned()),
+            Ok(_) => Ok(()),
+            Err(CallFailed::Unreachable { cause, .. } | CallFailed::Refused { cause, .. }) => Err(cause),
+            Err(failure) => Err(failure.to_string()),
+        }
+    }
+
     /// Drops the driver of a removed resource. Its connections close when its last call ends.
     pub fn forget(&self, name: &ResourceName) {
         self.lock().remove(name);
@@ -102,7 +137,7 @@ impl Drivers {
             let oldest = all.iter().min_by_key(|(_, ready)| ready.called_at).map(|(name, _)| name.clone());
             oldest.and_then(|name| all.remove(&name));
         }
-        let driver = driver(resource, &self.secrets);
+        let driver = driver_of_member(resource, &self.secrets, self.member);
         let ready = Ready { resource: resource.clone(), driver: Arc::clone(&driver), called_at: Instant::now() };
         all.insert(resource.name.clone(), ready);
         driver
@@ -122,7 +157,6 @@ impl fmt::Debug for Drivers {
 #[cfg(test)]
 mod tests {
     use async_trait::async_trait;
-    use handfast_protocol::{CoordinatorId, Incarnation};
     use uuid::Uuid;
 
     use super::*;

@@ -10,7 +10,7 @@ use mysql_async::prelude::Queryable;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::attachment::update_attachment;
+use super::attachment::{attach, read};
 use super::failure::{Failure, NO_COLUMN};
 use super::session::Session;
 use crate::address::MysqlAddress;
@@ -83,13 +83,9 @@ async fn make(session: &mut Session, database: &str, schema: &str, identity: Ide
             })?
         }
     };
-    let verdict =
-        update_attachment(session, &tables, identity, |found| match AttachVerdict::of(found, identity, false) {
-            // Never here: to add the resource is to say that this coordinator may use it.
-            AttachVerdict::Unknown => AttachVerdict::Advance,
-            verdict => verdict,
-        });
-    Ok(Made { tables: made, resource_id, verdict: verdict.await? })
+    // By adding the resource, the operator allows a coordinator that has no row to use it.
+    let is_new = read(session, &tables, identity).await?.is_none();
+    Ok(Made { tables: made, resource_id, verdict: attach(session, &tables, identity, is_new).await? })
 }
 
 /// Creates the missing tables. `IF NOT EXISTS` would require the CREATE privilege even if an administrator has already

@@ -2,12 +2,14 @@
 //! transactions of the first (P3). A data directory cannot always reveal a copy, because a disk snapshot is identical,
 //! so an attached server holds a named lock in a dedicated session and uses it every few seconds. The database closes
 //! that session if it stays idle, which frees the lock soon after a power failure.
+//!
+//! Each member of a cluster has a lock of its own, so a new leader waits for no predecessor (P81).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 
-use handfast_db::{AttachVerdict, AttachmentRecord, Secrets, catch_panic};
-use handfast_protocol::{Identity, Resource};
+use handfast_db::{AttachVerdict, AttachmentRecord, Secrets, Sessions, catch_panic, lock_id};
+use handfast_protocol::{Identity, Resource, ResourceResponse};
 use mysql_async::prelude::Queryable;
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
@@ -30,6 +32,7 @@ static TAKING: LazyLock<Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>> = 
 pub struct InstanceLock {
     resource: Resource,
     secrets: Secrets,
+    member: u64,
     keeper: tokio::sync::Mutex<Option<Arc<Keeper>>>,
 }
 
@@ -44,8 +47,13 @@ impl Drop for Keeper {
 }
 
 impl InstanceLock {
-    pub fn new(resource: &Resource, secrets: &Secrets) -> InstanceLock {
-        InstanceLock { resource: resource.clone(), secrets: secrets.clone(), keeper: tokio::sync::Mutex::new(None) }
+    pub fn new(resource: &Resource, secrets: &Secrets, member: u64) -> InstanceLock {
+        InstanceLock {
+            resource: resource.clone(),
+            secrets: secrets.clone(),
+            member,
+            keeper: tokio::sync::Mutex::new(None),
+        }
     }
 
     /// [`attach`], unless another server with this id is there. Only a server that may use the database keeps the lock.
@@ -56,13 +64,43 @@ impl InstanceLock {
         adopt: bool,
     ) -> Result<AttachVerdict, Failure> {
         let mut keeper = self.keeper.lock().await;
+        let verdict = self.claim(&mut keeper, session, identity, adopt).await?;
+        if verdict != AttachVerdict::Advance {
+            return Ok(verdict);
+        }
+        let verdict = attach(session, &Tables::of(&self.resource), identity, adopt).await;
+        if !matches!(verdict, Ok(AttachVerdict::Advance)) {
+            *keeper = None;
+        }
+        verdict
+    }
+
+    /// Takes the lock without an attach. The session of the check is closed, so a follower keeps only that of the lock.
+    pub async fn stand_by(
+        &self,
+        sessions: &Sessions<Session>,
+        identity: Identity,
+    ) -> Result<ResourceResponse, Failure> {
+        let mut lease = sessions.take().await?;
+        let mut keeper = self.keeper.lock().await;
+        Ok(self.claim(&mut keeper, &mut lease.session, identity, false).await?.response(None))
+    }
+
+    /// Takes the lock if the coordinator's row admits `identity`, and releases it otherwise.
+    async fn claim(
+        &self,
+        keeper: &mut Option<Arc<Keeper>>,
+        session: &mut Session,
+        identity: Identity,
+        adopt: bool,
+    ) -> Result<AttachVerdict, Failure> {
+        // The connection was checked when it was opened. Since then a backup may have been restored.
         session.check_resource(&self.resource).await?;
         let record = read(session, &Tables::of(&self.resource), identity).await?;
-        if AttachVerdict::of(record, identity, adopt) != AttachVerdict::Advance {
+        let verdict = AttachVerdict::of(record, identity, adopt);
+        if verdict != AttachVerdict::Advance {
             *keeper = None;
-            return Ok(AttachVerdict::of(record, identity, adopt));
-        }
-        if keeper.is_none() {
+        } else if keeper.is_none() {
             *keeper = self.take_lock(identity).await?;
             match record {
                 _ if keeper.is_some() => {}
@@ -73,17 +111,13 @@ impl InstanceLock {
                 _ => return Err(Failure::OtherServer),
             }
         }
-        let verdict = attach(session, &self.resource, identity, adopt).await;
-        if !matches!(verdict, Ok(AttachVerdict::Advance)) {
-            *keeper = None;
-        }
-        verdict
+        Ok(verdict)
     }
 
     /// `None`: another server has it.
     async fn take_lock(&self, identity: Identity) -> Result<Option<Arc<Keeper>>, Failure> {
         // Names have at most 64 characters, and these two have just that.
-        let name = format!("{}{}", self.resource.id.simple(), identity.coordinator.0.simple());
+        let name = format!("{}{}", self.resource.id.simple(), lock_id(identity.coordinator, self.member).simple());
         let known = || HELD.lock().unwrap_or_else(PoisonError::into_inner).get(&name).and_then(Weak::upgrade);
         let turn = TAKING.lock().unwrap_or_else(PoisonError::into_inner).entry(name.clone()).or_default().clone();
         let _turn = turn.lock().await;

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use handfast_db::limits::CLEAR_ROWS;
 use handfast_db::{Driver, Secrets, Sessions};
 use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, ROLLED_BACK};
-use handfast_protocol::{CallFailed, GlobalId, Outcome, Resource, ResourceRequest, ResourceResponse};
+use handfast_protocol::{CallFailed, GlobalId, Identity, Outcome, Resource, ResourceRequest, ResourceResponse};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Error, from_row_opt};
 use uuid::Uuid;
@@ -24,8 +24,9 @@ pub struct MysqlMarker {
 }
 
 impl MysqlMarker {
-    pub fn new(resource: &Resource, secrets: &Secrets) -> MysqlMarker {
-        let (sessions, instance_lock) = (Sessions::new(resource, secrets), InstanceLock::new(resource, secrets));
+    pub fn new(resource: &Resource, secrets: &Secrets, member: u64) -> MysqlMarker {
+        let sessions = Sessions::new(resource, secrets);
+        let instance_lock = InstanceLock::new(resource, secrets, member);
         MysqlMarker { resource: resource.clone(), sessions, instance_lock }
     }
 
@@ -71,6 +72,10 @@ impl MysqlMarker {
 impl Driver for MysqlMarker {
     async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
         self.sessions.within_time(self.respond(request)).await
+    }
+
+    async fn stand_by(&self, identity: Identity) -> Result<ResourceResponse, CallFailed> {
+        self.sessions.within_time(self.instance_lock.stand_by(&self.sessions, identity)).await
     }
 }
 

@@ -85,7 +85,7 @@ async fn p11_the_row_commits_with_the_work_or_not_at_all() {
     let mut branch = world.join().await;
     branch.exec_drop("delete from booking", ()).await.unwrap();
     let last = finish(branch, 3).await;
-    let driver = Mysql.driver(&world.resource, &secrets());
+    let driver = Mysql.driver(&world.resource, &secrets(), 1);
     assert_eq!(
         driver.call(ResourceRequest::Fence { id: id(3) }).await,
         Ok(ResourceResponse::Fenced(Outcome::RolledBack))

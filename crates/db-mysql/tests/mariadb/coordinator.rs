@@ -18,7 +18,7 @@ async fn it_passes_the_conformance_table() {
     let resource = add(&server.url()).await;
     assert_eq!(resource.schema, "`shop`");
     let client = MysqlClient::new(server).await;
-    let driver = Mysql.driver(&resource, &secrets());
+    let driver = Mysql.driver(&resource, &secrets(), 1);
     for case in conformance::marker(IDENTITY, &resource.name, ResourceKind::MysqlMarker) {
         conformance::run(&case, driver.as_ref(), &client).await.unwrap_or_else(|error| panic!("{error}"));
     }
@@ -29,7 +29,7 @@ async fn p49_a_server_that_does_not_flush_gives_no_outcome() {
     let server = MariadbServer::start(&["--log-bin", "--sync-binlog=1", "--server-id=1"]).unwrap();
     let resource = add(&server.url()).await;
     let client = MysqlClient::new(server).await;
-    let driver = Mysql.driver(&resource, &secrets());
+    let driver = Mysql.driver(&resource, &secrets(), 1);
     let id = GlobalId { coordinator: IDENTITY.coordinator, incarnation: IDENTITY.incarnation, epoch: 5, sequence: 1 };
     let findings = async || {
         let found = Mysql.examine(Target::Registered(&resource), &secrets()).await;

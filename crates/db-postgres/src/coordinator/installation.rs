@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::failure::Failure;
 use super::session::{Session, read_resource_id};
-use super::shared::{read_attachment, write_attachment};
+use super::shared::{attach, read_attachment};
 use super::tables::Tables;
 
 pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Result<Installed, InstallError> {
@@ -78,13 +78,9 @@ async fn make(mut session: Session, identity: Identity) -> Result<Made, Stopped>
         })?;
     }
     let resource_id = resource_id(&transaction, &tables).await?;
-    let found = read_attachment(&transaction, &tables, identity).await?;
-    let verdict = AttachVerdict::of(found, identity, false);
-    match verdict {
-        // Unknown: by adding the resource the operator allows this coordinator to use it.
-        AttachVerdict::Advance | AttachVerdict::Unknown => write_attachment(&transaction, &tables, identity).await?,
-        AttachVerdict::Ahead(_) => {}
-    }
+    // By adding the resource, the operator allows a coordinator that has no row to use it.
+    let is_new = read_attachment(transaction.client(), &tables, identity).await?.is_none();
+    let verdict = attach(transaction.client(), &tables, identity, is_new).await?;
     transaction.commit().await?;
     Ok(Made { schema, tables: made, resource_id, verdict })
 }

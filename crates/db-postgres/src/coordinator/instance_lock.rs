@@ -4,11 +4,13 @@
 //!
 //! After a power failure PostgreSQL keeps the old session and its lock for a while. A restarted server tells that from
 //! a live copy by checking whether the session is still active.
+//!
+//! Each member of a cluster has a lock of its own, so a new leader waits for no predecessor (P81).
 
 use std::sync::LazyLock;
 
-use handfast_db::{AttachVerdict, AttachmentRecord, Secrets, catch_panic};
-use handfast_protocol::{CoordinatorId, Identity, Resource};
+use handfast_db::{AttachVerdict, AttachmentRecord, Secrets, Sessions, catch_panic, lock_id};
+use handfast_protocol::{Identity, Resource, ResourceResponse};
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
@@ -32,6 +34,7 @@ const PRODUCT: &str = "handfast ";
 pub struct InstanceLock {
     resource: Resource,
     secrets: Secrets,
+    member: u64,
     keeper: Mutex<Option<Keeper>>,
 }
 
@@ -53,27 +56,53 @@ enum Holder {
 }
 
 impl InstanceLock {
-    pub fn new(resource: &Resource, secrets: &Secrets) -> InstanceLock {
-        InstanceLock { resource: resource.clone(), secrets: secrets.clone(), keeper: Mutex::new(None) }
+    pub fn new(resource: &Resource, secrets: &Secrets, member: u64) -> InstanceLock {
+        InstanceLock { resource: resource.clone(), secrets: secrets.clone(), member, keeper: Mutex::new(None) }
     }
 
     /// Attaches like [`attach`], unless another server with this id uses the database. This server keeps the lock only if it may
     /// use the database.
-    pub async fn attach(
+    pub async fn attach(&self, session: &Session, identity: Identity, adopt: bool) -> Result<AttachVerdict, Failure> {
+        let mut keeper = self.keeper.lock().await;
+        let verdict = self.claim(&mut keeper, session, identity, adopt).await?;
+        if verdict != AttachVerdict::Advance {
+            return Ok(verdict);
+        }
+        let verdict = attach(&session.client, &Tables::of(&self.resource), identity, adopt).await;
+        if !matches!(verdict, Ok(AttachVerdict::Advance)) {
+            *keeper = None;
+        }
+        verdict
+    }
+
+    /// Takes the lock without an attach. The session of the check is closed, so a follower keeps only that of the lock.
+    pub async fn stand_by(
         &self,
-        session: &mut Session,
+        sessions: &Sessions<Session>,
+        identity: Identity,
+    ) -> Result<ResourceResponse, Failure> {
+        let lease = sessions.take().await?;
+        let mut keeper = self.keeper.lock().await;
+        Ok(self.claim(&mut keeper, &lease.session, identity, false).await?.response(None))
+    }
+
+    /// Takes the lock if the coordinator's row admits `identity`, and releases it otherwise.
+    async fn claim(
+        &self,
+        keeper: &mut Option<Keeper>,
+        session: &Session,
         identity: Identity,
         adopt: bool,
     ) -> Result<AttachVerdict, Failure> {
-        let mut keeper = self.keeper.lock().await;
-        let record = self.attachment_record(session, identity).await?;
+        // The connection was checked when it was opened. Since then a backup may have been restored.
+        session.check_resource(&self.resource).await?;
+        let record = read_attachment(&session.client, &Tables::of(&self.resource), identity).await?;
         let verdict = AttachVerdict::of(record, identity, adopt);
         if verdict != AttachVerdict::Advance {
             *keeper = None;
-            return Ok(verdict);
-        }
-        if keeper.is_none() {
-            let lock = Lock::open(&self.resource, &self.secrets, identity.coordinator).await?;
+        } else if keeper.is_none() {
+            let (high, low) = lock_id(identity.coordinator, self.member).as_u64_pair();
+            let lock = Lock::open(&self.resource, &self.secrets, (high ^ low).cast_signed()).await?;
             match (lock.wait().await?, record) {
                 (Holder::ThisProcess, _) => *keeper = Some(Keeper(tokio::spawn(keep(lock, self.secrets.clone())))),
                 // The other server counts as ahead, whatever its epoch is.
@@ -83,39 +112,23 @@ impl InstanceLock {
                 (Holder::AnotherServer, _) => return Err(Failure::OtherServer),
             }
         }
-        let verdict = attach(session, &self.resource, identity, adopt).await;
-        if !matches!(verdict, Ok(AttachVerdict::Advance)) {
-            *keeper = None;
-        }
-        verdict
-    }
-
-    async fn attachment_record(
-        &self,
-        session: &mut Session,
-        identity: Identity,
-    ) -> Result<Option<AttachmentRecord>, Failure> {
-        session.check_resource(&self.resource).await?;
-        let transaction = session.client.transaction().await?;
-        let record = read_attachment(&transaction, &Tables::of(&self.resource), identity).await?;
-        transaction.rollback().await?;
-        Ok(record)
+        Ok(verdict)
     }
 }
 
 struct Lock {
     session: Session,
     resource: Resource,
-    coordinator: CoordinatorId,
+    key: i64,
 }
 
 impl Lock {
-    async fn open(resource: &Resource, secrets: &Secrets, coordinator: CoordinatorId) -> Result<Lock, Failure> {
+    async fn open(resource: &Resource, secrets: &Secrets, key: i64) -> Result<Lock, Failure> {
         let session =
             Session::connect(&resource.address.parse()?, &resource.name, resource.passwords_bound, secrets).await?;
         let settings = format!("{KEEPALIVES}; SET search_path = pg_catalog; SET application_name = '{}'", *PROCESS);
         session.client.batch_execute(&settings).await?;
-        Ok(Lock { session, resource: resource.clone(), coordinator })
+        Ok(Lock { session, resource: resource.clone(), key })
     }
 
     /// Acquires the lock. If another session holds it, checks whether that session is active.
@@ -126,7 +139,7 @@ impl Lock {
             if self.is_taken().await? {
                 return Ok(Holder::ThisProcess);
             }
-            let key: [_; 1] = [(&self.key() as &(dyn tokio_postgres::types::ToSql + Sync), Type::INT8)];
+            let key: [_; 1] = [(&self.key as &(dyn tokio_postgres::types::ToSql + Sync), Type::INT8)];
             if let Some(row) = self.session.client.query_typed_opt(HOLDER, &key).await? {
                 let (name, used): (String, Option<String>) = (row.try_get(0)?, row.try_get(1)?);
                 // If a proxy shares sessions among clients, the lock may be left in any session and proves nothing.
@@ -145,13 +158,8 @@ impl Lock {
     }
 
     async fn is_taken(&self) -> Result<bool, Failure> {
-        let row = self.session.client.query_typed_one(TAKE, &[(&self.key(), Type::INT8)]).await?;
+        let row = self.session.client.query_typed_one(TAKE, &[(&self.key, Type::INT8)]).await?;
         Ok(row.try_get(0)?)
-    }
-
-    fn key(&self) -> i64 {
-        let (high, low) = self.coordinator.0.as_u64_pair();
-        (high ^ low).cast_signed()
     }
 }
 
@@ -161,7 +169,7 @@ async fn keep(mut lock: Lock, secrets: Secrets) {
     loop {
         sleep(LOCK_HEARTBEAT).await;
         let Ok(Ok(taken)) = catch_panic(lock.is_taken()).await else {
-            if let Ok(Ok(again)) = catch_panic(Lock::open(&lock.resource, &secrets, lock.coordinator)).await {
+            if let Ok(Ok(again)) = catch_panic(Lock::open(&lock.resource, &secrets, lock.key)).await {
                 lock = again;
             }
             continue;

@@ -5,7 +5,7 @@
 use async_trait::async_trait;
 use handfast_db::{Driver, Secrets, Sessions};
 use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, ROLLED_BACK};
-use handfast_protocol::{CallFailed, GlobalId, Outcome, Resource, ResourceRequest, ResourceResponse};
+use handfast_protocol::{CallFailed, GlobalId, Identity, Outcome, Resource, ResourceRequest, ResourceResponse};
 use tokio_postgres::types::Type;
 
 use super::failure::Failure;
@@ -22,8 +22,9 @@ pub struct PostgresMarker {
 }
 
 impl PostgresMarker {
-    pub fn new(resource: &Resource, secrets: &Secrets) -> PostgresMarker {
-        let (sessions, instance_lock) = (Sessions::new(resource, secrets), InstanceLock::new(resource, secrets));
+    pub fn new(resource: &Resource, secrets: &Secrets, member: u64) -> PostgresMarker {
+        let sessions = Sessions::new(resource, secrets);
+        let instance_lock = InstanceLock::new(resource, secrets, member);
         PostgresMarker { resource: resource.clone(), sessions, instance_lock }
     }
 
@@ -31,8 +32,8 @@ impl PostgresMarker {
         let unsupported = |request| Err(Failure::Unsupported { kind: self.resource.kind, request });
         match request {
             ResourceRequest::Attach { identity, adopt } => {
-                let mut lease = self.sessions.take().await?;
-                let verdict = self.instance_lock.attach(&mut lease.session, identity, adopt).await?;
+                let lease = self.sessions.take().await?;
+                let verdict = self.instance_lock.attach(&lease.session, identity, adopt).await?;
                 lease.give_back();
                 Ok(verdict.response(None))
             }
@@ -68,6 +69,10 @@ impl PostgresMarker {
 impl Driver for PostgresMarker {
     async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
         self.sessions.within_time(self.respond(request)).await
+    }
+
+    async fn stand_by(&self, identity: Identity) -> Result<ResourceResponse, CallFailed> {
+        self.sessions.within_time(self.instance_lock.stand_by(&self.sessions, identity)).await
     }
 }
 

@@ -4,43 +4,37 @@ use handfast_db::limits::CLEAR_ROWS;
 use handfast_db::{AttachVerdict, AttachmentRecord, attachment_record, incarnation_text};
 use handfast_protocol::marker::COORDINATOR_TABLE;
 use handfast_protocol::{GlobalId, Identity, Resource};
-use tokio_postgres::Transaction;
+use tokio_postgres::Client;
 use tokio_postgres::types::{ToSql, Type};
 
 use super::failure::Failure;
 use super::session::Session;
 use super::tables::Tables;
 
-/// Compares and advances the coordinator's row in one transaction that locks it (P3).
+/// Compares and advances the coordinator's row (P3). One statement does both, so a leader that stalls meanwhile holds
+/// no row lock for which its successor would wait (P81).
 pub async fn attach(
-    session: &mut Session,
-    resource: &Resource,
+    client: &Client,
+    tables: &Tables,
     identity: Identity,
     adopt: bool,
 ) -> Result<AttachVerdict, Failure> {
-    // The connection was checked when it was opened. Since then a backup may have been restored.
-    session.check_resource(resource).await?;
-    let tables = Tables::of(resource);
-    let transaction = session.client.transaction().await?;
-    let found = read_attachment(&transaction, &tables, identity).await?;
-    let verdict = AttachVerdict::of(found, identity, adopt);
-    match verdict {
-        AttachVerdict::Advance => {
-            write_attachment(&transaction, &tables, identity).await?;
-            transaction.commit().await?;
-        }
-        AttachVerdict::Ahead(_) | AttachVerdict::Unknown => transaction.rollback().await?,
-    }
-    Ok(verdict)
+    let write = if adopt { tables.write_attachment() } else { tables.advance_attachment() };
+    let coordinator = identity.coordinator.0.to_string();
+    let (incarnation, epoch) = (incarnation_text(identity.incarnation), identity.epoch.to_string());
+    let row: [(&(dyn ToSql + Sync), Type); 3] =
+        [(&coordinator, Type::TEXT), (&incarnation, Type::TEXT), (&epoch, Type::TEXT)];
+    client.execute_typed(&write, &row).await?;
+    Ok(AttachVerdict::of(read_attachment(client, tables, identity).await?, identity, false))
 }
 
 pub async fn read_attachment(
-    transaction: &Transaction<'_>,
+    client: &Client,
     tables: &Tables,
     identity: Identity,
 ) -> Result<Option<AttachmentRecord>, Failure> {
     let coordinator = identity.coordinator.0.to_string();
-    let row = transaction.query_typed_opt(&tables.select_attachment(), &[(&coordinator, Type::TEXT)]).await?;
+    let row = client.query_typed_opt(&tables.select_attachment(), &[(&coordinator, Type::TEXT)]).await?;
     let Some(row) = row else { return Ok(None) };
     let (incarnation, epoch): (&str, &str) = (row.try_get(0)?, row.try_get(1)?);
     match attachment_record(incarnation, epoch) {
@@ -50,19 +44,6 @@ pub async fn read_attachment(
             Err(Failure::RowUnreadable { table: COORDINATOR_TABLE, found })
         }
     }
-}
-
-pub async fn write_attachment(
-    transaction: &Transaction<'_>,
-    tables: &Tables,
-    identity: Identity,
-) -> Result<(), Failure> {
-    let coordinator = identity.coordinator.0.to_string();
-    let (incarnation, epoch) = (incarnation_text(identity.incarnation), identity.epoch.to_string());
-    let row: [(&(dyn ToSql + Sync), Type); 3] =
-        [(&coordinator, Type::TEXT), (&incarnation, Type::TEXT), (&epoch, Type::TEXT)];
-    transaction.execute_typed(&tables.write_attachment(), &row).await?;
-    Ok(())
 }
 
 /// Deletes marker rows (P14) in bounded steps. Each step commits on its own, so a call that ran out of time finds less to do the

@@ -83,10 +83,16 @@ impl Tables {
         format!("INSERT INTO {} (resource_id) VALUES ($1::text::uuid) RETURNING resource_id::text", self.resource)
     }
 
-    /// Holds the row until the end of the transaction. `$1`: the coordinator.
+    /// `$1`: the coordinator.
     pub fn select_attachment(&self) -> String {
+        format!("SELECT incarnation, epoch::text FROM {} WHERE coordinator = $1::text::uuid", self.coordinator)
+    }
+
+    /// Like [`Self::write_attachment`], but leaves a row that is missing or ahead.
+    pub fn advance_attachment(&self) -> String {
         format!(
-            "SELECT incarnation, epoch::text FROM {} WHERE coordinator = $1::text::uuid FOR UPDATE",
+            "UPDATE {} SET epoch = $3::text::numeric \
+             WHERE coordinator = $1::text::uuid AND incarnation = $2::text AND epoch <= $3::text::numeric",
             self.coordinator
         )
     }

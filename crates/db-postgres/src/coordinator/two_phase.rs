@@ -10,8 +10,8 @@ use handfast_db::limits::SCAN_BRANCHES;
 use handfast_db::{AttachVerdict, Driver, Secrets, Sessions};
 use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, ROLLED_BACK};
 use handfast_protocol::{
-    CallFailed, CoordinatorId, GlobalId, Heuristic, Incarnation, Outcome, PreparedName, Resource, ResourceName,
-    ResourceRequest, ResourceResponse, Xid,
+    CallFailed, CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, Outcome, PreparedName, Resource,
+    ResourceName, ResourceRequest, ResourceResponse, Xid,
 };
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
@@ -30,17 +30,18 @@ pub struct PostgresTwoPhase {
 }
 
 impl PostgresTwoPhase {
-    pub fn new(resource: &Resource, secrets: &Secrets) -> PostgresTwoPhase {
-        let (sessions, instance_lock) = (Sessions::new(resource, secrets), InstanceLock::new(resource, secrets));
+    pub fn new(resource: &Resource, secrets: &Secrets, member: u64) -> PostgresTwoPhase {
+        let sessions = Sessions::new(resource, secrets);
+        let instance_lock = InstanceLock::new(resource, secrets, member);
         PostgresTwoPhase { resource: resource.clone(), sessions, instance_lock }
     }
 
     async fn respond(&self, request: ResourceRequest) -> Result<ResourceResponse, Failure> {
         match request {
             ResourceRequest::Attach { identity, adopt } => {
-                let mut lease = self.sessions.take().await?;
+                let lease = self.sessions.take().await?;
                 let slots = slots(&lease.session).await?;
-                let verdict: AttachVerdict = self.instance_lock.attach(&mut lease.session, identity, adopt).await?;
+                let verdict: AttachVerdict = self.instance_lock.attach(&lease.session, identity, adopt).await?;
                 lease.give_back();
                 Ok(verdict.response(Some(slots)))
             }
@@ -79,6 +80,10 @@ impl PostgresTwoPhase {
 impl Driver for PostgresTwoPhase {
     async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
         self.sessions.within_time(self.respond(request)).await
+    }
+
+    async fn stand_by(&self, identity: Identity) -> Result<ResourceResponse, CallFailed> {
+        self.sessions.within_time(self.instance_lock.stand_by(&self.sessions, identity)).await
     }
 }
 

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "in a test")]
 
 mod certificates;
+mod members;
 mod mysql;
 mod passwords;
 mod postgres_client;
