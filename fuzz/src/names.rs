@@ -1,11 +1,13 @@
-//! Fuzzes the parsers of names, ids, keys and settings. Each name must have one canonical form, so a parsed name must
+//! Fuzzes the parsers of names, ids, keys, settings and lists of servers. Each name must have one canonical form, so a parsed name must
 //! print as the same text.
 
 use std::fmt::Display;
 
+use handfast_protocol::limits::SERVERS_MAX;
 use handfast_protocol::settings::SETTINGS;
 use handfast_protocol::{
-    DeadLetterReason, GlobalId, MessageId, PreparedName, ProducerName, QueueName, ResourceName, UserName, Xid, pgpass,
+    DeadLetterReason, GlobalId, MessageId, PreparedName, ProducerName, QueueName, ResourceName, ServerList, UserName,
+    Xid, pgpass,
 };
 use handfast_tls::Fingerprint;
 use handfast_wire::{ShownKey, is_key};
@@ -49,6 +51,25 @@ pub fn check(bytes: &[u8]) {
         read_again(&xid);
     }
     pgpass::lookup(text, "db", 5432, "shop", "ann");
+    if let Ok(list) = text.parse::<ServerList>() {
+        servers(text, list.urls());
+    }
+}
+
+/// Each URL of a list names one server, with the list's scheme and fingerprint and nothing that could hide another host.
+fn servers(text: &str, urls: &[String]) {
+    if !text.contains(',') {
+        return assert_eq!(urls, [text]);
+    }
+    assert!((1..=SERVERS_MAX).contains(&urls.len()), "{text:?}");
+    let scheme = if text.starts_with("https") { "https://" } else { "http://" };
+    let fragment = text.find('#').map_or("", |at| &text[at..]);
+    for url in urls {
+        let address = url.strip_prefix(scheme).and_then(|rest| rest.strip_suffix(fragment));
+        let is_plain =
+            |address: &str| text.contains(address) && !address.contains([',', '/', '@', '?', '#', '\\', ' ']);
+        assert!(address.is_some_and(is_plain), "{text:?} gives {url:?}");
+    }
 }
 
 fn written_as_read<T: Display, E>(text: &str, read: Result<T, E>) {

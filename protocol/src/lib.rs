@@ -5,6 +5,7 @@
 //! - Queues: [`QueueName`] and [`settings`].
 //! - Databases and services that take part in transactions: [`Resource`].
 //! - Users and permissions: [`UserName`] and [`Rights`].
+//! - The addresses of a cluster: [`ServerList`].
 //!
 //! The crate defines these types and their validation rules. It performs no I/O, never reads a clock and does not
 //! depend on a wire format. The protobuf encoding is in `handfast-wire`.
@@ -29,6 +30,7 @@ mod queue_name;
 mod remote;
 mod resource;
 mod rights;
+mod server_list;
 pub mod settings;
 mod text;
 mod timestamp;
@@ -58,6 +60,7 @@ pub use resource::{
     ForeignName, PreparedName, Resource, ResourceKind, ResourceName, ResourceNameError, UnknownKind, marker,
 };
 pub use rights::{Rights, RightsOn, UnknownRight};
+pub use server_list::{ServerList, ServerListError};
 pub use settings::{Closed, Order, RetryDelays, SettingInvalid, Settings, SettingsInForce};
 pub use timestamp::{Timestamp, TimestampError};
 pub use xid::{Bqual, Gtrid, IdTooLong, Xid, XidInvalid};

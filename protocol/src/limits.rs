@@ -53,4 +53,7 @@ pub const CHUNK_BYTES_MAX: usize = 256 << 10;
 /// The maximum length of the error text stored with a message. Longer text is truncated at a character boundary.
 pub const ERROR_TEXT_BYTES_MAX: usize = 2 << 10;
 
+/// Addresses in a list of servers. A client connects to all of them at once, and a cluster has at most seven voters.
+pub const SERVERS_MAX: usize = 16;
+
 const _: () = assert!(CHUNK_BYTES_MAX < BODY_BYTES_MAX);

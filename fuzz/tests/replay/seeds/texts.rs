@@ -25,6 +25,7 @@ pub fn seeds() -> Vec<Seed> {
         seed("names", "key", format!("Bearer hfk_{}", "0a".repeat(32))),
         seed("names", "name_and_key", "Basic c2hvcDpoZmtfMGE="),
         seed("names", "fingerprint", format!("sha256:{}", "0a".repeat(32))),
+        seed("names", "servers", "https://alpha:1801,10.0.0.2:1801,[::1]:1802#sha256:0a"),
         seed("names", "passwords", "# host:port:database:user:secret\ndb:*:sh\\:op:ann:x\ndb:5432:*:ann:\\\\y\r\n"),
     ]
 }
