@@ -1,6 +1,7 @@
 //! Administrative requests and their results, one module per feature.
 
 mod dead_letters;
+mod members;
 mod queues;
 mod resources;
 mod server;

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use crate::body;
 use crate::error::{ConnectError, RequestError};
-use crate::session::{Ask, Connection, EntryKey, Session, expect_response};
+use crate::session::{Ask, Connection, EntryKey, Route, Session, expect_response};
 
 /// A forwarding session bound to one connection. If the connection is lost, create and attach a new session.
 #[derive(Debug, Clone)]
@@ -23,7 +23,7 @@ pub struct DeliverySession {
 impl DeliverySession {
     pub async fn connect(url: &str, key: Option<&str>) -> Result<DeliverySession, ConnectError> {
         let key = key.map(|key| EntryKey::new(key).ok_or(ConnectError::Key)).transpose()?;
-        let session = Session::connect(url, key).await?;
+        let session = Session::connect(url, key, Route::Listed).await?;
         let connection = session.connection().await?;
         Ok(DeliverySession { session, connection })
     }

@@ -166,6 +166,7 @@ impl EnlistError {
             EnlistError::QueueManager { cause, .. } => match cause {
                 ConnectError::Request(error) => error.is_retryable(),
                 ConnectError::Url { .. }
+                | ConnectError::List(_)
                 | ConnectError::Tls { .. }
                 | ConnectError::Protection { .. }
                 | ConnectError::Key => false,

@@ -5,6 +5,7 @@ use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
 
+use handfast_protocol::ServerListError;
 use handfast_wire::{Malformed, VERSION, v1};
 
 pub use handfast_wire::v1::refusal::Code as RefusalCode;
@@ -13,7 +14,7 @@ pub use handfast_wire::v1::refusal::Code as RefusalCode;
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
-    /// The request was not sent.
+    /// The request was not sent, or the leader of a cluster stepped down without executing it.
     #[error("{server} cannot be reached: {cause}{}", advice(cause))]
     Unreachable { server: Arc<str>, cause: Cause },
     /// The connection was lost after the request was sent. The request may or may not have taken effect.
@@ -69,6 +70,10 @@ pub enum Cause {
     /// The connection was lost, for the inner cause, during a send with no transaction or idempotency key. Retrying
     /// that send may create duplicates.
     Unconfirmed(Arc<Cause>),
+    /// The server is running, but cannot serve now for this reason, for example because its cluster has no leader.
+    Unavailable(Arc<str>),
+    /// The server is not a member of the cluster to which the client was connected before.
+    OtherCluster,
 }
 
 impl fmt::Display for Cause {
@@ -86,12 +91,25 @@ impl fmt::Display for Cause {
                 f.write_str("the tokio runtime in which this client connected has shut down; connect again")
             }
             Cause::Unconfirmed(cause) => write!(f, "{cause}; the messages may have been sent"),
+            Cause::Unavailable(reason) => f.write_str(reason),
+            Cause::OtherCluster => f.write_str(
+                "the server that answers does not belong to the cluster to which this client was connected; \
+                 if the cluster was replaced, connect again",
+            ),
         }
     }
 }
 
+impl Cause {
+    /// Whether the failure may mean that no server is running.
+    #[doc(hidden)]
+    pub fn suggests_no_server(&self) -> bool {
+        !matches!(self, Cause::RuntimeEnded | Cause::Refused(_) | Cause::Unavailable(_) | Cause::OtherCluster)
+    }
+}
+
 fn advice(cause: &Cause) -> &'static str {
-    if matches!(cause, Cause::RuntimeEnded) { "" } else { "; is it running? start it with: handfast serve --data DIR" }
+    if cause.suggests_no_server() { "; is it running? start it with: handfast serve --data DIR" } else { "" }
 }
 
 fn write_chain(f: &mut fmt::Formatter<'_>, error: &dyn Error) -> fmt::Result {
@@ -199,6 +217,8 @@ impl From<v1::Refusal> for Refused {
 pub enum ConnectError {
     #[error("{url} is not a valid server URL; expected a URL such as http://127.0.0.1:1801")]
     Url { url: String, cause: tonic::transport::Error },
+    #[error("the list of servers is not valid: {0}")]
+    List(#[from] ServerListError),
     /// No longer returned: servers support TLS.
     #[error("{url} asks for TLS")]
     Tls { url: String },

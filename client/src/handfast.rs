@@ -16,14 +16,14 @@ use crate::receive_options::ReceiveOptions;
 use crate::send::{self, Envelope, Outgoing, SendError};
 use crate::send_options::check_keys_known;
 use crate::sender::Sender;
-use crate::session::{EntryKey, InProcess, Session};
+use crate::session::{EntryKey, InProcess, Route, Session};
 use crate::transaction::Transaction;
 use crate::unread::Unread;
 
-/// A client for one Handfast server.
+/// A client for one Handfast server or cluster.
 ///
 /// Clones share one session, which multiplexes requests and transactions, and one pool of database connections. After a
-/// server restart, the next request reconnects automatically.
+/// server restart or a failover, the next request reconnects automatically.
 ///
 /// The client can be used from any thread or tokio runtime as long as the runtime in which it connected is running.
 /// Like tokio, it cannot be used after a `fork` without an `exec`.
@@ -39,15 +39,30 @@ impl Handfast {
     /// Use an `https` URL for a server on another host. To pin the server's CA, append `#` and its fingerprint; no
     /// other CA is then trusted. If the server has users, the client authenticates with the key in the environment
     /// variable `HANDFAST_KEY`.
+    ///
+    /// For a cluster, `url` may list several members, as in `https://alpha:1801,beta:1801#sha256:...`. The client finds
+    /// the leader and the other members through any one of them.
     pub async fn connect(url: &str) -> Result<Handfast, ConnectError> {
         let key = EntryKey::from_environment().map_err(|_| ConnectError::Key)?;
-        Ok(Handfast { session: Session::connect(url, key).await?, pool: Arc::default() })
+        Ok(Handfast { session: Session::connect(url, key, Route::Leader).await?, pool: Arc::default() })
     }
 
     /// Like [`Self::connect`], but authenticates with `key` instead of `HANDFAST_KEY`.
     pub async fn connect_with_key(url: &str, key: &str) -> Result<Handfast, ConnectError> {
         let key = EntryKey::new(key).ok_or(ConnectError::Key)?;
-        Ok(Handfast { session: Session::connect(url, Some(key)).await?, pool: Arc::default() })
+        Ok(Handfast { session: Session::connect(url, Some(key), Route::Leader).await?, pool: Arc::default() })
+    }
+
+    /// Connects to the first member in `url` that answers, and not to the leader. This also works while the cluster has
+    /// no leader. A member serves only [`Self::members`], [`Self::back_up`] and [`Self::server`] on such a connection.
+    ///
+    /// Without a `key`, the client authenticates with `HANDFAST_KEY`.
+    pub async fn connect_to_member(url: &str, key: Option<&str>) -> Result<Handfast, ConnectError> {
+        let key = match key {
+            Some(key) => Some(EntryKey::new(key).ok_or(ConnectError::Key)?),
+            None => EntryKey::from_environment().map_err(|_| ConnectError::Key)?,
+        };
+        Ok(Handfast { session: Session::connect(url, key, Route::Member).await?, pool: Arc::default() })
     }
 
     /// Connects to a server in the same process, bypassing the network. `name` identifies the server in errors.
@@ -105,6 +120,13 @@ impl Handfast {
     #[doc(hidden)]
     pub fn connection_number(&self) -> u64 {
         self.session.generation()
+    }
+
+    /// Whether the client has lost its cluster's leader. It then paces requests itself, so a retry needs no backoff.
+    /// Used by triggers.
+    #[doc(hidden)]
+    pub fn awaits_leader(&self) -> bool {
+        self.session.is_cluster() && self.session.generation() == 0
     }
 
     /// Fails if the server is too old for order keys. Used by triggers.

@@ -27,7 +27,7 @@
 //!
 //! # Where to start
 //!
-//! - [`Handfast`] is the client for one server. It begins transactions, and also provides non-transactional sends,
+//! - [`Handfast`] is the client for one server or cluster. It begins transactions, and also provides non-transactional sends,
 //!   receives and administration. Clones share one session.
 //! - [`Transaction`] groups queue operations with work in PostgreSQL, MariaDB, MySQL or SQLite.
 //! - [`CommitOutcome`] is the result of a commit. Handle every variant: after a connection failure, the outcome can be
@@ -105,8 +105,9 @@ pub use transaction::Transaction;
 pub use unread::Unread;
 pub use users::{MadeKey, NewKey, RightsView, UserKeyView, UserView};
 pub use view::{
-    BackupView, BranchView, DeadLetterGroup, DeadLetterGroups, Finding, GaugeView, KeyPage, KeyState, KeyView,
-    PeekedMessage, QueueView, ResourceView, ServerView, TransactionView,
+    BackupView, BranchView, ChecksumsView, DeadLetterGroup, DeadLetterGroups, Finding, GaugeView, KeyPage, KeyState,
+    KeyView, MemberChecksumView, MemberView, MembersView, PeekedMessage, QueueView, ResourceView, ServerView,
+    TransactionView,
 };
 
 // Re-exports of the types in this crate's API, so that applications always get the matching versions.
@@ -120,7 +121,7 @@ pub use handfast_protocol::{
     Blame, Closed, CoordinatorId, DeadLetter, DeadLetterReason, GlobalId, Heuristic, Incarnation, MessageId,
     MessageInvalid, Order, Outcome, Priority, ProducerName, ProducerNameError, ProducerSequence, Properties, QueueName,
     QueueNameError, Resource, ResourceKind, ResourceName, ResourceNameError, RetryDelays, Rights, RightsOn,
-    SettingInvalid, Settings, SettingsInForce, Timestamp, UnknownRight, Xid, settings,
+    ServerListError, SettingInvalid, Settings, SettingsInForce, Timestamp, UnknownRight, Xid, settings,
 };
 pub use uuid::Uuid;
 pub use {mysql_async, rusqlite, tokio_postgres};

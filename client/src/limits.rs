@@ -60,11 +60,27 @@ pub const HTTP2_CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 /// writes, each of which wakes the reader.
 pub const HTTP2_FRAME_BYTES: u32 = 64 << 10;
 
-/// Timeout of one connection attempt.
+/// Timeout of one connection attempt. It covers the three seconds for which a follower waits for a leader.
 pub const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 
-/// Timeout of the HTTP upgrade. The client then falls back to gRPC, because a proxy may have dropped the request.
+/// If the HTTP upgrade takes longer, the client also tries gRPC, because a proxy may have dropped the request.
 pub const UPGRADED_WITHIN: Duration = Duration::from_secs(2);
+
+/// The client waits so much longer for the upgrade once gRPC has answered. A follower that has waited for a leader
+/// answers both at once, and only the upgraded connection has heartbeats.
+pub const UPGRADE_PREFERRED_FOR: Duration = Duration::from_millis(250);
+
+/// After the loss of a cluster's leader, requests wait this long for the next one. That covers two elections.
+pub const FAILOVER_WITHIN: Duration = Duration::from_secs(3);
+
+/// The delay between attempts to connect to one member during [`FAILOVER_WITHIN`].
+pub const FAILOVER_PAUSE: Duration = Duration::from_millis(20);
+
+/// The delay between later attempts at one member, while the first attempt at another one has not ended.
+pub const MEMBER_PAUSE: Duration = Duration::from_millis(250);
+
+/// Timeout for connecting to the leader that a follower has named. The client then keeps the relayed session.
+pub const LEADER_CONNECT_WITHIN: Duration = Duration::from_secs(1);
 
 /// The initial reconnect delay. It doubles after each failure, up to [`RECONNECT_PAUSE_MAX`].
 pub const RECONNECT_PAUSE_MIN: Duration = Duration::from_millis(50);
@@ -72,6 +88,9 @@ pub const RECONNECT_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// The connection counts as lost when the server misses more than this many consecutive heartbeats.
 pub const HEARTBEATS_MISSED_MAX: u32 = 2;
+
+/// A connection with a cluster is checked this often per heartbeat, so that a loss is noticed on time and not early.
+pub const CHECKS_PER_HEARTBEAT: u32 = 4;
 
 /// Interval of the HTTP/2 pings that replace heartbeats over gRPC.
 pub const PING_EVERY: Duration = Duration::from_secs(10);

@@ -21,7 +21,7 @@ use crate::receive::{ReceiveError, millis};
 use crate::receive_options::ReceiveOptions;
 use crate::send::{self, Outgoing, SendError};
 use crate::send_options::SendOptions;
-use crate::session::{Ask, EntryKey, Session, expect_response};
+use crate::session::{Ask, EntryKey, Route, Session, expect_response};
 
 /// A transaction's branch at another registered queue manager.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl QueuesBranch {
                     reason: error.to_string(),
                 })?;
                 let key = key.and_then(|key| EntryKey::new(std::str::from_utf8(key.as_bytes()).ok()?));
-                let session = Session::connect(&resource.address, key).await.map_err(unreachable)?;
+                let session = Session::connect(&resource.address, key, Route::Listed).await.map_err(unreachable)?;
                 pool.keep_queue_manager(&resource.address, &session);
                 session
             }

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::error::{RefusalCode, Refused, RequestError};
 use crate::handfast::Handfast;
-use crate::limits::PRODUCER_PAUSE_MIN;
+use crate::limits::{OUTCOME_ASKED_FOR, PRODUCER_PAUSE_MIN};
 use crate::message::Message;
 use crate::outcome::NotCommitted;
 use crate::queue_work::QueueWork;
@@ -98,6 +98,8 @@ impl SendOptions {
     /// A retry returns the original message ids and sets [`Sent::repeated`]. Reusing the key with different messages,
     /// another queue or another [`Self::at`] fails with [`RefusalCode::IdUsed`]. The server retains keys for 24 hours,
     /// up to one million keys. Not allowed in a transaction.
+    ///
+    /// A client of a cluster repeats such a send by itself for up to 15 seconds, if a failover interrupts it.
     #[must_use]
     pub fn once(self, id: impl Into<String>) -> SendOptions {
         SendOptions { once: id.into(), ..self }
@@ -128,13 +130,17 @@ impl Handfast {
 
     /// Like [`Handfast::send_batch_with`], but also reports whether the send was deduplicated.
     pub async fn send_all(&self, queue: &str, messages: Vec<Message>, options: SendOptions) -> Result<Sent, SendError> {
-        options.validate(&self.session).await?;
         let send = || async {
+            options.validate(&self.session).await?;
             let copies = Outgoing::of(messages.iter().map(|message| (queue, message.clone())))?;
             let envelope = Envelope { once: options.once.clone(), ..Envelope::default() };
             send::send(&self.session, envelope, options.apply(copies)?).await
         };
-        options.send(&self.session, queue, &messages, send).await
+        let send = || options.send(&self.session, queue, &messages, send);
+        if options.once.is_empty() || !self.session.is_cluster() {
+            return send().await;
+        }
+        repeat_over_failover(send).await
     }
 
     /// Cancels a scheduled message in its own transaction. Fails if the message has already become due.
@@ -148,6 +154,29 @@ impl Handfast {
     /// client for one second, so a transaction can wait before it sends.
     pub async fn wait_for_room(&self, queue: &str, messages: &[Message], wait: Duration) -> Result<(), RequestError> {
         wait_for_room(&self.session, queue, messages, wait).await
+    }
+}
+
+/// Repeats an idempotent send until a leader answers it, for as long as a commit asks for its outcome.
+async fn repeat_over_failover<F>(send: impl Fn() -> F) -> Result<Sent, SendError>
+where
+    F: Future<Output = Result<Sent, SendError>>,
+{
+    let begun = Instant::now();
+    let mut lost = None;
+    loop {
+        let error = match send().await {
+            Err(SendError::Request(error)) if error.is_indefinite() => error,
+            definite => return definite,
+        };
+        if begun.elapsed() >= OUTCOME_ASKED_FOR {
+            // The caller has to learn that an earlier attempt may have succeeded.
+            return Err(lost.unwrap_or(error).into());
+        }
+        if error.may_have_happened() {
+            lost = Some(error);
+        }
+        sleep(PRODUCER_PAUSE_MIN).await;
     }
 }
 

@@ -7,13 +7,14 @@ mod link;
 #[cfg(target_os = "linux")]
 mod local;
 mod server_address;
+mod servers;
 mod tls_channel;
 mod upgrade;
 
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
@@ -24,10 +25,12 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::error::{Cause, ConnectError, RequestError, Unreadable};
 use crate::limits::REQUESTS_QUEUED_MAX;
+use crate::session::servers::Servers;
 
 pub use entry_key::EntryKey;
 pub use link::message_weight;
-pub use server_address::{InProcess, ServerAddress, ServerFrames};
+pub use server_address::{InProcess, ServerFrames};
+pub use servers::Route;
 pub use v1::reply::Answer;
 pub use v1::request::Ask;
 
@@ -69,9 +72,21 @@ struct Shared {
     exclusive_readers: AtomicUsize,
     /// The number of pipelines started: see [`Session::begin_line`].
     lines: AtomicU64,
+    /// Whether the URL is a list, or a server has said that it is a member of a cluster.
+    is_cluster: AtomicBool,
 }
 
 impl Shared {
+    fn new(server: &str) -> Shared {
+        Shared {
+            server: server.into(),
+            generation: AtomicU64::new(0),
+            exclusive_readers: AtomicUsize::new(0),
+            lines: AtomicU64::new(0),
+            is_cluster: AtomicBool::new(false),
+        }
+    }
+
     fn reads_exclusively(&self) -> bool {
         self.exclusive_readers.load(Ordering::Relaxed) > 0
     }
@@ -87,36 +102,35 @@ pub struct Session {
 impl Session {
     /// Connects at once, so that a wrong address is reported now. If the connection is lost later, the next request makes a new
     /// one.
-    pub async fn connect(url: &str, key: Option<EntryKey>) -> Result<Session, ConnectError> {
-        let session = Session::start(ServerAddress::of_url(url, key)?, url);
+    pub async fn connect(url: &str, key: Option<EntryKey>, route: Route) -> Result<Session, ConnectError> {
+        let session = Session::start(Servers::of_url(url, key, route)?, url);
         session.connection().await?;
         Ok(session)
     }
 
     /// Opens a session with a server in this process. Errors call the server `name`.
     pub async fn in_process(server: Arc<dyn InProcess>, name: &str) -> Result<Session, RequestError> {
-        let session = Session::start(ServerAddress::InProcess(server), name);
+        let session = Session::start(Servers::in_process(server), name);
         session.connection().await?;
         Ok(session)
     }
 
-    fn start(address: ServerAddress, name: &str) -> Session {
-        let shared = Arc::new(Shared {
-            server: name.into(),
-            generation: AtomicU64::new(0),
-            exclusive_readers: AtomicUsize::new(0),
-            lines: AtomicU64::new(0),
-        });
+    fn start(servers: Servers, name: &str) -> Session {
+        let shared = Arc::new(Shared::new(name));
         let (orders, taken) = mpsc::channel(REQUESTS_QUEUED_MAX);
         let runtime = Handle::current();
         // The task ends when the last sender of orders is dropped.
-        runtime.spawn(driver::run(address, Arc::clone(&shared), taken));
+        runtime.spawn(driver::run(servers, Arc::clone(&shared), taken));
         Session { orders, shared, runtime }
     }
 
     /// The server's URL, as it was given.
     pub fn server(&self) -> &Arc<str> {
         &self.shared.server
+    }
+
+    pub fn is_cluster(&self) -> bool {
+        self.shared.is_cluster.load(Ordering::Relaxed)
     }
 
     pub fn runtime(&self) -> &Handle {

@@ -2,6 +2,7 @@
 
 mod dead_letters;
 mod keys;
+mod members;
 mod queues;
 mod resources;
 mod server;
@@ -9,6 +10,7 @@ mod transactions;
 
 pub use dead_letters::{DeadLetterGroup, DeadLetterGroups};
 pub use keys::{KeyPage, KeyState, KeyView};
+pub use members::{ChecksumsView, MemberChecksumView, MemberView, MembersView};
 pub use queues::{PeekedMessage, QueueView};
 pub use resources::{Finding, ResourceView};
 pub use server::{BackupView, GaugeView, ServerView};

@@ -105,9 +105,10 @@ pub enum CommandError {
     Process(io::Error),
 }
 
-/// Suggests starting a server, unless the server is running but at its connection limit.
+/// Suggests starting a server, unless the server is running but at its connection limit or without a leader.
 fn remedy(cause: &handfast_client::Cause) -> &'static str {
-    if cause.to_string().contains(TOO_MANY_CONNECTIONS) { "" } else { "; start one with: handfast serve" }
+    let is_running = !cause.suggests_no_server() || cause.to_string().contains(TOO_MANY_CONNECTIONS);
+    if is_running { "" } else { "; start one with: handfast serve" }
 }
 
 impl CommandError {

@@ -1,6 +1,6 @@
 //! The session task, which connects on demand.
 //!
-//! - While connected, [`Link::serve`] handles commands. If the connection is lost, requests in flight fail with `Lost`.
+//! - While connected, `Link::serve` handles commands. If the connection is lost, requests in flight fail with `Lost`.
 //! - While disconnected, the next command reconnects after an exponential backoff. If that fails, all waiting requests
 //!   fail with `Unreachable`. Requests are never retried here, because only the caller knows whether that is safe.
 
@@ -12,12 +12,12 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::error::RequestError;
-use crate::limits::{RECONNECT_PAUSE_MAX, RECONNECT_PAUSE_MIN};
-use crate::session::link::{Link, Served};
-use crate::session::server_address::ServerAddress;
+use crate::limits::{FAILOVER_PAUSE, RECONNECT_PAUSE_MAX, RECONNECT_PAUSE_MIN};
+use crate::session::link::Served;
+use crate::session::servers::{Servers, is_unavailable};
 use crate::session::{Order, Shared};
 
-pub async fn run(address: ServerAddress, shared: Arc<Shared>, mut orders: mpsc::Receiver<Order>) {
+pub async fn run(mut servers: Servers, shared: Arc<Shared>, mut orders: mpsc::Receiver<Order>) {
     let mut generation = 0;
     let mut next_attempt = Instant::now();
     let mut pause = RECONNECT_PAUSE_MIN;
@@ -26,25 +26,29 @@ pub async fn run(address: ServerAddress, shared: Arc<Shared>, mut orders: mpsc::
             continue; // It would end something on a connection that has ended itself.
         }
         tokio::time::sleep_until(next_attempt).await;
-        match Link::connect(&address, &shared, generation + 1).await {
+        let is_failover = match servers.connect(&shared, generation + 1).await {
             Ok(link) => {
                 generation += 1;
                 pause = RECONNECT_PAUSE_MIN;
+                shared.is_cluster.store(servers.is_cluster(), Ordering::Relaxed);
                 shared.generation.store(generation, Ordering::Release);
                 let served = link.serve(order, &mut orders, &shared).await;
                 shared.generation.store(0, Ordering::Release);
                 match served {
                     Served::Finished => return,
-                    Served::Lost => {}
+                    Served::Lost => servers.note_loss(),
                 }
+                servers.is_cluster()
             }
             Err(error) => {
                 tracing::debug!(server = %shared.server, %error, "no connection");
                 refuse_waiting(order, &mut orders, &error);
                 pause = RECONNECT_PAUSE_MAX.min(pause * 2);
+                // A member without a leader paces its clients by holding their requests.
+                servers.is_cluster() && is_unavailable(&error)
             }
-        }
-        next_attempt = Instant::now() + spread(pause);
+        };
+        next_attempt = Instant::now() + if is_failover { FAILOVER_PAUSE } else { spread(pause) };
     }
 }
 

@@ -12,16 +12,16 @@ use tokio::time::{Interval, MissedTickBehavior};
 use tonic::Status;
 use tonic::transport::Endpoint;
 
-use crate::error::{Cause, RequestError, Unreadable};
+use crate::error::{Cause, RefusalCode, Refused, RequestError, Unreadable};
 use crate::limits::{
     CONNECT_WITHIN, FRAMES_PER_MESSAGE_MAX, HTTP2_CONNECTION_WINDOW_BYTES, HTTP2_FRAME_BYTES,
-    HTTP2_STREAM_WINDOW_BYTES, MESSAGE_BYTES_MAX, MESSAGE_OVERHEAD_BYTES, MESSAGES_IN_TRANSPORT, PING_ANSWERED_WITHIN,
-    PING_EVERY, REQUESTS_OPEN_MAX, SEND_BYTES_MAX, STAGING_WINDOW_MIN,
+    HTTP2_STREAM_WINDOW_BYTES, MESSAGE_BYTES_MAX, MESSAGE_OVERHEAD_BYTES, PING_ANSWERED_WITHIN, PING_EVERY,
+    REQUESTS_OPEN_MAX, SEND_BYTES_MAX, STAGING_WINDOW_MIN,
 };
 use crate::session::server_address::{NotOpened, ServerAddress, ServerFrames};
 use crate::session::{Answer, Ask, Connection, Order, Reply, Shared, unheard};
 
-/// The end of a session waits so long for its last frames to leave.
+/// The end of a session waits so long for its last frames to leave or arrive.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// How the work of a connection ended.
@@ -38,6 +38,9 @@ pub struct Link {
     outbound: mpsc::Sender<v1::ClientFrames>,
     inbound: ServerFrames,
     connection: Arc<Connection>,
+    welcome: v1::Welcome,
+    /// Set when a cluster's leader has answered that it no longer leads. It is about to close the session.
+    is_ending: bool,
     /// Taken from the channel, not yet sent.
     pending: VecDeque<Order>,
     /// Sent, not yet answered.
@@ -69,15 +72,10 @@ impl Link {
     async fn open(address: &ServerAddress, shared: &Shared, generation: u64) -> Result<Link, RequestError> {
         let unreachable = |cause| RequestError::Unreachable { server: Arc::clone(&shared.server), cause };
         let failed = |status: Status| unreachable(Cause::Status(Arc::new(status)));
-        let (outbound, frames) = mpsc::channel(MESSAGES_IN_TRANSPORT);
         let hello =
             v1::Hello { version: VERSION, client: concat!("handfast-client ", env!("CARGO_PKG_VERSION")).into() };
         let first = v1::ClientFrames { frames: vec![frame(1, Ask::Hello(hello))] };
-        // This cannot fail: the channel is empty and its receiver exists.
-        if outbound.try_send(first).is_err() {
-            return Err(unreachable(Cause::Ended));
-        }
-        let mut inbound = address.open(frames).await.map_err(|failed| match failed {
+        let (outbound, mut inbound) = address.open(&first).await.map_err(|failed| match failed {
             NotOpened::Unreachable(cause) => unreachable(cause),
             NotOpened::Refused(refused) => RequestError::Refused(refused),
         })?;
@@ -88,17 +86,23 @@ impl Link {
         let every = Duration::from_millis(u64::from(welcome.keep_alive_ms / 3)).max(Duration::from_millis(1));
         let mut keep_alive = tokio::time::interval(every);
         keep_alive.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (manager_id, version, staging) = (welcome.manager_id, welcome.version, Semaphore::new(window));
+        let (manager_id, version, staging) = (welcome.manager_id.clone(), welcome.version, Semaphore::new(window));
         let connection = Arc::new(Connection { generation, manager_id, version, staging, alive: Semaphore::new(0) });
         Ok(Link {
             outbound,
             inbound,
             connection,
+            welcome,
+            is_ending: false,
             pending: VecDeque::new(),
             open: HashMap::new(),
             next_id: 2,
             keep_alive,
         })
+    }
+
+    pub fn welcome(&self) -> &v1::Welcome {
+        &self.welcome
     }
 
     /// Works until the connection is lost or no caller is left.
@@ -107,6 +111,13 @@ impl Link {
         taken.push(first);
         let mut closed = false;
         loop {
+            // New requests are held back for the next leader, so that they do not end as Lost.
+            if self.is_ending
+                && let Ok(cause) = tokio::time::timeout(LINGER, self.read_to_end(shared)).await
+            {
+                return self.lose(cause, shared);
+            }
+            self.is_ending = false;
             self.take(&mut taken, shared);
             if closed && self.pending.is_empty() {
                 return self.finish().await;
@@ -185,7 +196,7 @@ impl Link {
                 continue;
             };
             let answer = match frame.reply.and_then(|reply| reply.answer) {
-                Some(Answer::Refusal(refusal)) => Err(RequestError::Refused(refusal.into())),
+                Some(Answer::Refusal(refusal)) => Err(self.refusal(refusal.into(), shared)),
                 Some(answer) => Ok(answer),
                 None => {
                     let what = Unreadable::OtherAnswer { asked: "a request" };
@@ -200,15 +211,35 @@ impl Link {
         }
     }
 
-    /// The transport is gone; `inbound` says why.
-    async fn lose_with_reason(mut self, shared: &Shared) -> Served {
+    /// To callers, the end of a leader's epoch looks like a lost connection (P74).
+    fn refusal(&mut self, refused: Refused, shared: &Shared) -> RequestError {
+        let is_cluster = !self.welcome.members.is_empty();
+        if !is_cluster || !matches!(refused.code, RefusalCode::NotLeader | RefusalCode::Unknown) {
+            return RequestError::Refused(refused);
+        }
+        self.is_ending = true;
+        let server = Arc::clone(&shared.server);
+        match refused.code {
+            RefusalCode::NotLeader => RequestError::Unreachable { server, cause: Cause::Refused(refused) },
+            _ => RequestError::Lost { server, cause: Cause::Refused(refused) },
+        }
+    }
+
+    /// Passes on the server's answers until it ends the session. Cancel safe.
+    async fn read_to_end(&mut self, shared: &Shared) -> Cause {
         loop {
-            match tokio::time::timeout(LINGER, next(&mut self.inbound)).await {
-                Ok(Ok(Some(message))) => self.answer(message, shared),
-                Ok(Err(status)) => return self.lose(Cause::Status(Arc::new(status)), shared),
-                Ok(Ok(None)) | Err(_) => return self.lose(Cause::Ended, shared),
+            match next(&mut self.inbound).await {
+                Ok(Some(message)) => self.answer(message, shared),
+                Ok(None) => return Cause::Ended,
+                Err(status) => return Cause::Status(Arc::new(status)),
             }
         }
+    }
+
+    /// The transport is gone; `inbound` says why.
+    async fn lose_with_reason(mut self, shared: &Shared) -> Served {
+        let cause = tokio::time::timeout(LINGER, self.read_to_end(shared)).await.unwrap_or(Cause::Ended);
+        self.lose(cause, shared)
     }
 
     /// Tells all callers that the connection is gone. A request that was sent fails as Lost, since it may have taken effect. One
@@ -260,6 +291,10 @@ fn welcome(shared: &Shared, message: v1::ServerFrames) -> Result<v1::Welcome, Re
     match reply.and_then(|reply| reply.answer) {
         Some(Answer::Welcome(welcome)) if (1..=VERSION).contains(&welcome.version) => Ok(welcome),
         Some(Answer::Welcome(welcome)) => Err(unreadable(Unreadable::Version(welcome.version))),
+        Some(Answer::Refusal(refusal)) if matches!(refusal.code(), RefusalCode::NotLeader | RefusalCode::Unknown) => {
+            let cause = Cause::Unavailable(refusal.text.into());
+            Err(RequestError::Unreachable { server: Arc::clone(&shared.server), cause })
+        }
         Some(Answer::Refusal(refusal)) => Err(RequestError::Refused(refusal.into())),
         _ => Err(unreadable(Unreadable::OtherAnswer { asked: "hello" })),
     }
@@ -292,7 +327,7 @@ const _: () = assert!(SEND_BYTES_MAX > MESSAGE_BYTES_MAX);
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicU64, AtomicUsize};
+    use std::sync::atomic::AtomicUsize;
 
     use futures_util::stream;
 
@@ -303,8 +338,7 @@ mod tests {
         let tell = || Order::Tell { ask: Ask::Begin(v1::Begin::default()) };
         let (flood, mut orders) = mpsc::channel(2 * FRAMES_PER_MESSAGE_MAX);
         (0..2 * FRAMES_PER_MESSAGE_MAX).for_each(|_| flood.try_send(tell()).unwrap());
-        let (generation, exclusive_readers) = (AtomicU64::new(1), AtomicUsize::new(1));
-        let shared = Shared { server: "test".into(), generation, exclusive_readers, lines: AtomicU64::new(0) };
+        let shared = Shared { exclusive_readers: AtomicUsize::new(1), ..Shared::new("test") };
         let (outbound, mut sent) = mpsc::channel(8);
         let link = Link {
             outbound,
@@ -317,6 +351,8 @@ mod tests {
                 staging: Semaphore::new(1),
                 alive: Semaphore::new(0),
             }),
+            welcome: v1::Welcome::default(),
+            is_ending: false,
             pending: VecDeque::new(),
             open: HashMap::new(),
             next_id: 2,

@@ -1,29 +1,34 @@
 //! Server addresses (a URL or an in-process server), and the choice of transport for each.
 
 use std::fmt;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 
 use futures_util::Stream;
 use handfast_db::is_local_host;
+use handfast_protocol::ServerList;
 use handfast_tls::{Connector, Fingerprint, Trust};
 use handfast_wire::v1::handfast_client::HandfastClient;
 use handfast_wire::{from_no_page, v1};
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataValue;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Request, Status};
 
 use crate::error::{Cause, ConnectError, RefusalCode, Refused};
-use crate::limits::ANSWER_BYTES_MAX;
-use crate::session::EntryKey;
+use crate::limits::{ANSWER_BYTES_MAX, MESSAGES_IN_TRANSPORT, UPGRADE_PREFERRED_FOR, UPGRADED_WITHIN};
 use crate::session::link::endpoint;
 use crate::session::tls_channel::TlsChannel;
-use crate::session::upgrade::upgrade;
+use crate::session::upgrade::{NotUpgraded, Upgraded, upgrade};
+use crate::session::{EntryKey, Route};
 
 /// The stream of messages from the server in one session.
 pub type ServerFrames = Pin<Box<dyn Stream<Item = Result<v1::ServerFrames, Status>> + Send>>;
+
+/// Both directions of a session.
+type Transport = (mpsc::Sender<v1::ClientFrames>, ServerFrames);
 
 /// A server in the same process. Sessions with it need no network or serialization.
 pub trait InProcess: fmt::Debug + Send + Sync {
@@ -43,7 +48,10 @@ pub struct Remote {
     pub endpoint: Endpoint,
     /// Present with `https`.
     pub tls: Option<Connector>,
+    /// Whether `tls` trusts only the CA with the fingerprint in the URL.
+    is_pinned: bool,
     pub key: Option<EntryKey>,
+    pub route: Route,
 }
 
 /// Why a session could not be opened. After a refusal, no other transport is tried.
@@ -54,51 +62,96 @@ pub enum NotOpened {
 }
 
 impl ServerAddress {
-    /// Parses a server URL. Its fragment, if any, is the fingerprint of the server's CA.
-    pub fn of_url(url: &str, key: Option<EntryKey>) -> Result<ServerAddress, ConnectError> {
-        let (address, pin) = url.split_once('#').map_or((url, None), |(address, pin)| (address, Some(pin)));
-        let endpoint = endpoint(address).map_err(|cause| ConnectError::Url { url: url.to_owned(), cause })?;
-        let failed = |reason: String| ConnectError::Protection { url: url.to_owned(), reason };
-        let tls = match (endpoint.uri().scheme_str(), pin) {
-            (Some("https"), pin) => {
-                let trust =
-                    match pin.map(str::parse::<Fingerprint>).transpose().map_err(|error| failed(format!("{error}")))? {
-                        Some(fingerprint) => Trust::Pinned(fingerprint),
-                        None => Trust::Authorities,
-                    };
-                Some(Connector::new(&trust).map_err(|error| failed(error.to_string()))?)
-            }
-            (_, Some(_)) => return Err(failed("a fingerprint requires an https:// URL".to_owned())),
-            (_, None) => None,
-        };
-        Ok(ServerAddress::Url(Box::new(Remote { endpoint, tls, key })))
-    }
-
-    pub async fn open(&self, frames: mpsc::Receiver<v1::ClientFrames>) -> Result<ServerFrames, NotOpened> {
+    /// Opens a session whose first message is `hello`.
+    pub async fn open(&self, hello: &v1::ClientFrames) -> Result<Transport, NotOpened> {
         match self {
-            ServerAddress::Url(remote) => {
-                match upgrade(remote).await {
-                    Ok(upgraded) => return Ok(upgraded.open(frames)),
-                    Err(error) => match refused(&*error) {
-                        Some(refused) => return Err(NotOpened::Refused(refused)),
-                        // Either nobody listens, and gRPC will report that as well, or the server speaks only gRPC.
-                        None => tracing::debug!(server = %remote.endpoint.uri(), %error, "HTTP upgrade failed"),
-                    },
-                }
-                remote.open_over_grpc(frames).await
+            ServerAddress::Url(remote) => remote.open(hello).await,
+            ServerAddress::InProcess(server) => {
+                let (outbound, frames) = channel_with(hello);
+                Ok((outbound, server.open(frames)))
             }
-            ServerAddress::InProcess(server) => Ok(server.open(frames)),
         }
     }
 }
 
-/// Extracts an authentication or certificate failure from an error of [`upgrade`].
-fn refused(error: &(dyn std::error::Error + Send + Sync + 'static)) -> Option<Refused> {
-    error.downcast_ref::<Refused>().cloned()
+fn channel_with(hello: &v1::ClientFrames) -> (mpsc::Sender<v1::ClientFrames>, mpsc::Receiver<v1::ClientFrames>) {
+    let (outbound, frames) = mpsc::channel(MESSAGES_IN_TRANSPORT);
+    // This cannot fail: the channel is empty and its receiver exists.
+    drop(outbound.try_send(hello.clone()));
+    (outbound, frames)
+}
+
+/// The result of an upgrade. `None` if gRPC may still work: either nobody listens, and gRPC will report that as well, or
+/// the server speaks only gRPC.
+fn conclude(upgraded: Result<Upgraded, NotUpgraded>, hello: &v1::ClientFrames) -> Option<Result<Transport, NotOpened>> {
+    match upgraded {
+        Ok(upgraded) => {
+            let (outbound, frames) = channel_with(hello);
+            Some(Ok((outbound, upgraded.open(frames))))
+        }
+        Err(NotUpgraded::Denied(text)) => Some(Err(NotOpened::Refused(denied(&text)))),
+        Err(NotUpgraded::Unavailable(text)) => Some(Err(NotOpened::Unreachable(Cause::Unavailable(text.into())))),
+        Err(error) => {
+            tracing::debug!(%error, "HTTP upgrade failed");
+            None
+        }
+    }
 }
 
 impl Remote {
-    async fn open_over_grpc(&self, frames: mpsc::Receiver<v1::ClientFrames>) -> Result<ServerFrames, NotOpened> {
+    /// Parses the URLs of a list. Their fragment, if any, is the fingerprint of the servers' CA.
+    pub fn of_list(list: &ServerList, key: Option<EntryKey>, route: Route) -> Result<Vec<Remote>, ConnectError> {
+        let mut remotes: Vec<Remote> = Vec::new();
+        for url in list.urls() {
+            let (address, pin) = url.split_once('#').map_or((&**url, None), |(address, pin)| (address, Some(pin)));
+            let endpoint = endpoint(address).map_err(|cause| ConnectError::Url { url: url.clone(), cause })?;
+            let tls = match remotes.first() {
+                Some(first) => first.tls.clone(),
+                None => connector(endpoint.uri(), pin)
+                    .map_err(|reason| ConnectError::Protection { url: url.clone(), reason })?,
+            };
+            remotes.push(Remote { endpoint, tls, is_pinned: pin.is_some(), key: key.clone(), route });
+        }
+        Ok(remotes)
+    }
+
+    /// The member at a URL that this server has named. `None` if the client must not connect there: with another
+    /// scheme, to its own host on the word of another one, or with a key that might reach a stranger (S13).
+    pub fn learned(&self, url: &str) -> Option<Remote> {
+        let member = Remote { endpoint: endpoint(url).ok()?, ..self.clone() };
+        let is_allowed = match member.is_local() {
+            true => self.is_local(),
+            false => self.is_pinned || self.key.is_none(),
+        };
+        (is_allowed && member.endpoint.uri().scheme() == self.endpoint.uri().scheme()).then_some(member)
+    }
+
+    pub fn is_at(&self, url: &str) -> bool {
+        let own = self.endpoint.uri();
+        url.parse::<Uri>().is_ok_and(|url| url.scheme() == own.scheme() && url.authority() == own.authority())
+    }
+
+    async fn open(&self, hello: &v1::ClientFrames) -> Result<Transport, NotOpened> {
+        let (mut upgrading, mut over_grpc) = (pin!(upgrade(self)), pin!(self.open_over_grpc(hello)));
+        // A slow upgrade goes on beside gRPC, because a follower may be waiting for a leader.
+        let upgraded = match timeout(UPGRADED_WITHIN, &mut upgrading).await {
+            Ok(upgraded) => upgraded,
+            Err(_) => tokio::select! {
+                biased;
+                upgraded = &mut upgrading => upgraded,
+                opened = &mut over_grpc => {
+                    let upgraded = timeout(UPGRADE_PREFERRED_FOR, upgrading).await.ok();
+                    return upgraded.and_then(|upgraded| conclude(upgraded, hello)).unwrap_or(opened);
+                }
+            },
+        };
+        if let Some(opened) = conclude(upgraded, hello) {
+            return opened;
+        }
+        over_grpc.await
+    }
+
+    async fn open_over_grpc(&self, hello: &v1::ClientFrames) -> Result<Transport, NotOpened> {
         let failed = |status: Status| match status.code() {
             tonic::Code::Unauthenticated | tonic::Code::PermissionDenied => {
                 NotOpened::Refused(denied(status.message()))
@@ -108,13 +161,14 @@ impl Remote {
         let channel = self.channel().await;
         let channel = channel.map_err(|error| NotOpened::Unreachable(Cause::Transport(Arc::new(error))))?;
         let mut client = HandfastClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
+        let (outbound, frames) = channel_with(hello);
         let mut request = from_no_page(Request::new(ReceiverStream::new(frames)));
         if let Some(key) = self.key.as_ref().filter(|_| self.is_private())
             && let Ok(value) = MetadataValue::try_from(key.header().as_bytes())
         {
             request.metadata_mut().insert("authorization", value);
         }
-        Ok(Box::pin(client.session(request).await.map_err(failed)?.into_inner()))
+        Ok((outbound, Box::pin(client.session(request).await.map_err(failed)?.into_inner())))
     }
 
     async fn channel(&self) -> Result<Channel, tonic::transport::Error> {
@@ -126,11 +180,51 @@ impl Remote {
 
     /// Returns whether a key can be sent safely: over TLS or to a loopback host. Only the host name is known here.
     fn is_private(&self) -> bool {
-        self.tls.is_some() || is_local_host(self.endpoint.uri().host().unwrap_or_default())
+        self.tls.is_some() || self.is_local()
+    }
+
+    fn is_local(&self) -> bool {
+        is_local_host(self.endpoint.uri().host().unwrap_or_default())
     }
 }
 
+fn connector(server: &Uri, pin: Option<&str>) -> Result<Option<Connector>, String> {
+    let trust = match (server.scheme_str(), pin) {
+        (Some("https"), Some(pin)) => Trust::Pinned(pin.parse::<Fingerprint>().map_err(|error| error.to_string())?),
+        (Some("https"), None) => Trust::Authorities,
+        (_, Some(_)) => return Err("a fingerprint requires an https:// URL".to_owned()),
+        (_, None) => return Ok(None),
+    };
+    Connector::new(&trust).map(Some).map_err(|error| error.to_string())
+}
+
 /// Builds an `AccessDenied` refusal.
-pub fn denied(text: &str) -> Refused {
+fn denied(text: &str) -> Refused {
     Refused { code: RefusalCode::AccessDenied, text: text.to_owned(), expected: 0 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn s13_a_key_goes_to_a_learned_address_only_under_a_pinned_authority_or_on_loopback() {
+        let key = EntryKey::new(&format!("hfk_{}", "0a".repeat(32)));
+        for (source, is_pinned, learned, with_key, without_key) in [
+            ("https://alpha:1", true, "https://beta:1", true, true),
+            ("https://alpha:1", true, "http://beta:1", false, false),
+            ("https://alpha:1", false, "https://beta:1", false, true),
+            ("https://alpha:1", false, "https://127.0.0.1:1", false, false),
+            ("http://127.0.0.1:1", false, "http://127.0.0.2:1", true, true),
+            ("http://127.0.0.1:1", false, "http://beta:1", false, true),
+            ("http://alpha:1", false, "http://localhost:1", false, false),
+            ("http://127.0.0.1:1", false, "no url", false, false),
+        ] {
+            let is_used = |key| {
+                let endpoint = endpoint(source).unwrap();
+                Remote { endpoint, tls: None, is_pinned, key, route: Route::Leader }.learned(learned).is_some()
+            };
+            assert_eq!((is_used(key.clone()), is_used(None)), (with_key, without_key), "{source} names {learned}");
+        }
+    }
 }

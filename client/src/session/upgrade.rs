@@ -2,93 +2,117 @@
 //! a seventh of the latency of a single send (see `docs/internals/design.md`). The client falls back to gRPC if the
 //! server does not support the upgrade.
 
-use std::error::Error;
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream;
 use handfast_db::{is_local, open_first};
 use handfast_wire::{Delimited, HEARTBEAT, SESSION_PATH, SESSION_PROTOCOL, v1};
-use hyper::header::{AUTHORIZATION, CONNECTION, HOST, UPGRADE};
+use hyper::header::{AUTHORIZATION, CONNECTION, HOST, RETRY_AFTER, UPGRADE};
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
-use tokio::time::{Interval, MissedTickBehavior};
+use tokio::time::{Interval, MissedTickBehavior, timeout};
 use tonic::Status;
 
-use crate::limits::{ANSWER_BYTES_MAX, HEARTBEATS_MISSED_MAX, UPGRADED_WITHIN};
+use crate::limits::{ANSWER_BYTES_MAX, CHECKS_PER_HEARTBEAT, CONNECT_WITHIN, HEARTBEATS_MISSED_MAX, UPGRADED_WITHIN};
 use crate::session::entry_key::EntryKey;
 #[cfg(target_os = "linux")]
 use crate::session::local;
-use crate::session::server_address::{Remote, ServerFrames, denied};
+use crate::session::server_address::{Remote, ServerFrames};
 use crate::session::tls_channel::HTTPS_PORT;
+use crate::session::{Answer, Route};
 
 /// A connection that has left HTTP behind.
 #[derive(Debug)]
 pub struct Upgraded(TokioIo<hyper::upgrade::Upgraded>);
 
+#[derive(Debug, thiserror::Error)]
+pub enum NotUpgraded {
+    /// The server has refused the client's key, or the client the server's certificate.
+    #[error("{0}")]
+    Denied(String),
+    /// The server has too many connections, or its cluster has no leader.
+    #[error("{0}")]
+    Unavailable(String),
+    #[error("{0}")]
+    Status(StatusCode),
+    #[error(transparent)]
+    Network(#[from] io::Error),
+    #[error(transparent)]
+    Http(#[from] hyper::Error),
+    #[error(transparent)]
+    Request(#[from] hyper::http::Error),
+}
+
 /// Connects and asks for a session, at each address of the server's name until one grants it.
-///
-/// # Errors
-///
-/// Nobody listens, or the listener does not know such sessions. A [`Refused`](crate::Refused) in it is the server's last word.
-pub async fn upgrade(remote: &Remote) -> Result<Upgraded, Box<dyn Error + Send + Sync>> {
+pub async fn upgrade(remote: &Remote) -> Result<Upgraded, NotUpgraded> {
     let server = remote.endpoint.uri();
     let host = server.host().unwrap_or_default();
     let usual = if remote.tls.is_some() { HTTPS_PORT } else { 80 };
     let address = format!("{host}:{}", server.port_u16().unwrap_or(usual));
     let key = remote.key.as_ref();
-    open_first(&address, UPGRADED_WITHIN, async |place, _| {
-        if let Some(tls) = &remote.tls {
-            let stream = TcpStream::connect(place).await?;
-            stream.set_nodelay(true)?;
-            let stream = tls.connect(host, stream).await.map_err(classify_error)?;
-            return ask(stream, &address, key).await;
-        }
+    open_first(&address, CONNECT_WITHIN, async |place, is_only| {
         #[cfg(target_os = "linux")]
-        if let Ok(Some(stream)) = local::connect(place).await {
-            return ask(stream, &address, key).await;
+        if remote.tls.is_none()
+            && let Ok(Some(stream)) = local::connect(place).await
+        {
+            return ask(stream, &address, remote.route, key).await;
         }
-        let stream = TcpStream::connect(place).await?;
+        // An address that drops packets leaves time for the next one before the client turns to gRPC.
+        let within = if is_only { CONNECT_WITHIN } else { UPGRADED_WITHIN / 2 };
+        let stream = timeout(within, TcpStream::connect(place)).await.map_err(io::Error::from)??;
         stream.set_nodelay(true)?;
-        // A key never travels in clear (S4).
-        ask(stream, &address, key.filter(|_| is_local(&place))).await
+        match &remote.tls {
+            Some(tls) => {
+                let stream = tls.connect(host, stream).await.map_err(classify_error)?;
+                ask(stream, &address, remote.route, key).await
+            }
+            // A key never travels in clear (S4).
+            None => ask(stream, &address, remote.route, key.filter(|_| is_local(&place))).await,
+        }
     })
     .await
 }
 
 /// Turns a certificate error into a final refusal. Other errors are transient: the server may be starting.
-fn classify_error(error: io::Error) -> Box<dyn Error + Send + Sync> {
-    if error.kind() == io::ErrorKind::InvalidData { denied(&error.to_string()).into() } else { error.into() }
+fn classify_error(error: io::Error) -> NotUpgraded {
+    if error.kind() == io::ErrorKind::InvalidData { NotUpgraded::Denied(error.to_string()) } else { error.into() }
 }
 
 async fn ask(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     host: &str,
+    route: Route,
     key: Option<&EntryKey>,
-) -> Result<Upgraded, Box<dyn Error + Send + Sync>> {
+) -> Result<Upgraded, NotUpgraded> {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection.with_upgrades());
-    let request =
-        Request::get(SESSION_PATH).header(HOST, host).header(CONNECTION, "upgrade").header(UPGRADE, SESSION_PROTOCOL);
+    let query = if route == Route::Member { "?member" } else { "" };
+    let request = Request::get(format!("{SESSION_PATH}{query}"));
+    let request = request.header(HOST, host).header(CONNECTION, "upgrade").header(UPGRADE, SESSION_PROTOCOL);
     let request = match key {
         Some(key) => request.header(AUTHORIZATION, key.header()),
         None => request,
     };
     let response = sender.send_request(request.body(String::new())?).await?;
-    if matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
-        // Our servers say the reason in gRPC's headers as well.
+    // Our servers say the reason in gRPC's headers as well.
+    let reason = || {
         let status = Status::from_header_map(response.headers());
-        let text = status.map_or_else(|| response.status().to_string(), |status| status.message().to_owned());
-        return Err(denied(&text).into());
+        status.map_or_else(|| response.status().to_string(), |status| status.message().to_owned())
+    };
+    match response.status() {
+        StatusCode::SWITCHING_PROTOCOLS => Ok(Upgraded(TokioIo::new(hyper::upgrade::on(response).await?))),
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(NotUpgraded::Denied(reason())),
+        StatusCode::SERVICE_UNAVAILABLE if response.headers().contains_key(RETRY_AFTER) => {
+            Err(NotUpgraded::Unavailable(reason()))
+        }
+        status => Err(NotUpgraded::Status(status)),
     }
-    if response.status() != StatusCode::SWITCHING_PROTOCOLS {
-        return Err(response.status().to_string().into());
-    }
-    Ok(Upgraded(TokioIo::new(hyper::upgrade::on(response).await?)))
 }
 
 impl Upgraded {
@@ -109,17 +133,39 @@ struct UpgradedSession<S> {
     writing: WriteHalf<S>,
     incoming: Delimited,
     reading: ReadHalf<S>,
-    heartbeat: Interval,
-    /// The number of heartbeats that were due since the server was last heard.
-    missed: u32,
+    silence: Silence,
+}
+
+/// Measures for how long the server has not been heard.
+struct Silence {
+    check: Interval,
+    /// The number of checks since the server was last heard, and the most that the connection survives.
+    checks: u32,
+    checks_max: u32,
+}
+
+impl Silence {
+    fn new(heartbeat: Duration, checks_per_heartbeat: u32) -> Silence {
+        let mut check = tokio::time::interval(heartbeat / checks_per_heartbeat);
+        // After the client itself stood still, the ticks in between do not count: the server may have sent its heartbeats.
+        check.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        Silence { check, checks: 0, checks_max: (HEARTBEATS_MISSED_MAX + 1) * checks_per_heartbeat - 1 }
+    }
+}
+
+/// The interval of heartbeats, if `message` is the `Welcome` of a server that names one.
+fn announced_heartbeat(message: &v1::ServerFrames) -> Option<Duration> {
+    match message.frames.first()?.reply.as_ref()?.answer.as_ref()? {
+        Answer::Welcome(welcome) if welcome.heartbeat_ms > 0 => {
+            Some(Duration::from_millis(welcome.heartbeat_ms.into()))
+        }
+        _ => None,
+    }
 }
 
 impl<S: AsyncRead + AsyncWrite + Send + 'static> UpgradedSession<S> {
     fn open(stream: S, frames: mpsc::Receiver<v1::ClientFrames>) -> ServerFrames {
         let (reading, writing) = tokio::io::split(stream);
-        let mut heartbeat = tokio::time::interval(HEARTBEAT);
-        // After the client itself stood still, the ticks in between do not count: the server may have sent its heartbeats.
-        heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let session = UpgradedSession {
             frames,
             speaks: true,
@@ -128,8 +174,7 @@ impl<S: AsyncRead + AsyncWrite + Send + 'static> UpgradedSession<S> {
             writing,
             incoming: Delimited::new(ANSWER_BYTES_MAX),
             reading,
-            heartbeat,
-            missed: 0,
+            silence: Silence::new(HEARTBEAT, 1),
         };
         Box::pin(stream::try_unfold(session, async |mut session| {
             Ok(session.next().await?.map(|message| (message, session)))
@@ -141,7 +186,12 @@ impl<S: AsyncRead + AsyncWrite + Send + 'static> UpgradedSession<S> {
         loop {
             match self.incoming.take::<v1::ServerFrames>()? {
                 Some(message) if message.frames.is_empty() => continue,
-                Some(message) => return Ok(Some(message)),
+                Some(message) => {
+                    if let Some(heartbeat) = announced_heartbeat(&message) {
+                        self.silence = Silence::new(heartbeat, CHECKS_PER_HEARTBEAT);
+                    }
+                    return Ok(Some(message));
+                }
                 None => {}
             }
             // Writing comes first, because it is soon done: there are few messages to write. Every future that is polled in vain
@@ -167,11 +217,11 @@ impl<S: AsyncRead + AsyncWrite + Send + 'static> UpgradedSession<S> {
                     if !goes_on? {
                         return Ok(None);
                     }
-                    self.missed = 0;
+                    self.silence.checks = 0;
                 }
-                _ = self.heartbeat.tick() => {
-                    self.missed += 1;
-                    if self.missed > HEARTBEATS_MISSED_MAX {
+                _ = self.silence.check.tick() => {
+                    self.silence.checks += 1;
+                    if self.silence.checks > self.silence.checks_max {
                         return Err(io::Error::from(io::ErrorKind::TimedOut).into());
                     }
                 }

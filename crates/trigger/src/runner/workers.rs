@@ -219,7 +219,7 @@ impl Runner {
                 Err(FailureKind::Unavailable { at, what }) => {
                     self.health.failed(at, &what);
                     self.unless_stopped(tokio::time::sleep(pause)).await;
-                    pause = (pause * 2).min(PAUSE_MAX);
+                    pause = if self.handfast.awaits_leader() { PAUSE_MIN } else { (pause * 2).min(PAUSE_MAX) };
                 }
             }
         }
