@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use handfast_protocol::{ResourceName, pgpass};
+use handfast_protocol::{ResourceName, ServerList, pgpass};
 
 use crate::addresses::is_local_host;
 use crate::secrets::{Password, PasswordElsewhere, Secrets, read_password_file};
@@ -17,15 +17,17 @@ const USER: &str = "handfast";
 
 /// Returns `HANDFAST_PASSWORD_<NAME>` for a local server, and otherwise the password file entry for the server's
 /// address (S13). `None` is not an error, because the server may not require a key.
+///
+/// The key of a list goes to each of its addresses. So all of them must be local, or all must have an entry with that key.
 pub async fn service_key(
     secrets: &Secrets,
     resource: &ResourceName,
     address: &str,
 ) -> Result<Option<Password>, PasswordElsewhere> {
-    let (host, port) = host_and_port(address);
+    let servers = servers(address);
     let variable = Secrets::variable_of(resource);
     let set = secrets.password_in(&variable);
-    if set.is_some() && is_local_host(host) {
+    if set.is_some() && !servers.is_empty() && servers.iter().all(|(host, _)| is_local_host(host)) {
         return Ok(set);
     }
     let text = match password_file(secrets) {
@@ -33,26 +35,45 @@ pub async fn service_key(
         None => Ok(None),
     };
     let (text, ignored) = text.map_or_else(|ignored| (None, Some(ignored)), |text| (text, None));
-    match text.and_then(|text| pgpass::lookup(&text, host, port, DATABASE, USER)) {
-        Some(key) => Ok(Some(Password::new(key))),
-        None if set.is_some() => Err(PasswordElsewhere { variable, host: host.to_owned(), ignored }),
-        None => Ok(None),
+    let keys = keys(&text.unwrap_or_default(), &servers);
+    match keys.first() {
+        Some(Some(key)) if keys.iter().all(|other| other.as_ref() == Some(key)) => Ok(Some(Password::new(key.clone()))),
+        _ if set.is_some() => {
+            let hosts: Vec<&str> = servers.iter().map(|(host, _)| host.as_str()).collect();
+            Err(PasswordElsewhere { variable, host: hosts.join(" and "), ignored })
+        }
+        _ => Ok(None),
     }
 }
 
 impl Secrets {
     /// Explains why [`crate::service_key`] found no key, for a server that requires one.
     pub async fn missing_key_text(&self, address: &str) -> String {
-        let (host, port) = host_and_port(address);
         let file = password_file(self).unwrap_or_else(|| PathBuf::from("~").join(PASSWORD_FILE));
-        match read_password_file(file.clone()).await {
-            Err(ignored) => ignored.to_string(),
-            Ok(_) => {
-                let host = host.replace(':', "\\:");
-                format!("add the line {host}:{port}:{DATABASE}:{USER}:KEY to {}, with mode 0600", file.display())
-            }
+        let text = match read_password_file(file.clone()).await {
+            Ok(text) => text.unwrap_or_default(),
+            Err(ignored) => return ignored.to_string(),
+        };
+        let (servers, file) = (servers(address), file.display());
+        let missing = servers.iter().zip(keys(&text, &servers)).filter(|(_, key)| key.is_none());
+        let line = |(host, port): &(String, u16)| format!("{}:{port}:{DATABASE}:{USER}:KEY", host.replace(':', "\\:"));
+        match missing.map(|(server, _)| line(server)).collect::<Vec<_>>().as_slice() {
+            [] => format!("give all addresses of the list the same key in {file}"),
+            [line] => format!("add the line {line} to {file}, with mode 0600"),
+            lines => format!("add the lines {} to {file}, with mode 0600", lines.join(" and ")),
         }
     }
+}
+
+/// The host and port of each server. A malformed list has none; connecting to it reports the mistake.
+fn servers(address: &str) -> Vec<(String, u16)> {
+    let Ok(list) = address.parse::<ServerList>() else { return Vec::new() };
+    list.urls().iter().map(|url| host_and_port(url)).map(|(host, port)| (host.to_owned(), port)).collect()
+}
+
+/// The entry of each server in the password file.
+fn keys(text: &str, servers: &[(String, u16)]) -> Vec<Option<String>> {
+    servers.iter().map(|(host, port)| pgpass::lookup(text, host, *port, DATABASE, USER)).collect()
 }
 
 fn password_file(secrets: &Secrets) -> Option<PathBuf> {
@@ -100,5 +121,30 @@ mod tests {
         );
         let south = ResourceName::new("south").unwrap();
         assert_eq!(service_key(&secrets, &south, "https://south.example:1801").await, Ok(None));
+    }
+
+    #[cfg(unix)]
+    #[tokio::test]
+    async fn s13_the_key_of_a_list_is_allowed_for_each_of_its_addresses() {
+        // A temporary file has mode 0600.
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "a:1:*:*:hfk_1\nb:1:*:*:hfk_1\nc:1:*:*:hfk_2\n").unwrap();
+        let variables = [("HANDFAST_PASSWORD_NORTH", OsString::from("hfk_3")), ("PGPASSFILE", file.path().into())];
+        let secrets = Secrets::given(variables.map(|(name, value)| (name.to_owned(), value)));
+        let key = async |name: &str, list: &str| service_key(&secrets, &ResourceName::new(name).unwrap(), list).await;
+        let some = |key: &str| Ok(Some(Password::new(key.to_owned())));
+
+        assert_eq!(key("south", "https://a:1,b:1").await, some("hfk_1"));
+        for (list, remedy) in [
+            ("https://a:1,d:1", "add the line d:1:handfast:handfast:KEY to"),
+            ("https://d:1,a:1,a:2", "add the lines d:1:handfast:handfast:KEY and a:2:handfast:handfast:KEY to"),
+            ("https://a:1,c:1", "the same key"),
+        ] {
+            assert_eq!(key("south", list).await, Ok(None), "{list}");
+            let text = secrets.missing_key_text(list).await;
+            assert!(text.contains(remedy), "{text}");
+        }
+        assert_eq!(key("north", "http://127.0.0.1:1,[::1]:1").await, some("hfk_3"));
+        assert!(key("north", "https://127.0.0.1:1,a:1").await.is_err());
     }
 }

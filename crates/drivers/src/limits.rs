@@ -1,8 +1,17 @@
 //! The limits of the drivers.
 
+use std::time::Duration;
+
 /// The maximum number of cached drivers. This exceeds the coordinator's resource limit, to leave space for removed
 /// resources whose drivers are still cached. The least recently used driver is evicted.
 pub const DRIVERS: usize = 1_200;
 
 /// The page size for scanning a service's prepared branches.
 pub const SCAN_PAGE: u32 = 1_000;
+
+/// While a call to a member of a cluster is open, HTTP/2 pings detect a dead host about as soon as its successor leads.
+pub const MEMBER_PING_EVERY: Duration = Duration::from_millis(500);
+pub const MEMBER_PING_ANSWERED_WITHIN: Duration = Duration::from_secs(1);
+
+/// The delay between attempts at one address of a list, while the first attempt at another one has not ended.
+pub const MEMBER_PAUSE: Duration = Duration::from_millis(100);

@@ -1,13 +1,16 @@
 //! An HTTP/2 connection to a gRPC service. Automatic reconnection is disabled, because the service's identity must be
 //! verified after every connect (P3).
 
+use std::collections::BTreeSet;
 use std::future::{Ready, ready};
 use std::io;
 use std::task::{Context, Poll};
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use handfast_db::limits::{CONNECT_TIMEOUT, STATEMENT_TIMEOUT};
 use handfast_db::{Secrets, is_local, open_first, service_key};
-use handfast_protocol::{Identity, ResourceName};
+use handfast_protocol::{Identity, ResourceName, ServerList};
 use handfast_tls::{Connector, Fingerprint, Trust};
 use handfast_wire::v1::resource_manager_client::ResourceManagerClient;
 use handfast_wire::v1::{AttachReply, AttachRequest, RecoverRequest};
@@ -25,6 +28,7 @@ use url::Url;
 use uuid::Uuid;
 
 use super::failure::Failure;
+use crate::limits::{MEMBER_PAUSE, MEMBER_PING_ANSWERED_WITHIN, MEMBER_PING_EVERY};
 
 pub type Client = ResourceManagerClient<InterceptedService<Channel, Mark>>;
 
@@ -44,33 +48,68 @@ impl Interceptor for Mark {
     }
 }
 
-/// Connects without attaching. The key is sent only over TLS or to a loopback address (S4).
+/// Connects without attaching. The addresses of a list are tried side by side, and the first that answers is used.
 pub async fn connect(name: &ResourceName, address: &str, secrets: &Secrets) -> Result<Client, Failure> {
-    let (url, trust) = check_address(address)?;
-    let endpoint = Endpoint::from_shared(url)?.timeout(STATEMENT_TIMEOUT);
-    let tls = trust.as_ref().map(Connector::new).transpose().map_err(|error| Failure::Protection(error.to_string()))?;
+    let list: ServerList = address.parse()?;
+    let checked: Result<(Vec<String>, Vec<Option<Trust>>), _> =
+        list.urls().iter().map(|url| check_address(url)).collect();
+    let (urls, trusts) = checked?;
+    let trust = trusts.first().and_then(Option::as_ref);
+    let tls = trust.map(Connector::new).transpose().map_err(|error| Failure::Protection(error.to_string()))?;
     let key = service_key(secrets, name, address).await?.and_then(|key| {
         let header = [b"Bearer ".as_slice(), key.as_bytes()].concat();
         let mut value: MetadataValue<Ascii> = MetadataValue::try_from(header).ok()?;
         value.set_sensitive(true);
         Some(value)
     });
+    let (urls, tls, key) = (&urls, tls.as_ref(), key.as_ref());
+    let attempt = |index: usize, is_retry: bool| async move {
+        if is_retry {
+            tokio::time::sleep(MEMBER_PAUSE).await;
+        }
+        (index, connect_to(&urls[index], tls, key, urls.len() > 1).await)
+    };
+    let mut attempts: FuturesUnordered<_> = (0..urls.len()).map(|index| attempt(index, false)).collect();
+    let mut failed = BTreeSet::new();
+    // While one address hangs, the others are tried again: they may have elected its successor.
+    while let Some((index, result)) = attempts.next().await {
+        failed.insert(index);
+        if result.is_ok() || failed.len() == urls.len() {
+            return result;
+        }
+        attempts.push(attempt(index, true));
+    }
+    Err(Failure::TimedOut)
+}
+
+/// The key is sent only over TLS or to a loopback address (S4). `is_member`: the URL is one of a list.
+async fn connect_to(
+    url: &str,
+    tls: Option<&Connector>,
+    key: Option<&MetadataValue<Ascii>>,
+    is_member: bool,
+) -> Result<Client, Failure> {
+    let mut endpoint = Endpoint::from_shared(url.to_owned())?.timeout(STATEMENT_TIMEOUT);
+    if is_member {
+        endpoint =
+            endpoint.http2_keep_alive_interval(MEMBER_PING_EVERY).keep_alive_timeout(MEMBER_PING_ANSWERED_WITHIN);
+    }
     let host = endpoint.uri().host().unwrap_or_default();
     let host_and_port = endpoint.uri().authority().map(|authority| authority.as_str()).unwrap_or_default();
     open_first(host_and_port, CONNECT_TIMEOUT, async |place, is_only| {
         let stream = TcpStream::connect(place).await?;
         stream.set_nodelay(true)?;
-        let channel = match &tls {
+        let channel = match tls {
             Some(tls) => {
                 let stream = tls.connect(host, stream).await?;
                 endpoint.connect_with_connector(OneConnection(Some(stream))).await?
             }
             None => endpoint.connect_with_connector(OneConnection(Some(stream))).await?,
         };
-        let mark = Mark { key: key.clone().filter(|_| tls.is_some() || is_local(&place)) };
+        let mark = Mark { key: key.cloned().filter(|_| tls.is_some() || is_local(&place)) };
         let mut client = ResourceManagerClient::with_interceptor(channel, mark);
         // A port may still accept connections for a dead service. In that case the next address is tried.
-        if !is_only {
+        if is_member || !is_only {
             probe_service(&mut client).await?;
         }
         Ok(client)

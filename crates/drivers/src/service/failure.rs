@@ -3,7 +3,7 @@
 use std::io;
 
 use handfast_db::{CallError, Class, PasswordElsewhere};
-use handfast_protocol::ResourceKind;
+use handfast_protocol::{ResourceKind, ServerListError};
 use handfast_wire::Malformed;
 use uuid::Uuid;
 
@@ -16,6 +16,8 @@ pub enum Failure {
     WrongResource { found: Uuid },
     #[error("the address is not of the form http://HOST:PORT: {reason}")]
     ServiceAddress { reason: &'static str },
+    #[error(transparent)]
+    List(#[from] ServerListError),
     #[error(transparent)]
     Key(#[from] PasswordElsewhere),
     #[error("cannot connect over TLS: {0}")]

@@ -1,13 +1,18 @@
-//! Validates the URL of a remote when it is added. The remote need not be running yet, so no connection is attempted.
+//! Validates the URL or the list of addresses of a remote when it is added. The remote need not be running yet, so no
+//! connection is attempted.
 
 use std::num::NonZeroU16;
 
 use axum::http::Uri;
+use handfast_protocol::ServerList;
 use handfast_tls::Fingerprint;
 
 /// The error names the cause and the expected form. It does not repeat the address, which may hold a password.
 pub fn check_remote_address(address: &str) -> Result<(), String> {
-    check(address)
+    let list = address.parse::<ServerList>().map_err(|error| error.to_string())?;
+    list.urls()
+        .iter()
+        .try_for_each(|url| check(url))
         .map_err(|cause| format!("{cause}; the address of a remote looks like http://HOST:PORT or https://HOST:PORT"))
 }
 
