@@ -33,10 +33,10 @@ def server_url(url: str | None) -> str:
 
 
 class Handfast:
-    """A client for one server. It can be shared between threads, and a forked process opens its own connections.
+    """A client for one server or cluster. Threads can share it, and a forked process opens its own connections.
 
     `url` defaults to the environment variable `HANDFAST_SERVER`, or to `http://127.0.0.1:1801` if that is not set. The
-    client connects on first use.
+    client connects on first use. For a cluster, `url` may list several members: `https://alpha:1801,beta:1801`.
     """
 
     def __init__(self, url: str | None = None) -> None:

@@ -196,7 +196,8 @@ class Ending:
             if outcome.state != "undecided" or time.monotonic() + pause >= until:
                 return outcome
             await self._server.io.sleep(pause)
-            pause = min(2 * pause, PAUSE_MAX)
+            # The members of a cluster pace their clients by holding requests until there is a leader.
+            pause = PAUSE_MIN if self._server.members.is_cluster else min(2 * pause, PAUSE_MAX)
 
     def _conclude(self, outcome: Outcome) -> None:
         self.outcome = outcome

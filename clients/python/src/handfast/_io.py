@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import ipaddress
 import os
+import queue
 import select
 import socket
 import ssl
@@ -17,7 +18,7 @@ import sys
 import threading
 import time
 import weakref
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Any, Callable, NamedTuple, Protocol, TypeVar, cast
 
@@ -75,6 +76,9 @@ class Io(Protocol):
     async def connect(self, host: str, port: int, within: float, tls: ssl.SSLContext | None) -> Stream: ...
 
     async def sleep(self, seconds: float) -> None: ...
+
+    async def first(self, works: Sequence[Coroutine[Any, Any, T | None]], discard: Callable[[T], None]) -> T | None:
+        """Runs `works` side by side, until one raises or returns something. Later results are passed to `discard`."""
 
     async def wait_for_socket(self, fileno: int, *, is_writing: bool, within: float) -> None:
         """Waits until the socket can be read, or also written if `is_writing`. Raises a `TimeoutError`."""
@@ -162,6 +166,40 @@ class Blocking:
 
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)
+
+    async def first(self, works: Sequence[Coroutine[Any, Any, T | None]], discard: Callable[[T], None]) -> T | None:
+        ended: queue.SimpleQueue[tuple[T | None, Exception | None]] = queue.SimpleQueue()
+        is_over = False
+
+        def discard_late() -> None:
+            with contextlib.suppress(queue.Empty):
+                while is_over:
+                    if (late := ended.get_nowait()[0]) is not None:
+                        discard(late)
+
+        def run_one(work: Coroutine[Any, Any, T | None]) -> None:
+            try:
+                ended.put((run(work), None))
+            except Exception as error:
+                ended.put((None, error))
+            discard_late()
+
+        try:
+            for work in works:
+                try:
+                    threading.Thread(target=run_one, args=(work,), name="handfast-connect", daemon=True).start()
+                except RuntimeError:
+                    run_one(work)  # An interpreter that is shutting down starts no threads.
+            for _ in works:
+                result, error = ended.get()
+                if error:
+                    raise error
+                if result is not None:
+                    return result
+            return None
+        finally:
+            is_over = True
+            discard_late()
 
     async def wait_for_socket(self, fileno: int, *, is_writing: bool, within: float) -> None:
         if not _is_ready(fileno, is_writing=is_writing, within=within):
@@ -300,6 +338,25 @@ class Asyncio:
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
+
+    async def first(self, works: Sequence[Coroutine[Any, Any, T | None]], discard: Callable[[T], None]) -> T | None:
+        def discard_late(task: asyncio.Future[T | None]) -> None:
+            if not task.cancelled() and task.exception() is None and (late := task.result()) is not None:
+                discard(late)
+
+        tasks = {asyncio.ensure_future(work) for work in works}
+        try:
+            while tasks:
+                done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+                task = done.pop()
+                tasks.remove(task)
+                if (result := task.result()) is not None:
+                    return result
+            return None
+        finally:
+            for task in tasks:
+                task.cancel()
+                task.add_done_callback(discard_late)
 
     async def wait_for_socket(self, fileno: int, *, is_writing: bool, within: float) -> None:
         loop = asyncio.get_running_loop()

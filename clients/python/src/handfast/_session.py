@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import copy
+import functools
 import os
 import re
 import ssl
@@ -12,19 +13,32 @@ from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Callable, TypeVar
-from urllib.parse import unquote_to_bytes, urlsplit
+from urllib.parse import unquote_to_bytes
 
 from . import _wire as wire
+from ._addresses import Address, parse
 from ._arguments import as_text
 from ._batches import BatchLimits
 from ._io import Blocking, Broken, Io, Owner, Stream
+from ._members import Members, Unavailable
 from ._tls import Distrusted, Trust, is_overloaded
-from .errors import ACCESS_DENIED, INVALID, TOO_LARGE, Lost, Refused, RequestError, Unreachable, Unreadable
+from .errors import (
+    ACCESS_DENIED,
+    INVALID,
+    NOT_LEADER,
+    TOO_LARGE,
+    UNKNOWN,
+    Lost,
+    Refused,
+    RequestError,
+    Unreachable,
+    Unreadable,
+)
 
 A = TypeVar("A", bound=wire.Answer)
 B = TypeVar("B", bound=wire.Answer)
 
-VERSION = 8
+VERSION = 9
 # The first version of the wire that has order keys and `ReceiveMany`.
 KEYS_SINCE = 8
 CLIENT = "handfast-python 0.1.0"
@@ -35,12 +49,10 @@ RELEASED_CODES = {23: 8, 25: 8, ACCESS_DENIED: 1}
 # The environment variable that holds the API key.
 KEY = "HANDFAST_KEY"
 
-USUAL_PORTS = {"http": 80, "https": 443}
-
-CONNECT_WITHIN = 5.0
-# The server's heartbeat interval. After three missed heartbeats, the connection is considered lost.
+# The server's heartbeat interval, unless its welcome names another.
 HEARTBEAT = 10.0
-SILENCE_MAX = 3 * HEARTBEAT
+# After so many missed heartbeats, the connection is considered lost.
+HEARTBEATS_MISSED = 3
 # A wait that can be withdrawn checks for that at this interval.
 POLL = 0.25
 # How long an interrupted call waits for its response. The shorter time applies if the request may not have been sent.
@@ -76,20 +88,14 @@ class Pool:
 
 
 class Server:
-    """The address of a server, and the idle sessions with it."""
+    """The address of a server or cluster, and the idle sessions with it."""
 
     def __init__(self, url: str, io: Io) -> None:
-        parts = urlsplit(as_text("url", url).strip())
-        # Errors and pickles have the URL, so a password in it is left out.
-        parts = parts._replace(netloc=parts.netloc.rpartition("@")[2])
-        url = parts.geturl()
-        if parts.scheme not in USUAL_PORTS or not parts.hostname or parts.path not in ("", "/"):
-            raise ValueError(f"{url} is not the URL of a server; it looks like http://127.0.0.1:1801")
-        if parts.fragment and parts.scheme != "https":
-            raise ValueError(f"{url}: only https:// has a fingerprint")
-        self.url, self.url_with_fingerprint, self.io = url.partition("#")[0], url, io
-        self.host, self.port = parts.hostname, parts.port or USUAL_PORTS[parts.scheme]
-        self._trust = Trust(parts.fragment) if parts.scheme == "https" else None
+        url, addresses = parse(as_text("url", url).strip())
+        self.url, _, fingerprint = url.partition("#")
+        self.url_with_fingerprint, self.io = url, io
+        self.members = Members(addresses, is_pinned=bool(fingerprint))
+        self._trust = Trust(fingerprint) if addresses[0].scheme == "https" else None
         # The key that the server has accepted.
         self._key = ""
         self._pools: dict[Owner, Pool] = {}
@@ -102,7 +108,7 @@ class Server:
     def blocking(self) -> Server:
         """The same server with the same settings, for a caller that blocks."""
         twin = copy.copy(self)
-        twin.io, twin._trust, twin._key = Blocking(), self._trust, self._key
+        twin.io, twin.members, twin._trust, twin._key = Blocking(), self.members, self._trust, self._key
         return twin
 
     async def session(self) -> Session:
@@ -110,6 +116,7 @@ class Server:
             if session.is_fit():
                 return session
             session.close()
+            self.members.note_loss()
         return await self.connect()
 
     async def _pool(self) -> Pool:
@@ -143,24 +150,28 @@ class Server:
         if not re.fullmatch("[!-~]*", key):
             remedy = "set it to the key alone, as `handfast user add` printed it"
             raise Refused(f"{KEY} has a space or another character that no key has; {remedy}", ACCESS_DENIED)
+        session = await self.members.connect(self.io, functools.partial(self._open, key), has_key=bool(key))
+        self._key = key
+        return session
+
+    async def _open(self, key: str, address: Address, within: float) -> Session:
         try:
             trust = self._trust
-            tls = await trust.context(self.io, self.host, self.port, CONNECT_WITHIN) if trust else None
-            stream = await self.io.connect(self.host, self.port, CONNECT_WITHIN, tls)
+            tls = await trust.context(self.io, address.host, address.port, within) if trust else None
+            stream = await self.io.connect(address.host, address.port, within, tls)
         except (Distrusted, ssl.SSLCertVerificationError) as error:
             raise Refused(f"{self.url} is not believed: {error}", ACCESS_DENIED) from error
         except OSError as error:
             remedy = "is it running? start it with: handfast serve --data DIR"
             raise Unreachable(f"{self.url} cannot be reached: {error}; {remedy}") from error
-        session = Session(self, stream)
+        session = Session(self, address, stream)
         try:
-            await session.open(key)
+            await session.open(key, within)
         except Lost as error:
             raise Unreachable(str(error)) from error
         except BaseException:
             session.close()
             raise
-        self._key = key
         return session
 
     def keep(self, session: Session) -> None:
@@ -188,10 +199,11 @@ class Call:
 class Session:
     """A connection to the server, used by one caller at a time."""
 
-    def __init__(self, server: Server, stream: Stream) -> None:
+    def __init__(self, server: Server, address: Address, stream: Stream) -> None:
         self.server = server
+        self.address = address
         self.owner = server.io.owner()
-        self.version = 0
+        self.welcome = wire.Welcome()
         self._stream = stream
         self._next_id = 1
         self._unanswered: dict[int, Call] = {}
@@ -199,11 +211,18 @@ class Session:
         self._heard = time.monotonic()
         self._is_closed = False
 
-    async def open(self, key: str) -> None:
-        host = f"[{self.server.host}]" if ":" in self.server.host else self.server.host
+    @property
+    def version(self) -> int:
+        return self.welcome.version
+
+    @property
+    def _heartbeat(self) -> float:
+        return self.welcome.heartbeat_ms / 1000 or HEARTBEAT
+
+    async def open(self, key: str, within: float) -> None:
         lines = [
             "GET /session HTTP/1.1",
-            f"Host: {host}:{self.server.port}",
+            f"Host: {self.address.host_and_port}",
             "Connection: upgrade",
             "Upgrade: handfast",
         ]
@@ -215,18 +234,18 @@ class Session:
         try:
             await self._stream.write(request.encode())
             while b"\r\n\r\n" not in received and len(received) < 8 << 10:
-                if not await self._stream.read(CONNECT_WITHIN):
+                if not await self._stream.read(within):
                     raise Broken("no answer in time")
         except Broken as error:
             raise Unreachable(f"{self.server.url} does not answer: {error}") from error
         head, _, _ = bytes(received).partition(b"\r\n\r\n")
         self._check_upgrade(head)
         del received[: len(head) + 4]
-        welcome = await self.ask(wire.Hello(VERSION, CLIENT), wire.Welcome, CONNECT_WITHIN)
+        welcome = await self.ask(wire.Hello(VERSION, CLIENT), wire.Welcome, within)
         if not 1 <= welcome.version <= VERSION:
             said = f"speaks version {welcome.version} of the protocol; this client speaks 1 to {VERSION}"
             raise Unreadable(f"{self.server.url} {said}; update the package handfast")
-        self.version = welcome.version
+        self.welcome = welcome
 
     def _check_upgrade(self, head: bytes) -> None:
         status, line = head.split(b" ")[1:2], head.split(b"\r\n")[0].decode("latin-1")
@@ -236,7 +255,7 @@ class Session:
         if status in ([b"401"], [b"403"]):
             raise Refused(f"{self.server.url} does not let you in: {reason or 'it gives no reason'}", ACCESS_DENIED)
         if is_overloaded(head):
-            raise Unreachable(f"{self.server.url} is not available for now: {reason or repr(line)}")
+            raise Unavailable(f"{self.server.url} is not available for now: {reason or repr(line)}")
         if status != [b"101"]:
             raise Unreadable(f"{self.server.url} is no Handfast server: it answered {line!r}")
 
@@ -258,10 +277,19 @@ class Session:
             raise self._lost("no answer in time")
         answer = self._answer(call)
         if isinstance(answer, wire.Refusal):
-            raise Refused(answer.text, RELEASED_CODES.get(answer.code, answer.code))
+            raise self._refusal(answer)
         if not isinstance(answer, (kind, other)):
             raise self._unreadable(f"it answered {type(ask).__name__} with something else")
         return answer
+
+    def _refusal(self, refusal: wire.Refusal) -> RequestError:
+        """To callers, the end of a leader's epoch looks like a lost connection (P74)."""
+        if refusal.code not in (NOT_LEADER, UNKNOWN) or not self.server.members.is_cluster:
+            return Refused(refusal.text, RELEASED_CODES.get(refusal.code, refusal.code))
+        lost = self._lost(refusal.text)
+        if refusal.code == UNKNOWN and self.version:
+            return lost
+        return Unavailable(f"{self.server.url} is not available for now: {refusal.text}")
 
     def require_order_keys(self) -> None:
         """Refuses a server that would silently ignore order keys."""
@@ -323,22 +351,25 @@ class Session:
         """Reads until the call has its reply. Returns false if `within` seconds pass before."""
         self._heard = time.monotonic()
         until = float("inf") if within is None else self._heard + within
+        # Only the waits count, because a caller that stands still does not read the server's heartbeats.
+        silence = 0.0
         while True:
             self._take()
             if call.reply:
                 return True
             if is_wanted and not is_wanted():
                 raise Withdrawn
-            seconds = min(POLL if is_wanted else HEARTBEAT, until - time.monotonic())
+            seconds = min(POLL if is_wanted else HEARTBEAT, self._heartbeat, until - time.monotonic())
             try:
                 has_read = await self._stream.read(seconds)
             except Broken as error:
                 raise self._lost(error) from error
+            silence = 0.0 if has_read else silence + seconds
             if has_read:
                 self._heard = time.monotonic()
             elif time.monotonic() >= until:
                 return False
-            elif time.monotonic() - self._heard >= SILENCE_MAX:
+            elif silence >= HEARTBEATS_MISSED * self._heartbeat:
                 raise self._lost("no answer in time")
 
     def _take(self) -> None:
@@ -375,8 +406,8 @@ class Session:
         if self._is_closed or self._unanswered or not self._stream.is_open():
             return False
         # A heartbeat is one byte.
-        heard_until = self._heard + HEARTBEAT * len(self._stream.received)
-        return time.monotonic() - heard_until < SILENCE_MAX
+        heard_until = self._heard + self._heartbeat * len(self._stream.received)
+        return time.monotonic() - heard_until < HEARTBEATS_MISSED * self._heartbeat
 
     def close(self) -> None:
         """The server rolls back what this session has begun and not ended, and counts its messages as abandoned."""
@@ -385,6 +416,7 @@ class Session:
 
     def _lost(self, reason: object) -> RequestError:
         self.close()
+        self.server.members.note_loss()
         return Lost(f"the connection to {self.server.url} was lost before the answer came: {reason}")
 
     def _unreadable(self, what: str) -> RequestError:

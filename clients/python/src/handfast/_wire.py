@@ -412,6 +412,10 @@ class Done(Answer):
 class Welcome(Answer):
     ANSWERS = 3
     version: int = _number(1)
+    manager_id: bytes = _data(2)
+    members: list[str] = _texts(5)
+    leader: str = _text(6)
+    heartbeat_ms: int = _number(7)
 
 
 @dataclasses.dataclass

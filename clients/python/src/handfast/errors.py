@@ -44,7 +44,7 @@ class RequestError(HandfastError):
 
 
 class Unreachable(RequestError):
-    """The server could not be reached. The request was not sent."""
+    """The server could not be reached, or it stepped down as the leader of its cluster. The request had no effect."""
 
     is_retryable = True
 
@@ -65,8 +65,8 @@ class Unreadable(RequestError):
 
 
 # Refusal codes of `handfast.proto`.
-INVALID, COMMIT_UNDER_WAY, UNKNOWN, STOPPING, TOO_LARGE, ACCESS_DENIED = 1, 16, 18, 20, 24, 60
-_RETRYABLE = {4, 5, 6, 8, 9, 10, 15, UNKNOWN, 19, STOPPING}
+INVALID, COMMIT_UNDER_WAY, UNKNOWN, NOT_LEADER, STOPPING, TOO_LARGE, ACCESS_DENIED = 1, 16, 18, 19, 20, 24, 60
+_RETRYABLE = {4, 5, 6, 8, 9, 10, 15, UNKNOWN, NOT_LEADER, STOPPING}
 
 
 class Refused(RequestError):
