@@ -179,6 +179,12 @@ impl Coordinator {
         self.timers.next()
     }
 
+    /// Returns a barrier number that no other barrier of any epoch has. The host may use it for a barrier of its own.
+    pub fn next_barrier(&mut self) -> u64 {
+        self.last_barrier += 1;
+        self.last_barrier
+    }
+
     /// Whether work may still join this transaction.
     pub fn is_active(&self, id: GlobalId) -> bool {
         self.transactions.get(&id).is_some_and(|transaction| transaction.phase == Phase::Active)

@@ -107,7 +107,7 @@ impl Coordinator {
     }
 
     /// Logs heuristic damage once per resource. This happens before the damage is recorded, while the server still
-    /// knows the affected messages.
+    /// knows the affected messages. In a cluster, the host holds the note until the record is applied (P80).
     pub(super) fn note_damage(
         &mut self,
         cx: &mut Context<'_>,

@@ -93,9 +93,9 @@ impl Coordinator {
             return;
         }
         sweep.at_barrier = true;
-        self.last_barrier += 1;
-        self.barriers.insert(self.last_barrier, (name.clone(), eligible));
-        cx.out.push(Action::Barrier { barrier: self.last_barrier });
+        let barrier = self.next_barrier();
+        self.barriers.insert(barrier, (name.clone(), eligible));
+        cx.out.push(Action::Barrier { barrier });
     }
 
     pub(super) fn barrier_passed(&mut self, cx: &mut Context<'_>, barrier: u64) -> Result<(), StoreError> {

@@ -96,7 +96,8 @@ pub enum Action {
         note: coordinator::Note,
         received: Option<String>,
     },
-    /// Send [`Event::BarrierPassed`] once everything that is committed now has been applied (P8).
+    /// Send [`Event::BarrierPassed`] once a quorum has confirmed that this member leads (P73), and everything that is
+    /// committed now has been applied (P8). Retry until then, or until the epoch ends.
     Barrier {
         barrier: u64,
     },

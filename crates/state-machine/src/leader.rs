@@ -114,6 +114,15 @@ impl Leader {
         self.entries.in_flight()
     }
 
+    /// Counts the entries that have commands and are not applied.
+    pub fn entries_pending(&self) -> usize {
+        self.entries.pending()
+    }
+
+    pub fn next_barrier(&mut self) -> u64 {
+        self.coordinator.next_barrier()
+    }
+
     pub fn recovery(&self) -> Recovery {
         self.recovery
     }

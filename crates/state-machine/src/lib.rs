@@ -24,6 +24,7 @@ mod command;
 mod event;
 mod fatal;
 mod foreign;
+mod held;
 mod identity;
 mod leader;
 pub mod limits;

@@ -15,6 +15,7 @@ use crate::codec::encode_batch;
 use crate::command::{Applied, Batch, Command};
 use crate::event::{Action, Entry, Event, Recovery};
 use crate::fatal::Fatal;
+use crate::held::Held;
 use crate::leader::Leader;
 use crate::request::Refusal;
 use crate::sizes::Sizes;
@@ -33,15 +34,17 @@ pub struct Node<S: Store> {
     /// Disk space and sizes belong to the process, and carry over to each new leadership.
     space: Space,
     sizes: Sizes,
+    /// `None` on a single server.
+    held: Option<Held>,
 }
 
 /// Omits the store and the state, which mirrors the store.
 impl<S: Store> fmt::Debug for Node<S> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Node { store: _, state: _, awaited, leader, replayed, space, sizes } = self;
+        let Node { store: _, state: _, awaited, leader, replayed, space, sizes, held } = self;
         let mut node = formatter.debug_struct("Node");
         node.field("awaited", awaited).field("leader", leader).field("replayed", replayed);
-        node.field("space", space).field("sizes", sizes).finish_non_exhaustive()
+        node.field("space", space).field("sizes", sizes).field("held", held).finish_non_exhaustive()
     }
 }
 
@@ -50,13 +53,21 @@ impl<S: Store> Node<S> {
     pub fn open(store: S) -> Result<Node<S>, Fatal> {
         let state = State::open(&store)?;
         let (space, sizes) = (Space::default(), Sizes::default());
-        Ok(Node { store, state, awaited: None, leader: None, replayed: 0, space, sizes })
+        Ok(Node { store, state, awaited: None, leader: None, replayed: 0, space, sizes, held: None })
     }
 
     /// Sets the sizes for the next leadership.
     #[must_use]
     pub fn with_sizes(self, sizes: Sizes) -> Node<S> {
         Node { sizes: sizes.within_limits(), ..self }
+    }
+
+    /// Makes the node a member of a cluster, where another member may lead without this one knowing. A response that no
+    /// applied entry stands behind then waits for an [`Action::Barrier`] (P73). Call this before [`Event::Lead`].
+    #[must_use]
+    pub fn in_cluster(self) -> Node<S> {
+        assert!(self.leader.is_none(), "a node joins a cluster between epochs");
+        Node { held: Some(Held::default()), ..self }
     }
 
     pub fn state(&self) -> &State {
@@ -117,7 +128,9 @@ impl<S: Store> Node<S> {
         let low = Gauge::new("disk_refuses_messages", low, u64::from(self.space == Space::Low));
         let scarce = "1 while new messages for remotes are refused for lack of disk space";
         let scarce = Gauge::new("disk_refuses_remote_messages", scarce, u64::from(self.space != Space::Ample));
-        self.leader.iter().flat_map(Leader::gauges).chain([prepared, low, scarce]).collect()
+        let held = "Responses that wait until a quorum confirms that this member leads";
+        let held = Gauge::new("responses_held", held, self.held.as_ref().map_or(0, Held::responses));
+        self.leader.iter().flat_map(Leader::gauges).chain([held, prepared, low, scarce]).collect()
     }
 
     /// When the next [`Event::Tick`] is due.
@@ -127,6 +140,16 @@ impl<S: Store> Node<S> {
 
     /// Handles one event and appends its actions to `out`. Call [`Node::flush`] when no more events are pending.
     pub fn step(&mut self, now: Timestamp, event: Event, out: &mut Vec<Action>) -> Result<(), Fatal> {
+        let first = out.len();
+        self.handle(now, event, out)?;
+        if let Some(held) = &mut self.held {
+            held.finish_step(self.leader.as_ref().map_or(0, Leader::entries_pending), first, out);
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn handle(&mut self, now: Timestamp, event: Event, out: &mut Vec<Action>) -> Result<(), Fatal> {
         match event {
             Event::Committed { entries } => self.committed(now, entries, out),
             Event::Lead { leadership, manager_id, incarnation, level } => {
@@ -142,6 +165,9 @@ impl<S: Store> Node<S> {
             }
             Event::Request { caller, request: req } => match &mut self.leader {
                 Some(leader) => {
+                    if let Some(held) = &mut self.held {
+                        held.expect(caller, &req, leader.entries_in_flight());
+                    }
                     let context = StepContext { state: &self.state, store: &self.store, now };
                     Ok(leader.request(context, caller, req, out)?)
                 }
@@ -175,6 +201,9 @@ impl<S: Store> Node<S> {
                 leader.step_coordinator(context, coordinator::Event::Probed { resource, failure }, out)?;
             }
             Event::BarrierPassed { barrier } => {
+                if let Some(held) = &mut self.held {
+                    held.barrier_passed(barrier, out);
+                }
                 leader.step_coordinator(context, coordinator::Event::BarrierPassed { barrier }, out)?;
             }
             Event::Remote { remote, link, word } => leader.link_event(context, (remote, link), word, out)?,
@@ -186,10 +215,13 @@ impl<S: Store> Node<S> {
         Ok(())
     }
 
-    /// Proposes the commands that have accumulated.
+    /// Proposes the commands that have accumulated, and begins one barrier for the responses that have.
     pub fn flush(&mut self, now: Timestamp, out: &mut Vec<Action>) {
         if let Some(leader) = &mut self.leader {
             leader.flush(now, out);
+            if let Some(held) = &mut self.held {
+                held.flush(|| leader.next_barrier(), out);
+            }
         }
     }
 
@@ -212,6 +244,9 @@ impl<S: Store> Node<S> {
             {
                 let context = StepContext { state: &self.state, store: &self.store, now };
                 leader.applied(context, batch.number, batch.results, out)?;
+                if let Some(held) = &mut self.held {
+                    held.entry_applied(batch.number);
+                }
             } else if self.leader.is_none() {
                 self.replayed += 1;
             }
@@ -249,6 +284,9 @@ impl<S: Store> Node<S> {
     fn end_epoch(&mut self, out: &mut Vec<Action>) {
         if let Some(leader) = self.leader.take() {
             leader.settle(out);
+            if let Some(held) = &mut self.held {
+                held.epoch_ended();
+            }
         }
     }
 

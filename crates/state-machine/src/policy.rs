@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `required_permissions` | what a user other than an administrator needs to make the request |
 //! | `holds_memory` | whether the user's share of the leader's memory is checked first |
+//! | `effect` | whether the leader of a cluster holds the response, and what replaces it if the epoch ends |
 //! | [`response_size`] | how much of the session's flow-control window the request takes |
 //! | [`requires_session`] | whether the request is refused as a unary call |
 //! | [`requires_queue_manager`] | whether a standalone coordinator refuses the request |
@@ -354,6 +355,112 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
         | Request::Recover { .. }
         | Request::ListForeign { .. }
         | Request::Remote(_) => false,
+    }
+}
+
+/// What a successful request changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Effect {
+    /// Nothing that outlasts the epoch or that a repetition would change again.
+    None,
+    /// It is work in an active transaction, which counts only once its commit has passed through the log.
+    InTransaction,
+    /// It may change the replicated state, or end a transaction.
+    Durable,
+}
+
+pub(crate) fn effect(request: &Request) -> Effect {
+    match request {
+        Request::Queue(request) | Request::Participant(request) => queue_effect(request),
+        Request::Coordinator(request) => match request {
+            coordinator::Request::Begin { .. } | coordinator::Request::Enlist { .. } => Effect::InTransaction,
+            coordinator::Request::Outcome { .. }
+            | coordinator::Request::ListResources
+            | coordinator::Request::ListTransactions { .. }
+            | coordinator::Request::ShowTransaction { .. } => Effect::None,
+            coordinator::Request::Commit { .. }
+            | coordinator::Request::Report { .. }
+            | coordinator::Request::Rollback { .. }
+            | coordinator::Request::AddResource { .. }
+            | coordinator::Request::RemoveResource { .. }
+            | coordinator::Request::Adopt { .. }
+            | coordinator::Request::Resolve { .. }
+            | coordinator::Request::Forget { .. } => Effect::Durable,
+        },
+        Request::Access(request) => match request {
+            access::Request::ListMembers | access::Request::ShowRights { .. } | access::Request::May { .. } => {
+                Effect::None
+            }
+            access::Request::Add { .. }
+            | access::Request::Remove { .. }
+            | access::Request::Join { .. }
+            | access::Request::Leave { .. }
+            | access::Request::AddKey { .. }
+            | access::Request::RemoveKey { .. }
+            | access::Request::BindCertificate { .. }
+            | access::Request::Grant { .. }
+            | access::Request::SetOwner { .. } => Effect::Durable,
+        },
+        Request::Remote(request) => match request {
+            RemoteRequest::List | RemoteRequest::Attach { .. } | RemoteRequest::Retry { .. } => Effect::None,
+            RemoteRequest::TakeIn(_)
+            | RemoteRequest::Add { .. }
+            | RemoteRequest::Remove { .. }
+            | RemoteRequest::Pause { .. }
+            | RemoteRequest::Adopt { .. }
+            | RemoteRequest::TakeBack { .. } => Effect::Durable,
+        },
+        Request::BeginReceive { .. } | Request::BeginReceiveMany { .. } => Effect::InTransaction,
+        Request::Attach { .. } | Request::Recover { .. } | Request::ListForeign { .. } => Effect::None,
+        Request::SendCommit { .. } | Request::ReportAhead { .. } | Request::Rollback { .. } => Effect::Durable,
+    }
+}
+
+fn queue_effect(request: &leader::Request) -> Effect {
+    use leader::Request;
+    match request {
+        Request::Start { .. }
+        | Request::End { .. }
+        | Request::Send { xid: Some(_), .. }
+        | Request::Receive { xid: Some(_), .. }
+        | Request::ReceiveMany { .. }
+        | Request::ReceiveAt { .. }
+        | Request::Cancel { .. }
+        | Request::MoveReceived { .. }
+        // A body never changes, and reading it continues a receive or a peek.
+        | Request::ReadBody { .. } => Effect::InTransaction,
+        Request::ListQueues
+        | Request::FindQueues(_)
+        | Request::ShowQueue { .. }
+        | Request::ReserveCapacity { .. }
+        | Request::StageBody { .. }
+        | Request::ShowProducer { .. }
+        | Request::Peek { .. }
+        | Request::PeekBack { .. }
+        | Request::PeekDeadLettersOf { .. }
+        | Request::ListKeys { .. }
+        | Request::ListGroups
+        | Request::ShowDeadLetter { .. }
+        | Request::OpenExclusive { .. }
+        | Request::CloseExclusive { .. }
+        | Request::Recover { .. }
+        | Request::Forget { .. } => Effect::None,
+        Request::CreateQueue { .. }
+        | Request::SetQueue { .. }
+        | Request::DeleteQueue { .. }
+        | Request::Purge { .. }
+        | Request::MoveQueue { .. }
+        | Request::Send { xid: None, .. }
+        | Request::SendPipelined { .. }
+        | Request::SendOnce { .. }
+        | Request::Receive { xid: None, .. }
+        | Request::TakeIn { .. }
+        | Request::ReturnDeadLetters { .. }
+        | Request::ReturnGroup { .. }
+        | Request::DiscardGroup { .. }
+        | Request::Prepare { .. }
+        | Request::Commit { .. }
+        | Request::Rollback { .. } => Effect::Durable,
     }
 }
 

@@ -116,7 +116,7 @@ pub enum Refusal {
     /// The user was removed after authenticating (S6).
     #[error("this user has been removed; an administrator adds one with: handfast user add NAME")]
     NoUser,
-    /// This server is not the leader, or not yet. The client should retry, possibly at another member.
+    /// This server is not the leader: not yet, or no longer. The client should retry, possibly at another member.
     #[error("the server is starting; try again in a moment")]
     NotLeader,
     #[error(

@@ -62,6 +62,11 @@ impl Entries {
         self.in_flight.len()
     }
 
+    /// Counts the entries in flight, and the open entry unless it is empty.
+    pub fn pending(&self) -> usize {
+        self.in_flight.len() + usize::from(!self.filling.commands.is_empty())
+    }
+
     /// Seals the open entry and returns its encoding.
     pub fn seal(&mut self, epoch: u64, now: Timestamp) -> Bytes {
         let entry = self.writer.finish(epoch, now, self.number);

@@ -4,11 +4,13 @@
 #![allow(clippy::unwrap_used, reason = "in a test")]
 
 mod abandoned;
+mod cluster;
 mod codec;
 mod combined;
 mod conditions;
 mod epochs;
 mod foreign;
+mod limits;
 mod marker;
 mod one_log;
 mod rights;

@@ -23,7 +23,7 @@ pub struct World {
     pub proposed: Vec<Bytes>,
     pub responses: Vec<(RequestId, Result<Response, Refusal>)>,
     pub calls: Vec<(CallId, ResourceName, ResourceRequest)>,
-    barriers: Vec<u64>,
+    pub barriers: Vec<u64>,
     /// For the server's log, with the messages concerned.
     pub notes: Vec<(Note, Option<String>)>,
     next_request: u64,
@@ -61,6 +61,22 @@ impl World {
         self.lead();
         self.settle();
         self
+    }
+
+    /// Continues as the leader of a cluster, in a new epoch.
+    pub fn in_cluster(mut self) -> World {
+        self.step(Event::Follow);
+        self.node = self.node.in_cluster();
+        self.lead();
+        self.settle();
+        self
+    }
+
+    /// Lets the one barrier in flight pass.
+    pub fn pass_barrier(&mut self) {
+        self.flush();
+        let [barrier] = std::mem::take(&mut self.barriers)[..] else { panic!("not exactly one barrier") };
+        self.step(Event::BarrierPassed { barrier });
     }
 
     fn over(store: MemStore, log: Vec<Bytes>) -> World {
@@ -114,7 +130,7 @@ impl World {
         self.carry(out);
     }
 
-    fn flush(&mut self) {
+    pub fn flush(&mut self) {
         let mut out = Vec::new();
         self.node.flush(self.now, &mut out);
         self.carry(out);
