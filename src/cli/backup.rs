@@ -14,6 +14,9 @@ The directory is on the server's host. The backup contains everything that the s
 command started. A server restored from a backup does not touch a database until you run `handfast resource adopt \
 NAME`.
 
+In a cluster, the member that you address makes the backup, whether it is the leader or not. The backup is the data \
+directory of a single server.
+
 Examples:
   handfast backup /var/lib/handfast/backup-1
   handfast --server http://127.0.0.1:1802 backup /var/lib/handfast/coordinator-backup-1")]
@@ -29,7 +32,7 @@ impl Args {
         let absolute = std::path::absolute(&self.directory);
         let absolute = absolute.map_err(|cause| CommandError::Path { path: shown(), cause })?;
         let directory = absolute.to_str().ok_or_else(|| CommandError::PathIsNoText { path: shown() })?;
-        let backup = options.connect().await?.back_up(directory).await?;
+        let backup = options.connect_to_member().await?.back_up(directory).await?;
         // A systemd service has a private /tmp, which is removed when the service stops.
         if matches!(absolute.try_exists(), Ok(false)) {
             return Err(CommandError::BackupElsewhere { directory: shown() });

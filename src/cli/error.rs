@@ -89,6 +89,10 @@ pub enum CommandError {
     NoQueue { queue: QueueName },
     #[error("remote {name} does not exist; see: handfast remote list")]
     NoRemote { name: RemoteName },
+    #[error("{name} has not become the leader within {within:?}; see: handfast member list")]
+    NotLeading { name: String, within: Duration },
+    #[error("{name} is still a member after {within:?}, and may be removed later; see: handfast member list")]
+    StillMember { name: String, within: Duration },
     #[error(transparent)]
     Subject(#[from] SubjectError),
     #[error(transparent)]

@@ -25,6 +25,7 @@ mod form;
 mod input;
 mod log;
 mod man_pages;
+mod member;
 mod messages;
 mod options;
 mod order_key;
@@ -98,6 +99,8 @@ enum Command {
     Resource(resource::Args),
     /// Manage the remote queue managers that this server forwards messages to
     Remote(remote::Args),
+    /// Manage the members of a cluster
+    Member(member::Args),
     /// Manage users, groups, keys and permissions
     User(user::Args),
     /// Process a queue's messages with the SQL statements of a trigger file
@@ -137,6 +140,7 @@ impl Command {
             Command::Peek(args) => options.block_on(args.run(options)),
             Command::Resource(args) => options.block_on(args.run(options)),
             Command::Remote(args) => options.block_on(args.run(options)),
+            Command::Member(args) => options.block_on(args.run(options)),
             Command::User(args) => options.block_on(args.run(options)),
             Command::Trigger(args) => args.run(options),
             Command::Transaction(args) => options.block_on(args.run(options)),

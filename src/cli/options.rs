@@ -15,7 +15,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct Options {
-    /// URL of the server
+    /// URL of the server; for a cluster, list its members, as in https://alpha:1801,beta:1801,gamma:1801
     #[arg(long, global = true, value_name = "URL", env = "HANDFAST_SERVER")]
     #[arg(default_value = "http://127.0.0.1:1801", help_heading = "Global options")]
     server: String,
@@ -29,6 +29,11 @@ impl Options {
     /// Connects to the server. Fails if the server is unreachable.
     pub async fn connect(&self) -> Result<Handfast, CommandError> {
         Ok(Handfast::connect(&self.server).await?)
+    }
+
+    /// Connects to the addressed member itself instead of its leader. With a list, that is the first member to answer.
+    pub async fn connect_to_member(&self) -> Result<Handfast, CommandError> {
+        Ok(Handfast::connect_to_member(&self.server, None).await?)
     }
 
     /// Retries `work` while the server is unavailable, for at most `patience`. Logs a warning on the first retry.

@@ -12,11 +12,13 @@
 //! - Remotes: [`RemoteRecord`], [`RemoteChanged`]
 //! - Transactions: [`TransactionRecord`], [`TransactionOutcome`], [`TransactionResolved`]
 //! - The server: [`StatusRecord`], [`BackupRecord`], [`ConsoleOpened`]
+//! - Clusters: [`MemberRecord`], [`MemberChanged`], [`MembersCompared`], [`MemberRecovered`]
 //! - Users and permissions: [`UserRecord`], [`RightsRecord`], [`KeyRecord`], [`UserChanged`], [`RightsChanged`]
 //!
 //! The reports of triggers, benchmarks, crash tests and the demo are defined in the crates that produce them.
 
 mod encoded;
+mod member;
 mod message;
 mod order_key;
 mod queue;
@@ -27,6 +29,7 @@ mod server;
 mod transaction;
 mod user;
 
+pub use member::{ChecksumRecord, MemberChanged, MemberRecord, MemberRecovered, MembersCompared};
 pub use message::{DeadLetterGroupRecord, DeadLettersDiscarded, DeadLettersReturned, MessageRecord};
 pub use order_key::OrderKeyRecord;
 pub use queue::{QueueCreated, QueueDeleted, QueueMovedRecord, QueuePurged, QueueRecord, QueueSet, SettingFields};

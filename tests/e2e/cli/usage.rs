@@ -16,6 +16,7 @@ fn help_and_version_are_there_for_every_command() {
         "receive",
         "peek",
         "remote",
+        "member",
         "resource",
         "transaction",
         "user",
