@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 
+use super::limits::SESSION_CHECK_INTERVAL;
 use super::{Gateway, Problem};
 use handfast_server::auth::authenticator::{AuthError, Principal};
 use handfast_server::rpc::session::Sessions;
@@ -47,6 +48,33 @@ impl Caller {
     /// caller that disconnects leaves no receive waiting.
     pub async fn client(&self) -> Result<Handfast, Problem> {
         Ok(Handfast::in_process(Arc::new(self.clone()), "this server").await?)
+    }
+}
+
+/// Tells whether the session that a client has now is still open. A session ends with the leader's epoch, and its
+/// transactions end with it (P74).
+#[derive(Debug, Clone)]
+pub struct SessionWatch {
+    client: Handfast,
+    connection: u64,
+}
+
+impl SessionWatch {
+    pub fn of(client: &Handfast) -> SessionWatch {
+        SessionWatch { client: client.clone(), connection: client.connection_number() }
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.client.connection_number() != self.connection
+    }
+
+    pub async fn ended(&self) {
+        loop {
+            tokio::time::sleep(SESSION_CHECK_INTERVAL).await;
+            if self.has_ended() {
+                return;
+            }
+        }
     }
 }
 

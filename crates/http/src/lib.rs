@@ -122,6 +122,7 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(dead_letters::discard))
         .routes(routes!(dead_letters::show))
         .routes(routes!(operation::status))
+        .routes(routes!(operation::members))
         .routes(routes!(operation::resources))
         .routes(routes!(remotes::list))
         .routes(routes!(events::events))

@@ -76,6 +76,12 @@ impl<W> OpenTransactions<W> {
         self.entries.remove(&id);
     }
 
+    /// Removes the transactions that the server has ended, except those in use.
+    pub fn remove_ended(&mut self, has_ended: impl Fn(&W) -> bool) -> Vec<W> {
+        let ended = self.entries.extract_if(.., |_, entry| entry.work.as_ref().is_some_and(&has_ended));
+        ended.filter_map(|(_, entry)| entry.work).collect()
+    }
+
     /// Removes the timed-out transactions. The queue manager rolls them back on its own (D6).
     pub fn expire(&mut self, now: Timestamp) -> Vec<W> {
         let is_over = |_: &GlobalId, entry: &mut Entry<W>| entry.deadline <= now;
@@ -112,6 +118,19 @@ mod tests {
         assert_eq!(open.take(id(1), ANN), Ok("more"));
         open.remove(id(1));
         assert_eq!((open.take(id(1), ANN), open.deadline(id(1), ANN)), (Err(NotOpen::Unknown), None));
+    }
+
+    #[test]
+    fn an_ended_transaction_is_removed_once_no_request_uses_it() {
+        let mut open = OpenTransactions::new(2);
+        for sequence in 1..=3 {
+            open.add(id(sequence), ANN, Timestamp(10), sequence);
+        }
+        assert_eq!(open.take(id(1), ANN), Ok(1));
+        assert_eq!(open.remove_ended(|work| *work < 3), [2]);
+        assert_eq!(open.put_back(id(1), 1), None);
+        assert_eq!(open.remove_ended(|work| *work < 3), [1]);
+        assert_eq!([1, 3].map(|sequence| open.take(id(sequence), ANN)), [Err(NotOpen::Unknown), Ok(3)]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The routes for operators: server status, resources, and listing and resolving transactions.
+//! The routes for operators: server status, members, resources, and listing and resolving transactions.
 
 use axum::Json;
 use axum::body::Body;
@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use handfast_client::{Force, Handfast, RequestError, TransactionFilter, TransactionView};
-use handfast_json::{ResourceRecord, StatusRecord, TransactionRecord, TransactionResolved};
+use handfast_json::{MemberRecord, ResourceRecord, StatusRecord, TransactionRecord, TransactionResolved};
 use handfast_protocol::{GlobalId, Outcome, Xid};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -29,6 +29,19 @@ pub async fn status(caller: Caller) -> Result<Json<StatusRecord>, Problem> {
     let client = caller.client().await?;
     let gauges = client.status().await?;
     Ok(Json(StatusRecord::new(client.server().await?.manager_id, gauges)))
+}
+
+/// Lists the members of the cluster. A single server lists itself.
+#[utoipa::path(
+    get, path = "/members", tag = "operation", operation_id = "listMembers",
+    responses(
+        (status = OK, description = "The members, as the leader sees them", body = Vec<MemberRecord>),
+        ErrorResponses,
+    ),
+)]
+pub async fn members(caller: Caller) -> Result<Json<Vec<MemberRecord>>, Problem> {
+    let view = caller.client().await?.members().await?;
+    Ok(Json(view.members.into_iter().map(MemberRecord::from).collect()))
 }
 
 /// Lists the databases and services that can join transactions.

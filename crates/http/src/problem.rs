@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use handfast_client::{MessageInvalid, ReceiveError, RefusalCode, Refused, RequestError, SendError};
+use handfast_client::{Cause, MessageInvalid, ReceiveError, RefusalCode, Refused, RequestError, SendError};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -106,13 +106,19 @@ impl From<RequestError> for Problem {
     fn from(error: RequestError) -> Problem {
         match error {
             RequestError::Refused(Refused { code, text, .. }) => Problem::refused(code, text),
+            RequestError::Unreachable { cause: Cause::Replaced, .. } => {
+                let text = "the transaction was rolled back because the leader has changed; begin a new transaction";
+                Problem::refused(RefusalCode::TransactionNotActive, text)
+            }
             // The session ended with the server, its leadership or its user (S6).
-            RequestError::Unreachable { .. } => {
-                Problem::refused(RefusalCode::Stopping, "the server is starting or stopping; retry shortly")
-            }
-            RequestError::Lost { .. } => {
-                Problem::refused(RefusalCode::Unknown, "the server is stopping; the request may have taken effect")
-            }
+            RequestError::Unreachable { .. } => Problem::refused(
+                RefusalCode::Stopping,
+                "the server is starting, stopping or failing over; retry shortly",
+            ),
+            RequestError::Lost { .. } => Problem::refused(
+                RefusalCode::Unknown,
+                "the server is stopping or failing over; the request may have taken effect",
+            ),
             error => Problem::refused(RefusalCode::Unspecified, error.to_string()),
         }
     }

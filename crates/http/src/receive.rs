@@ -11,7 +11,7 @@ use handfast_protocol::{UserId, check_order_key};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::caller::Caller;
+use super::caller::{Caller, SessionWatch};
 use super::limits::WAIT_MAX;
 use super::memory_budget::{MemoryBudget, Reservation};
 use super::openapi::{ErrorResponses, TransactionHeaders};
@@ -89,9 +89,13 @@ pub async fn receive(
         return Ok(respond(&received.map_err(|error| caller.or_unauthenticated(error.into()))?));
     }
     let permit = table.permit(user)?;
-    let begun = caller.client().await?.begin_receive_with(queue.as_str(), options).await;
+    let client = caller.client().await?;
+    let session = SessionWatch::of(&client);
+    let begun = client.begin_receive_with(queue.as_str(), options).await;
     Ok(match begun.map_err(|error| caller.or_unauthenticated(error.into()))? {
-        Some((transaction, messages)) => (table.keep(user, transaction, permit), respond(&messages)).into_response(),
+        Some((transaction, messages)) => {
+            (table.keep(user, transaction, session, permit), respond(&messages)).into_response()
+        }
         None => respond(&[]),
     })
 }

@@ -14,7 +14,7 @@ use handfast_protocol::{GlobalId, QueueName, UserId};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::caller::Caller;
+use super::caller::{Caller, SessionWatch};
 use super::limits::{TIMED_OUT_REMEMBERED, TIMEOUT_CHECK_INTERVAL, TRANSACTION_TIMEOUT_MAX};
 use super::messages::{RequestMessages, Scheduling, read_messages, sent};
 use super::open_transactions::{NotOpen, OpenTransactions};
@@ -29,6 +29,7 @@ use handfast_server::runtime::wall_clock::wall_clock;
 #[derive(Debug)]
 struct Held {
     transaction: Transaction,
+    session: SessionWatch,
     _permit: SessionPermit,
 }
 
@@ -74,11 +75,12 @@ impl TransactionTable {
         self.permits.take(user)
     }
 
-    /// Removes the timed-out transactions and locks the table.
+    /// Removes the transactions that have timed out or lost their session, and locks the table.
     fn open(&self) -> MutexGuard<'_, OpenTransactions<Held>> {
         let lock = || self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let expired = lock().expire(wall_clock());
-        drop(expired);
+        let ended = lock().remove_ended(|held| held.session.has_ended());
+        drop((expired, ended));
         lock()
     }
 
@@ -87,10 +89,11 @@ impl TransactionTable {
         &self,
         user: UserId,
         transaction: Transaction,
+        session: SessionWatch,
         permit: SessionPermit,
     ) -> [(HeaderName, HeaderValue); 2] {
         let (id, ends) = (transaction.id(), wall_clock().after(transaction.time_left()));
-        self.open().add(id, user, ends, Held { transaction, _permit: permit });
+        self.open().add(id, user, ends, Held { transaction, session, _permit: permit });
         let value = |text: String| HeaderValue::try_from(text).expect("an id and a time are ASCII");
         [(TRANSACTION, value(id.to_string())), (DEADLINE, value(ends.to_string()))]
     }
@@ -137,9 +140,10 @@ impl InUse<'_> {
     }
 
     /// The transaction ends with this request.
-    fn end(mut self) -> Transaction {
+    fn end(mut self) -> (Transaction, SessionWatch) {
         self.table.open().remove(self.id);
-        self.held.take().expect("the transaction is held until the request ends").transaction
+        let held = self.held.take().expect("the transaction is held until the request ends");
+        (held.transaction, held.session)
     }
 }
 
@@ -163,7 +167,8 @@ pub fn not_open(id: GlobalId, reason: NotOpen) -> Problem {
             format!("transaction {id} timed out and was rolled back at {at}; begin a new transaction"),
         ),
         NotOpen::Unknown => {
-            let text = "is not open here: it has ended, the server has restarted, or you did not begin it over HTTP";
+            let text = "is not open here: it has ended, the server has restarted or failed over, or you did not begin \
+                        it over HTTP";
             (RefusalCode::TransactionNotActive, format!("transaction {id} {text}"))
         }
     };
@@ -199,13 +204,14 @@ pub async fn begin(
     let timeout = duration("timeout", beginning.timeout.as_deref(), TRANSACTION_TIMEOUT_MAX)?;
     let permit = gateway.transactions.permit(caller.user())?;
     let client = caller.client().await?;
+    let session = SessionWatch::of(&client);
     let transaction = match timeout {
         Some(Duration::ZERO) => return Err(Problem::malformed("timeout: must be more than 0s, as in timeout=5m")),
         Some(timeout) => client.begin_within(timeout).await?,
         None => client.begin().await?,
     };
     let record = TransactionOutcome::new(transaction.id(), &active());
-    let headers = gateway.transactions.keep(caller.user(), transaction, permit);
+    let headers = gateway.transactions.keep(caller.user(), transaction, session, permit);
     Ok((StatusCode::CREATED, headers, Json(record)).into_response())
 }
 
@@ -346,7 +352,7 @@ pub async fn commit(
 /// Sends the final messages and commits, or rolls back if they are refused. The bodies hold their memory reservation
 /// until the commit completes.
 async fn commit_with(
-    mut transaction: Transaction,
+    (mut transaction, session): (Transaction, SessionWatch),
     last: Option<(QueueName, RequestMessages)>,
 ) -> Result<KnownOutcome, Problem> {
     let mut _reservation = None;
@@ -359,11 +365,18 @@ async fn commit_with(
             return Ok(KnownOutcome::RolledBack { reason: error.to_string() });
         }
     }
-    Ok(match transaction.commit().await {
+    let in_doubt = || KnownOutcome::Undecided { state: "in doubt".to_owned() };
+    let outcome = tokio::select! {
+        biased;
+        outcome = transaction.commit() => outcome,
+        // The client would go on asking this server, but only the next leader knows the outcome.
+        () = session.ended() => return Ok(in_doubt()),
+    };
+    Ok(match outcome {
         CommitOutcome::Committed => KnownOutcome::Committed,
         CommitOutcome::RolledBack { why } => KnownOutcome::RolledBack { reason: why.to_string() },
         CommitOutcome::Heuristic { heuristic, .. } => KnownOutcome::Heuristic(heuristic),
-        CommitOutcome::Unknown(_) => KnownOutcome::Undecided { state: "in doubt".to_owned() },
+        CommitOutcome::Unknown(_) => in_doubt(),
     })
 }
 
@@ -428,7 +441,7 @@ pub async fn roll_back(
     let Failure { blame, error } = gateway.bodies.json(caller.user(), &headers, body, example).await?;
     let known = match gateway.transactions.take(id, caller.user()) {
         Ok(in_use) => {
-            let transaction = in_use.end();
+            let (transaction, _) = in_use.end();
             match blame {
                 BlameWord::None => drop(transaction.rollback(Blame::None).await?),
                 BlameWord::Message => drop(transaction.rollback(Blame::Message { error }).await?),
