@@ -3,6 +3,8 @@
 
 #![allow(dead_code, reason = "each test program uses its own part")]
 
+pub mod member;
+
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::pin::Pin;

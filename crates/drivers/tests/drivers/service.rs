@@ -57,6 +57,23 @@ async fn every_response_of_a_service_is_reported() {
 }
 
 #[tokio::test]
+async fn a_service_with_several_addresses_is_used_at_the_one_that_answers() {
+    let double = Double::with_id(7);
+    // This address accepts connections and never answers, like a stopped process.
+    let hanging = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let second = Running::start(&double, 0).await.stop().await;
+    let first = Running::start(&double, 0).await;
+    let list = format!("{},{},127.0.0.1:{second}", first.address(), hanging.local_addr().unwrap());
+    let driver = driver(&add(&drivers(), SERVICE, &list).await, &secrets(&[]));
+    assert_eq!(driver.call(ATTACH).await, ATTACHED);
+    first.stop().await;
+    let _second = Running::start(&double, second).await;
+    let lost = driver.call(ResourceRequest::Commit { xid: xid(1) }).await;
+    assert!(matches!(lost, Err(CallFailed::Unreachable { .. })), "{lost:?}");
+    assert_eq!(driver.call(ResourceRequest::Commit { xid: xid(1) }).await, Ok(ResourceResponse::Done));
+}
+
+#[tokio::test]
 async fn unknown_responses_are_refused_and_not_treated_as_success() {
     let double = Double::with_id(7);
     let (_running, resource) = running(&double).await;
