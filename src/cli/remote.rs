@@ -14,7 +14,8 @@ To send to the queue `shipments` on the remote `berlin`, use the name shipments@
 message until the remote has accepted it.
 
 If the remote has users, this server authenticates with a key. It reads the key from HANDFAST_PASSWORD_<NAME> (only \
-for a remote on the same host) or from ~/.pgpass, which must have mode 0600.
+for a remote on the same host) or from ~/.pgpass, which must have mode 0600. For a list of addresses, the file \
+needs the same key for each of them.
 
 Examples:
   handfast remote add berlin http://127.0.0.1:1811
@@ -32,7 +33,7 @@ enum Action {
         /// Name of the remote
         #[arg(value_parser = remote_name)]
         name: RemoteName,
-        /// URL of the remote, such as http://127.0.0.1:1811
+        /// URL of the remote, such as http://127.0.0.1:1811; for a cluster, a list such as https://alpha:1801,beta:1801
         #[arg(value_parser = url)]
         url: String,
     },

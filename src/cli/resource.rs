@@ -33,7 +33,8 @@ enum Action {
         name: ResourceName,
         #[command(flatten)]
         database: DatabaseArgs,
-        /// URL of a gRPC service that implements ResourceManager, such as http://127.0.0.1:7000
+        /// URL of a gRPC service that implements ResourceManager, such as http://127.0.0.1:7000; for a cluster,
+        /// a list such as https://alpha:1801,beta:1801
         #[arg(long, value_name = "URL", conflicts_with = "database_args", required_unless_present = "database_args")]
         service: Option<String>,
         /// Use two-phase commit (PREPARE TRANSACTION) instead of a marker row; PostgreSQL requires
