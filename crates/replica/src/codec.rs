@@ -10,6 +10,9 @@
 //! | log id   | version, [`LogIdRecord`]          | log, payload of the purge record |
 //! | position | version, [`PositionRecord`]       | the state machine's store        |
 //!
+//! Version 2 of an entry or a position is version 1 followed by the descriptions of the members. It is written only if
+//! there are any, which is the case in a cluster. [`messages`] has the records that members send to each other.
+//!
 //! Decoding never panics on arbitrary input, reads at most [`RECORD_BYTES_MAX`] of a record, and rejects trailing
 //! bytes.
 
@@ -21,10 +24,15 @@ use serde::{Deserialize, Serialize};
 use crate::error::DecodeError;
 use crate::limits::{RAFT_INDEX_MAX, RECORD_BYTES_MAX};
 
+pub(crate) mod messages;
+
 const ENTRY_VERSION: u8 = 1;
 const STATE_VERSION: u8 = 1;
 const LOG_ID_VERSION: u8 = 1;
 const POSITION_VERSION: u8 = 1;
+
+/// The version of an entry or a position whose membership has descriptions.
+const DESCRIBED_VERSION: u8 = 2;
 
 /// Largest header of a blank or normal entry: version, kind, and two integers of at most nine bytes.
 pub(crate) const PLAIN_HEADER_BYTES_MAX: usize = 1 + 1 + 9 + 9;
@@ -57,6 +65,9 @@ pub(crate) struct StateRecord {
 pub(crate) struct MembershipRecord {
     pub voters: Vec<Vec<u64>>,
     pub members: Vec<u64>,
+    /// One for each of `members`, or none at all. They are stored after the record that contains the membership.
+    #[serde(skip)]
+    pub descriptions: Vec<Bytes>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,14 +94,21 @@ pub(crate) struct PositionRecord {
 /// Appends the stored form of an entry to `out`. The caller splits the buffer between entries, so
 /// that a batch is one allocation.
 pub(crate) fn encode_entry(out: &mut BytesMut, header: &EntryHeader, payload: &[u8]) {
-    encode_versioned(out, ENTRY_VERSION, header);
+    match &header.kind {
+        EntryKind::Membership(membership) => encode_described(out, ENTRY_VERSION, header, membership),
+        EntryKind::Blank | EntryKind::Normal => encode_versioned(out, ENTRY_VERSION, header),
+    }
     out.extend_from_slice(payload);
 }
 
 /// Only a normal entry may have a payload.
 pub(crate) fn decode_entry(stored: &Bytes) -> Result<(EntryHeader, Bytes), DecodeError> {
     const RECORD: &str = "log entry";
-    let (header, consumed) = decode_versioned::<EntryHeader>(RECORD, ENTRY_VERSION, stored)?;
+    let (header, consumed) =
+        decode_described(RECORD, ENTRY_VERSION, stored, |header: &mut EntryHeader| match &mut header.kind {
+            EntryKind::Membership(membership) => Some(membership),
+            EntryKind::Blank | EntryKind::Normal => None,
+        })?;
     check_log_id(RECORD, stored, header.log_id)?;
     let payload = stored.slice(consumed..);
     if header.kind != EntryKind::Normal && !payload.is_empty() {
@@ -123,12 +141,15 @@ pub(crate) fn decode_log_id(stored: &[u8]) -> Result<LogIdRecord, DecodeError> {
 
 /// Appends a position to `out`, as [`encode_entry`] does.
 pub(crate) fn encode_position(out: &mut BytesMut, position: &PositionRecord) {
-    encode_versioned(out, POSITION_VERSION, position);
+    encode_described(out, POSITION_VERSION, position, &position.membership);
 }
 
 pub(crate) fn decode_position(stored: &[u8]) -> Result<PositionRecord, DecodeError> {
     const RECORD: &str = "position";
-    let position: PositionRecord = decode_whole(RECORD, POSITION_VERSION, stored)?;
+    let (position, consumed) = decode_described(RECORD, POSITION_VERSION, stored, |position: &mut PositionRecord| {
+        Some(&mut position.membership)
+    })?;
+    check_consumed(RECORD, stored, consumed)?;
     check_log_id(RECORD, stored, position.log_id)?;
     position.membership_log_id.map_or(Ok(()), |log_id| check_log_id(RECORD, stored, log_id))?;
     Ok(position)
@@ -152,6 +173,33 @@ fn encode_versioned<T: Serialize>(out: &mut BytesMut, version: u8, record: &T) {
     out.put_u8(version);
     bincode::serde::encode_into_std_write(record, &mut out.writer(), format())
         .expect("a growing buffer takes every byte, and plain integers and lists encode");
+}
+
+fn encode_described<T: Serialize>(out: &mut BytesMut, plain_version: u8, record: &T, membership: &MembershipRecord) {
+    if membership.descriptions.is_empty() {
+        encode_versioned(out, plain_version, record);
+    } else {
+        encode_versioned(out, DESCRIBED_VERSION, &(record, &membership.descriptions));
+    }
+}
+
+/// Decodes either version of a record. `membership` selects the part of it that takes the descriptions.
+fn decode_described<T: DeserializeOwned>(
+    record: &'static str,
+    plain_version: u8,
+    stored: &[u8],
+    membership: impl FnOnce(&mut T) -> Option<&mut MembershipRecord>,
+) -> Result<(T, usize), DecodeError> {
+    if stored.first() == Some(&plain_version) {
+        return decode_versioned(record, plain_version, stored);
+    }
+    let ((mut value, descriptions), consumed): ((T, Vec<Bytes>), _) =
+        decode_versioned(record, DESCRIBED_VERSION, stored)?;
+    match membership(&mut value) {
+        Some(membership) if membership.members.len() == descriptions.len() => membership.descriptions = descriptions,
+        _ => return Err(DecodeError::Malformed { record, bytes: stored.len() }),
+    }
+    Ok((value, consumed))
 }
 
 fn encode_whole<T: Serialize>(version: u8, record: &T) -> Bytes {
@@ -180,8 +228,13 @@ fn decode_versioned<T: DeserializeOwned>(
 
 fn decode_whole<T: DeserializeOwned>(record: &'static str, known: u8, stored: &[u8]) -> Result<T, DecodeError> {
     let (value, consumed) = decode_versioned(record, known, stored)?;
+    check_consumed(record, stored, consumed)?;
+    Ok(value)
+}
+
+fn check_consumed(record: &'static str, stored: &[u8], consumed: usize) -> Result<(), DecodeError> {
     match stored.len() - consumed {
-        0 => Ok(value),
+        0 => Ok(()),
         bytes => Err(DecodeError::TrailingBytes { record, bytes }),
     }
 }

@@ -50,6 +50,14 @@ pub enum StopReason {
     #[error("the replica was shut down")]
     Shutdown,
 
+    /// The server installs the received store, and starts a new replica.
+    #[error("the replica has received a snapshot")]
+    SnapshotReceived,
+
+    /// openraft never ends a transfer that no member takes up. The server starts a new replica, which campaigns again.
+    #[error("no member has taken over the leadership")]
+    TransferFailed,
+
     #[error("{0}; the server must exit, and will run crash recovery on restart")]
     Log(#[source] LogError),
 
@@ -68,6 +76,13 @@ pub enum StopReason {
     /// An error from openraft that none of the other causes explains. It indicates a bug in Handfast.
     #[error("the Raft core stopped: {report}")]
     Raft { report: String },
+}
+
+impl StopReason {
+    /// Whether the replica stopped so that a new one starts in its place.
+    pub fn needs_restart(&self) -> bool {
+        matches!(self, StopReason::SnapshotReceived | StopReason::TransferFailed)
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -105,8 +120,8 @@ pub enum StartError {
     Diverged { index: u64, store_term: u64, log_term: u64 },
 
     #[error(
-        "node {node_id} is not the only voter of this log (voters: {voters:?}); this version supports only a single \
-         member"
+        "node {node_id} is not the only voter of this log (voters: {voters:?}), but the directory is not that of a \
+         cluster's member; if a recovery was interrupted, repeat it: handfast member recover"
     )]
     Members { node_id: u64, voters: Vec<u64> },
 
@@ -157,6 +172,20 @@ pub enum BarrierError {
 
     #[error("no quorum confirmed the leadership of this node")]
     NoQuorum,
+
+    #[error(transparent)]
+    Stopped(StopReason),
+}
+
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ChangeError {
+    /// The change may still be committed.
+    #[error("the leadership ended during the change")]
+    NotLeader,
+
+    #[error("the membership was not changed: {0}")]
+    Refused(String),
 
     #[error(transparent)]
     Stopped(StopReason),

@@ -6,10 +6,11 @@ use crate::error::StopReason;
 /// (D12).
 #[derive(Debug, Clone)]
 pub enum Leadership {
-    /// This node is the leader of `term`. A term has one leader and is never reused, even across restarts.
-    Leader { term: u64 },
+    /// This node is the leader of `term`. A term has one leader and is never reused, even across restarts. A leader
+    /// that loses its quorum and regains it has several tenures in one term, each with a higher number (P60).
+    Leader { term: u64, tenure: u64 },
 
-    /// Another node is the leader, or no leader is known yet.
+    /// Another node is the leader, or none that can commit is known.
     Follower { leader: Option<u64> },
 
     /// The replica has stopped for good. The state machine may still be applying entries that were already committed;
@@ -21,7 +22,7 @@ impl Leadership {
     /// Whether both values describe the same leadership. `Stopped` never equals anything.
     pub(crate) fn is_same_as(&self, now: &Leadership) -> bool {
         match (self, now) {
-            (Leadership::Leader { term }, Leadership::Leader { term: now }) => term == now,
+            (Leadership::Leader { tenure, .. }, Leadership::Leader { tenure: now, .. }) => tenure == now,
             (Leadership::Follower { leader }, Leadership::Follower { leader: now }) => leader == now,
             (_, _) => false,
         }
@@ -36,8 +37,8 @@ mod tests {
     fn only_equal_leaderships_are_the_same() {
         let kinds = || {
             [
-                Leadership::Leader { term: 1 },
-                Leadership::Leader { term: 2 },
+                Leadership::Leader { term: 1, tenure: 1 },
+                Leadership::Leader { term: 1, tenure: 2 },
                 Leadership::Follower { leader: None },
                 Leadership::Follower { leader: Some(1) },
             ]

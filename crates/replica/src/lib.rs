@@ -2,8 +2,8 @@
 //!
 //! A [`Replica`] takes opaque payloads, makes them durable in a total order, and applies them to a [`StateMachine`].
 //! Each is applied exactly once, provided that the state machine stores [`Committed::position`] atomically with the
-//! effects. The server runs a cluster of one voter; the same code runs with three voters in the tests. This crate has
-//! no store and no network transport, and no openraft type is visible outside `raft/`.
+//! effects. A single server calls [`Replica::start`], and a member of a cluster [`Member::start`]. This crate has no
+//! store and no sockets: it reaches other members through [`Peers`]. No openraft type is visible outside `raft/`.
 //!
 //! The path of a payload:
 //! 1. [`Replica::propose`] queues it. It is not durable yet and must not be acknowledged.
@@ -12,19 +12,30 @@
 //! 4. Later the store is flushed, and the server calls [`Replica::flushed`]. That position becomes the *flush mark*,
 //!    which serves as the Raft snapshot: the log below it is purged, and a restart replays the log above it.
 
-mod backup_log;
 mod codec;
 mod error;
 mod leadership;
 mod limits;
+mod link;
+mod membership;
+pub mod offline;
+mod peers;
 mod raft;
 mod replica;
 mod startup_check;
 mod state_machine;
 
-pub use backup_log::CopyError;
-pub use error::{BarrierError, DecodeError, FlushError, ProposeError, StartError, StateMachineError, StopReason};
+pub use error::{
+    BarrierError, ChangeError, DecodeError, FlushError, ProposeError, StartError, StateMachineError, StopReason,
+};
 pub use leadership::Leadership;
-pub use limits::{LOG_MEMORY_BYTES_MAX, PAYLOAD_BYTES_MAX, UNFLUSHED_BYTES_FLUSH, UNFLUSHED_BYTES_MAX};
+pub use limits::{
+    ELECTION_TIMEOUTS, LOG_MEMORY_BYTES_MAX, PAYLOAD_BYTES_MAX, UNFLUSHED_BYTES_FLUSH, UNFLUSHED_BYTES_MAX,
+};
+pub use link::{Duplex, Link};
+pub use membership::{Change, Membership, Progress};
+pub use offline::CopyError;
+pub use peers::{Channel, Peers};
+pub use raft::{Member, MemberConfig};
 pub use replica::{Replica, ReplicaConfig};
 pub use state_machine::{Committed, StateMachine};

@@ -1,5 +1,6 @@
 //! The limits of a replica, each with its reason.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use handfast_wal::limits::{CACHE_BYTES_DEFAULT, PENDING_BYTES_MAX};
@@ -58,6 +59,38 @@ pub(crate) const HEARTBEAT_INTERVAL_MS: u64 = 500;
 /// Election timeouts. A single voter does not wait for them: `start` elects at once.
 pub(crate) const ELECTION_TIMEOUT_MIN_MS: u64 = 1500;
 pub(crate) const ELECTION_TIMEOUT_MAX_MS: u64 = 3000;
+
+/// The range of a cluster's election timeout. Below it, heartbeats would come faster than a host schedules them.
+pub const ELECTION_TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(60);
+
+/// A follower misses this many heartbeats before it votes for another member.
+pub(crate) const HEARTBEATS_PER_TIMEOUT: u64 = 6;
+
+/// The capacity of a member's queues of notifications and of commands for the state machine. They never fill, because
+/// a follower stops reading appends at [`UNFLUSHED_BYTES_MAX`].
+pub(crate) const MEMBER_QUEUED_MAX: u64 = 65_536;
+
+/// The unanswered requests on one connection to a member, by number and by size.
+pub(crate) const REQUESTS_IN_FLIGHT_MAX: usize = 64;
+pub(crate) const BYTES_IN_FLIGHT_MAX: usize = 8 << 20;
+
+/// The largest frame between members: one log read, or a single larger entry, with their headers.
+pub(crate) const FRAME_BYTES_MAX: usize = PAYLOAD_BYTES_MAX + READ_BYTES_MAX;
+
+/// A connection to a member is given up when a request has made no progress for this long, or for an election timeout
+/// if that is longer.
+pub(crate) const REPLY_WITHIN: Duration = Duration::from_secs(2);
+
+/// A leader that has applied nothing for this long while entries wait gives up its leadership (P60). With a longer
+/// election timeout it waits for two of those.
+pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(3);
+
+/// A transfer has failed if the old leader is not deposed within this many election timeouts. That leaves time for an
+/// ordinary election and a second one.
+pub(crate) const TRANSFER_TIMEOUTS: u32 = 5;
+
+/// The interval at which a member checks its leadership, and at which a follower that takes no appends checks again.
+pub(crate) const TENURE_CHECK_EVERY: Duration = Duration::from_millis(20);
 
 const _: () = assert!(UNFLUSHED_BYTES_FLUSH < UNFLUSHED_BYTES_MAX);
 const _: () = assert!(PAYLOAD_BYTES_MAX as u64 <= UNFLUSHED_BYTES_FLUSH);

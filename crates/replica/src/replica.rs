@@ -11,8 +11,8 @@ use crate::error::{BarrierError, FlushError, ProposeError, StartError, StopReaso
 use crate::leadership::Leadership;
 use crate::limits::{PAYLOAD_BYTES_MAX, UNFLUSHED_BYTES_MAX};
 use crate::raft::{
-    FirstFailure, FlushMark, LogId, LogStore, Network, NoNetwork, Node, StateMachineAdapter, Unflushed, log_index,
-    mark_at,
+    Config, FirstFailure, FlushMark, LogId, LogStore, Network, NoNetwork, Node, StateMachineAdapter, Tenures,
+    Unflushed, log_index, mark_at, settings,
 };
 use crate::startup_check::check_store_belongs_to_log;
 use crate::state_machine::StateMachine;
@@ -41,10 +41,17 @@ struct Shared {
     node: Node,
     log: LogWriter,
     leadership: watch::Receiver<Leadership>,
+    /// `None` for a single server, whose proposals are never refused while it leads.
+    tenures: Option<Arc<Tenures>>,
     mark: watch::Sender<Option<FlushMark>>,
     /// Serializes calls of `flushed`, and is held until openraft has taken the snapshot.
     flushing: Mutex<()>,
     unflushed: Arc<Unflushed>,
+}
+
+pub(crate) enum Mode {
+    Single,
+    Member(Arc<Tenures>),
 }
 
 impl Replica {
@@ -55,7 +62,7 @@ impl Replica {
         log: LogWriter,
         state_machine: impl StateMachine,
     ) -> Result<Replica, StartError> {
-        let replica = Replica::member(config.node_id, NoNetwork, log, state_machine).await?;
+        let replica = Replica::open(config.node_id, settings(), NoNetwork, log, state_machine, Mode::Single).await?;
         let Shared { node, leadership, .. } = &*replica.shared;
         if let Err(error) = node.become_sole_leader(config.node_id).await {
             node.stop().await;
@@ -67,13 +74,14 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Starts this node from its stored log and state, connected to its cluster through `network`. The node is not the
-    /// leader yet.
-    pub(crate) async fn member(
+    /// Starts this node from its stored log and state. The node is not the leader yet.
+    pub(crate) async fn open(
         node_id: u64,
+        settings: Arc<Config>,
         network: impl Network,
         log: LogWriter,
         mut state_machine: impl StateMachine,
+        mode: Mode,
     ) -> Result<Replica, StartError> {
         let position = state_machine.position().await?;
         let opened = position.map(|position| mark_at(&position)).transpose();
@@ -85,13 +93,17 @@ impl Replica {
         let unflushed = Arc::new(Unflushed::new(log.clone(), mark.subscribe()));
         let store = LogStore::open(log.clone(), failure.clone(), unflushed.clone());
         let store = store.map_err(StartError::LogRecord)?;
-        let adapter = StateMachineAdapter::new(state_machine, mark.subscribe(), failure.clone());
-        let node = Node::start(node_id, network, store, adapter, failure).await;
+        let store = if matches!(mode, Mode::Single) { store } else { store.without_inline_sync() };
+        let adapter = StateMachineAdapter::new(state_machine, mark.subscribe(), store.synced(), failure.clone());
+        let node = Node::start(node_id, settings, network, store, adapter, failure).await;
         let node = node.map_err(StartError::Stopped)?;
 
-        let leadership = node.watch_leadership();
+        let (leadership, tenures) = match mode {
+            Mode::Single => (node.watch_leadership(), None),
+            Mode::Member(tenures) => (tenures.subscribe(), Some(tenures)),
+        };
         let flushing = Mutex::new(());
-        let shared = Shared { node, log, leadership, mark, flushing, unflushed };
+        let shared = Shared { node, log, leadership, tenures, mark, flushing, unflushed };
         Ok(Replica { shared: Arc::new(shared) })
     }
 
@@ -103,9 +115,20 @@ impl Replica {
     ///
     /// The caller must check the log's `headroom` first (P18), because a full log stops the replica.
     pub async fn propose(&self, payload: Bytes) -> Result<(), ProposeError> {
+        self.propose_if(|_| true, payload).await
+    }
+
+    /// Like [`Replica::propose`], but only in this tenure. A refused proposal ends the tenure, so if the calls do not
+    /// overlap, the log gets a prefix of the tenure's proposals (P61).
+    pub async fn propose_in(&self, tenure: u64, payload: Bytes) -> Result<(), ProposeError> {
+        self.propose_if(|current| current == tenure, payload).await
+    }
+
+    async fn propose_if(&self, is_meant: impl Fn(u64) -> bool, payload: Bytes) -> Result<(), ProposeError> {
         let shared = &*self.shared;
-        let term = match &*shared.leadership.borrow() {
-            Leadership::Leader { term } => *term,
+        let (term, tenure) = match &*shared.leadership.borrow() {
+            Leadership::Leader { term, tenure } if is_meant(*tenure) => (*term, *tenure),
+            Leadership::Leader { .. } => return Err(ProposeError::NotLeader { leader: None }),
             Leadership::Follower { leader } => {
                 return Err(ProposeError::NotLeader { leader: *leader });
             }
@@ -118,7 +141,14 @@ impl Replica {
         if unflushed >= UNFLUSHED_BYTES_MAX {
             return Err(ProposeError::Unflushed { bytes: unflushed });
         }
-        shared.node.write(term, payload).await.map_err(ProposeError::Stopped)
+        let Some(tenures) = &shared.tenures else {
+            return shared.node.write(term, payload).await.map_err(ProposeError::Stopped);
+        };
+        if shared.node.try_write(term, payload).await.map_err(ProposeError::Stopped)? {
+            return Ok(());
+        }
+        tenures.end(tenure);
+        Err(ProposeError::NotLeader { leader: None })
     }
 
     /// The current leader, and whether the replica still runs. The last value is `Stopped`.
@@ -127,7 +157,7 @@ impl Replica {
     }
 
     /// Reports that the store is durable up to `position`, which came with an applied entry. It becomes the snapshot mark,
-    /// and the log up to it is purged (P30). A position that is not newer than the last one is ignored.
+    /// and a single server purges the log up to it (P30). A position that is not newer than the last one is ignored.
     pub async fn flushed(&self, position: Bytes) -> Result<(), FlushError> {
         let shared = &*self.shared;
         let mark = mark_at(&position).map_err(FlushError::Position)?;
@@ -163,13 +193,10 @@ impl Replica {
         self.shared.node.read_barrier().await
     }
 
-    /// The log's current state record, which includes the latest vote.
-    pub(crate) fn log_state(&self) -> Option<Bytes> {
-        self.shared.log.state()
+    pub(crate) fn log(&self) -> &LogWriter {
+        &self.shared.log
     }
 
-    /// The node that other members call.
-    #[cfg(test)]
     pub(crate) fn node(&self) -> &Node {
         &self.shared.node
     }
@@ -186,6 +213,7 @@ impl Replica {
         closed.map_err(|panic| StopReason::Raft { report: panic.to_string() })?;
         match node.stop_reason() {
             StopReason::Shutdown => Ok(()),
+            reason if reason.needs_restart() => Ok(()),
             reason => Err(reason),
         }
     }

@@ -10,7 +10,7 @@ fn log_id(term: u64, index: u64) -> LogIdRecord {
 }
 
 fn one_voter() -> MembershipRecord {
-    MembershipRecord { voters: vec![vec![1]], members: vec![1] }
+    MembershipRecord { voters: vec![vec![1]], members: vec![1], descriptions: Vec::new() }
 }
 
 fn stored_entry(header: &EntryHeader, payload: &[u8]) -> Bytes {
@@ -57,6 +57,19 @@ fn stored_bytes_match_the_fixtures() {
 }
 
 #[test]
+fn descriptions_follow_the_record_in_version_2() {
+    let membership = MembershipRecord { descriptions: vec![Bytes::from_static(b"a")], ..one_voter() };
+    let header = EntryHeader { kind: EntryKind::Membership(membership.clone()), log_id: log_id(0, 0) };
+    let entry = stored_entry(&header, b"");
+    assert_eq!(entry, &[2, 2, 1, 1, 1, 1, 1, 0, 0, 1, 1, b'a'][..]);
+    assert_eq!(decode_entry(&entry), Ok((header, Bytes::new())));
+    let position = PositionRecord { membership, ..position() };
+    let stored = stored_position(&position);
+    assert_eq!(stored, &[2, 3, 251, 44, 1, 1, 0, 0, 1, 1, 1, 1, 1, 1, 1, b'a'][..]);
+    assert_eq!(decode_position(&stored), Ok(position));
+}
+
+#[test]
 fn payload_is_a_slice_of_the_stored_bytes() {
     let stored = stored_entry(&normal(3, 300), b"payload");
     let (header, payload) = decode_entry(&stored).unwrap();
@@ -69,7 +82,8 @@ fn payload_is_a_slice_of_the_stored_bytes() {
 fn refusals() {
     let entry = |bytes: &'static [u8]| decode_entry(&Bytes::from_static(bytes)).unwrap_err();
     assert_eq!(entry(b""), DecodeError::Empty { record: "log entry" });
-    assert_eq!(entry(&[2, 0, 1, 1]), DecodeError::Version { record: "log entry", found: 2, known: 1 });
+    assert_eq!(entry(&[3, 0, 1, 1]), DecodeError::Version { record: "log entry", found: 3, known: 2 });
+    assert_eq!(entry(&[2, 0, 1, 1, 0]), DecodeError::Malformed { record: "log entry", bytes: 5 });
     assert_eq!(entry(&[1, 3, 1, 1]), DecodeError::Malformed { record: "log entry", bytes: 4 });
     assert_eq!(entry(&[1, 0, 1]), DecodeError::Malformed { record: "log entry", bytes: 3 });
     // Only a normal entry has a payload.
@@ -101,7 +115,11 @@ fn any_log_id() -> impl Strategy<Value = LogIdRecord> {
 
 fn any_membership() -> impl Strategy<Value = MembershipRecord> {
     let ids = || prop::collection::vec(any::<u64>(), 0..5);
-    (prop::collection::vec(ids(), 0..3), ids()).prop_map(|(voters, members)| MembershipRecord { voters, members })
+    (prop::collection::vec(ids(), 0..3), ids()).prop_map(|(voters, members)| MembershipRecord {
+        voters,
+        members,
+        descriptions: Vec::new(),
+    })
 }
 
 fn any_kind() -> impl Strategy<Value = EntryKind> {
@@ -157,7 +175,7 @@ proptest! {
     /// Arbitrary bytes are refused, or decode to a value that stays the same when it is encoded and decoded again.
     #[test]
     fn arbitrary_bytes_never_panic(
-        version in prop_oneof![9 => Just(1u8), 1 => any::<u8>()],
+        version in prop_oneof![9 => 1..=2u8, 1 => any::<u8>()],
         mut bytes in prop::collection::vec(prop_oneof![0..4u8, 250..=255u8, any::<u8>()], 0..64),
     ) {
         bytes.insert(0, version);

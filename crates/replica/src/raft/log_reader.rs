@@ -2,7 +2,7 @@
 //! vote.
 //!
 //! Most reads hit the log's cache. During replay, or when the state machine lags far behind, each chunk is read from
-//! disk on the calling task.
+//! disk on the calling task. Entries for a member that lags far behind are read on a blocking thread (P84).
 
 use std::fmt::Debug;
 use std::io;
@@ -12,6 +12,7 @@ use std::vec;
 use bytes::Bytes;
 use futures_util::{Stream, stream};
 use handfast_wal::LogWriter;
+use handfast_wal::limits::CACHE_BYTES_DEFAULT;
 use openraft::{OptionalSend, RaftLogReader};
 use tokio::sync::watch;
 
@@ -109,11 +110,22 @@ impl RaftLogReader<TypeConfig> for LogReader {
         stream::iter(self.entries(range))
     }
 
+    /// Returns nothing if `start` is purged, which happens when a deposed leader purges while its replication tasks
+    /// still run.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
-        let mut entries = self.entries(start..end);
-        let first = entries.next();
-        let chunk = entries.chunk.len();
-        first.into_iter().chain(entries.take(chunk)).collect()
+        let (first, range, log) = (log_index(start), self.present(start..end), self.log.clone());
+        let read = move || log.read(range, READ_BYTES_MAX);
+        let chunk = if self.log.bytes_since(first) > CACHE_BYTES_DEFAULT as u64 {
+            tokio::task::spawn_blocking(read).await?
+        } else {
+            read()
+        };
+        if first < self.log.first_index() {
+            return Ok(Vec::new());
+        }
+        let chunk = chunk.map_err(|error| self.failure.record(StopReason::Log(error)))?;
+        let entries = chunk.iter().map(|(index, stored)| entry_from_log(*index, stored));
+        entries.collect::<Result<_, _>>().map_err(|error| self.failure.record(error))
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {

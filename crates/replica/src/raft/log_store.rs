@@ -23,6 +23,9 @@ use super::unflushed::Unflushed;
 use crate::codec::{self, LogIdRecord, PLAIN_HEADER_BYTES_MAX, StateRecord};
 use crate::error::{DecodeError, StopReason};
 
+/// Stands for the durable index after a write has failed.
+pub(super) const NEVER_SYNCED: u64 = u64::MAX;
+
 pub(crate) struct LogStore {
     log: LogWriter,
     /// The saved vote. Readers see it through their end of the channel.
@@ -32,7 +35,10 @@ pub(crate) struct LogStore {
     /// of its own.
     committed_unsaved: bool,
     purged: Option<LogId>,
-    inline_sync: InlineSyncPolicy,
+    /// `None` in a cluster, where Raft's thread must not wait for the disk (P84).
+    inline_sync: Option<InlineSyncPolicy>,
+    /// The log index up to which entries are durable.
+    synced: watch::Sender<u64>,
     failure: FirstFailure,
     unflushed: Arc<Unflushed>,
 }
@@ -48,15 +54,24 @@ impl LogStore {
             None => None,
         };
         Ok(LogStore {
+            synced: watch::Sender::new(log.last_index()),
             log,
             vote: watch::Sender::new(state.vote.map(Vote::from)),
             committed: state.committed.map(LogId::from),
             committed_unsaved: false,
             purged,
-            inline_sync: InlineSyncPolicy::default(),
+            inline_sync: Some(InlineSyncPolicy::default()),
             failure,
             unflushed,
         })
+    }
+
+    pub(crate) fn without_inline_sync(self) -> Self {
+        LogStore { inline_sync: None, ..self }
+    }
+
+    pub(crate) fn synced(&self) -> watch::Receiver<u64> {
+        self.synced.subscribe()
     }
 
     fn state_record(&self, vote: Option<&Vote>) -> Record {
@@ -143,20 +158,31 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let mut records = records(entries);
+        let last = match records.last() {
+            Some(Record::Entry { index, .. }) => Some(*index),
+            _ => None,
+        };
         if self.committed_unsaved {
             let state = self.state_record(self.vote.borrow().as_ref());
             records.push(state);
             self.committed_unsaved = false;
         }
-        let failure = self.failure.clone();
+        let (failure, synced) = (self.failure.clone(), self.synced.clone());
         let done = move |result: Result<(), LogError>| {
+            match (&result, last) {
+                (Ok(()), Some(last)) => drop(synced.send_replace(last)),
+                (Ok(()), None) => {}
+                (Err(_), _) => drop(synced.send_replace(NEVER_SYNCED)),
+            }
             let result = result.map_err(|error| failure.record(StopReason::Log(error)));
             callback.io_completed(result);
         };
-        if self.inline_sync.should_sync_inline(&records) {
+        if let Some(policy) = &mut self.inline_sync
+            && policy.should_sync_inline(&records)
+        {
             let began = Instant::now();
             self.log.append_inline(records, Box::new(done));
-            self.inline_sync.record_latency(began.elapsed());
+            policy.record_latency(began.elapsed());
         } else {
             self.log.append(records, Box::new(done));
         }
@@ -170,6 +196,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return Ok(());
         }
         self.write_durably(Record::TruncateAfter { index }).await?;
+        self.synced.send_replace(index);
         self.unflushed.refresh();
         Ok(())
     }

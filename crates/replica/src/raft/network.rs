@@ -1,15 +1,15 @@
-//! The network trait that a Raft node needs, and a stub implementation for a single-member cluster.
+//! The network trait that a Raft node needs, and its implementation for a single server.
 //!
-//! This version cannot add members, so openraft never creates a client from [`NoNetwork`]. If it did, every call would
-//! fail with [`NoMembers`], like a call to an unreachable node. Clusters of several members exist only in this crate's
-//! tests, on a simulated network.
+//! A single server has no other members, so openraft never creates a client from [`NoNetwork`]. If it did, every call
+//! would fail with [`NoMembers`], like a call to an unreachable node. A cluster uses `member_network.rs`.
 
 use std::future::Future;
 
+use bytes::Bytes;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{NetSnapshot, RPCOption};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
-use openraft::{EmptyNode, RaftNetworkFactory, RaftNetworkV2};
+use openraft::{RaftNetworkFactory, RaftNetworkV2};
 
 use super::snapshot::{MarkSnapshot, NoSnapshotData};
 use super::type_config::{TypeConfig, Vote};
@@ -26,7 +26,7 @@ impl<N> Network for N where
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("node {target} is unreachable: this version supports only a single member")]
+#[error("node {target} is unreachable: this server is not a member of a cluster")]
 pub(crate) struct NoMembers {
     target: u64,
 }
@@ -37,7 +37,7 @@ pub(crate) struct NoNetwork;
 impl RaftNetworkFactory<TypeConfig> for NoNetwork {
     type Network = NoClient;
 
-    async fn new_client(&mut self, target: u64, _node: &EmptyNode) -> NoClient {
+    async fn new_client(&mut self, target: u64, _node: &Bytes) -> NoClient {
         NoClient { target }
     }
 }

@@ -1,18 +1,21 @@
 //! Wraps the running openraft node, and translates its results and errors into this crate's types.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{Fatal, LinearizableReadError, RaftError};
+use openraft::impls::ProgressResponder;
 use openraft::metrics::RaftServerMetrics;
-use openraft::{ReadPolicy, ServerState};
+use openraft::{Config, ReadPolicy, ServerState};
 use tokio::sync::watch;
+use tokio::task::unconstrained;
 
 use super::failure::FirstFailure;
 use super::log_store::LogStore;
 use super::network::Network;
-use super::settings::settings;
 use super::state_machine_adapter::{AdapterDropped, StateMachineAdapter};
 use super::type_config::{CommittedLeaderId, LogId, Payload, Raft, TypeConfig};
 use crate::error::{BarrierError, StartError, StopReason};
@@ -22,20 +25,21 @@ use crate::leadership::Leadership;
 pub(crate) struct Node {
     pub(super) raft: Raft,
     adapter_dropped: AdapterDropped,
-    failure: FirstFailure,
+    pub(super) failure: FirstFailure,
 }
 
 impl Node {
     /// Starts the node and replays the entries that are known to be committed. The node is not the leader yet.
     pub(crate) async fn start(
         id: u64,
+        settings: Arc<Config>,
         network: impl Network,
         store: LogStore,
         adapter: StateMachineAdapter,
         failure: FirstFailure,
     ) -> Result<Self, StopReason> {
         let adapter_dropped = adapter.end();
-        let raft = Raft::new(id, settings(), network, store, adapter).await;
+        let raft = Raft::new(id, settings, network, store, adapter).await;
         let raft = raft.map_err(|fatal| reason(&failure, &fatal))?;
         let node = Node { raft, adapter_dropped, failure };
         tokio::spawn(node.clone().stop_when_adapter_drops());
@@ -47,8 +51,7 @@ impl Node {
     async fn stop_when_adapter_drops(self) {
         self.adapter_dropped.clone().reached().await;
         if self.raft.metrics().borrow_watched().running_state.is_ok() {
-            self.failure.keep(StopReason::StateMachinePanicked);
-            self.stop().await;
+            self.stop_for(StopReason::StateMachinePanicked).await;
         }
     }
 
@@ -64,7 +67,7 @@ impl Node {
             self.raft.trigger().elect(false).await.map_err(stopped)?;
         } else {
             // `initialize` also begins an election.
-            match self.raft.initialize(BTreeSet::from([id])).await {
+            match self.raft.initialize(BTreeMap::from([(id, Bytes::new())])).await {
                 Ok(()) => {}
                 Err(RaftError::Fatal(fatal)) => return Err(stopped(fatal)),
                 Err(RaftError::APIError(refused)) => {
@@ -77,7 +80,7 @@ impl Node {
         Ok(())
     }
 
-    async fn voters(&self) -> Result<Vec<u64>, Fatal<TypeConfig>> {
+    pub(super) async fn voters(&self) -> Result<Vec<u64>, Fatal<TypeConfig>> {
         let voters = self.raft.with_raft_state(|state| {
             let membership = state.membership_state.effective();
             membership.membership().voter_ids().collect()
@@ -91,8 +94,18 @@ impl Node {
         write.await.map_err(|fatal| reason(&self.failure, &fatal))
     }
 
-    /// Makes openraft adopt the current flush mark as its snapshot and purge the log below it. Calls must not overlap,
-    /// because openraft drops a request that arrives while it builds a snapshot.
+    /// Like `write`, but returns whether Raft has appended the payload. It refuses payloads while no quorum answers.
+    pub(crate) async fn try_write(&self, term: u64, payload: Bytes) -> Result<bool, StopReason> {
+        let (responder, result) = ProgressResponder::complete_only();
+        let write = self.raft.write(Payload(payload)).with_leader(CommittedLeaderId::new(term)).responder(responder);
+        write.await.map_err(|fatal| reason(&self.failure, &fatal))?;
+        // The core handles its messages in order, so after this one it has appended or refused the payload.
+        self.raft.with_raft_state(|_| ()).await.map_err(|fatal| reason(&self.failure, &fatal))?;
+        Ok(matches!(unconstrained(result).now_or_never(), None | Some(Ok(Ok(_)))))
+    }
+
+    /// Makes openraft adopt the current flush mark as its snapshot. A single server purges the log below it. Calls must
+    /// not overlap, because openraft drops a request that arrives while it builds a snapshot.
     pub(crate) async fn snapshot_at(&self, mark: LogId) -> Result<(), StopReason> {
         let triggered = self.raft.trigger().snapshot().await;
         triggered.map_err(|fatal| reason(&self.failure, &fatal))?;
@@ -123,6 +136,11 @@ impl Node {
         self.adapter_dropped.clone().reached().await;
     }
 
+    pub(super) async fn stop_for(&self, reason: StopReason) {
+        self.failure.keep(reason);
+        self.stop().await;
+    }
+
     /// The reason why the node stopped. Call it only after the node has stopped.
     pub(crate) fn stop_reason(&self) -> StopReason {
         match &self.raft.metrics().borrow_watched().running_state {
@@ -131,7 +149,7 @@ impl Node {
         }
     }
 
-    /// Spawns a task that publishes leadership changes until the node stops.
+    /// Spawns a task that publishes a single server's leadership until the node stops.
     pub(crate) fn watch_leadership(&self) -> watch::Receiver<Leadership> {
         let node = self.clone();
         let mut server = self.raft.server_metrics();
@@ -156,7 +174,9 @@ impl Node {
 
 fn leadership_of(server: &RaftServerMetrics<TypeConfig>) -> Leadership {
     match server.state {
-        ServerState::Leader => Leadership::Leader { term: server.vote.leader_id.term },
+        ServerState::Leader => {
+            Leadership::Leader { term: server.vote.leader_id.term, tenure: server.vote.leader_id.term }
+        }
         ServerState::Follower | ServerState::Candidate | ServerState::Learner | ServerState::Shutdown => {
             Leadership::Follower { leader: server.current_leader }
         }
@@ -164,7 +184,7 @@ fn leadership_of(server: &RaftServerMetrics<TypeConfig>) -> Leadership {
 }
 
 /// Prefers the typed failure over openraft's text of it.
-fn reason(failure: &FirstFailure, fatal: &Fatal<TypeConfig>) -> StopReason {
+pub(super) fn reason(failure: &FirstFailure, fatal: &Fatal<TypeConfig>) -> StopReason {
     match (failure.cause(), fatal) {
         (Some(cause), _) => cause,
         (None, Fatal::Stopped) => StopReason::Shutdown,

@@ -3,7 +3,7 @@
 //! Raft indexes start at 0, with `None` for an empty log. Log indexes start at 1, with 0 for an empty log. The public
 //! API of this crate uses log indexes, and [`log_index`] is the only conversion.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Bytes, BytesMut};
 use openraft::impls::leader_id_std::LeaderId;
@@ -47,18 +47,32 @@ impl From<&Vote> for VoteRecord {
 impl From<MembershipRecord> for Membership {
     fn from(record: MembershipRecord) -> Self {
         let voters: Vec<BTreeSet<u64>> = record.voters.into_iter().map(|config| config.into_iter().collect()).collect();
-        Membership::new_with_defaults(voters, record.members)
+        let mut descriptions = record.descriptions.into_iter();
+        let mut members: BTreeMap<u64, Bytes> = voters.iter().flatten().map(|&id| (id, Bytes::new())).collect();
+        members.extend(record.members.iter().map(|&id| (id, descriptions.next().unwrap_or_default())));
+        // Only a record without voters is invalid, and no such membership is ever written.
+        Membership::new(voters.clone(), members)
+            .unwrap_or_else(|_| Membership::new_with_defaults(voters, record.members))
     }
 }
 
 impl From<&Membership> for MembershipRecord {
     fn from(membership: &Membership) -> Self {
         let configs = membership.get_joint_config();
+        let is_described = membership.nodes().any(|(_, description)| !description.is_empty());
         MembershipRecord {
             voters: configs.iter().map(|config| config.iter().copied().collect()).collect(),
             members: membership.nodes().map(|(&id, _)| id).collect(),
+            descriptions: membership.nodes().filter(|_| is_described).map(|(_, described)| described.clone()).collect(),
         }
     }
+}
+
+pub(super) fn public_membership(stored: &StoredMembership) -> crate::Membership {
+    let (term, index) = stored.log_id().map_or((0, 0), |log_id| (log_id.leader_id.term, log_index(log_id.index)));
+    let voters = stored.membership().get_joint_config().clone();
+    let members = stored.nodes().map(|(&id, description)| (id, description.clone())).collect();
+    crate::Membership { term, index, voters, members }
 }
 
 impl From<PositionRecord> for FlushMark {

@@ -1,8 +1,8 @@
 //! Raft snapshots (P30). A snapshot is only a flush mark, the position up to which the store is durable, and openraft
 //! uses it only to purge the log.
 //!
-//! The snapshot's data is the store itself. This version cannot add members, so it never transfers that data, and
-//! installing a snapshot fails with [`SnapshotError`].
+//! The snapshot's data is the store itself, which the server transfers ([`crate::Peers::send_store`]). The receiving
+//! replica then stops, and the next one starts on the new store, so openraft never installs a snapshot.
 
 use std::io;
 
@@ -17,14 +17,14 @@ use crate::error::DecodeError;
 #[derive(Debug)]
 pub(crate) struct NoSnapshotData;
 
-pub(crate) type MarkSnapshot = Snapshot<CommittedLeaderId, u64, openraft::EmptyNode, NoSnapshotData>;
+pub(crate) type MarkSnapshot = Snapshot<CommittedLeaderId, u64, Bytes, NoSnapshotData>;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SnapshotError {
     #[error("cannot take a snapshot: the store has not been flushed yet")]
     NothingFlushed,
 
-    #[error("cannot install a snapshot: this version supports only a single member")]
+    #[error("a running replica cannot install a snapshot")]
     InstallUnsupported,
 }
 

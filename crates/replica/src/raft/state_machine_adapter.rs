@@ -11,6 +11,7 @@ use openraft::{OptionalSend, Snapshot};
 use tokio::sync::{Mutex, watch};
 
 use super::failure::FirstFailure;
+use super::log_store::NEVER_SYNCED;
 use super::record::log_index;
 use super::snapshot::{MarkBuilder, MarkSnapshot, NoSnapshotData, SnapshotError};
 use super::type_config::{Entry, EntryPayload, FlushMark, LogId, Membership, Payload, StoredMembership, TypeConfig};
@@ -38,6 +39,8 @@ pub(crate) struct StateMachineAdapter {
     membership_log_id: Option<LogId>,
     membership: Membership,
     mark: watch::Receiver<Option<FlushMark>>,
+    /// The log index up to which this member's own log is durable.
+    synced: watch::Receiver<u64>,
     failure: FirstFailure,
     /// Dropped with the adapter, which resolves every [`AdapterDropped`].
     alive: watch::Sender<()>,
@@ -61,6 +64,7 @@ impl StateMachineAdapter {
     pub(crate) fn new(
         state_machine: impl StateMachine,
         mark: watch::Receiver<Option<FlushMark>>,
+        synced: watch::Receiver<u64>,
         failure: FirstFailure,
     ) -> Self {
         let opened = mark.borrow().clone().unwrap_or_default();
@@ -70,6 +74,7 @@ impl StateMachineAdapter {
             membership_log_id: *opened.last_membership.log_id(),
             membership: opened.last_membership.membership().clone(),
             mark,
+            synced,
             failure,
             alive: watch::Sender::new(()),
         }
@@ -80,8 +85,12 @@ impl StateMachineAdapter {
     }
 
     async fn apply_batch(&mut self, batch: &mut Batch) -> Result<(), io::Error> {
-        if batch.entries.is_empty() {
-            return Ok(());
+        let Some(last) = batch.entries.last().map(|entry| entry.index) else { return Ok(()) };
+        // The other members can commit an entry without this one. If it were applied now, a store flush and a power
+        // failure would leave the store ahead of the log (P62).
+        let synced = self.synced.wait_for(|&synced| synced >= last).await.map(|synced| *synced);
+        if synced.unwrap_or(NEVER_SYNCED) == NEVER_SYNCED {
+            return Err(io::Error::other("the log has stopped before the entries were durable"));
         }
         batch.bytes = 0;
         let entries = std::mem::take(&mut batch.entries);

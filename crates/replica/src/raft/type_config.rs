@@ -15,12 +15,12 @@ type Runtime = super::members_test::SeededRuntime;
 
 openraft::declare_raft_types!(
     /// Standard Raft with one leader per term, so a term identifies a leadership (P2). A proposal has no response type:
-    /// its result is produced when it is applied.
+    /// its result is produced when it is applied. A node is the member's description, which is opaque to this crate.
     pub(crate) TypeConfig:
         D = Payload,
         R = (),
         NodeId = u64,
-        Node = openraft::EmptyNode,
+        Node = Bytes,
         Term = u64,
         LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>,
         AsyncRuntime = Runtime,
@@ -31,7 +31,7 @@ pub(crate) type CommittedLeaderId = openraft::type_config::alias::CommittedLeade
 pub(crate) type Entry = openraft::type_config::alias::EntryOf<TypeConfig>;
 pub(crate) type EntryPayload = openraft::type_config::alias::EntryPayloadOf<TypeConfig>;
 pub(crate) type LogId = openraft::type_config::alias::LogIdOf<TypeConfig>;
-pub(crate) type Membership = openraft::Membership<u64, openraft::EmptyNode>;
+pub(crate) type Membership = openraft::Membership<u64, Bytes>;
 pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
 

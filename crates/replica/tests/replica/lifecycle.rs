@@ -64,7 +64,7 @@ fn applied(contents: &Contents) -> Vec<Bytes> {
 
 fn term(replica: &Replica) -> u64 {
     match &*replica.leadership().borrow() {
-        Leadership::Leader { term } => *term,
+        Leadership::Leader { term, .. } => *term,
         other => panic!("leads nothing: {other:?}"),
     }
 }

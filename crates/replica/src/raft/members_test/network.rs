@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
-use openraft::{EmptyNode, RaftNetworkFactory, RaftNetworkV2};
+use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use tokio::sync::oneshot;
 
 use crate::raft::snapshot::{MarkSnapshot, NoSnapshotData};
@@ -60,7 +60,7 @@ pub(super) struct Client {
 impl RaftNetworkFactory<TypeConfig> for SimulatedNetwork {
     type Network = Client;
 
-    async fn new_client(&mut self, to: u64, _node: &EmptyNode) -> Client {
+    async fn new_client(&mut self, to: u64, _node: &bytes::Bytes) -> Client {
         Client { network: self.clone(), to }
     }
 }

@@ -1,7 +1,7 @@
 //! The I/O shell of a simulated member: it connects the queue manager's state machine to the replica, as the real
 //! server does.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -139,7 +139,16 @@ impl Shell {
         called: mpsc::UnboundedReceiver<(u64, Call)>,
     ) {
         let adapter = NodeStateMachine { shell: self.clone(), apply_time: start.apply_time };
-        let replica = match Replica::member(start.id, start.network, start.log, adapter).await {
+        let replica = match Replica::open(
+            start.id,
+            crate::raft::settings(),
+            start.network,
+            start.log,
+            adapter,
+            crate::replica::Mode::Single,
+        )
+        .await
+        {
             Ok(replica) => replica,
             Err(error) => return self.end(Ended::Start(error)),
         };
@@ -150,7 +159,7 @@ impl Shell {
         tokio::spawn(self.follow_leadership(replica.clone()));
         if start.id == 1 {
             // This fails if the member already belongs to a group, and that is fine.
-            drop(replica.node().raft.initialize(BTreeSet::from(MEMBERS)).await);
+            drop(replica.node().raft.initialize(BTreeMap::from(MEMBERS.map(|id| (id, Bytes::new())))).await);
         }
     }
 
@@ -190,7 +199,7 @@ impl Shell {
         loop {
             let now = leadership.borrow_and_update().clone();
             match now {
-                Leadership::Leader { term } => {
+                Leadership::Leader { term, .. } => {
                     self.state().terms_led.push(term);
                     tokio::select! {
                         biased;

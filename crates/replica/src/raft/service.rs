@@ -1,0 +1,84 @@
+//! The receiving end of the Raft protocol: passes the requests of one link to openraft, and replies in order.
+
+use std::io;
+use std::sync::atomic::Ordering;
+
+use futures_util::stream::FuturesOrdered;
+use futures_util::{FutureExt, StreamExt};
+use tokio::task::unconstrained;
+use tokio::time::sleep;
+
+use super::member::Member;
+use super::requests::Rpc;
+use crate::codec::messages::{Reply, encode_reply};
+use crate::error::StopReason;
+use crate::limits::{REQUESTS_IN_FLIGHT_MAX, TENURE_CHECK_EVERY, UNFLUSHED_BYTES_MAX};
+use crate::link::Link;
+use crate::peers::Channel;
+
+impl Member {
+    /// Serves a link that another member has opened, until it fails.
+    pub async fn serve(&self, channel: Channel, link: Link) -> io::Result<()> {
+        match channel {
+            Channel::Control | Channel::Log => self.serve_requests(channel, link).await,
+            // In a task of its own, because a stored snapshot must stop the replica even if the caller gives up.
+            Channel::Snapshot => tokio::spawn(self.clone().receive_snapshot(link)).await?,
+        }
+    }
+
+    async fn serve_requests(&self, channel: Channel, Link { mut reader, mut writer }: Link) -> io::Result<()> {
+        let mut replies = FuturesOrdered::new();
+        loop {
+            // The log must not grow without bound while the store lags (P84).
+            let is_backlogged = channel == Channel::Log && self.replica.unflushed_bytes() >= UNFLUSHED_BYTES_MAX;
+            tokio::select! {
+                biased;
+                Some(reply) = replies.next() => {
+                    writer.write(encode_reply(&reply)).await?;
+                    while let Some(Some(reply)) = replies.next().now_or_never() {
+                        writer.write(encode_reply(&reply)).await?;
+                    }
+                    writer.flush().await?;
+                }
+                frame = reader.receive(), if !is_backlogged && replies.len() < REQUESTS_IN_FLIGHT_MAX => {
+                    let rpc = Rpc::decode(&frame?).map_err(io::Error::other)?;
+                    // Unconstrained, each request reaches openraft when it is first polled, which is in this order.
+                    replies.push_back(unconstrained(self.handle(rpc)));
+                }
+                () = sleep(TENURE_CHECK_EVERY), if is_backlogged => {}
+            }
+        }
+    }
+
+    async fn handle(&self, rpc: Rpc) -> Reply {
+        if self.has_received_snapshot() {
+            return Reply::Unavailable;
+        }
+        let raft = &self.replica.node().raft;
+        let reply = match rpc {
+            Rpc::Append(append) if !append.entries.is_empty() && self.refuses_entries.load(Ordering::Relaxed) => None,
+            Rpc::Append(append) => raft.append_entries(append).await.ok().map(Reply::from),
+            Rpc::Vote(vote) | Rpc::PreVote(vote) if self.tenures.is_new() && !vote.leadership_transfer => None,
+            Rpc::Vote(vote) => raft.vote(vote).await.ok().map(Reply::from),
+            Rpc::PreVote(vote) => raft.pre_vote(vote).await.ok().map(Reply::from),
+            Rpc::Transfer(transfer) => raft.handle_transfer_leader(transfer).await.ok().map(|_| Reply::Done),
+        };
+        reply.unwrap_or(Reply::Unavailable)
+    }
+
+    /// Receives a store and stops the replica, so that the server installs the store (P67).
+    async fn receive_snapshot(self, mut link: Link) -> io::Result<()> {
+        let reply = self.handle(Rpc::decode(&link.receive().await?).map_err(io::Error::other)?).await;
+        link.send(encode_reply(&reply)).await?;
+        if reply != Reply::Done {
+            return Ok(());
+        }
+        self.peers.receive_store(&mut link).await?;
+        // The leader continues behind the snapshot. This replica would reply that its log lacks those entries, which
+        // the leader would take for a loss of data.
+        self.received_snapshot.store(true, Ordering::Relaxed);
+        let replied = link.send(encode_reply(&Reply::Done)).await;
+        self.replica.node().stop_for(StopReason::SnapshotReceived).await;
+        replied
+    }
+}
