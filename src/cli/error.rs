@@ -136,7 +136,7 @@ impl CommandError {
                 | CommandError::NothingToSet { .. }
                 | CommandError::Form(_)
                 | CommandError::Subject(_)
-        )
+        ) || matches!(self, CommandError::Serve(error) if error.is_membership_refused())
     }
 
     /// Whether newlines are part of the message's layout, as in the log of a temporary database. In other errors they

@@ -18,8 +18,8 @@ pub enum LogFormat {
 
 /// Logs events of `level` and above, unless `RUST_LOG` sets another filter.
 pub fn start(level: tracing::Level, format: LogFormat) {
-    // Raft's messages about a single-member cluster are only useful to developers.
-    let usual = |_| EnvFilter::new(format!("{level},openraft=error"));
+    // openraft logs every failed request to a member as an error. The server reports what an operator needs.
+    let usual = |_| EnvFilter::new(format!("{level},openraft=off"));
     let log = tracing_subscriber::fmt().with_env_filter(EnvFilter::try_from_default_env().unwrap_or_else(usual));
     match format {
         LogFormat::Text => {

@@ -3,10 +3,12 @@
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use handfast_protocol::limits::BODY_BYTES_MAX;
-use handfast_protocol::parse_byte_count;
 use handfast_protocol::{RemoteName, RemoteNameError, UserName};
+use handfast_protocol::{duration_text, parse_byte_count, parse_duration};
+use handfast_replica::ELECTION_TIMEOUTS;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sd_notify::NotifyState;
 use tokio::runtime::Builder;
@@ -15,7 +17,9 @@ use tracing::Level;
 use super::log::{self, LogFormat};
 use super::stop_signal::stop_signal;
 use super::{CommandError, Ended, Options, environment};
-use crate::server::{HostName, PublicAddress, RESERVE_BYTES_MIN, Role, ServeOptions, Server, ServerBuilder};
+use crate::server::{
+    HostName, MemberAddress, PublicAddress, RESERVE_BYTES_MIN, Role, ServeOptions, Server, ServerBuilder,
+};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -32,6 +36,7 @@ are ignored.
 Examples:
   handfast serve
   handfast serve --listen 0.0.0.0:1801 --advertise queue.example.org
+  handfast serve --listen 0.0.0.0:1801 --join 'https://alpha:1801#sha256:...'
   handfast serve --data /var/lib/handfast --listen 127.0.0.1:1801 --log-format json
   HANDFAST_DATA=/var/lib/handfast handfast serve")]
 pub struct Args {
@@ -93,9 +98,37 @@ pub struct Common {
     /// Additional Unix socket to listen on; anyone who can open it is an administrator
     #[arg(long, env = "HANDFAST_SOCKET", value_name = "FILE")]
     pub socket: Option<PathBuf>,
+    /// Join the cluster at this URL or list of addresses, with an empty data directory and an administrator's key in
+    /// HANDFAST_KEY; has no effect on later starts
+    #[arg(long, env = "HANDFAST_JOIN", value_name = "ADDRESS")]
+    pub join: Option<String>,
+    /// With --join: the member whose place this server takes
+    #[arg(long, env = "HANDFAST_REPLACE", value_name = "NAME", requires = "join", value_parser = member_name)]
+    pub replace: Option<RemoteName>,
+    /// Name of this server as a member of a cluster; it cannot be changed once the cluster exists [default: the host
+    /// name]
+    #[arg(long, env = "HANDFAST_MEMBER_NAME", value_name = "NAME", value_parser = member_name)]
+    pub member_name: Option<RemoteName>,
+    /// Address at which the other members reach this one [default: the host and port of this server's URL]
+    #[arg(long, env = "HANDFAST_MEMBER_ADDRESS", value_name = "HOST:PORT")]
+    pub member_address: Option<MemberAddress>,
+    /// How long a follower waits for a silent leader before it votes for another; raise it on all members if they are
+    /// more than 10 ms apart
+    #[arg(long, env = "HANDFAST_ELECTION_TIMEOUT", value_name = "TIME", default_value = "600ms", value_parser = election_timeout)]
+    pub election_timeout: Duration,
     /// Log format
     #[arg(long, env = "HANDFAST_LOG_FORMAT", value_enum, value_name = "FORMAT", default_value_t = LogFormat::Text)]
     pub log_format: LogFormat,
+}
+
+fn member_name(text: &str) -> Result<RemoteName, &'static str> {
+    RemoteName::new(text).map_err(|_| "the name of a member is 1 to 48 of the characters a-z 0-9 - _")
+}
+
+fn election_timeout(text: &str) -> Result<Duration, String> {
+    let timeout = parse_duration(text).map_err(|error| error.to_string())?;
+    let [shortest, longest] = [ELECTION_TIMEOUTS.start(), ELECTION_TIMEOUTS.end()].map(|limit| duration_text(*limit));
+    ELECTION_TIMEOUTS.contains(&timeout).then_some(timeout).ok_or(format!("must be from {shortest} to {longest}"))
 }
 
 fn body_bytes(text: &str) -> Result<u64, String> {
@@ -130,7 +163,12 @@ fn reserve_bytes(text: &str) -> Result<u64, String> {
 
 impl Common {
     fn onto(self, builder: ServerBuilder) -> ServerBuilder {
-        let mut builder = builder.host_names(self.host_names);
+        let mut builder = builder.host_names(self.host_names).election_timeout(self.election_timeout);
+        builder = self.member_name.into_iter().fold(builder, ServerBuilder::member_name);
+        builder = self.member_address.into_iter().fold(builder, ServerBuilder::member_address);
+        if let Some(address) = self.join {
+            builder = builder.join(address, self.replace);
+        }
         if let Some(address) = self.advertise {
             builder = builder.advertise(address);
         }
@@ -221,7 +259,7 @@ fn announcement(server: &mut Server) -> Vec<String> {
     match server.take_first_key() {
         // Printed as a variable assignment, so that it can be pasted into a shell.
         Some(key) => lines.push(format!("HANDFAST_KEY={key}")),
-        None if !is_loopback && !server.has_users() => {
+        None if !is_loopback && !server.is_member() && !server.has_users() => {
             lines.push("no users yet; create one with: handfast user add NAME".to_owned());
         }
         None => {}

@@ -2,10 +2,12 @@
 //! literal, so adding a field there would break them.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use handfast_protocol::{RemoteName, UserName};
 
 use super::serve::{ServeError, ServeOptions, Server};
+use handfast_server::cluster::{ClusterSettings, MemberAddress};
 use handfast_server::net::host_names::{HostName, PublicAddress};
 
 #[derive(Debug, Clone, Default)]
@@ -18,6 +20,7 @@ pub struct ServerBuilder {
     pub(super) socket: Option<PathBuf>,
     pub(super) first_user: Option<FirstUser>,
     pub(super) name: Option<RemoteName>,
+    pub(super) cluster: ClusterSettings,
 }
 
 /// The administrator that the server creates if it has no users (S3). This is needed in a container, where no client
@@ -86,7 +89,37 @@ impl ServerBuilder {
         self
     }
 
-    /// Starts the server. When this returns, the server has recovered, is the leader, and is listening.
+    /// Makes an empty data directory join the cluster at this URL or list of addresses, in place of the member `replace`
+    /// if one is given. The administrator's key is read from `HANDFAST_KEY`. It has no effect on later starts.
+    #[must_use]
+    pub fn join(mut self, address: impl Into<String>, replace: Option<RemoteName>) -> ServerBuilder {
+        (self.cluster.join, self.cluster.replace) = (Some(address.into()), replace);
+        self
+    }
+
+    /// Sets this server's name as a member of a cluster. The default is the host's name.
+    #[must_use]
+    pub fn member_name(mut self, name: RemoteName) -> ServerBuilder {
+        self.cluster.member_name = Some(name);
+        self
+    }
+
+    /// Sets the address at which the other members reach this one. The default is that of the server's URL.
+    #[must_use]
+    pub fn member_address(mut self, address: MemberAddress) -> ServerBuilder {
+        self.cluster.member_address = Some(address);
+        self
+    }
+
+    /// Sets how long a follower that has heard the leader votes for no other member, from 100 ms to 60 s.
+    #[must_use]
+    pub fn election_timeout(mut self, timeout: Duration) -> ServerBuilder {
+        self.cluster.election_timeout = Some(timeout);
+        self
+    }
+
+    /// Starts the server. When this returns, the server has recovered and is listening. A single server is also the
+    /// leader by then.
     pub async fn start(self, options: ServeOptions) -> Result<Server, ServeError> {
         Server::start_as(options, self).await
     }

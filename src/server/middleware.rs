@@ -1,15 +1,21 @@
 //! The middleware that every HTTP and gRPC request passes. It authenticates the request (S1) and rejects cross-origin
 //! requests from browsers (S2). Any web page can send requests to servers on the browser's host, and can use DNS
-//! rebinding to point its own name at 127.0.0.1.
+//! rebinding to point its own name at 127.0.0.1. A follower checks only the host name, and relays the request to the
+//! leader, whose middleware does the rest (P77).
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::middleware::Next;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
+use handfast_client::RefusalCode;
+use handfast_server::cluster::Cluster;
+use handfast_server::cluster::relay::{AUTHENTICATED, Placed, Relayed};
 use handfast_server::net::refusals::{Refused, answer};
+use handfast_server::rpc::upgrade::is_member_session;
 use handfast_wire::{NO_PAGE_HEADER, SESSION_PATH};
 
 use handfast_server::auth::authenticator::{AuthError, Authenticator, ConnectionInfo, Principal};
@@ -19,10 +25,18 @@ use handfast_server::net::host_names::HostNames;
 /// one.
 const OPEN_TO_ALL: [&str; 2] = ["/health", "/ca.pem"];
 
+/// Paths that every member serves itself (P76).
+const OF_MEMBER: [&str; 5] =
+    ["/health", "/metrics", "/ca.pem", "/grpc.health.v1.Health/Check", "/grpc.health.v1.Health/Watch"];
+
+/// The console's page that a member serves itself when there is no leader.
+const TOPOLOGY: &str = "/topology";
+
 #[derive(Debug)]
 pub struct MiddlewareState {
     pub names: HostNames,
     pub authenticator: Authenticator,
+    pub cluster: Arc<Cluster>,
 }
 
 /// Attaches the authenticated principal to the request and passes it on, or rejects it.
@@ -33,7 +47,17 @@ pub async fn guard(State(state): State<Arc<MiddlewareState>>, mut request: Reque
         (_, true) => handfast_console::rejection_response,
         (false, false) => answer,
     };
-    if let Err(refused) = validate(&state.names, request.uri(), request.headers()) {
+    // The follower has checked the host name, which is one of its own.
+    let is_relayed = request.extensions().get::<Relayed>().is_some();
+    let validated = validate((!is_relayed).then_some(&state.names), request.uri(), request.headers());
+    let is_of_member = OF_MEMBER.contains(&request.uri().path()) || is_member_session(request.uri());
+    if state.cluster.is_member() && !is_of_member && matches!(validated, Ok(()) | Err(Refused::Origin)) {
+        request = match relay(&state, request, is_api).await {
+            ControlFlow::Continue(request) => request,
+            ControlFlow::Break(response) => return response,
+        };
+    }
+    if let Err(refused) = validated {
         if refused == Refused::Origin
             && let Some(page) = handfast_http::CrossOriginForm::of(&request)
         {
@@ -49,8 +73,46 @@ pub async fn guard(State(state): State<Arc<MiddlewareState>>, mut request: Reque
             Ok(principal) => drop(request.extensions_mut().insert(principal)),
             Err(unauthenticated) => return answer(StatusCode::UNAUTHORIZED, &unauthenticated),
         }
+        if is_relayed {
+            let mut response = next.run(request).await;
+            response.headers_mut().insert(AUTHENTICATED, HeaderValue::from_static("1"));
+            return response;
+        }
     }
     next.run(request).await
+}
+
+/// Returns the request if this member serves it, and otherwise the leader's response.
+async fn relay(state: &MiddlewareState, request: Request, is_api: bool) -> ControlFlow<Response, Request> {
+    let connection = request.extensions().get::<ConnectionInfo>().and_then(|info| info.unauthenticated.clone());
+    if !state.cluster.is_leader() {
+        // This only lifts the limits for unauthenticated connections (S17), before a request that may wait long.
+        admit(&state.authenticator, Authenticator::admit, &request).ok();
+    }
+    let (code, reason) = match state.cluster.place(request).await {
+        Placed::Here(request) => return ControlFlow::Continue(request),
+        Placed::NoLeader(request)
+            if request.uri().path() == TOPOLOGY || handfast_console::is_asset(request.uri().path()) =>
+        {
+            return ControlFlow::Continue(request);
+        }
+        Placed::Relayed(mut response) => {
+            if let Some((connection, _)) = connection.zip(response.headers_mut().remove(AUTHENTICATED)) {
+                connection.mark_authenticated();
+            }
+            return ControlFlow::Break(response);
+        }
+        Placed::NoLeader(_) => {
+            (RefusalCode::NotLeader, "the cluster has no leader; try again, or see: handfast member list")
+        }
+        Placed::Lost => (RefusalCode::Unknown, "the leader was lost, so the request may or may not have taken effect"),
+    };
+    let mut response = match is_api {
+        true => handfast_http::Problem::new(StatusCode::SERVICE_UNAVAILABLE, code, reason).into_response(),
+        false => answer(StatusCode::SERVICE_UNAVAILABLE, &reason),
+    };
+    response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+    ControlFlow::Break(response)
 }
 
 type AdmitBy = fn(&Authenticator, &ConnectionInfo, &HeaderMap) -> Result<Principal, AuthError>;
@@ -65,14 +127,14 @@ fn admit(authenticator: &Authenticator, admit_by: AdmitBy, request: &Request) ->
     Ok(principal)
 }
 
-/// Checks the host, origin and content type of a request.
-fn validate(names: &HostNames, uri: &Uri, headers: &HeaderMap) -> Result<(), Refused> {
+/// Checks the origin and content type of a request, and its host if `names` is given.
+fn validate(names: Option<&HostNames>, uri: &Uri, headers: &HeaderMap) -> Result<(), Refused> {
     // A web page can neither request the session upgrade nor send this header.
     if uri.path() == SESSION_PATH || headers.contains_key(NO_PAGE_HEADER) {
         return Ok(());
     }
     let hosts = hosts(uri, headers)?;
-    if let Some(foreign) = hosts.iter().find(|host| !names.include(host.host())) {
+    if let Some(foreign) = hosts.iter().find(|host| names.is_some_and(|names| !names.include(host.host()))) {
         return Err(Refused::Host(foreign.host().to_owned()));
     }
     if !headers.get_all(header::ORIGIN).iter().all(|origin| is_own(origin, &hosts)) {
@@ -125,7 +187,7 @@ mod tests {
             request = request.header(*name, *value);
         }
         let (parts, ()) = request.body(()).unwrap().into_parts();
-        validate(&names, &parts.uri, &parts.headers)
+        validate(Some(&names), &parts.uri, &parts.headers)
     }
 
     #[test]
@@ -188,7 +250,7 @@ mod tests {
             ];
             let headers: HeaderMap = page.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
             let is_grpc = kind.starts_with("application/grpc");
-            let passes = validate(&HostNames::default(), &Uri::from_static(CALL), &headers).is_ok();
+            let passes = validate(Some(&HostNames::default()), &Uri::from_static(CALL), &headers).is_ok();
             proptest::prop_assert!(!passes || is_grpc && !headers.contains_key(header::ORIGIN));
         }
     }

@@ -5,9 +5,12 @@ mod builder;
 mod middleware;
 mod public_endpoint;
 mod routes;
+mod runtime;
 mod serve;
+mod tasks;
 
 pub use builder::ServerBuilder;
+pub use handfast_server::cluster::{ClusterError, MemberAddress, NotAMemberAddress};
 pub use handfast_server::limits::RESERVE_BYTES_MIN;
 pub use handfast_server::net::host_names::{HostName, NotAHostName, PublicAddress};
 pub use handfast_server::net::tls_error::TlsError;

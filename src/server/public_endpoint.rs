@@ -41,34 +41,54 @@ impl PublicEndpoint {
         listener_kind: ListenerKind,
         settings: &ServerBuilder,
     ) -> Result<PublicEndpoint, TlsError> {
-        let advertised = settings.advertised.as_ref();
-        let mut names = HostNames::of_machine(settings.host_names.clone());
-        names.add(advertised.map(|address| address.host()));
+        let mut names = host_names(settings);
         let speaks_tls = listener_kind == ListenerKind::Network
             || settings.certificate.is_some()
             || settings.client_authority.is_some()
             || BuiltInCa::exists(data);
-        let usual = match advertised {
-            Some(address) => address.host().to_owned(),
-            None if address.ip().is_unspecified() => names.of_this_machine().to_owned(),
-            None => address.ip().to_string(),
-        };
+        let usual = usual_host(address, settings);
         let tls = if speaks_tls { Some(protect(data, &usual, address.ip(), &names, settings)?) } else { None };
         let in_certificate = tls.as_ref().map(|tls| tls.certificates.names()).unwrap_or_default();
         names.add(in_certificate.iter().map(String::as_str));
-        // A certificate supplied by the operator determines the server's name.
-        let foreign = in_certificate.into_iter().find(|name| !name.starts_with('*'));
-        let host = foreign.filter(|_| advertised.is_none() && settings.certificate.is_some()).unwrap_or(usual);
-        let host = if host.parse::<std::net::Ipv6Addr>().is_ok() { format!("[{host}]") } else { host };
-        let port = advertised.and_then(|address| address.port()).unwrap_or(address.port());
-        let url = match (listener_kind, &tls) {
-            (ListenerKind::Network, Some(Protection { pin: Some(pin), .. })) => format!("https://{host}:{port}#{pin}"),
-            (ListenerKind::Network, _) => format!("https://{host}:{port}"),
-            // The server is behind a proxy that terminates TLS.
-            (ListenerKind::Own | ListenerKind::Loopback, _) if advertised.is_some() => format!("https://{host}:{port}"),
-            (ListenerKind::Own | ListenerKind::Loopback, _) => format!("http://{address}"),
-        };
+        let pin = tls.as_ref().and_then(|tls| tls.pin).filter(|_| listener_kind == ListenerKind::Network);
+        let url = public_url(address, listener_kind, settings)? + &pin.map(|pin| format!("#{pin}")).unwrap_or_default();
         Ok(PublicEndpoint { names, url, tls })
+    }
+}
+
+/// The URL for clients on other hosts, without a fingerprint. It does not depend on the data directory.
+pub fn public_url(
+    address: SocketAddr,
+    listener_kind: ListenerKind,
+    settings: &ServerBuilder,
+) -> Result<String, TlsError> {
+    let advertised = settings.advertised.as_ref();
+    // With an advertised address, a server on loopback is behind a proxy that terminates TLS.
+    if listener_kind != ListenerKind::Network && advertised.is_none() {
+        return Ok(format!("http://{address}"));
+    }
+    // A certificate supplied by the operator determines the server's name.
+    let in_certificate = match settings.certificate.clone().filter(|_| advertised.is_none()) {
+        Some((certificate, key)) => Certificates::new(Source::Files { certificate, key })?.names(),
+        None => Vec::new(),
+    };
+    let host =
+        in_certificate.into_iter().find(|name| !name.starts_with('*')).unwrap_or_else(|| usual_host(address, settings));
+    let host = if host.parse::<std::net::Ipv6Addr>().is_ok() { format!("[{host}]") } else { host };
+    Ok(format!("https://{host}:{}", advertised.and_then(|address| address.port()).unwrap_or(address.port())))
+}
+
+fn host_names(settings: &ServerBuilder) -> HostNames {
+    let mut names = HostNames::of_machine(settings.host_names.clone());
+    names.add(settings.advertised.as_ref().map(|address| address.host()));
+    names
+}
+
+fn usual_host(address: SocketAddr, settings: &ServerBuilder) -> String {
+    match &settings.advertised {
+        Some(address) => address.host().to_owned(),
+        None if address.ip().is_unspecified() => host_names(settings).of_this_machine().to_owned(),
+        None => address.ip().to_string(),
     }
 }
 

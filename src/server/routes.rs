@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{Extension, State};
+use axum::extract::{Extension, RawQuery, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
@@ -48,7 +48,7 @@ pub fn pages(
         // A standalone coordinator is never a participant in another coordinator's transactions.
         Role::Coordinator => Routes::new(grpc),
     };
-    let grpc = grpc_tools::add_to(grpc, stats.core.clone());
+    let grpc = grpc_tools::add_to(grpc, &stats.cluster);
     let pages = Router::new().route("/health", get(health)).route("/metrics", get(scrape)).with_state((stats, role));
     let authority = Router::new().route("/ca.pem", get(show_authority)).with_state(authority);
     // A nested router does not match its root path with a trailing slash.
@@ -84,10 +84,18 @@ async fn nothing_here(headers: HeaderMap) -> Response {
     (StatusCode::NOT_FOUND, text).into_response()
 }
 
-/// 200 while requests are served, 503 while the server starts or stops.
-async fn health(State((stats, _)): State<(Arc<ServerStats>, Role)>) -> Response {
+/// 200 while requests are served or relayed, 503 while the server starts or stops or has no leader. With `?leader`, a
+/// follower responds with 503 too.
+async fn health(State((stats, _)): State<(Arc<ServerStats>, Role)>, RawQuery(query): RawQuery) -> Response {
+    let wants_leader = query.is_some_and(|query| query.split('&').any(|pair| pair.split('=').next() == Some("leader")));
     match stats.core.is_leading().await {
         Ok(true) => (StatusCode::OK, "serving\n").into_response(),
+        Ok(false) if stats.cluster.is_healthy() => {
+            (if wants_leader { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK }, "following\n").into_response()
+        }
+        Ok(false) if stats.cluster.is_member() => {
+            (StatusCode::SERVICE_UNAVAILABLE, "no leader, or too far behind it\n").into_response()
+        }
         Ok(false) => (StatusCode::SERVICE_UNAVAILABLE, "starting\n").into_response(),
         Err(_) => (StatusCode::SERVICE_UNAVAILABLE, "stopping\n").into_response(),
     }

@@ -1,59 +1,33 @@
 //! Starts and stops a queue manager or a standalone coordinator.
 //!
-//! Startup locks the data directory, recovers the log, opens the store, and starts the core thread and the replica,
-//! which replays the entries that the store lacks. The server accepts connections once it has begun a new epoch as
-//! leader. Shutdown stops accepting connections, completes or closes open requests, flushes the store, and then stops
-//! the replica, the log and the core thread.
+//! A [`Server`] holds the data directory and the listening sockets, and runs a [`Runtime`] on them. It replaces the
+//! runtime when a single server becomes the first member of a cluster, and when a member has received a snapshot.
+//! Clients that connect meanwhile wait in the sockets' backlog.
 
 use std::net::SocketAddr;
-use std::num::NonZero;
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::thread::{JoinHandle, available_parallelism};
-use std::time::SystemTime;
+use std::sync::{Arc, Weak};
 
-use bytes::Bytes;
-use handfast_access::{Kind, Request as Access};
 use handfast_client::{Handfast, RequestError};
 use handfast_crash_points::{CrashPoint, reach};
-use handfast_drivers::{Drivers, Secrets};
-use handfast_protocol::{RemoteName, UserName};
-use handfast_queue::leader;
-use handfast_replica::{Replica, ReplicaConfig, StartError, StopReason};
-use handfast_state_machine::{Fatal, Node, Request, Sizes};
-use handfast_store::Deferred;
-use handfast_wal::disk::{DiskError, RealDisk};
-use handfast_wal::{Log, LogOptions, LogWriter, OpenError as LogOpenError};
-use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
-use tokio::task::JoinSet;
-
-use super::builder::{FirstUser, ServerBuilder};
-use super::middleware::MiddlewareState;
-use super::public_endpoint::PublicEndpoint;
-use super::routes::pages;
-use handfast_server::auth::authenticator::Authenticator;
-use handfast_server::auth::keys;
-use handfast_server::limits::{
-    BARRIERS_MAX, CALLS_IN_FLIGHT_MAX, CORE_ENDED_WITHIN, EPOCH_LOOK, PROPOSALS_MAX, REQUESTED_KIB_MAX,
-    RESOURCE_STARTUP_TIMEOUT, SHARED_CORE_PROCESSORS_MAX, STOP_GRACE,
-};
-use handfast_server::metrics::histogram::Times;
-use handfast_server::metrics::stats::ServerStats;
-use handfast_server::net::connections::{Listeners, Routers};
-use handfast_server::net::handshakes::Handshakes;
+use handfast_protocol::{Incarnation, RemoteName, UserName};
+use handfast_replica::{StartError, StopReason};
+use handfast_server::cluster::{ClusterError, Profile, join};
+use handfast_server::net::connections::Listeners;
 use handfast_server::net::tls_error::TlsError;
-use handfast_server::rpc::session::{OwnProcess, SessionIdentity, Sessions};
-use handfast_server::rpc::unary::{AdminService, Service};
-use handfast_server::runtime::core_thread::{self, Core, Effects, Input};
-use handfast_server::runtime::health_checks::watch_availability;
-use handfast_server::runtime::proposer::{Applied, CoreStateMachine, follow_leadership, pass_barriers, propose};
-use handfast_server::runtime::remote_links::{LinkCommand, run_links};
-use handfast_server::runtime::resource_calls::{Call, carry_calls};
+use handfast_server::rpc::session::{OwnProcess, Sessions};
 use handfast_server::runtime::role::Role;
-use handfast_server::storage::data_directory::{DataDirectory, DirectoryError};
-use handfast_server::storage::disk_space::watch_space;
-use handfast_server::storage::flush::{FlushFailed, flush, flush_when_due};
-use handfast_store_rocksdb::{Flusher, OpenError as StoreOpenError, RocksStore};
+use handfast_server::storage::data_directory::{DataDirectory, DirectoryError, LockedDirectory};
+use handfast_server::storage::flush::FlushFailed;
+use handfast_state_machine::Fatal;
+use handfast_store_rocksdb::OpenError as StoreOpenError;
+use handfast_wal::OpenError as LogOpenError;
+use handfast_wal::disk::DiskError;
+use tokio::sync::watch;
+
+use super::builder::ServerBuilder;
+use super::public_endpoint::public_url;
+use super::runtime::{Restart, Runtime, Site};
 
 #[derive(Debug, Clone)]
 pub struct ServeOptions {
@@ -105,30 +79,37 @@ pub enum ServeError {
     Flush(#[from] FlushFailed),
     #[error("a part of the server ended unexpectedly: {0}")]
     Ended(&'static str),
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+}
+
+impl ServeError {
+    /// Whether the server cannot be a member of its cluster with these settings and this data, so that an automatic
+    /// restart is of no use.
+    pub fn is_membership_refused(&self) -> bool {
+        match self {
+            ServeError::Cluster(error) => error.is_permanent(),
+            ServeError::Directory(error) => error.concerns_membership(),
+            _ => false,
+        }
+    }
 }
 
 /// A running server.
 #[allow(missing_debug_implementations, reason = "a store has no useful debug form")]
 pub struct Server {
-    address: SocketAddr,
-    core: Core,
-    replica: Replica,
-    flusher: Flusher,
-    thread: JoinHandle<()>,
-    core_ended: oneshot::Receiver<Result<(), Fatal>>,
-    tasks: JoinSet<ServeError>,
-    sessions: Arc<Sessions>,
-    url: String,
-    authenticator: Authenticator,
+    runtime: Runtime,
+    /// The sessions of the current runtime, for clients in this process.
+    sessions: watch::Sender<Weak<Sessions>>,
     /// The key that the server generated for its first user.
     first_key: Option<String>,
-    stopping: watch::Sender<bool>,
-    /// Keeps the data directory locked until everything else is dropped.
-    _directory: DataDirectory,
+    /// Last, so that the data directory stays locked until everything else is dropped.
+    site: Site,
 }
 
 impl Server {
-    /// Starts the server. When this returns, the server has recovered, is the leader, and is listening.
+    /// Starts the server. When this returns, the server has recovered and is listening. A single server is also the
+    /// leader by then.
     pub async fn start(options: ServeOptions) -> Result<Server, ServeError> {
         Server::builder().start(options).await
     }
@@ -139,130 +120,41 @@ impl Server {
     }
 
     pub(super) async fn start_as(options: ServeOptions, settings: ServerBuilder) -> Result<Server, ServeError> {
-        let directory = DataDirectory::open(&options.data, options.role)?;
-        let listeners = Listeners::bind(options.listen);
-        let mut listeners = listeners.map_err(|cause| ServeError::Listen { address: options.listen, cause })?;
-        if let Some(path) = &settings.socket {
-            listeners.bind_file(path).map_err(|cause| ServeError::Socket { path: path.clone(), cause })?;
-        }
-        let PublicEndpoint { names, url, tls } =
-            PublicEndpoint::open(directory.path(), listeners.address, listeners.listener_kind, &settings)?;
-        let (times, (effects, wanted)) = (Arc::new(Times::default()), effects());
-        let Started { core, thread, core_ended, replica, flusher, applied } =
-            start_core(&directory, sizes(&options, settings.max_stored), &times, effects).await?;
-
-        let drivers = Arc::new(Drivers::new(Secrets::from_environment()));
-        let (stopping, stop) = watch::channel(false);
-        let own_name = directory.name(settings.name)?;
-        let mut tasks = JoinSet::new();
-        let flush_wanted = Arc::new(Notify::new());
-        spawn_effects(&mut tasks, &core, &replica, (&drivers, own_name), (&flusher, applied, &flush_wanted), wanted);
-        spawn_watches(&mut tasks, &core, &replica, &directory, (options.reserve, &flush_wanted));
-        let data = std::path::absolute(directory.path()).unwrap_or_else(|_| directory.path().to_owned());
-        let (address, manager_id) = (listeners.address, directory.manager_id());
-        let identity = SessionIdentity { manager_id, data_directory: data.clone(), address, url: url.clone() };
-        let authenticator = Authenticator::new(core.users());
-        let stats = ServerStats {
-            core: core.clone(),
-            replica: replica.clone(),
-            store: flusher.clone(),
-            directories: [directory.log(), directory.store()],
-            reserve: options.reserve,
-            sessions: Arc::default(),
-            started: SystemTime::now(),
-            times,
-            authenticator: authenticator.clone(),
-            certificates: tls.as_ref().map(|tls| Arc::clone(&tls.certificates)),
-            requested: Arc::new(Semaphore::new(REQUESTED_KIB_MAX)),
-        };
-        let resources = Arc::new(AdminService::new(Arc::new(stats), drivers, identity, options.role));
-        let sessions = Sessions::new(core.clone(), resources, stop.clone(), replica.leadership());
-        let service = Service { sessions: sessions.clone() };
-        let authority = tls.as_ref().and_then(|tls| tls.authority.clone());
-        let state = MiddlewareState { names, authenticator: authenticator.clone() };
-        let pages = pages(options.role, service, state, authority, options.max_body);
-        let listening = listen(listeners, pages, tls.map(|tls| tls.handshakes), stop);
-        let sessions = Arc::new(sessions);
-        let mut server = Server {
-            address,
-            core,
-            replica,
-            flusher,
-            thread,
-            core_ended,
-            tasks,
-            sessions,
-            url,
-            authenticator,
-            first_key: None,
-            stopping,
-            _directory: directory,
-        };
-        server.await_epoch().await?;
-        server.await_resources().await;
-        server.first_key = server.add_first_user(settings.first_user).await?;
+        let site = open_site(options, settings).await?;
+        let (mut runtime, listening) = Runtime::start(&site).await?;
+        let first_key = runtime.add_first_user(site.settings.first_user.clone()).await?;
         reach(CrashPoint::Serving);
-        server.listen(listening);
-        tracing::info!(%address, data = %data.display(), version = env!("CARGO_PKG_VERSION"), "{} started", options.role);
-        Ok(server)
-    }
-
-    /// Creates an administrator if there are no users yet. Returns the key if the server generated it.
-    async fn add_first_user(&self, first: Option<FirstUser>) -> Result<Option<String>, ServeError> {
-        let Some(FirstUser { name, key: file }) = first.filter(|_| !self.authenticator.has_users()) else {
-            return Ok(None);
-        };
-        let failed = |reason: String| ServeError::FirstUser { name: name.clone(), reason };
-        let key = match &file {
-            Some(file) => keys::in_file(file).map_err(|error| failed(error.to_string()))?,
-            None => keys::draw().map_err(ServeError::Random)?,
-        };
-        let administrators = UserName::new("administrators").map_err(|error| failed(error.to_string()))?;
-        let new = Some(keys::stored(&key, "first".to_owned(), None));
-        let add = Access::Add { name: name.clone(), kind: Kind::User, groups: vec![administrators], key: new };
-        match self.core.send_request(Request::Access(add)).await {
-            Ok(Ok(_)) => Ok(Some(key).filter(|_| file.is_none())),
-            Ok(Err(refusal)) => {
-                // The server can run without this user, and the local administrator can still add keys.
-                tracing::warn!(%refusal, "there is no key for the first user");
-                Ok(None)
-            }
-            Err(_) => Err(ServeError::Ended("the core")),
-        }
-    }
-
-    /// Starts to accept connections. Clients that connected earlier wait in the socket's backlog, so none is refused
-    /// during startup. On a host with few processors, sessions run on the core thread, so that a message wakes only the
-    /// log's thread. With more processors, sessions run on other threads.
-    fn listen(&mut self, listening: impl Future<Output = ServeError> + Send + 'static) {
-        if available_parallelism().map_or(1, NonZero::get) > SHARED_CORE_PROCESSORS_MAX {
-            self.tasks.spawn(listening);
-        } else {
-            let listening = self.core.spawn(listening);
-            self.tasks.spawn(async { listening.await.unwrap_or(ServeError::Ended("the listener")) });
-        }
+        runtime.listen(listening);
+        let (address, data) = (site.listeners.address, site.profile.data.display());
+        tracing::info!(%address, %data, version = env!("CARGO_PKG_VERSION"), "{} started", site.options.role);
+        Ok(Server { sessions: watch::Sender::new(Arc::downgrade(&runtime.sessions)), runtime, first_key, site })
     }
 
     /// Connects a client in this process, without using the network. Must be called inside a tokio runtime. The session
-    /// runs on that runtime and ends when the server stops.
+    /// runs on that runtime and ends when the server stops. In a cluster, it is served only while this member leads.
     pub async fn client(&self) -> Result<Handfast, RequestError> {
-        let own = OwnProcess(Arc::downgrade(&self.sessions));
-        Handfast::in_process(Arc::new(own), &format!("http://{}", self.address)).await
+        Handfast::in_process(Arc::new(OwnProcess(self.sessions.subscribe())), &format!("http://{}", self.address()))
+            .await
     }
 
     /// The address that the server listens on.
     pub fn address(&self) -> SocketAddr {
-        self.address
+        self.site.listeners.address
     }
 
     /// The URL for clients on other hosts. Its fragment is the fingerprint of the built-in CA.
     pub fn url(&self) -> &str {
-        &self.url
+        &self.runtime.sessions.resources.identity.url
     }
 
     /// Whether a user has ever been added, so that clients can authenticate with a key or a certificate.
     pub fn has_users(&self) -> bool {
-        self.authenticator.has_users()
+        self.runtime.sessions.resources.stats.authenticator.has_users()
+    }
+
+    /// Whether the server is a member of a cluster.
+    pub fn is_member(&self) -> bool {
+        self.site.directory.member().is_some()
     }
 
     /// Takes the key of the first user, if this start created the user and generated the key. The key cannot be
@@ -271,229 +163,73 @@ impl Server {
         self.first_key.take()
     }
 
-    /// Waits for this process's first epoch, which begins right after the replica becomes the leader.
-    async fn await_epoch(&mut self) -> Result<(), ServeError> {
-        while !self.core.is_leading().await.map_err(|_| ServeError::Ended("the core"))? {
-            tokio::select! {
-                () = tokio::time::sleep(EPOCH_LOOK) => {}
-                Some(ended) = self.tasks.join_next() => return Err(failure(ended)),
-            }
-        }
-        Ok(())
-    }
-
-    /// Waits for the registered resources, so that even the first transaction can use them.
-    async fn await_resources(&self) {
-        let heard = async {
-            while let Ok(false) = self.core.has_contacted_resources().await {
-                tokio::time::sleep(EPOCH_LOOK).await;
-            }
-        };
-        if tokio::time::timeout(RESOURCE_STARTUP_TIMEOUT, heard).await.is_err() {
-            tracing::warn!("a registered resource has not answered yet; see: handfast resource list");
-        }
-    }
-
     /// Runs until `stop` resolves, then shuts down cleanly. If a component of the server fails first, returns its
     /// error.
-    pub async fn run(mut self, stop: impl Future<Output = ()>) -> Result<(), ServeError> {
-        tokio::select! {
-            () = stop => {}
-            ended = &mut self.core_ended => {
-                return Err(match ended {
-                    Ok(Err(fatal)) => fatal.into(),
-                    Ok(Ok(())) | Err(_) => ServeError::Ended("the core"),
-                });
+    pub async fn run(self, stop: impl Future<Output = ()>) -> Result<(), ServeError> {
+        let Server { mut site, sessions, mut runtime, .. } = self;
+        tokio::pin!(stop);
+        loop {
+            let restart = tokio::select! {
+                biased;
+                () = &mut stop => return runtime.shut_down().await,
+                restart = runtime.run() => restart?,
+            };
+            let is_first_join = matches!(restart, Restart::FirstJoin);
+            tokio::select! {
+                stopped = runtime.stop_for(restart) => stopped?,
+                // The log has everything that was acknowledged.
+                () = &mut stop => return Ok(()),
             }
-            Some(ended) = self.tasks.join_next() => return Err(reason(&mut self.core_ended, failure(ended)).await),
-        }
-        self.stop().await
-    }
-
-    async fn stop(mut self) -> Result<(), ServeError> {
-        tracing::info!("stopping");
-        self.stopping.send_replace(true);
-        flush(&self.core, &self.replica, &self.flusher).await?;
-        if let Err(reason) = self.replica.shutdown().await {
-            tracing::warn!(%reason, "the replica had stopped already");
-        }
-        self.core.send(Input::Stop).await.ok();
-        let core_ended = tokio::time::timeout(STOP_GRACE, &mut self.core_ended).await;
-        self.tasks.shutdown().await;
-        match core_ended {
-            Ok(Ok(Err(fatal))) => return Err(fatal.into()),
-            Ok(Ok(Ok(()))) => self.thread.join().map_err(|_| ServeError::Ended("the core"))?,
-            Ok(Err(_)) | Err(_) => return Err(ServeError::Ended("the core")),
-        }
-        drop(self.sessions);
-        // Closing sessions still hold the store. Wait for them, so that the next server on this directory can open it.
-        let closed = async {
-            while !self.flusher.is_last() {
-                tokio::time::sleep(EPOCH_LOOK).await;
+            if is_first_join {
+                let name = RemoteName::new(site.profile.description.name.as_str());
+                join::found(&mut site.directory, name.map_err(|_| ServeError::Ended("the first join"))?)?;
             }
-        };
-        tokio::time::timeout(STOP_GRACE, closed).await.ok();
-        Ok(())
+            let listening;
+            (runtime, listening) = Runtime::start(&site).await?;
+            runtime.listen(listening);
+            sessions.send_replace(Arc::downgrade(&runtime.sessions));
+        }
     }
 }
 
-/// The running core thread and replica.
-struct Started {
-    core: Core,
-    thread: JoinHandle<()>,
-    core_ended: oneshot::Receiver<Result<(), Fatal>>,
-    replica: Replica,
-    flusher: Flusher,
-    applied: Applied,
-}
-
-/// Recovers the log and the store, and starts the core thread and the replica.
-async fn start_core(
-    directory: &DataDirectory,
-    sizes: Sizes,
-    times: &Arc<Times>,
-    effects: Effects,
-) -> Result<Started, ServeError> {
-    let log = open_log(directory, Arc::clone(times))?;
-    reach(CrashPoint::LogRecovered);
-    let store = RocksStore::open(&directory.store())?;
-    let flusher = store.flusher();
-    let node = Node::open(Deferred::new(store))?.with_sizes(sizes);
-    reach(CrashPoint::StoreOpened);
-    let (ended, mut core_ended) = oneshot::channel();
-    let (core, thread) = core_thread::start(node, effects, Arc::clone(times), ended).map_err(ServeError::Thread)?;
-    let applied = Applied::default();
-    let machine = CoreStateMachine::new(core.clone(), applied.clone());
-    let replica = core.spawn(Replica::start(ReplicaConfig::default(), log, machine));
-    let replica = match replica.await {
-        Ok(Ok(replica)) => replica,
-        Ok(Err(error)) => return Err(reason(&mut core_ended, error.into()).await),
-        Err(_) => return Err(reason(&mut core_ended, ServeError::Ended("the core")).await),
+/// Locks the data directory and binds the sockets. An empty directory first joins its cluster, if it has to.
+async fn open_site(options: ServeOptions, settings: ServerBuilder) -> Result<Site, ServeError> {
+    let locked = LockedDirectory::lock(&options.data)?;
+    let mut listeners =
+        Listeners::bind(options.listen).map_err(|cause| ServeError::Listen { address: options.listen, cause })?;
+    if let Some(path) = &settings.socket {
+        listeners.bind_file(path).map_err(|cause| ServeError::Socket { path: path.clone(), cause })?;
+    }
+    let (cluster, url) = (&settings.cluster, public_url(listeners.address, listeners.listener_kind, &settings)?);
+    let new = Profile {
+        number: 0,
+        process: getrandom::u64().map_err(ServeError::Random)?,
+        role: options.role,
+        manager_id: Default::default(),
+        incarnation: Incarnation(0),
+        manager_name: settings.name.clone(),
+        description: cluster.describe(None, &url),
+        listen: listeners.address,
+        data: std::path::absolute(&options.data).unwrap_or_else(|_| options.data.clone()),
+        election_timeout: cluster.election_timeout(),
+        reserve: options.reserve,
+        max_body: options.max_body as u64,
+        max_stored: settings.max_stored,
     };
-    Ok(Started { core, thread, core_ended, replica, flusher, applied })
-}
-
-/// Returns the core thread's error if it has failed, because that is the root cause (D12). Otherwise returns `seen`.
-async fn reason(core_ended: &mut oneshot::Receiver<Result<(), Fatal>>, seen: ServeError) -> ServeError {
-    match tokio::time::timeout(CORE_ENDED_WITHIN, core_ended).await {
-        Ok(Ok(Err(fatal))) => fatal.into(),
-        _ => seen,
-    }
-}
-
-/// Returns the error with which a task ended. No task ends while the server is healthy.
-fn failure(ended: Result<ServeError, tokio::task::JoinError>) -> ServeError {
-    match ended {
-        Ok(error) => error,
-        Err(error) => std::panic::resume_unwind(error.into_panic()),
-    }
-}
-
-/// `quota`: the limit on the total size of the messages in all queues.
-fn sizes(options: &ServeOptions, quota: Option<u64>) -> Sizes {
-    let (body_bytes_max, reserve_bytes) = (options.max_body, options.reserve);
-    let stored_bytes_max = quota.unwrap_or(u64::MAX);
-    let queues = leader::Sizes { body_bytes_max, reserve_bytes, stored_bytes_max, ..leader::Sizes::default() };
-    Sizes { queues, ..Sizes::default() }
-}
-
-fn open_log(directory: &DataDirectory, times: Arc<Times>) -> Result<LogWriter, ServeError> {
-    let salt = getrandom::u64().map_err(ServeError::Random)?;
-    let disk = RealDisk::open(&directory.log())?.observed_by(move |took| times.fsyncs.record(took));
-    Ok(LogWriter::start(Log::open(disk, LogOptions { salt, ..LogOptions::default() })?))
-}
-
-/// The receivers of the channels in [`Effects`].
-struct Wanted {
-    proposals: mpsc::Receiver<Bytes>,
-    calls: mpsc::Receiver<Call>,
-    barriers: mpsc::Receiver<u64>,
-    link_commands: mpsc::UnboundedReceiver<LinkCommand>,
-}
-
-fn effects() -> (Effects, Wanted) {
-    let (proposals, proposed) = mpsc::channel(PROPOSALS_MAX);
-    let (calls, called) = mpsc::channel(CALLS_IN_FLIGHT_MAX);
-    let (barriers, asked) = mpsc::channel(BARRIERS_MAX);
-    let (link_commands, wanted) = mpsc::unbounded_channel();
-    let effects = Effects { proposals, calls, barriers, link_commands };
-    (effects, Wanted { proposals: proposed, calls: called, barriers: asked, link_commands: wanted })
-}
-
-/// Starts the tasks that carry out the core thread's actions, flush the store, and check resources and remotes.
-fn spawn_effects(
-    tasks: &mut JoinSet<ServeError>,
-    core: &Core,
-    replica: &Replica,
-    (drivers, name): (&Arc<Drivers>, Option<RemoteName>),
-    (flusher, applied, flush_wanted): (&Flusher, Applied, &Arc<Notify>),
-    wanted: Wanted,
-) {
-    let Wanted { proposals, calls, barriers, link_commands } = wanted;
-    let (due, flushed) = (Arc::clone(flush_wanted), Arc::new(Notify::new()));
-    let (proposing, asked, done) = (replica.clone(), Arc::clone(&due), Arc::clone(&flushed));
-    let proposer = core.spawn(async move { propose(proposing, proposals, &asked, &done).await });
-    tasks.spawn(async move {
-        proposer.await.ok();
-        ServeError::Ended("the proposer")
-    });
-    let (flushing, marking, flusher) = (core.clone(), replica.clone(), flusher.clone());
-    tasks.spawn(async move { flush_when_due(flushing, marking, flusher, applied, &due, &flushed).await.into() });
-    let (watching, probed) = (core.clone(), Arc::clone(drivers));
-    tasks.spawn(async move {
-        watch_availability(watching, probed).await;
-        ServeError::Ended("the health check of resources and remotes")
-    });
-    let (calling, drivers) = (core.clone(), Arc::clone(drivers));
-    tasks.spawn(async move {
-        carry_calls(calling, drivers, calls).await;
-        ServeError::Ended("the caller of resources")
-    });
-    let (delivering, secrets) = (core.clone(), Arc::new(Secrets::from_environment()));
-    tasks.spawn(async move {
-        run_links(delivering, secrets, name, link_commands).await;
-        ServeError::Ended("the forwarder")
-    });
-    let (waiting, reading) = (core.clone(), replica.clone());
-    tasks.spawn(async move {
-        pass_barriers(reading, waiting, barriers).await;
-        ServeError::Ended("the read barrier")
-    });
-}
-
-/// Starts the tasks that report leadership changes and disk space to the core thread.
-fn spawn_watches(
-    tasks: &mut JoinSet<ServeError>,
-    core: &Core,
-    replica: &Replica,
-    directory: &DataDirectory,
-    (reserve, flush_wanted): (u64, &Arc<Notify>),
-) {
-    let (following, leadership) = (core.clone(), replica.leadership());
-    let (manager_id, incarnation) = (directory.manager_id(), directory.incarnation());
-    tasks.spawn(
-        async move { ServeError::Stopped(follow_leadership(leadership, following, manager_id, incarnation).await) },
-    );
-    let (watching, path, flush) = (core.clone(), directory.path().to_owned(), Arc::clone(flush_wanted));
-    tasks.spawn(async move {
-        watch_space(watching, path, reserve, &flush).await;
-        ServeError::Ended("the watch of disk space")
-    });
-}
-
-/// Serves connections. After a clean stop it waits until it is aborted with the other tasks.
-async fn listen(
-    listeners: Listeners,
-    pages: Routers,
-    tls: Option<Arc<Handshakes>>,
-    mut stop: watch::Receiver<bool>,
-) -> ServeError {
-    let stopped = async move {
-        stop.wait_for(|stopping| *stopping).await.ok();
+    let directory: DataDirectory = match &cluster.join {
+        Some(address) if locked.identity()?.is_none() => {
+            join::join(locked, address, cluster.replace.as_ref(), new.clone()).await?
+        }
+        _ => locked.open(options.role)?,
     };
-    let address = listeners.address;
-    match listeners.serve(pages, tls, stopped).await {
-        Ok(()) => std::future::pending().await,
-        Err(cause) => ServeError::Listen { address, cause },
-    }
+    join::check_settings(&directory, cluster).await?;
+    let profile = Arc::new(Profile {
+        number: directory.member_number(),
+        manager_id: directory.manager_id(),
+        incarnation: directory.incarnation(),
+        manager_name: directory.name(settings.name.clone())?,
+        description: cluster.describe(directory.member().map(|member| &member.name), &url),
+        ..new
+    });
+    Ok(Site { options, settings, profile, listeners, directory })
 }

@@ -4,6 +4,7 @@
 
 mod bench;
 mod cli;
+mod cluster;
 mod coordinator;
 mod crash_points;
 mod crash_test;

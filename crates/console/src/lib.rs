@@ -76,6 +76,11 @@ pub fn has(path: &str) -> bool {
     path.strip_prefix('/').is_some_and(|path| PATH_ROOTS.contains(&path.split('/').next().unwrap_or_default()))
 }
 
+/// Whether the path is a static file, which every member has.
+pub fn is_asset(path: &str) -> bool {
+    is_public(path) && path.contains('.')
+}
+
 /// Whether the path is served without a login.
 pub fn is_public(path: &str) -> bool {
     PUBLIC_PATHS.contains(&path)

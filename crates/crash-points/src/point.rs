@@ -19,6 +19,10 @@ pub enum CrashPoint {
     Flushed,
     Marked,
     BackupCopied,
+    MembershipChanged,
+    SnapshotFile,
+    StoreReceived,
+    StoreRemoved,
     ClientBegun,
     ClientWorked,
     ClientPrepared,
@@ -29,7 +33,7 @@ pub enum CrashPoint {
 }
 
 impl CrashPoint {
-    pub const ALL: [CrashPoint; 23] = [
+    pub const ALL: [CrashPoint; 27] = [
         CrashPoint::LogRecovered,
         CrashPoint::StoreOpened,
         CrashPoint::Serving,
@@ -46,6 +50,10 @@ impl CrashPoint {
         CrashPoint::Flushed,
         CrashPoint::Marked,
         CrashPoint::BackupCopied,
+        CrashPoint::MembershipChanged,
+        CrashPoint::SnapshotFile,
+        CrashPoint::StoreReceived,
+        CrashPoint::StoreRemoved,
         CrashPoint::ClientBegun,
         CrashPoint::ClientWorked,
         CrashPoint::ClientPrepared,
@@ -93,6 +101,14 @@ impl CrashPoint {
             CrashPoint::Marked => ("marked", "the flush mark is durable and earlier log entries are purged"),
             CrashPoint::BackupCopied => {
                 ("backup-copied", "a backup's store and log are copied; its identity is not written")
+            }
+            CrashPoint::MembershipChanged => {
+                ("membership-changed", "a change of the members is applied but not reported")
+            }
+            CrashPoint::SnapshotFile => ("snapshot-file", "one file of a snapshot is received and fsynced"),
+            CrashPoint::StoreReceived => ("store-received", "a whole snapshot is durable; the leader is not told yet"),
+            CrashPoint::StoreRemoved => {
+                ("store-removed", "the old store is removed; the snapshot is not in its place yet")
             }
             CrashPoint::ClientBegun => ("client-begun", "client: the transaction has begun and has no work yet"),
             CrashPoint::ClientWorked => ("client-worked", "client: the work is done; the commit is about to start"),

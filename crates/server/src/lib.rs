@@ -17,6 +17,7 @@
 //! | the path of a write to its fsync | [`runtime::proposer`], then `handfast-replica` and `handfast-wal` |
 //! | forwarding to remotes | [`runtime::remote_links`], scheduled by `handfast-forwarder` |
 //! | data directory, store flushes, backups | [`storage`] |
+//! | members, failover, the relay | [`cluster`] |
 //! | status and Prometheus metrics | [`metrics`] |
 //!
 //! Only the core thread owns state. Everything else talks to it through channels, and no lock is held across an await.
@@ -24,6 +25,7 @@
 #![allow(missing_debug_implementations, reason = "listeners, TLS acceptors and private keys have nothing to print")]
 
 pub mod auth;
+pub mod cluster;
 pub mod limits;
 pub mod metrics;
 pub mod net;

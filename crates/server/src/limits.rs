@@ -86,8 +86,9 @@ pub const PROPOSALS_MAX: usize = 512;
 /// change of leadership, calls of the old leader may still be open, and new calls then wait.
 pub const CALLS_IN_FLIGHT_MAX: usize = RESOURCES_MAX * (CALLS_MAX + 2);
 
-/// The number of pending read barriers: one per resource, plus as many left over from an earlier leadership.
-pub const BARRIERS_MAX: usize = 2 * RESOURCES_MAX;
+/// The number of pending read barriers: one per resource and one for held responses, plus those left over from earlier
+/// epochs.
+pub const BARRIERS_MAX: usize = 8 * (RESOURCES_MAX + 1);
 
 /// The size of one wire message, which holds all frames that its sender had pending. Bodies larger than a chunk arrive
 /// in parts, so this leaves space for a send of many small messages.
@@ -189,3 +190,84 @@ pub const FLUSH_SPACE_BYTES: u64 = 64 << 20;
 
 /// How long a clean shutdown waits for open requests before it closes their connections.
 pub const STOP_GRACE: Duration = Duration::from_secs(5);
+
+/// The lowest feature level of a cluster. Earlier versions cannot be members.
+pub const CLUSTER_LEVEL: u16 = 10;
+
+/// A follower that has heard the leader votes for no other member for this long.
+pub const ELECTION_TIMEOUT_DEFAULT: Duration = Duration::from_millis(600);
+
+/// More voters would make every commit slower. The other members are learners, up to the limit of an address list.
+pub const VOTERS_MAX: usize = 7;
+pub const MEMBERS_MAX: usize = 16;
+
+/// The longest URL or address of a member: a DNS name with its scheme and port.
+pub const MEMBER_URL_BYTES_MAX: usize = 270;
+
+/// The largest hello between members. It may carry a client's certificate chain.
+pub const MEMBER_HELLO_BYTES_MAX: usize = 80 << 10;
+
+/// The number of connections that claim to be a member's and have not proved it yet. Relays open one for each client.
+pub const MEMBER_HANDSHAKES_MAX: usize = 256;
+
+/// The number of bytes in which the listener looks for a member's TLS hello.
+pub const TLS_HELLO_PEEKED_BYTES: usize = 1024;
+
+/// The intervals at which a member reads the cluster's state, sends its status, and stores what it knows (P70).
+pub const SUPERVISE_EVERY: Duration = Duration::from_millis(100);
+pub const GOSSIP_EVERY: Duration = Duration::from_millis(200);
+pub const KNOWN_STORED_EVERY: Duration = Duration::from_secs(1);
+
+/// A process stops as a clone when it has been refused for this many times as long as a member takes to count as
+/// unreachable (P71).
+pub const DUPLICATE_ROUNDS: u32 = 3;
+
+/// A member that is less far behind may get a vote or the leadership (P69).
+pub const CURRENT_BEHIND_MAX: Duration = Duration::from_secs(1);
+
+/// A follower that is further behind fails its health check.
+pub const HEALTHY_BEHIND_MAX: Duration = Duration::from_secs(10);
+
+/// The number of commit times that a member keeps to compute the lag of others: some minutes' worth.
+pub const LAG_SAMPLES_MAX: usize = 4096;
+
+/// A clock that differs by this much is shown as a problem, or keeps its member from leading (P78).
+pub const CLOCK_OFF_REPORTED: Duration = Duration::from_secs(5);
+pub const CLOCK_OFF_WRONG: Duration = Duration::from_secs(60);
+
+/// The most log below the flush mark that is kept for a member that lacks it (P66).
+pub const LOG_RETAINED_BYTES_MAX: u64 = 1 << 30;
+
+/// A snapshot is sent in pieces, at a rate that leaves the disks and the network to the commits.
+pub const SNAPSHOT_PIECE_BYTES: usize = 1 << 20;
+pub const SNAPSHOT_BYTES_PER_SECOND: f64 = (64 << 20) as f64;
+
+/// A snapshot is given up after this long without progress, and tried again after a pause. The receiver has longer to
+/// verify the files of an earlier attempt.
+pub const SNAPSHOT_STALLED_AFTER: Duration = Duration::from_secs(30);
+pub const SNAPSHOT_VERIFIED_WITHIN: Duration = Duration::from_secs(600);
+pub const SNAPSHOT_RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// The timeout of one attempt to join, the pause before the next, and the interval of the log lines about it.
+pub const JOIN_ANSWERED_WITHIN: Duration = Duration::from_secs(30);
+pub const JOIN_RETRY_AFTER: Duration = Duration::from_millis(100);
+pub const JOIN_LOGGED_EVERY: Duration = Duration::from_secs(3);
+
+/// How long a member's start waits to learn which cluster a changed `--join` names.
+pub const JOIN_CHECKED_WITHIN: Duration = Duration::from_secs(2);
+
+/// How long a request waits for a leader, and the pause between attempts to connect to it.
+pub const LEADER_AWAITED_FOR: Duration = Duration::from_secs(3);
+pub const RELAY_RETRY_AFTER: Duration = Duration::from_millis(20);
+
+/// How long a relay stays open after the leader has changed.
+pub const RELAY_GRACE: Duration = Duration::from_millis(100);
+
+/// The interval of a cluster's heartbeats to its clients, who give up after three (P75).
+pub const CLUSTER_HEARTBEAT: Duration = Duration::from_millis(500);
+
+/// How long a follower's backup waits until the follower has caught up.
+pub const CATCH_UP_WITHIN: Duration = Duration::from_secs(60);
+
+/// How long a comparison waits for the other members after the leader has read its own store.
+pub const COMPARED_WITHIN: Duration = Duration::from_secs(300);

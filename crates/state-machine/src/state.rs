@@ -96,6 +96,11 @@ impl State {
         self.identity.map_or(Timestamp::default(), |identity| identity.now)
     }
 
+    /// The feature level in force; 0 before the first leadership.
+    pub fn level(&self) -> u16 {
+        self.identity.map_or(0, |identity| identity.level)
+    }
+
     pub fn epoch(&self) -> u64 {
         self.identity.map_or(0, |identity| identity.epoch)
     }

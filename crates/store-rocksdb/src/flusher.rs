@@ -9,9 +9,10 @@ use handfast_store::{Family, StoreError};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::properties::{self, PropName};
 use rocksdb::{DB, FlushOptions};
+use sha2::{Digest, Sha256};
 
-use super::limits;
 use super::rocks_store::{failed_whole, handle};
+use super::{limits, options};
 
 /// Flushes a store while its owner keeps reading and writing. The database stays open until both handles are dropped.
 #[derive(Clone)]
@@ -65,6 +66,28 @@ impl Flusher {
         options.set_wait(true);
         let families = Family::ALL.map(|family| handle(&self.database, family));
         self.database.flush_cfs_opt(&families, &options).map_err(|error| failed_whole("flush", &error))
+    }
+
+    /// Returns the SHA-256 hash of all keys and values. Writes after the call of `pinned` do not affect it. It ends early,
+    /// with a meaningless result, when `is_wanted` returns `false`.
+    pub fn checksum(&self, pinned: impl FnOnce(), is_wanted: impl Fn() -> bool) -> Result<[u8; 32], StoreError> {
+        let (snapshot, mut hash) = (self.database.snapshot(), Sha256::new());
+        pinned();
+        for family in Family::ALL {
+            let mut uncached = options::read();
+            uncached.fill_cache(false);
+            let mut entries = snapshot.raw_iterator_cf_opt(handle(&self.database, family), uncached);
+            entries.seek_to_first();
+            while let Some((key, value)) = entries.item().filter(|_| is_wanted()) {
+                for part in [options::name(family).as_bytes(), key, value] {
+                    hash.update((part.len() as u64).to_le_bytes());
+                    hash.update(part);
+                }
+                entries.next();
+            }
+            entries.status().map_err(|error| failed_whole("read", &error))?;
+        }
+        Ok(hash.finalize().into())
     }
 
     /// Creates a RocksDB checkpoint in `dir`, which must not exist. The checkpoint is a durable, point-in-time copy.

@@ -71,6 +71,8 @@ fn family(family: Family, cache: &Cache) -> Options {
         Family::Bodies => (limits::BODIES_MEMTABLE, limits::SCAN_BLOCK),
     };
     let mut table = BlockBasedOptions::default();
+    // Pinned, so that a member with an older RocksDB can read the snapshot of a newer one.
+    table.set_format_version(7);
     table.set_block_cache(cache);
     table.set_block_size(block);
     // Indexes and filters count against the cache, which is bounded. By default they would grow with the backlog (G7).

@@ -66,8 +66,9 @@ fn every_crash_has_the_expected_outcome() {
 
 #[test]
 fn every_crash_point_is_in_the_table() {
-    // This point is not part of a commit. `tests/e2e/cli/backup.rs` covers it.
-    let met: BTreeSet<&str> = TABLE.iter().flat_map(row::Row::points).chain(["backup-copied"]).collect();
+    // These points are not part of a commit. `tests/e2e/cli/backup.rs` and `tests/e2e/cluster/joining.rs` cover them.
+    let others = ["backup-copied", "membership-changed", "snapshot-file", "store-received", "store-removed"];
+    let met: BTreeSet<&str> = TABLE.iter().flat_map(row::Row::points).chain(others).collect();
     let missing: Vec<&str> =
         CrashPoint::ALL.iter().map(|point| point.name()).filter(|name| !met.contains(name)).collect();
     assert!(missing.is_empty(), "{missing:?}");

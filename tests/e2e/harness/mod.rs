@@ -111,11 +111,25 @@ impl Run {
 }
 
 /// Makes the command of a server from its arguments.
-type Launcher = fn(&[&str]) -> Command;
+pub type Launcher = fn(&[&str]) -> Command;
+
+/// The command of a server, with the flags and variables that every start gets.
+#[derive(Debug, Clone)]
+pub struct Program {
+    pub launcher: Launcher,
+    pub flags: Vec<String>,
+    pub variables: Vec<(String, String)>,
+}
+
+impl From<Launcher> for Program {
+    fn from(launcher: Launcher) -> Program {
+        Program { launcher, flags: Vec::new(), variables: Vec::new() }
+    }
+}
 
 #[derive(Debug)]
 pub struct Server {
-    program: Launcher,
+    pub program: Program,
     process: Child,
     address: String,
     directory: TempDir,
@@ -143,8 +157,29 @@ impl Server {
     }
 
     fn serve(program: Launcher, directory: TempDir, listen: &str) -> Server {
-        let (process, address) = serve(program, None, &directory, listen);
+        Server::launch(program.into(), directory, listen, None)
+    }
+
+    /// Starts the program, which will end at this crash point if one is given, and waits until it listens.
+    pub fn launch(program: Program, directory: TempDir, listen: &str, crash_at: Option<&str>) -> Server {
+        let (process, address) = serve(&program, crash_at, &directory, listen);
         Server { program, process, address, directory }
+    }
+
+    /// Like [`Server::launch`], but does not wait. `listen` must name a port.
+    pub fn spawn(program: Program, directory: TempDir, listen: &str) -> Server {
+        Server { process: spawn(&program, None, &directory, listen), program, address: listen.to_owned(), directory }
+    }
+
+    /// Starts it again on the same directory and port, without waiting until it listens.
+    pub fn spawn_again(&mut self) {
+        self.process = spawn(&self.program, None, &self.directory, &self.address);
+    }
+
+    /// Waits until it has ended because its cluster refuses it. Returns the last line of its log.
+    pub fn wait_for_refusal(&mut self) -> String {
+        assert_eq!(wait(&mut self.process).code(), Some(2), "{}", self.log());
+        self.log().lines().last().unwrap_or_default().to_owned()
     }
 
     /// A directory of the test's own beside the server's data.
@@ -183,25 +218,25 @@ impl Server {
 
     /// Starts it again on the same directory and port.
     pub fn start_again(&mut self) {
-        (self.process, self.address) = serve(self.program, None, &self.directory, &self.address);
+        (self.process, self.address) = serve(&self.program, None, &self.directory, &self.address);
     }
 
     /// Kills it and starts it again on the same directory and port. It will end (or stop) at this crash point.
     pub fn start_again_to_crash(&mut self, at: &str) {
         self.kill();
-        (self.process, self.address) = serve(self.program, Some(at), &self.directory, &self.address);
+        (self.process, self.address) = serve(&self.program, Some(at), &self.directory, &self.address);
     }
 
     /// Starts it to end at this crash point before it is ready.
     pub fn crash_at_start(&mut self, at: &str) {
-        self.process = spawn(self.program, Some(at), &self.directory, &self.address);
+        self.process = spawn(&self.program, Some(at), &self.directory, &self.address);
         self.wait_for_crash(at);
     }
 
     /// Starts the server and expects it to fail. Returns its log output.
     pub fn start_expecting_failure(&mut self) -> String {
         let before = self.log().len();
-        self.process = spawn(self.program, None, &self.directory, &self.address);
+        self.process = spawn(&self.program, None, &self.directory, &self.address);
         self.wait_for_failure();
         self.log().split_off(before)
     }
@@ -320,17 +355,18 @@ pub fn wait_for_stop(pid: u32) {
 }
 
 /// Starts a server, which will end at this crash point if one is given.
-fn spawn(program: Launcher, crash_at: Option<&str>, directory: &TempDir, listen: &str) -> Child {
+fn spawn(program: &Program, crash_at: Option<&str>, directory: &TempDir, listen: &str) -> Child {
     let log = File::options().create(true).append(true).open(directory.path().join("serve.log"));
     let data = directory.path().join("data");
-    let mut command = program(&["serve", "--listen", listen, "--data"]);
-    command.arg(data).envs(crash_at.map(|at| (handfast_crash_points::VARIABLE, at)));
+    let mut command = (program.launcher)(&["serve", "--listen", listen, "--data"]);
+    command.arg(data).args(&program.flags).envs(program.variables.iter().cloned());
+    command.envs(crash_at.map(|at| (handfast_crash_points::VARIABLE, at)));
     let started = command.stdout(Stdio::piped()).stderr(log.expect("it can be written")).spawn();
     started.expect("the program can be started")
 }
 
 /// Starts a server and waits for its "listening on" line.
-fn serve(program: Launcher, crash_at: Option<&str>, directory: &TempDir, listen: &str) -> (Child, String) {
+fn serve(program: &Program, crash_at: Option<&str>, directory: &TempDir, listen: &str) -> (Child, String) {
     let mut process = spawn(program, crash_at, directory, listen);
     let address = ready_line(&mut process);
     let address = address.unwrap_or_else(|| {
@@ -481,12 +517,15 @@ fn smooth(value: &mut Value) {
 
 /// Sends a minimal HTTP/1.1 request and returns the whole response.
 pub fn http_get(address: &str, path: &str) -> String {
-    let mut stream = TcpStream::connect(address).expect("the server listens");
-    let request = format!("GET {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).expect("it is open");
+    try_http_get(address, path).expect("the server answers")
+}
+
+pub fn try_http_get(address: &str, path: &str) -> std::io::Result<String> {
+    let mut stream = TcpStream::connect(address)?;
+    stream.write_all(format!("GET {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n").as_bytes())?;
     let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("the answer is text");
-    answer
+    stream.read_to_string(&mut answer)?;
+    Ok(answer)
 }
 
 /// The mode of a file or directory.

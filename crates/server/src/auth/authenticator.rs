@@ -62,6 +62,11 @@ impl Principal {
     pub fn own() -> Principal {
         Principal { user: UserId::ADMINISTRATOR, peer: Peer::Local, credential: Credential::Own }
     }
+
+    /// Whether this is the local administrator, whose rights do not depend on the stored users.
+    pub fn is_own(&self) -> bool {
+        self.credential == Credential::Own
+    }
 }
 
 /// How a principal authenticated.

@@ -12,6 +12,7 @@ use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
 use super::histogram::Times;
 use crate::auth::authenticator::Authenticator;
+use crate::cluster::Cluster;
 use crate::limits::REQUESTED_KIB_MAX;
 use crate::net::certificates::Certificates;
 use crate::runtime::core_thread::Core;
@@ -23,6 +24,7 @@ use handfast_store_rocksdb::Flusher;
 pub struct ServerStats {
     pub core: Core,
     pub replica: Replica,
+    pub cluster: Arc<Cluster>,
     pub store: Flusher,
     /// The log's directory, and the store's.
     pub directories: [PathBuf; 2],

@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -14,9 +14,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use time::OffsetDateTime;
 
 use super::tls_error::TlsError;
-use crate::storage::data_directory::{failed, make_private, write_private};
-
-const DIRECTORY: &str = "tls";
+use crate::storage::data_directory::{TLS, failed, make_private, write_private};
 
 /// Contains the CA's private key and certificate.
 const FILE: &str = "authority.pem";
@@ -38,12 +36,22 @@ pub struct BuiltInCa {
 impl BuiltInCa {
     /// Whether the data directory already has a CA.
     pub fn exists(data: &Path) -> bool {
-        data.join(DIRECTORY).join(FILE).exists()
+        BuiltInCa::file(data).exists()
+    }
+
+    pub(crate) fn file(data: &Path) -> PathBuf {
+        data.join(TLS).join(FILE)
+    }
+
+    /// Stores another member's file, and checks that it can be used.
+    pub(crate) fn store(data: &Path, content: &[u8]) -> Result<(), TlsError> {
+        write_private(&data.join(TLS), FILE, |_| Ok(content))?;
+        BuiltInCa::open(data).map(drop)
     }
 
     /// Loads the CA, or creates it on first use.
     pub fn open(data: &Path) -> Result<BuiltInCa, TlsError> {
-        let directory = data.join(DIRECTORY);
+        let directory = data.join(TLS);
         make_private(&directory)?;
         let file = directory.join(FILE);
         let text = match fs::read_to_string(&file) {

@@ -8,13 +8,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use axum::Router;
+use bytes::Bytes;
+use futures_util::FutureExt;
+use handfast_replica::Duplex;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::server::graceful::GracefulShutdown;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_rustls::server::TlsStream;
 use tonic::codegen::Service;
@@ -27,9 +29,12 @@ use super::refusals::too_many_connections;
 use super::unauthenticated::{UnauthenticatedConnection, UnauthenticatedConnections};
 use super::unread_body::drained;
 use crate::auth::authenticator::{ConnectionInfo, ListenerKind};
+use crate::cluster::messages::{Arrival, Listener};
+use crate::cluster::relay::{Relayed, Upstream};
+use crate::cluster::{LocalMember, MemberPort, is_member_hello};
 use crate::limits::{
     ACCEPT_PAUSE, HEAD_BYTES_MAX, HTTP2_FRAME_BYTES, HTTP2_STREAMS_MAX, HTTP2_WINDOW_BYTES, LISTEN_BACKLOG,
-    REFUSALS_MAX, REFUSED_WITHIN, UNAUTHENTICATED_OF_ADDRESS_MAX,
+    REFUSALS_MAX, REFUSED_WITHIN, TLS_HELLO_PEEKED_BYTES, UNAUTHENTICATED_OF_ADDRESS_MAX,
 };
 use crate::rpc::session::Peer;
 
@@ -69,18 +74,30 @@ impl Listeners {
         Ok(())
     }
 
+    /// Returns a second handle to the same sockets. While one exists, clients wait in the backlog and are not refused.
+    pub fn try_clone(&self) -> io::Result<Listeners> {
+        let [local, file] =
+            [&self.local, &self.file].map(|listener| listener.as_ref().map(LocalListener::try_clone).transpose());
+        Ok(Listeners { port: self.port.try_clone()?, local: local?, file: file?, ..*self })
+    }
+
     /// Accepts connections until `stopped` resolves, and returns when the last one has closed. Without `tls`, the port
-    /// accepts only plain HTTP.
+    /// accepts only plain HTTP. Dropping the future closes all connections that have not been upgraded.
     pub async fn serve(
         self,
         pages: Routers,
         tls: Option<Arc<Handshakes>>,
+        members: Option<MemberPort>,
         stopped: impl Future<Output = ()>,
     ) -> io::Result<()> {
         let port = TcpListener::from_std(self.port)?;
         let local = self.local.map(LocalListener::listen).transpose()?;
         let file = self.file.map(LocalListener::listen).transpose()?;
-        let connections = Connections::new(self.listener_kind, pages);
+        let (member, mut relayed) = match members {
+            Some(MemberPort { member, relayed }) => (Some(member), relayed),
+            None => (None, mpsc::channel(1).1),
+        };
+        let connections = Connections::new(self.listener_kind, pages, member.is_some());
         let refusals = [(); 3].map(|()| Arc::new(Semaphore::new(REFUSALS_MAX)));
         // Dropping this set closes the connections that have not sent their first byte or finished their handshake.
         let mut greeted = JoinSet::new();
@@ -91,7 +108,7 @@ impl Listeners {
                     // A response of several segments must not wait for the client to acknowledge the first ones.
                     stream.set_nodelay(true).ok();
                     if let Some(admission) = connections.admit(&stream, self.listener_kind, Some(from), permit) {
-                        greeted.spawn(greet(stream, admission, tls.clone(), Arc::clone(&connections.warnings)));
+                        greeted.spawn(greet(stream, admission, tls.clone(), member.clone(), Arc::clone(&connections.warnings)));
                     }
                 }),
                 accepted = with_permit(&refusals[1], accept(local.as_ref())) => {
@@ -106,6 +123,10 @@ impl Listeners {
                     }
                     Ok(())
                 }
+                Some((stream, arrival)) = relayed.recv() => {
+                    connections.serve_relayed(stream, &arrival, self.listener_kind, tls.as_deref());
+                    Ok(())
+                }
                 () = &mut stopped => break,
             };
             if let Err(error) = accepted {
@@ -115,7 +136,7 @@ impl Listeners {
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
-        drop((port, local, file, greeted));
+        drop((port, local, file, greeted, member, relayed));
         connections.graceful.shutdown().await;
         Ok(())
     }
@@ -143,6 +164,13 @@ struct Admission {
     unauthenticated: Arc<UnauthenticatedConnection>,
     /// Present if the connection only gets a "too many connections" response.
     refusal: Option<OwnedSemaphorePermit>,
+    route: Route,
+}
+
+enum Route {
+    /// With the certificate chain that the client has presented.
+    Direct(Vec<Bytes>),
+    Relayed,
 }
 
 impl Admission {
@@ -166,23 +194,47 @@ enum Greeted {
 /// The first byte of every TLS connection.
 const HANDSHAKE: u8 = 0x16;
 
-/// Waits for a slot, for the connection's first byte, and for its TLS handshake if there is one.
+/// Resolves if the connection begins with a member's TLS hello.
+async fn comes_from_member(stream: &TcpStream) {
+    let mut first = [0; TLS_HELLO_PEEKED_BYTES];
+    if !stream.peek(&mut first).await.is_ok_and(|length| is_member_hello(&first[..length])) {
+        std::future::pending::<()>().await;
+    }
+}
+
+/// Waits for a slot, for the connection's first byte, and for its TLS handshake if there is one. Another member needs
+/// neither a slot nor a client's descriptor, so that clients cannot keep it from voting.
 async fn greet(
     stream: TcpStream,
     mut admission: Admission,
     tls: Option<Arc<Handshakes>>,
+    member: Option<Arc<LocalMember>>,
     warnings: Arc<LogThrottle>,
 ) -> Option<(Greeted, Admission)> {
     let Some(tls) = tls else { return Some((Greeted::Plain(stream), admission)) };
     let from = admission.connection_info.from.map(tracing::field::display);
-    if admission.refusal.is_none() && admission.unauthenticated.await_slot().await.is_none() {
-        if let Some(suppressed) = warnings.pass("turn") {
-            tracing::warn!(from, suppressed, "a connection is closed: too many others have not authenticated yet");
+    let first = async {
+        if admission.refusal.is_none() && admission.unauthenticated.await_slot().await.is_none() {
+            if let Some(suppressed) = warnings.pass("turn") {
+                tracing::warn!(from, suppressed, "a connection is closed: too many others have not authenticated yet");
+            }
+            return None;
         }
+        let mut first = [0];
+        admission.in_time(stream.peek(&mut first)).await?.ok().map(|_| first)
+    };
+    let first = tokio::select! {
+        biased;
+        () = comes_from_member(&stream), if member.is_some() => None,
+        first = first => Some(first?),
+    };
+    // The first byte may have arrived between the two checks.
+    let is_member =
+        || member.is_some() && tokio::task::unconstrained(comes_from_member(&stream)).now_or_never().is_some();
+    let Some(first) = first.filter(|_| !is_member()) else {
+        member?.accept(stream);
         return None;
-    }
-    let mut first = [0];
-    admission.in_time(stream.peek(&mut first)).await?.ok()?;
+    };
     if first != [HANDSHAKE] {
         return Some((Greeted::Plain(stream), admission));
     }
@@ -192,6 +244,8 @@ async fn greet(
         Ok((stream, certificate)) => {
             admission.unauthenticated.report_progress();
             admission.connection_info.certificate = certificate;
+            let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+            admission.route = Route::Direct(chain.iter().map(|der| Bytes::copy_from_slice(der)).collect());
             Some((Greeted::Protected(Box::new(stream)), admission))
         }
         Err(cause) => {
@@ -211,10 +265,14 @@ struct Connections {
     connections: UnauthenticatedConnections,
     warnings: Arc<LogThrottle>,
     graceful: GracefulShutdown,
+    /// Dropping it closes the connections.
+    open: watch::Sender<()>,
+    /// Whether requests may have to be relayed to a leader.
+    is_member: bool,
 }
 
 impl Connections {
-    fn new(listener_kind: ListenerKind, pages: Routers) -> Connections {
+    fn new(listener_kind: ListenerKind, pages: Routers, is_member: bool) -> Connections {
         Connections {
             http: http(listener_kind),
             pages,
@@ -222,6 +280,8 @@ impl Connections {
             connections: UnauthenticatedConnections::default(),
             warnings: Arc::default(),
             graceful: GracefulShutdown::new(),
+            open: watch::Sender::new(()),
+            is_member,
         }
     }
 
@@ -259,7 +319,7 @@ impl Connections {
             certificate: None,
             unauthenticated: Some(Arc::clone(&unauthenticated)),
         };
-        Some(Admission { connection_info, unauthenticated, refusal })
+        Some(Admission { connection_info, unauthenticated, refusal, route: Route::Direct(Vec::new()) })
     }
 
     /// Counts a connection from another host. One address can never take all descriptors without authenticating.
@@ -291,28 +351,71 @@ impl Connections {
         }
     }
 
-    fn answer(
-        &self,
-        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-        admission: Admission,
-        routes: &Router,
-    ) {
+    /// Serves a client that a follower relays. It gets no right that it would not have at this server's own port, except
+    /// that the follower's local administrator stays one (P77).
+    fn serve_relayed(&self, stream: impl Duplex, arrival: &Arrival, port: ListenerKind, tls: Option<&Handshakes>) {
+        let listener_kind = match arrival.listener() {
+            Listener::Own => ListenerKind::Own,
+            Listener::Loopback => port,
+            Listener::Network => ListenerKind::Network,
+        };
+        let unauthenticated = Arc::new(self.connections.local());
+        let connection_info = ConnectionInfo {
+            listener_kind,
+            peer: Peer::Remote,
+            from: arrival.from.parse().ok(),
+            certificate: tls.and_then(|tls| tls.verify(&arrival.certificates)),
+            unauthenticated: Some(Arc::clone(&unauthenticated)),
+        };
+        self.answer(
+            stream,
+            Admission { connection_info, unauthenticated, refusal: None, route: Route::Relayed },
+            &self.pages.served,
+        );
+    }
+
+    fn answer(&self, stream: impl Duplex, admission: Admission, routes: &Router) {
         let routes = if admission.refusal.is_some() { &self.full } else { routes }.clone();
         let connection_info = admission.connection_info.clone();
+        let is_relayed = matches!(admission.route, Route::Relayed);
+        let upstream = match &admission.route {
+            Route::Direct(chain) if self.is_member => Some(Arc::new(Upstream::new(arrival(&connection_info, chain)))),
+            Route::Direct(_) | Route::Relayed => None,
+        };
         let service = service_fn(move |mut request| {
             request.extensions_mut().insert(connection_info.clone());
+            if let Some(upstream) = &upstream {
+                request.extensions_mut().insert(Arc::clone(upstream));
+            } else if is_relayed {
+                request.extensions_mut().insert(Relayed);
+            }
             routes.clone().call(drained(request))
         });
         let connection = self.http.serve_connection_with_upgrades(TokioIo::new(stream), service).into_owned();
-        let connection = self.graceful.watch(connection);
+        let (connection, mut open) = (self.graceful.watch(connection), self.open.subscribe());
         tokio::spawn(async move {
-            match admission.in_time(connection).await {
+            let ended = tokio::select! {
+                biased;
+                ended = admission.in_time(connection) => ended,
+                _ = open.changed() => return,
+            };
+            match ended {
                 Some(Ok(())) => {}
                 Some(Err(error)) => tracing::debug!(error, "connection lost"),
                 None => tracing::debug!("a connection has not authenticated in time"),
             }
         });
     }
+}
+
+fn arrival(connection: &ConnectionInfo, chain: &[Bytes]) -> Arrival {
+    let listener = match connection.listener_kind {
+        ListenerKind::Own => Listener::Own,
+        ListenerKind::Loopback => Listener::Loopback,
+        ListenerKind::Network => Listener::Network,
+    };
+    let from = connection.from.map(|from| from.to_string()).unwrap_or_default();
+    Arrival { listener: listener.into(), from, certificates: chain.to_vec() }
 }
 
 fn http(listener_kind: ListenerKind) -> auto::Builder<TokioExecutor> {

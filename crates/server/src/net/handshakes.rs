@@ -4,10 +4,12 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use handfast_protocol::Timestamp;
 use handfast_tls::provider;
-use rustls::pki_types::CertificateDer;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::{AlertDescription, CertificateError, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -30,6 +32,8 @@ const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 /// time from the core thread (S17).
 pub struct Handshakes {
     acceptor: TlsAcceptor,
+    /// `None` if client certificates are not accepted.
+    verifier: Option<Arc<dyn ClientCertVerifier>>,
     threads: Handle,
     /// Taken on drop, because a runtime cannot wait for its threads from inside another runtime.
     runtime: Option<Runtime>,
@@ -39,21 +43,27 @@ impl Handshakes {
     /// `client_authority`: a file with the CAs that are trusted to sign client certificates.
     pub fn new(certificates: Arc<Certificates>, client_authority: Option<&Path>) -> Result<Handshakes, TlsError> {
         let config = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
-        let config = match client_authority {
-            Some(file) => {
-                let roots = Arc::new(authorities(file)?);
-                let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider()).allow_unauthenticated();
-                let refused = |error: rustls::server::VerifierBuilderError| unusable(file, &error);
-                config.with_client_cert_verifier(verifier.build().map_err(refused)?)
-            }
-            None => config.with_no_client_auth(),
+        let verifier_of = |file| {
+            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(authorities(file)?), provider());
+            verifier.allow_unauthenticated().build().map_err(|error| unusable(file, &error))
         };
+        let verifier = client_authority.map(verifier_of).transpose()?;
+        let config =
+            config.with_client_cert_verifier(verifier.clone().unwrap_or_else(WebPkiClientVerifier::no_client_auth));
         let mut config = config.with_cert_resolver(certificates);
         config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).into();
         let runtime = Builder::new_multi_thread().worker_threads(HANDSHAKE_THREADS).thread_name("tls").build();
         let runtime = runtime.map_err(TlsError::Thread)?;
         let threads = runtime.handle().clone();
-        Ok(Handshakes { acceptor: TlsAcceptor::from(Arc::new(config)), threads, runtime: Some(runtime) })
+        Ok(Handshakes { acceptor: TlsAcceptor::from(Arc::new(config)), verifier, threads, runtime: Some(runtime) })
+    }
+
+    /// Verifies the chain of a client that has completed its handshake at another member, which may trust other CAs.
+    pub fn verify(&self, chain: &[Bytes]) -> Option<Arc<ClientCertificate>> {
+        let chain: Vec<CertificateDer<'_>> = chain.iter().map(|der| CertificateDer::from(&der[..])).collect();
+        let (own, intermediates) = chain.split_first()?;
+        self.verifier.as_ref()?.verify_client_cert(own, intermediates, UnixTime::now()).ok()?;
+        read(own)
     }
 
     /// Returns the TLS stream and the client's certificate, or the cause of the failure as a log message.

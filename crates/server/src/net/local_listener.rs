@@ -72,6 +72,10 @@ impl LocalListener {
         Ok(LocalListener { socket, guests: Guests::All })
     }
 
+    pub fn try_clone(&self) -> io::Result<LocalListener> {
+        Ok(LocalListener { socket: self.socket.try_clone()?, guests: self.guests })
+    }
+
     /// Registers the socket with the current tokio runtime, which must be the one that serves it.
     pub fn listen(self) -> io::Result<Listening> {
         let same = OwnedFd::from(self.socket.try_clone()?);

@@ -13,3 +13,4 @@ pub mod refusals;
 pub mod tls_error;
 pub mod unauthenticated;
 mod unread_body;
+pub(crate) mod until;

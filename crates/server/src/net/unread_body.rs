@@ -7,9 +7,10 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use axum::BoxError;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
-use hyper::{Request, header};
+use hyper::{Request, Version, header};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
@@ -24,27 +25,31 @@ pub struct Drained {
     is_coming: bool,
     /// A gRPC stream may never end, and gRPC clients expect the reset.
     is_grpc: bool,
+    is_http2: bool,
 }
 
 pub fn drained(request: Request<Incoming>) -> Request<Drained> {
     let is_coming = !request.headers().contains_key(header::EXPECT);
     let kind = request.headers().get(header::CONTENT_TYPE);
     let is_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
-    request.map(|body| Drained { body: Some(body), is_coming, is_grpc })
+    let is_http2 = request.version() == Version::HTTP_2;
+    request.map(|body| Drained { body: Some(body), is_coming, is_grpc, is_http2 })
 }
 
 impl Body for Drained {
     type Data = Bytes;
-    type Error = hyper::Error;
+    type Error = BoxError;
 
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<hyper::Result<Frame<Bytes>>>> {
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         self.is_coming = true;
         let Some(body) = &mut self.body else { return Poll::Ready(None) };
         let frame = ready!(Pin::new(body).poll_frame(cx));
-        if frame.is_none() {
-            self.body = None;
+        // hyper reports an HTTP/2 stream that was reset without an error code like a complete one. A relay would pass
+        // the part on as the whole body.
+        if frame.is_none() && self.body.take().is_some_and(|body| self.is_http2 && !body.is_end_stream()) {
+            return Poll::Ready(Some(Err("the client has cancelled the request".into())));
         }
-        Poll::Ready(frame)
+        Poll::Ready(frame.map(|frame| frame.map_err(BoxError::from)))
     }
 
     fn is_end_stream(&self) -> bool {

@@ -58,6 +58,10 @@ impl ResponseStream {
     ) -> ResponseStream {
         ResponseStream { responses, taken: Vec::new(), messages: VecDeque::new(), units: 0, window, version }
     }
+
+    pub fn version(&self) -> u32 {
+        self.version.load(Ordering::Relaxed)
+    }
 }
 
 impl Stream for ResponseStream {

@@ -3,12 +3,11 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 
 use handfast_client::{InProcess, ServerFrames};
 use handfast_protocol::ConnectionId;
-use handfast_replica::Leadership;
 use handfast_state_machine::policy::{self, ResponseSize};
 use handfast_state_machine::{Event, Request};
 use handfast_wire::{VERSION, v1};
@@ -17,9 +16,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
 use tonic::Status;
 
-use super::convert::{Decoded, OLDEST};
+use super::convert::{self, Decoded, OLDEST};
 use super::responses::{ResponseBody, ResponseStream, SessionResponse};
 use super::unary::AdminService;
+use super::upgrade::cluster_heartbeat;
 use crate::auth::authenticator::Principal;
 use crate::limits::{
     BATCHES_OPEN_MAX, BODY_PARTS_OPEN_MAX, KEEP_ALIVE, LISTS_OPEN_MAX, RECEIVES_OPEN_MAX, SESSION_UNITS_MAX,
@@ -37,28 +37,36 @@ impl<S: Stream<Item = Result<v1::ClientFrames, Status>> + Send + Unpin + 'static
 pub struct Sessions {
     pub core: Core,
     pub resources: Arc<AdminService>,
-    next_connection: Arc<AtomicU64>,
     /// Becomes `true` when the server stops. Then the sessions end.
     pub stopping: watch::Receiver<bool>,
-    /// A session ends with the leadership in which it began, and so do its transactions, locks and exclusive readers
-    /// (P2, P23).
-    leadership: watch::Receiver<Leadership>,
+}
+
+/// How a session reaches this server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SessionKind {
+    Direct,
+    /// A follower relays it.
+    Relayed,
+    /// It addresses this member itself, and outlasts epochs (P76).
+    Member,
 }
 
 impl Sessions {
-    pub fn new(
-        core: Core,
-        resources: Arc<AdminService>,
-        stopping: watch::Receiver<bool>,
-        leadership: watch::Receiver<Leadership>,
-    ) -> Sessions {
-        // Connection id 0 is reserved for requests without a session.
-        Sessions { core, resources, next_connection: Arc::new(AtomicU64::new(1)), stopping, leadership }
+    pub fn new(core: Core, resources: Arc<AdminService>, stopping: watch::Receiver<bool>) -> Sessions {
+        Sessions { core, resources, stopping }
     }
 
     /// Starts a session over the frames that a client sends. Returns the messages for the client.
     pub fn open(&self, frames: impl ClientFrames, principal: Principal) -> ResponseStream {
-        let connection = ConnectionId(self.next_connection.fetch_add(1, Ordering::Relaxed));
+        self.open_as(SessionKind::Direct, frames, principal)
+    }
+
+    /// A session ends with the epoch in which it began, and so do its transactions, locks and exclusive readers (P2,
+    /// P23).
+    pub fn open_as(&self, kind: SessionKind, frames: impl ClientFrames, principal: Principal) -> ResponseStream {
+        // In this order, a session whose id is too old for the next epoch is also ended by it.
+        let (epochs, connection) = (self.core.epochs(), self.core.new_connection());
+        let kind = if self.resources.stats.cluster.is_member() { kind } else { SessionKind::Direct };
         // Each response holds at least one unit of the window, so this channel never fills up.
         let (replies, answered) = mpsc::channel(SESSION_UNITS_MAX);
         let window = Arc::new(Semaphore::new(SESSION_UNITS_MAX));
@@ -68,26 +76,33 @@ impl Sessions {
             resources: Arc::clone(&self.resources),
             _counted: Arc::clone(&self.resources.stats.sessions),
             connection,
+            kind,
             principal,
             responses: replies,
             window: Arc::clone(&window),
             version: Arc::clone(&version),
         };
-        let (stopping, mut leadership) = (self.stopping.clone(), self.leadership.clone());
-        leadership.mark_unchanged();
-        tokio::spawn(async move { reader.run(frames, stopping, leadership).await });
+        let mut stopping = self.stopping.clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                // The client is not at fault for a shutdown, so its messages must not count as abandoned (P22).
+                _ = stopping.wait_for(|stopping| *stopping) => {}
+                () = reader.run(frames, epochs) => {}
+            }
+        });
         ResponseStream::new(answered, window, version)
     }
 }
 
 /// Opens sessions for clients in the server's own process. The reference is weak, so that a client does not keep the
-/// server's store open.
+/// server's store open. It is replaced when the server's runtime restarts.
 #[derive(Debug)]
-pub struct OwnProcess(pub Weak<Sessions>);
+pub struct OwnProcess(pub watch::Receiver<Weak<Sessions>>);
 
 impl InProcess for OwnProcess {
     fn open(&self, frames: mpsc::Receiver<v1::ClientFrames>) -> ServerFrames {
-        match self.0.upgrade() {
+        match self.0.borrow().upgrade() {
             Some(sessions) => Box::pin(sessions.open(ReceiverStream::new(frames).map(Ok), Principal::own())),
             None => Box::pin(tokio_stream::empty()),
         }
@@ -99,6 +114,7 @@ struct Reader {
     resources: Arc<AdminService>,
     _counted: Arc<()>,
     connection: ConnectionId,
+    kind: SessionKind,
     principal: Principal,
     responses: mpsc::Sender<SessionResponse>,
     window: Arc<Semaphore>,
@@ -106,22 +122,15 @@ struct Reader {
 }
 
 impl Reader {
-    /// Reads requests until the client disconnects or violates the protocol, the leadership ends, or the credential
-    /// becomes invalid (S6). Then reports the disconnect to the core thread, unless the server is stopping.
-    async fn run(
-        self,
-        mut frames: impl ClientFrames,
-        mut stopping: watch::Receiver<bool>,
-        mut leadership: watch::Receiver<Leadership>,
-    ) {
+    /// Reads requests until the client disconnects or violates the protocol, the epoch ends, or the credential becomes
+    /// invalid (S6). Then reports the disconnect to the core thread.
+    async fn run(self, mut frames: impl ClientFrames, mut epochs: watch::Receiver<Option<u64>>) {
         let revoked = self.resources.stats.authenticator.clone().revoked(self.principal.clone());
         tokio::pin!(revoked);
         loop {
             let message = tokio::select! {
                 message = frames.next() => message,
-                // The client is not at fault for a shutdown, so its messages must not count as abandoned (P22).
-                _ = stopping.wait_for(|stopping| *stopping) => return,
-                _ = leadership.changed() => break,
+                _ = epochs.changed(), if self.kind != SessionKind::Member => break,
                 () = &mut revoked => break,
             };
             let Some(Ok(message)) = message else { break };
@@ -144,6 +153,11 @@ impl Reader {
     async fn take(&self, frame: v1::ClientFrame) -> bool {
         let id = frame.id;
         match self.resources.decode(frame.request.unwrap_or_default()) {
+            Ok(asked) if self.kind == SessionKind::Member && !asked.is_for_member() => {
+                let text = "a session with one member serves only the list of members and backups";
+                self.reply(id, convert::refused(v1::refusal::Code::NotHere, text)).await;
+                true
+            }
             Ok(Decoded::KeepAlive) => self.core.event(Event::KeepAlive { connection: self.connection }).await.is_ok(),
             Ok(Decoded::StateMachine(mut req)) => {
                 // Waiting batches must not fill the window, or the commits behind them would not be read.
@@ -177,7 +191,13 @@ impl Reader {
                 tracing::debug!(client = hello.client, version = hello.version, "session");
                 let version = hello.version.clamp(OLDEST, VERSION);
                 self.version.store(version, Ordering::Relaxed);
-                let welcome = self.resources.identity.welcome(version);
+                let mut welcome = self.resources.identity.welcome(version);
+                if let Some(heartbeat) = cluster_heartbeat(self.resources.stats.cluster.is_member(), version) {
+                    let (members, own) = self.resources.stats.cluster.urls();
+                    welcome.members = members;
+                    welcome.leader = if self.kind == SessionKind::Relayed { own } else { String::new() };
+                    welcome.heartbeat_ms = u32::try_from(heartbeat.as_millis()).unwrap_or(u32::MAX);
+                }
                 self.reply(id, v1::Reply { answer: Some(v1::reply::Answer::Welcome(welcome)) }).await;
             }
             Decoded::ShowServer => self.reply(id, self.resources.identity.server(self.principal.peer)).await,

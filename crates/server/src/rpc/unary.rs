@@ -4,26 +4,31 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use handfast_access::{Kind, Request as Access};
+use futures_util::FutureExt;
+use handfast_access::{Kind, On, Request as Access};
 use handfast_coordinator::{
     CallFailed, Identity, Request as CoordinatorRequest, Resource, ResourceView, Response as CoordinatorResponse,
 };
 use handfast_drivers::{BranchStatus, Drivers, Finding, Installed, Target, setting};
-use handfast_protocol::{Gauge, GlobalId, ResourceKind, ResourceName, Rights, UserId};
+use handfast_protocol::{Gauge, GlobalId, ResourceKind, ResourceName, Rights, RightsOn, UserId};
 use handfast_state_machine::{Refusal, Request, Response, policy};
 use handfast_wire::v1;
 use handfast_wire::v1::refusal::Code;
 use tonic::{Status, Streaming};
 
-use super::convert::{self, Decoded, OLDEST};
+use super::convert::{self, ClusterRequest, Decoded, OLDEST};
 use super::responses::ResponseStream;
-use super::session::{Peer, SessionIdentity, Sessions};
+use super::session::{Peer, SessionIdentity, SessionKind, Sessions};
 use crate::auth::authenticator::{Principal, principal};
 use crate::auth::keys::{self, KeyOwner, KeyRequest};
+use crate::cluster::relay::Relayed;
 use crate::metrics::stats::ServerStats;
 use crate::runtime::core_thread::Core;
 use crate::runtime::role::Role;
 use crate::storage::backup::back_up;
+
+const LIST_MEMBERS: (Rights, &str) = (Rights::GET_PROPERTIES, "list the members");
+const BACK_UP: (Rights, &str) = (Rights::NONE, "back up the server");
 
 /// Handles the requests that need I/O or randomness and so cannot run in the state machine: registering and testing
 /// resources, generating keys, console logins, backups and the server's status.
@@ -70,8 +75,12 @@ impl AdminService {
                 (Rights::SET_PROPERTIES, "change or test resources")
             }
             Decoded::ShowStatus => (Rights::GET_PROPERTIES, "see the status"),
-            Decoded::BackUp { .. } => (Rights::NONE, "back up the server"),
-            Decoded::Cluster(_) => return convert::refused(Code::NotHere, "this server is not a member of a cluster"),
+            Decoded::BackUp { directory } => return self.back_up(directory.clone(), principal).await,
+            Decoded::Cluster(ClusterRequest::List) => match self.authorize_here(principal, LIST_MEMBERS) {
+                Ok(()) => return self.stats.cluster.answer(ClusterRequest::List).await,
+                Err(refused) => return *refused,
+            },
+            Decoded::Cluster(_) => (Rights::NONE, "change or compare the members"),
             // The login link carries only this user's own permissions.
             Decoded::OpenConsole => return self.open_console(principal),
             // The leader authorizes the resulting change.
@@ -88,7 +97,7 @@ impl AdminService {
                 self.add(name, kind, &address, foreign_keys).await
             }
             Decoded::TestResource { name } => self.test(&name).await,
-            Decoded::BackUp { directory } => self.back_up(directory, principal.peer).await,
+            Decoded::Cluster(request) => self.stats.cluster.answer(request).await,
             _ => self.status().await,
         }
     }
@@ -102,6 +111,34 @@ impl AdminService {
             Ok(Err(refusal)) => Err(Box::new(convert::refusal(&refusal))),
             Err(_) => Err(Box::new(convert::stopping())),
         }
+    }
+
+    /// Authorizes by this member's own copy of the users, which also works without a leader (P76).
+    fn authorize_here(
+        &self,
+        principal: &Principal,
+        (rights, verb): (Rights, &'static str),
+    ) -> Result<(), Box<v1::Reply>> {
+        if !self.stats.cluster.has_state() && !principal.is_own() {
+            return Err(Box::new(convert::refused(
+                Code::NotLeader,
+                "this member has not received its data yet; ask another",
+            )));
+        }
+        let users = Arc::clone(&self.core.users().borrow());
+        let has_rights = rights != Rights::NONE && users.rights(principal.user, On::MANAGER).include(rights);
+        let is_permitted =
+            principal.user == UserId::ADMINISTRATOR || users.is_administrator(principal.user) || has_rights;
+        if is_permitted && self.stats.authenticator.clone().revoked(principal.clone()).now_or_never().is_none() {
+            return Ok(());
+        }
+        let needed = if rights == Rights::NONE {
+            "an administrator".to_owned()
+        } else {
+            format!("the permission {}", rights.to_names(RightsOn::QueueManager).join(", "))
+        };
+        let text = format!("user {} may not {verb}: that needs {needed}", users.name_of(principal.user));
+        Err(Box::new(convert::refused(Code::AccessDenied, text)))
     }
 
     async fn make_key(&self, KeyRequest { whose, label, lives }: KeyRequest, user: UserId) -> v1::Reply {
@@ -120,10 +157,11 @@ impl AdminService {
             return reply;
         }
         let SessionIdentity { url, address, .. } = &self.identity;
+        let server = address_list(url, &self.stats.cluster.urls().0);
         let closes =
             format!("{address} now requires a key. Processes of the server's OS user on this host still need none.");
         let notes = if is_first && address.ip().is_loopback() { vec![closes] } else { Vec::new() };
-        v1::Reply { answer: Some(v1::reply::Answer::KeyMade(v1::KeyMade { key, server: url.clone(), notes })) }
+        v1::Reply { answer: Some(v1::reply::Answer::KeyMade(v1::KeyMade { key, server, notes })) }
     }
 
     fn open_console(&self, principal: &Principal) -> v1::Reply {
@@ -145,6 +183,9 @@ impl AdminService {
     }
 
     async fn add(&self, name: ResourceName, kind: ResourceKind, address: &str, foreign_keys: bool) -> v1::Reply {
+        if let Err(reason) = self.stats.cluster.check_resource(kind) {
+            return convert::refused(Code::Resource, reason);
+        }
         let identity = match self.coordinator_identity().await {
             Ok(identity) => identity,
             Err(reply) => return reply,
@@ -187,8 +228,20 @@ impl AdminService {
         v1::Reply { answer: Some(v1::reply::Answer::Status(v1::Status { gauges })) }
     }
 
-    async fn back_up(&self, directory: PathBuf, peer: Peer) -> v1::Reply {
-        if peer == Peer::Remote {
+    async fn back_up(&self, directory: PathBuf, principal: &Principal) -> v1::Reply {
+        let cluster = &self.stats.cluster;
+        // A follower's copy of the users is current only once it has caught up.
+        let authorized = match cluster.catch_up().await {
+            Ok(()) if cluster.is_member() => self.authorize_here(principal, BACK_UP),
+            Ok(()) => self.authorize(principal.user, BACK_UP).await,
+            Err(error) => {
+                return convert::refused(Code::NotLeader, format!("this member cannot make a current backup: {error}"));
+            }
+        };
+        if let Err(refused) = authorized {
+            return *refused;
+        }
+        if principal.peer == Peer::Remote {
             return convert::refused(Code::NotHere, "a backup is written on the server's host; run the command there");
         }
         match back_up(Arc::clone(&self.stats), self.role, self.identity.manager_id, directory).await {
@@ -249,6 +302,14 @@ impl AdminService {
     }
 }
 
+/// Combines the members' URLs into one list, with the scheme and the fingerprint of this server's own URL.
+fn address_list(own: &str, members: &[String]) -> String {
+    let (own, pin) = own.split_at(own.find('#').unwrap_or(own.len()));
+    let scheme = own.split_inclusive("://").next().unwrap_or_default();
+    let addresses: Vec<&str> = members.iter().filter_map(|url| url.strip_prefix(scheme)).collect();
+    if addresses.is_empty() { format!("{own}{pin}") } else { format!("{scheme}{}{pin}", addresses.join(",")) }
+}
+
 /// The service `Handfast`.
 #[derive(Debug)]
 pub struct Service {
@@ -264,7 +325,8 @@ impl v1::handfast_server::Handfast for Service {
         request: tonic::Request<Streaming<v1::ClientFrames>>,
     ) -> Result<tonic::Response<Self::SessionStream>, Status> {
         let principal = principal(&request)?;
-        Ok(tonic::Response::new(self.sessions.open(request.into_inner(), principal)))
+        let kind = request.extensions().get::<Relayed>().map_or(SessionKind::Direct, |_| SessionKind::Relayed);
+        Ok(tonic::Response::new(self.sessions.open_as(kind, request.into_inner(), principal)))
     }
 
     async fn call(&self, request: tonic::Request<v1::Request>) -> Result<tonic::Response<v1::Reply>, Status> {

@@ -1,12 +1,14 @@
 //! Sessions on a dedicated connection, opened with an HTTP upgrade (D11). Handfast's own clients use this transport;
 //! other clients open sessions over gRPC.
 
+use std::time::Duration;
+
 use axum::extract::{Extension, Request, State};
-use axum::http::StatusCode;
 use axum::http::header::{CONNECTION, UPGRADE};
+use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream;
-use handfast_wire::{Delimited, HEARTBEAT, SESSION_PROTOCOL, v1};
+use handfast_wire::{Delimited, HEARTBEAT, SESSION_PATH, SESSION_PROTOCOL, v1};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use prost::Message;
@@ -16,9 +18,13 @@ use tokio_stream::StreamExt;
 use tonic::Status;
 
 use super::responses::ResponseStream;
-use super::session::Sessions;
+use super::session::{SessionKind, Sessions};
 use crate::auth::authenticator::Principal;
-use crate::limits::MESSAGE_BYTES_MAX;
+use crate::cluster::relay::Relayed;
+use crate::limits::{CLUSTER_HEARTBEAT, MESSAGE_BYTES_MAX};
+
+/// The first wire version whose clients know clusters.
+const CLUSTER_VERSION: u32 = 9;
 
 /// Accepts the upgrade, and hands the connection to a session once the response is sent. A web page cannot make a
 /// browser request this upgrade.
@@ -32,10 +38,15 @@ pub async fn upgrade(
         return (StatusCode::UPGRADE_REQUIRED, upgrade, "this path is for the session upgrade of Handfast clients\n")
             .into_response();
     }
+    let kind = match request.extensions().get::<Relayed>() {
+        Some(Relayed) => SessionKind::Relayed,
+        None if is_member_session(request.uri()) => SessionKind::Member,
+        None => SessionKind::Direct,
+    };
     let upgraded = hyper::upgrade::on(&mut request);
     tokio::spawn(async move {
         let served = match upgraded.await {
-            Ok(upgraded) => serve(TokioIo::new(upgraded), &sessions, principal).await,
+            Ok(upgraded) => serve(TokioIo::new(upgraded), sessions, kind, principal).await,
             Err(error) => Err(Status::unavailable(error.to_string())),
         };
         if let Err(error) = served {
@@ -45,23 +56,51 @@ pub async fn upgrade(
     (StatusCode::SWITCHING_PROTOCOLS, upgrade).into_response()
 }
 
+/// Whether the request opens a session with the addressed member, and not with the leader (P76).
+pub fn is_member_session(uri: &Uri) -> bool {
+    uri.path() == SESSION_PATH && uri.query() == Some("member")
+}
+
 /// Serves a session until it ends.
-async fn serve(stream: TokioIo<Upgraded>, sessions: &Sessions, principal: Principal) -> Result<(), Status> {
+async fn serve(
+    stream: TokioIo<Upgraded>,
+    sessions: Sessions,
+    kind: SessionKind,
+    principal: Principal,
+) -> Result<(), Status> {
     let (reading, mut writing) = tokio::io::split(stream);
     let incoming = (reading, Delimited::new(MESSAGE_BYTES_MAX));
     let incoming = stream::try_unfold(incoming, async |(mut reading, mut incoming)| {
         let message = incoming.next(&mut reading).await?;
         Ok(message.map(|message| (message, (reading, incoming))))
     });
-    let answered = write(sessions.open(Box::pin(incoming), principal), &mut writing).await;
+    let (replies, is_member) =
+        (sessions.open_as(kind, Box::pin(incoming), principal), sessions.resources.stats.cluster.is_member());
+    // A client that does not read must not keep the store open.
+    drop(sessions);
+    let answered = write(replies, is_member, &mut writing).await;
     // Signal the end to the client now. The read half keeps the connection open until its task has finished.
     writing.shutdown().await?;
     answered
 }
 
-async fn write(mut replies: ResponseStream, writing: &mut (impl AsyncWrite + Unpin)) -> Result<(), Status> {
+/// The interval of heartbeats in a cluster, if the client knows it (P75).
+pub(super) fn cluster_heartbeat(is_member: bool, version: u32) -> Option<Duration> {
+    (is_member && version >= CLUSTER_VERSION).then_some(CLUSTER_HEARTBEAT)
+}
+
+async fn write(
+    mut replies: ResponseStream,
+    is_member: bool,
+    writing: &mut (impl AsyncWrite + Unpin),
+) -> Result<(), Status> {
     let mut heartbeat = interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
     loop {
+        if let Some(period) =
+            cluster_heartbeat(is_member, replies.version()).filter(|period| *period != heartbeat.period())
+        {
+            heartbeat = interval_at(Instant::now() + period, period);
+        }
         let message = tokio::select! {
             message = replies.next() => match message {
                 Some(message) => message?,
@@ -89,7 +128,7 @@ mod tests {
         let (server, mut client) = tokio::io::duplex(64);
         let (_session, responses) = mpsc::channel(1);
         let responses = ResponseStream::new(responses, Arc::new(Semaphore::new(1)), Arc::default());
-        tokio::spawn(async move { write(responses, &mut BufWriter::new(server)).await });
+        tokio::spawn(async move { write(responses, false, &mut BufWriter::new(server)).await });
         let heartbeat = tokio::time::timeout(HEARTBEAT * 10, client.read_u8()).await;
         assert_eq!(heartbeat.unwrap().unwrap(), 0, "the length of the empty message");
     }

@@ -5,6 +5,7 @@
 //! sessions. An entry therefore reaches the log and returns committed without waking any thread but the log's.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,9 +17,9 @@ use handfast_access as access;
 use handfast_coordinator as coordinator;
 use handfast_coordinator::{Ended, Identity, Note};
 use handfast_crash_points::{CrashPoint, is_armed, reach_about};
-use handfast_protocol::{Caller, ConnectionId, Gauge, QueueName, RequestId, Timestamp, UserId};
+use handfast_protocol::{Caller, ConnectionId, Gauge, QueueName, RemoteName, RequestId, Timestamp, UserId};
 use handfast_queue::{Tally, leader};
-use handfast_state_machine::{Action, Clock, Entry, Event, Fatal, Node, Recovery, Refusal, Request, Response};
+use handfast_state_machine::{Action, Clock, Entry, Event, Fatal, Node, Recovery, Refusal, Request, Response, State};
 use handfast_store::{Deferred, Store, StoreError};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc::error::TrySendError;
@@ -89,6 +90,12 @@ pub enum Input {
         waiter: Waiter,
     },
     Event(Event),
+    /// An [`Event::Lead`], with the replica's tenure. The node's proposals belong to that tenure from now on (P61).
+    Lead {
+        tenure: u64,
+        event: Event,
+    },
+    Read(StateReader),
     Committed {
         entries: Vec<Entry>,
         applied: oneshot::Sender<()>,
@@ -108,11 +115,21 @@ pub enum Input {
     Stop,
 }
 
+/// A function that reads the replicated state, also at a follower.
+pub struct StateReader(Box<dyn FnOnce(&State) + Send>);
+
+impl fmt::Debug for StateReader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("StateReader(..)")
+    }
+}
+
 /// The channels to the tasks that execute the core thread's actions. The state machine limits the actions in flight,
 /// and the channels have that capacity, so the core thread never blocks on them.
 #[derive(Debug)]
 pub struct Effects {
-    pub proposals: mpsc::Sender<Bytes>,
+    /// Each entry with the tenure in which it was proposed.
+    pub proposals: mpsc::Sender<(u64, Bytes)>,
     pub calls: mpsc::Sender<Call>,
     pub barriers: mpsc::Sender<u64>,
     /// Unbounded, because the forwarder limits what is in flight to each remote.
@@ -134,7 +151,9 @@ pub struct Core {
     runtime: Handle,
     /// The number of the next request.
     next_request: Arc<AtomicU64>,
+    next_connection: Arc<AtomicU64>,
     users: watch::Receiver<Arc<access::State>>,
+    epochs: watch::Receiver<Option<u64>>,
 }
 
 /// The receivers of a [`Core`]'s channels.
@@ -168,6 +187,45 @@ impl Core {
     /// Allocates a request id and returns the caller for a request on this connection.
     pub fn caller(&self, connection: ConnectionId, user: UserId) -> Caller {
         Caller { request: RequestId(self.next_request.fetch_add(1, Ordering::Relaxed)), connection, user }
+    }
+
+    /// Allocates the id of a new session. Its requests are refused in any epoch that begins later (P74).
+    pub fn new_connection(&self) -> ConnectionId {
+        ConnectionId(self.next_connection.fetch_add(1, Ordering::SeqCst))
+    }
+
+    /// The epoch in which this server leads, if any.
+    pub fn epoch(&self) -> Option<u64> {
+        *self.epochs.borrow()
+    }
+
+    /// Subscribes to [`Core::epoch`]. The end of an epoch is published after the responses to its open requests.
+    pub fn epochs(&self) -> watch::Receiver<Option<u64>> {
+        let mut epochs = self.epochs.clone();
+        epochs.mark_unchanged();
+        epochs
+    }
+
+    async fn read<T: Send + 'static>(&self, read: fn(&State) -> T) -> Result<T, Stopped> {
+        let (reply, value) = oneshot::channel();
+        self.send(Input::Read(StateReader(Box::new(move |state| drop(reply.send(read(state))))))).await?;
+        value.await.map_err(|_| Stopped)
+    }
+
+    /// The feature level in force.
+    pub async fn level(&self) -> Result<u16, Stopped> {
+        self.read(State::level).await
+    }
+
+    /// The registered resources, also at a follower.
+    pub async fn resources(&self) -> Result<Vec<coordinator::Resource>, Stopped> {
+        self.read(|state| state.coordinator.resources().cloned().collect()).await
+    }
+
+    /// The name and the address of each remote, also at a follower.
+    pub async fn remote_addresses(&self) -> Result<Vec<(RemoteName, String)>, Stopped> {
+        self.read(|state| state.queue.remotes().map(|(name, remote)| (name.clone(), remote.address.clone())).collect())
+            .await
     }
 
     /// Makes a request as the local administrator.
@@ -254,6 +312,7 @@ pub fn start<S: Store + 'static>(
     let inputs = Inputs { asked: of_connections, events: happened };
     let (publishes, users) = watch::channel(Arc::new(node.state().access.clone()));
     let thread = CoreThread::new(node, effects, times, publishes);
+    let (next_connection, epochs) = (Arc::clone(&thread.next_connection), thread.epochs.subscribe());
     let (built, handed_over) = std::sync::mpsc::sync_channel(1);
     let handle = std::thread::Builder::new().name("core".to_owned()).spawn(move || {
         let runtime = match Builder::new_current_thread().enable_all().build() {
@@ -272,7 +331,7 @@ pub fn start<S: Store + 'static>(
         ended.send(result).ok();
     })?;
     let runtime = handed_over.recv().expect("the thread says how it began")?;
-    Ok((Core { asked, events, runtime, next_request: Arc::default(), users }, handle))
+    Ok((Core { asked, events, runtime, next_request: Arc::default(), next_connection, users, epochs }, handle))
 }
 
 struct CoreThread<S: Store> {
@@ -289,6 +348,12 @@ struct CoreThread<S: Store> {
     /// Acknowledgments of committed entries, to be sent once the entries are written to the store.
     unwritten: Vec<oneshot::Sender<()>>,
     users: watch::Sender<Arc<access::State>>,
+    /// The replica's tenure in which the node last began to lead.
+    tenure: u64,
+    epochs: watch::Sender<Option<u64>>,
+    next_connection: Arc<AtomicU64>,
+    /// The lowest id of a session that was opened in the current epoch.
+    first_connection: u64,
 }
 
 /// Whether the event loop continues.
@@ -316,6 +381,10 @@ impl<S: Store> CoreThread<S> {
             applied: Vec::new(),
             unwritten: Vec::new(),
             users,
+            tenure: 0,
+            epochs: watch::Sender::new(None),
+            next_connection: Arc::new(AtomicU64::new(UNARY.0 + 1)),
+            first_connection: 0,
         }
     }
 
@@ -400,6 +469,12 @@ impl<S: Store> CoreThread<S> {
     fn take(&mut self, input: Input) -> Result<Round, Fatal> {
         let now = self.now();
         match input {
+            // An earlier request of this session may have been refused at the end of its epoch.
+            Input::Request { caller, waiter, .. }
+                if caller.connection != UNARY && caller.connection.0 < self.first_connection =>
+            {
+                waiter.respond(Err(Refusal::NotLeader));
+            }
             Input::Request { caller, request: req, mut waiter } => {
                 if matches!(req, Request::SendCommit { .. }) {
                     // From here on, the messages count towards their branch's memory. The commit may wait a long time
@@ -411,6 +486,14 @@ impl<S: Store> CoreThread<S> {
                 self.node.step(now, Event::Request { caller, request: req }, &mut self.actions)?;
             }
             Input::Event(event) => self.node.step(now, event, &mut self.actions)?,
+            Input::Lead { tenure, event } => {
+                self.carry_out();
+                // A jump of the wall clock while this member followed must not reach the log (P78).
+                (self.tenure, self.clock) = (tenure, Clock::default());
+                let now = self.now();
+                self.node.step(now, event, &mut self.actions)?;
+            }
+            Input::Read(StateReader(read)) => read(self.node.state()),
             Input::Committed { entries, applied } => {
                 if is_armed() {
                     self.applied.extend(commands_of_all(&entries));
@@ -419,6 +502,9 @@ impl<S: Store> CoreThread<S> {
                 self.node.step(now, Event::Committed { entries }, &mut self.actions)?;
                 reach_about(CrashPoint::Applied, || self.applied.iter().copied());
                 self.publish_users();
+                if self.epoch() != *self.epochs.borrow() {
+                    self.carry_out();
+                }
                 self.unwritten.push(applied);
             }
             Input::Position(reply) => {
@@ -460,7 +546,7 @@ impl<S: Store> CoreThread<S> {
         for action in self.actions.drain(..) {
             match action {
                 Action::Propose(entry) => {
-                    put(&self.effects.proposals, entry);
+                    put(&self.effects.proposals, (self.tenure, entry));
                 }
                 Action::Call { call, resource, request: req } => {
                     put(&self.effects.calls, Call { call, resource, request: req });
@@ -482,6 +568,15 @@ impl<S: Store> CoreThread<S> {
                 }
             }
         }
+        let epoch = self.epoch();
+        if epoch != *self.epochs.borrow() {
+            self.first_connection = self.next_connection.load(Ordering::SeqCst);
+            self.epochs.send_replace(epoch);
+        }
+    }
+
+    fn epoch(&self) -> Option<u64> {
+        self.node.identity().map(|identity| identity.epoch)
     }
 }
 

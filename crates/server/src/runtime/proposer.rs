@@ -10,13 +10,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use handfast_crash_points::{CrashPoint, reach_about};
 use handfast_protocol::Incarnation;
-use handfast_replica::{Committed, Leadership, ProposeError, Replica, StateMachine, StateMachineError, StopReason};
+use handfast_replica::{
+    BarrierError, Committed, Leadership, ProposeError, Replica, StateMachine, StateMachineError, StopReason,
+};
 use handfast_state_machine::{Entry, Event, commands_in};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use uuid::Uuid;
 
 use super::command_names::commands_of;
 use super::core_thread::{Core, Input, Stopped};
+use crate::cluster::{Checksums, Cluster};
+use crate::limits::BARRIERS_MAX;
 
 /// The number of commands applied since the process started.
 #[derive(Debug, Clone, Default)]
@@ -33,22 +37,16 @@ impl Applied {
 pub struct CoreStateMachine {
     core: Core,
     applied: Applied,
+    checksums: Arc<Checksums>,
 }
 
 impl CoreStateMachine {
-    pub fn new(core: Core, applied: Applied) -> CoreStateMachine {
-        CoreStateMachine { core, applied }
-    }
-}
-
-impl StateMachine for CoreStateMachine {
-    async fn position(&mut self) -> Result<Option<Bytes>, StateMachineError> {
-        self.core.position().await.map_err(StateMachineError::new)
+    pub fn new(core: Core, applied: Applied, checksums: Arc<Checksums>) -> CoreStateMachine {
+        CoreStateMachine { core, applied, checksums }
     }
 
-    async fn apply(&mut self, entries: Vec<Committed>) -> Result<(), StateMachineError> {
-        let entry = |Committed { index, position, payload }| Entry { index, position, payload };
-        let entries: Vec<Entry> = entries.into_iter().map(entry).collect();
+    /// Returns when the entries are written to the store.
+    async fn apply_entries(&self, entries: Vec<Entry>) -> Result<(), StateMachineError> {
         let payloads = entries.iter().filter_map(|entry| entry.payload.as_ref());
         let commands = payloads.map(|payload| u64::from(commands_in(payload))).sum();
         self.applied.0.fetch_add(commands, Ordering::Relaxed);
@@ -58,14 +56,34 @@ impl StateMachine for CoreStateMachine {
     }
 }
 
+impl StateMachine for CoreStateMachine {
+    async fn position(&mut self) -> Result<Option<Bytes>, StateMachineError> {
+        self.core.position().await.map_err(StateMachineError::new)
+    }
+
+    /// An empty payload asks for the checksum of the store at that entry.
+    async fn apply(&mut self, committed: Vec<Committed>) -> Result<(), StateMachineError> {
+        let mut entries = Vec::with_capacity(committed.len());
+        for Committed { index, position, mut payload } in committed {
+            let is_checksum = payload.take_if(|payload| payload.is_empty()).is_some();
+            entries.push(Entry { index, position, payload });
+            if is_checksum {
+                self.apply_entries(std::mem::take(&mut entries)).await?;
+                self.checksums.begin(index).await;
+            }
+        }
+        if entries.is_empty() { Ok(()) } else { self.apply_entries(entries).await }
+    }
+}
+
 /// Passes proposals to the replica in order. If the store is too far behind the log, waits for a flush. Meanwhile new
 /// commands accumulate in fewer, larger entries.
-pub async fn propose(replica: Replica, mut proposals: mpsc::Receiver<Bytes>, flush: &Notify, flushed: &Notify) {
-    while let Some(entry) = proposals.recv().await {
+pub async fn propose(replica: Replica, mut proposals: mpsc::Receiver<(u64, Bytes)>, flush: &Notify, flushed: &Notify) {
+    while let Some((tenure, entry)) = proposals.recv().await {
         reach_about(CrashPoint::Proposing, || commands_of(&entry));
         loop {
             let done = flushed.notified();
-            match replica.propose(entry.clone()).await {
+            match replica.propose_in(tenure, entry.clone()).await {
                 Ok(()) => break,
                 Err(ProposeError::Unflushed { .. }) => {
                     flush.notify_one();
@@ -89,37 +107,39 @@ pub async fn propose(replica: Replica, mut proposals: mpsc::Receiver<Bytes>, flu
 pub async fn follow_leadership(
     mut leadership: watch::Receiver<Leadership>,
     core: Core,
-    manager_id: Uuid,
-    incarnation: Incarnation,
+    cluster: &Cluster,
+    (manager_id, incarnation): (Uuid, Incarnation),
 ) -> StopReason {
     loop {
-        let event = match &*leadership.borrow_and_update() {
-            Leadership::Leader { .. } => Event::Lead {
-                leadership: Uuid::now_v7(),
-                manager_id,
-                incarnation,
-                level: handfast_state_machine::limits::FEATURE_LEVEL,
-            },
-            Leadership::Follower { .. } => Event::Follow,
-            Leadership::Stopped { reason } => return reason.clone(),
+        let now = leadership.borrow_and_update().clone();
+        let input = match now {
+            Leadership::Leader { tenure, .. } => {
+                let event = Event::Lead { leadership: Uuid::now_v7(), manager_id, incarnation, level: cluster.level() };
+                Input::Lead { tenure, event }
+            }
+            Leadership::Follower { .. } => Input::Event(Event::Follow),
+            Leadership::Stopped { reason } => return reason,
         };
-        if core.event(event).await.is_err() || leadership.changed().await.is_err() {
+        if core.send(input).await.is_err() || leadership.changed().await.is_err() {
             return StopReason::Shutdown;
         }
     }
 }
 
-/// Executes the core thread's read barriers (P8).
+/// Executes the core thread's read barriers (P8, P73). Those that wait at the same time share one round trip. A barrier
+/// fails only together with the leadership, and the end of the epoch answers whatever waited for it.
 pub async fn pass_barriers(replica: Replica, core: Core, mut barriers: mpsc::Receiver<u64>) {
-    while let Some(barrier) = barriers.recv().await {
-        match replica.read_barrier().await {
-            Ok(()) => {
-                if core.event(Event::BarrierPassed { barrier }).await.is_err() {
-                    return;
-                }
+    let (leadership, mut waiting) = (replica.leadership(), Vec::new());
+    while barriers.recv_many(&mut waiting, BARRIERS_MAX).await > 0 {
+        let mut passed = replica.read_barrier().await;
+        while matches!(passed, Err(BarrierError::NoQuorum)) && matches!(*leadership.borrow(), Leadership::Leader { .. })
+        {
+            passed = replica.read_barrier().await;
+        }
+        for barrier in std::mem::take(&mut waiting) {
+            if passed.is_ok() && core.event(Event::BarrierPassed { barrier }).await.is_err() {
+                return;
             }
-            // The coordinator skips this sweep and requests a new barrier for the next one.
-            Err(error) => tracing::debug!(%error, "a read barrier did not pass"),
         }
     }
 }

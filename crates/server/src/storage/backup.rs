@@ -96,6 +96,6 @@ fn copy(stats: &ServerStats, to: &BackupDirectory) -> Result<(), BackupError> {
 }
 
 /// Returns the position of the last entry that is in the store.
-fn position_of(store: &Path) -> Result<Option<bytes::Bytes>, BackupError> {
+pub(crate) fn position_of(store: &Path) -> Result<Option<bytes::Bytes>, BackupError> {
     Ok(State::open(&RocksStore::open_to_read(store)?)?.position().cloned())
 }

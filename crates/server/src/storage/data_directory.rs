@@ -1,5 +1,5 @@
 //! The data directory, which holds everything durable: `lock`, `identity`, `name`, `log/`, `store/`, and `tls/` once
-//! the built-in CA exists.
+//! the built-in CA exists. A member of a cluster also has `members` and `tls/member.pem`.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Write};
@@ -8,20 +8,32 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use handfast_protocol::{Incarnation, RemoteName};
+use handfast_replica::ReplicaConfig;
 use nix::unistd::gethostname;
 use rustix::fs::{FlockOperation, flock};
 use uuid::Uuid;
 
-use super::identity::{Identity, IdentityUnreadable, Marks};
+use super::identity::{Identity, IdentityUnreadable, Marks, MemberIdentity};
 use crate::runtime::role::Role;
+
+pub(crate) const TLS: &str = "tls";
+pub(crate) const MEMBER_KEY: &str = "member.pem";
+pub(crate) const MEMBERS: &str = "members";
+
+/// A directory that is locked against other processes until this is dropped. It may have no identity yet.
+#[derive(Debug)]
+pub struct LockedDirectory {
+    path: PathBuf,
+    /// Holds the lock.
+    _lock: File,
+}
 
 /// An opened data directory: locked against other processes until it is dropped.
 #[derive(Debug)]
 pub struct DataDirectory {
-    path: PathBuf,
+    locked: LockedDirectory,
     identity: Identity,
-    /// Holds the lock.
-    _lock: File,
+    member: Option<MemberIdentity>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -41,31 +53,111 @@ pub enum DirectoryError {
     Newer { path: PathBuf, cause: IdentityUnreadable },
     #[error("cannot generate random numbers: {0}")]
     Random(getrandom::Error),
+    #[error(
+        "{path} is a copy of member {name}'s directory, and two members must never have the same identity; join with an \
+         empty directory and --replace {name}, or make it a single server with: handfast member recover"
+    )]
+    CopiedMember { path: PathBuf, name: RemoteName },
+    #[error("{path} has begun to join a cluster; start it with --join again, or empty the directory")]
+    Joining { path: PathBuf },
+    #[error("the queue manager of a cluster cannot be renamed to {given}; omit --name, or use --member-name")]
+    Renamed { given: RemoteName },
+}
+
+impl DirectoryError {
+    /// Whether the directory or the settings contradict the server's place in a cluster.
+    pub fn concerns_membership(&self) -> bool {
+        matches!(
+            self,
+            DirectoryError::CopiedMember { .. } | DirectoryError::Joining { .. } | DirectoryError::Renamed { .. }
+        )
+    }
+}
+
+impl LockedDirectory {
+    /// Creates the directory with mode 0700 if necessary, and locks it.
+    pub fn lock(path: &Path) -> Result<LockedDirectory, DirectoryError> {
+        make_private(path)?;
+        Ok(LockedDirectory { _lock: lock(path)?, path: path.to_owned() })
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Returns `None` for a directory that no server has used. Fails if it has other files.
+    pub fn identity(&self) -> Result<Option<(Identity, Option<MemberIdentity>)>, DirectoryError> {
+        let identity = read_identity(&self.path)?;
+        if identity.is_none() {
+            refuse_foreign(&self.path)?;
+        }
+        Ok(identity)
+    }
+
+    /// Opens the directory, or makes an empty one that of a new single server. A copy gets a new incarnation.
+    pub fn open(self, role: Role) -> Result<DataDirectory, DirectoryError> {
+        let path = self.path.clone();
+        let (identity, member) = match self.identity()? {
+            Some((Identity { role: found, .. }, _)) if found != role => {
+                return Err(DirectoryError::OtherRole { path, found, wanted: role });
+            }
+            Some(found) if marks(&identity_path(&path))? == found.0.marks => found,
+            Some((_, Some(member))) => return Err(DirectoryError::CopiedMember { path, name: member.name }),
+            Some((copied, None)) => {
+                tracing::warn!(path = %path.display(), "this data directory is a copy: a new incarnation begins");
+                (self.begin_incarnation(role, copied.manager_id)?, None)
+            }
+            None if is_joining(&path) => return Err(DirectoryError::Joining { path }),
+            None => (self.begin_incarnation(role, Uuid::now_v7())?, None),
+        };
+        self.opened(identity, member)
+    }
+
+    /// Makes an empty directory that of a member, with the identity of its cluster (P63).
+    pub(crate) fn create_member(
+        self,
+        role: Role,
+        manager_id: Uuid,
+        incarnation: Incarnation,
+        member: MemberIdentity,
+    ) -> Result<DataDirectory, DirectoryError> {
+        let identity = write_identity(&self.path, (role, manager_id, incarnation), Some(&member), marks)?;
+        self.opened(identity, Some(member))
+    }
+
+    /// Writes the identity of a single server with a new incarnation.
+    pub(crate) fn begin_incarnation(&self, role: Role, manager_id: Uuid) -> Result<Identity, DirectoryError> {
+        write_identity(&self.path, (role, manager_id, new_incarnation()?), None, marks)
+    }
+
+    fn opened(self, identity: Identity, member: Option<MemberIdentity>) -> Result<DataDirectory, DirectoryError> {
+        for subdirectory in ["log", "store"] {
+            make_private(&self.path.join(subdirectory))?;
+        }
+        Ok(DataDirectory { locked: self, identity, member })
+    }
 }
 
 impl DataDirectory {
     /// Opens or creates the directory with mode 0700, and locks it. A copied directory gets a new incarnation.
     pub fn open(path: &Path, role: Role) -> Result<DataDirectory, DirectoryError> {
-        make_private(path)?;
-        let lock = lock(path)?;
-        let identity = match read_identity(path)? {
-            Some(Identity { role: found, .. }) if found != role => {
-                return Err(DirectoryError::OtherRole { path: path.to_owned(), found, wanted: role });
-            }
-            Some(identity) if marks(&identity_path(path))? == identity.marks => identity,
-            Some(copied) => {
-                tracing::warn!(path = %path.display(), "this data directory is a copy: a new incarnation begins");
-                write_identity(path, role, copied.manager_id, marks)?
-            }
-            None => {
-                refuse_foreign(path)?;
-                write_identity(path, role, Uuid::now_v7(), marks)?
-            }
-        };
-        for subdirectory in ["log", "store"] {
-            make_private(&path.join(subdirectory))?;
-        }
-        Ok(DataDirectory { path: path.to_owned(), identity, _lock: lock })
+        LockedDirectory::lock(path)?.open(role)
+    }
+
+    /// `None` for a single server.
+    pub fn member(&self) -> Option<&MemberIdentity> {
+        self.member.as_ref()
+    }
+
+    pub fn member_number(&self) -> u64 {
+        self.member.as_ref().map_or(ReplicaConfig::default().node_id, |member| member.number)
+    }
+
+    pub(crate) fn become_member(&mut self, member: MemberIdentity) -> Result<(), DirectoryError> {
+        let Identity { role, manager_id, incarnation, .. } = self.identity;
+        self.identity = write_identity(self.path(), (role, manager_id, incarnation), Some(&member), marks)?;
+        self.member = Some(member);
+        Ok(())
     }
 
     pub fn manager_id(&self) -> Uuid {
@@ -79,32 +171,38 @@ impl DataDirectory {
     /// Returns the name of this queue manager and stores it. Unless a name is given or already stored, the host name is
     /// used.
     pub fn name(&self, given: Option<RemoteName>) -> Result<Option<RemoteName>, DirectoryError> {
-        let file = self.path.join("name");
+        let file = self.path().join("name");
         let known = fs::read_to_string(&file).ok().and_then(|text| RemoteName::new(text.trim()).ok());
-        if given.is_none() && known.is_some() {
-            return Ok(known);
-        }
-        let name = given.or_else(|| {
-            let host = gethostname().ok()?.to_string_lossy().to_lowercase();
-            RemoteName::new(host.split('.').next().unwrap_or_default()).ok()
-        });
+        let name = match given {
+            Some(given) if self.member.is_some() && known.as_ref() != Some(&given) => {
+                return Err(DirectoryError::Renamed { given });
+            }
+            None if self.member.is_some() || known.is_some() => return Ok(known),
+            given => given.or_else(host_name),
+        };
         if let Some(name) = name.as_ref().filter(|name| known.as_ref() != Some(*name)) {
-            write_private(&self.path, "name", |_| Ok(format!("{name}\n")))?;
+            write_private(self.path(), "name", |_| Ok(format!("{name}\n")))?;
         }
         Ok(name)
     }
 
     pub fn path(&self) -> &Path {
-        &self.path
+        self.locked.path()
     }
 
     pub fn log(&self) -> PathBuf {
-        self.path.join("log")
+        self.path().join("log")
     }
 
     pub fn store(&self) -> PathBuf {
-        self.path.join("store")
+        self.path().join("store")
     }
+}
+
+/// The first label of this host's name, if it is valid as the name of a server.
+pub(crate) fn host_name() -> Option<RemoteName> {
+    let host = gethostname().ok()?.to_string_lossy().to_lowercase();
+    RemoteName::new(host.split('.').next().unwrap_or_default()).ok()
 }
 
 pub fn failed<'a>(action: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> DirectoryError + 'a {
@@ -136,10 +234,10 @@ fn identity_path(path: &Path) -> PathBuf {
     path.join("identity")
 }
 
-fn read_identity(path: &Path) -> Result<Option<Identity>, DirectoryError> {
+fn read_identity(path: &Path) -> Result<Option<(Identity, Option<MemberIdentity>)>, DirectoryError> {
     let file = identity_path(path);
     match fs::read_to_string(&file) {
-        Ok(text) => text.parse().map(Some).map_err(|cause| match cause {
+        Ok(text) => Identity::decode(&text).map(Some).map_err(|cause| match cause {
             IdentityUnreadable::Newer { .. } => DirectoryError::Newer { path: path.to_owned(), cause },
             IdentityUnreadable::Line { .. } => DirectoryError::Identity { path: file, cause },
         }),
@@ -148,12 +246,19 @@ fn read_identity(path: &Path) -> Result<Option<Identity>, DirectoryError> {
     }
 }
 
-/// Refuses a directory that has files but no identity. The identity is written first, so such files are not Handfast's.
+/// A join creates the member's key first, and the identity last.
+fn is_joining(path: &Path) -> bool {
+    let is_key = |entry: io::Result<fs::DirEntry>| entry.is_ok_and(|entry| entry.file_name() == MEMBER_KEY);
+    !path.join("log").exists() && fs::read_dir(path.join(TLS)).is_ok_and(|mut entries| entries.any(is_key))
+}
+
+/// Refuses a directory that has files but no identity. Apart from a join, the identity is written first, so such files
+/// are not Handfast's.
 fn refuse_foreign(path: &Path) -> Result<(), DirectoryError> {
+    let of_join = if is_joining(path) { &[TLS, "name", "name.new", MEMBERS, "members.new"][..] } else { &[] };
     for entry in fs::read_dir(path).map_err(failed("list", path))? {
         let name = entry.map_err(failed("list", path))?.file_name();
-        let ours = ["lock", "identity.new", "lost+found"];
-        if !ours.iter().any(|own| name == *own) {
+        if !["lock", "identity.new", "lost+found"].iter().chain(of_join).any(|own| name == *own) {
             return Err(DirectoryError::Foreign { path: path.to_owned() });
         }
     }
@@ -163,30 +268,33 @@ fn refuse_foreign(path: &Path) -> Result<(), DirectoryError> {
 /// Writes the identity of a backup. Its marks match no file, so a server that starts there begins a new incarnation
 /// (P3), even if the directory was moved.
 pub fn write_identity_of_copy(path: &Path, role: Role, manager_id: Uuid) -> Result<(), DirectoryError> {
-    write_identity(path, role, manager_id, |_| Ok(Marks { inode: 0, born: 0 })).map(drop)
+    write_identity(path, (role, manager_id, new_incarnation()?), None, |_| Ok(Marks { inode: 0, born: 0 })).map(drop)
+}
+
+fn new_incarnation() -> Result<Incarnation, DirectoryError> {
+    Ok(Incarnation(getrandom::u64().map_err(DirectoryError::Random)?))
 }
 
 /// Writes the identity, with the marks of its own file. The rename does not change them.
 fn write_identity(
     path: &Path,
-    role: Role,
-    manager_id: Uuid,
+    (role, manager_id, incarnation): (Role, Uuid, Incarnation),
+    member: Option<&MemberIdentity>,
     marks: impl FnOnce(&Path) -> Result<Marks, DirectoryError>,
 ) -> Result<Identity, DirectoryError> {
-    let incarnation = Incarnation(getrandom::u64().map_err(DirectoryError::Random)?);
     let mut identity = Identity { role, manager_id, incarnation, marks: Marks { inode: 0, born: 0 } };
     write_private(path, "identity", |new| {
         identity.marks = marks(new)?;
-        Ok(identity.to_string())
+        Ok(identity.encode(member))
     })?;
     Ok(identity)
 }
 
 /// Atomically and durably writes a file that only its owner can read. `text` receives the path of the temporary file.
-pub fn write_private(
+pub fn write_private<T: AsRef<[u8]>>(
     directory: &Path,
     name: &str,
-    text: impl FnOnce(&Path) -> Result<String, DirectoryError>,
+    text: impl FnOnce(&Path) -> Result<T, DirectoryError>,
 ) -> Result<(), DirectoryError> {
     let (new, last) = (directory.join(name).with_extension("new"), directory.join(name));
     // A file left by an earlier crash might be a copy, so always create a new one.
@@ -196,7 +304,7 @@ pub fn write_private(
     }
     let mut file =
         OpenOptions::new().create_new(true).write(true).mode(0o600).open(&new).map_err(failed("create", &new))?;
-    file.write_all(text(&new)?.as_bytes()).map_err(failed("write", &new))?;
+    file.write_all(text(&new)?.as_ref()).map_err(failed("write", &new))?;
     file.sync_all().map_err(failed("sync", &new))?;
     fs::rename(&new, &last).map_err(failed("rename", &new))?;
     File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed("sync", directory))?;

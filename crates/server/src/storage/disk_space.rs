@@ -9,13 +9,15 @@ use handfast_queue::leader::limits::space_margin;
 use handfast_state_machine::Event;
 use tokio::sync::Notify;
 
+use crate::cluster::Cluster;
 use crate::limits::{FLUSH_SPACE_BYTES, HOUSEKEEPING, LOOKS_PER_FLUSH};
 use crate::runtime::core_thread::Core;
 
 /// Notifies the core thread when free space falls below its thresholds, and when it recovers. While space is low, this
 /// also requests store flushes: deleted messages free their space only once the deletions are flushed, and without
 /// sends nothing else triggers a flush. If the free space cannot be read, the state is unchanged.
-pub async fn watch_space(core: Core, path: PathBuf, reserve: u64, flush: &Notify) {
+pub async fn watch_space(core: Core, cluster: &Cluster, path: PathBuf, reserve: u64, flush: &Notify) {
+    let mut reported = Space::Ample;
     let mut watch = Watch { reserve, known: Space::Ample, looks: 0 };
     loop {
         match free_bytes(&path) {
@@ -23,9 +25,10 @@ pub async fn watch_space(core: Core, path: PathBuf, reserve: u64, flush: &Notify
                 let Seen { changed, flush_now } = watch.look(free);
                 if let Some(space) = changed {
                     log_change(space, free, reserve);
-                    if core.event(Event::Space(space)).await.is_err() {
-                        return;
-                    }
+                }
+                let space = cluster.report_space(watch.known, free);
+                if std::mem::replace(&mut reported, space) != space && core.event(Event::Space(space)).await.is_err() {
+                    return;
                 }
                 if flush_now {
                     flush.notify_one();

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use handfast_protocol::Incarnation;
+use handfast_protocol::{Incarnation, RemoteName};
 use uuid::Uuid;
 
 use crate::runtime::role::Role;
@@ -26,8 +26,15 @@ pub struct Marks {
     pub born: u128,
 }
 
-/// The version of the file's format.
-const VERSION: u32 = 1;
+/// The lines that version 2 of the file adds for a member of a cluster (P63).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MemberIdentity {
+    pub number: u64,
+    pub name: RemoteName,
+}
+
+/// The highest version of the file's format. A single server writes version 1.
+const VERSION: u32 = 2;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityUnreadable {
@@ -39,7 +46,7 @@ pub enum IdentityUnreadable {
 
 impl fmt::Display for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "version {VERSION}")?;
+        writeln!(f, "version 1")?;
         writeln!(f, "role {}", self.role.as_str())?;
         writeln!(f, "manager {}", self.manager_id.simple())?;
         writeln!(f, "incarnation {:016x}", self.incarnation.0)?;
@@ -52,6 +59,17 @@ impl FromStr for Identity {
     type Err = IdentityUnreadable;
 
     fn from_str(text: &str) -> Result<Identity, IdentityUnreadable> {
+        Ok(Identity::decode(text)?.0)
+    }
+}
+
+impl Identity {
+    pub(crate) fn encode(&self, member: Option<&MemberIdentity>) -> String {
+        let Some(MemberIdentity { number, name }) = member else { return self.to_string() };
+        format!("{}member {number}\nname {name}\n", self.to_string().replacen("version 1", "version 2", 1))
+    }
+
+    pub(crate) fn decode(text: &str) -> Result<(Identity, Option<MemberIdentity>), IdentityUnreadable> {
         let lines: Vec<&str> = text.lines().collect();
         let value = |at: usize, key: &str| {
             let value = lines.get(at).and_then(|line| line.strip_prefix(key)?.strip_prefix(' '));
@@ -67,7 +85,14 @@ impl FromStr for Identity {
         let incarnation = u64::from_str_radix(value(3, "incarnation")?, 16).map_err(|_| unreadable(4))?;
         let inode = value(4, "inode")?.parse().map_err(|_| unreadable(5))?;
         let born = value(5, "born")?.parse().map_err(|_| unreadable(6))?;
-        Ok(Identity { role, manager_id, incarnation: Incarnation(incarnation), marks: Marks { inode, born } })
+        let identity =
+            Identity { role, manager_id, incarnation: Incarnation(incarnation), marks: Marks { inode, born } };
+        if version < 2 {
+            return Ok((identity, None));
+        }
+        let number = value(6, "member")?.parse().map_err(|_| unreadable(7))?;
+        let name = RemoteName::new(value(7, "name")?).map_err(|_| unreadable(8))?;
+        Ok((identity, Some(MemberIdentity { number, name })))
     }
 }
 
@@ -98,7 +123,11 @@ mod tests {
             lines[line] = replacement;
             assert_eq!(lines.join("\n").parse::<Identity>(), Err(IdentityUnreadable::Line { line: line + 1 }));
         }
-        let newer = text.replace("version 1", "version 2");
-        assert_eq!(newer.parse::<Identity>(), Err(IdentityUnreadable::Newer { version: 2 }));
+        let member = MemberIdentity { number: 8, name: RemoteName::new("beta").unwrap() };
+        let of_member = text.replace("version 1", "version 2") + "member 8\nname beta\n";
+        assert_eq!(identity.encode(Some(&member)), of_member);
+        assert_eq!(Identity::decode(&of_member), Ok((identity, Some(member))));
+        let newer = text.replace("version 1", "version 3");
+        assert_eq!(newer.parse::<Identity>(), Err(IdentityUnreadable::Newer { version: 3 }));
     }
 }

@@ -39,6 +39,20 @@ pub enum Decoded {
     Cluster(ClusterRequest),
 }
 
+impl Decoded {
+    /// Whether a follower answers this request itself (P76).
+    pub fn is_for_member(&self) -> bool {
+        matches!(
+            self,
+            Decoded::Hello(_)
+                | Decoded::KeepAlive
+                | Decoded::ShowServer
+                | Decoded::BackUp { .. }
+                | Decoded::Cluster(ClusterRequest::List)
+        )
+    }
+}
+
 /// A request about the members of the cluster.
 #[derive(Debug)]
 pub enum ClusterRequest {

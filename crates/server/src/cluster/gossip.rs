@@ -1,0 +1,113 @@
+//! Every member sends its [`Status`] to every other one, several times a second. Raft does not depend on it. It shows
+//! who is reachable, and carries what is not in the log: versions, clocks, disk space and problems.
+
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use handfast_queue::leader::Space;
+use handfast_replica::Link;
+use handfast_state_machine::limits::FEATURE_LEVEL;
+use tokio::time::{sleep, timeout};
+
+use super::local_member::{LocalMember, link};
+use super::messages::{DiskSpace, Hello, Purpose, Status, decode, encode};
+use crate::limits::{CLUSTER_LEVEL, GOSSIP_EVERY};
+use crate::runtime::wall_clock::wall_clock;
+
+impl LocalMember {
+    pub(super) fn status(&self) -> Status {
+        let (known, applied, checksum) = (self.registry.known(), self.raft.progress().applied, self.checksums.latest());
+        let (description, progress) = (self.description(), self.snapshots.progress());
+        let local = self.local();
+        Status {
+            description: Some(description),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            level: FEATURE_LEVEL.into(),
+            wall_clock_ms: wall_clock().0,
+            applied,
+            space: DiskSpace::from(local.space).into(),
+            has_wrong_clock: local.has_wrong_clock,
+            problems: progress.into_iter().chain(local.problems.iter().cloned()).collect(),
+            settings: self.profile.shared_settings().collect(),
+            known: Some(known),
+            checksum,
+            report: self.core.epoch().map(|_| local.report.clone()).filter(|report| report.has_leader),
+        }
+    }
+
+    /// Sends this member's status to another one until the task is aborted.
+    pub(super) async fn talk_to(self: Arc<Self>, to: u64) {
+        loop {
+            let Err(error) = self.send_statuses(to).await;
+            tracing::debug!(to, %error, "cannot send the status");
+            sleep(GOSSIP_EVERY).await;
+        }
+    }
+
+    async fn send_statuses(&self, to: u64) -> io::Result<Infallible> {
+        let mut link = link(self.transport.open(to, Purpose::Gossip, None).await?);
+        loop {
+            link.send(encode(&self.status())).await?;
+            timeout(self.profile.unreachable_after(), link.receive()).await??;
+            sleep(GOSSIP_EVERY).await;
+        }
+    }
+
+    pub(super) async fn listen_to(&self, hello: &Hello, mut link: Link) -> io::Result<()> {
+        static LINKS: AtomicU64 = AtomicU64::new(0);
+        let number = LINKS.fetch_add(1, Ordering::Relaxed);
+        let Err(error): io::Result<Infallible> = async {
+            loop {
+                let status = decode(timeout(2 * self.profile.unreachable_after(), link.receive()).await??)?;
+                if self.registry.has_other_process(hello.number, hello.process) {
+                    return Err(io::Error::other("two processes answer as this member"));
+                }
+                self.registry.hear(hello.number, (hello.process, number), status);
+                link.send(Bytes::new()).await?;
+            }
+        }
+        .await;
+        self.registry.lose(hello.number, number);
+        Err(error)
+    }
+
+    /// A member that is not reachable may have been started with an older version since, and counts with the lowest.
+    pub(super) fn common_level(&self) -> u16 {
+        let heard = self.registry.heard();
+        let others = self.registry.members().into_keys().filter(|&id| id != self.profile.number);
+        let level = |id| heard.get(&id).filter(|heard| heard.is_reachable).map(|heard| heard.status.level);
+        let levels = others.map(|id| level(id).map_or(CLUSTER_LEVEL, |level| u16::try_from(level).unwrap_or(u16::MAX)));
+        levels.fold(FEATURE_LEVEL, u16::min)
+    }
+
+    /// Returns this member's space, or that of the other voters if fewer than a quorum have as much.
+    pub(super) fn report_space(&self, space: Space, free_bytes: u64) -> Space {
+        {
+            let mut local = self.local();
+            (local.space, local.free_bytes) = (space, free_bytes);
+        }
+        self.raft.set_refuses_entries(free_bytes < self.profile.reserve / 2);
+        let (own, heard, voters) = (DiskSpace::from(space), self.registry.heard(), self.registry.roster().voters);
+        let reachable = |id| heard.get(id).filter(|heard| heard.is_reachable).map(|heard| heard.status.space());
+        let mut spaces: Vec<DiskSpace> = voters.iter().filter_map(reachable).chain([own]).collect();
+        spaces.sort();
+        match spaces.get(voters.len() / 2).map_or(own, |&of_quorum| of_quorum.max(own)) {
+            DiskSpace::Ample => Space::Ample,
+            DiskSpace::Scarce => Space::Scarce,
+            DiskSpace::Low => Space::Low,
+        }
+    }
+}
+
+impl From<Space> for DiskSpace {
+    fn from(space: Space) -> DiskSpace {
+        match space {
+            Space::Ample => DiskSpace::Ample,
+            Space::Scarce => DiskSpace::Scarce,
+            Space::Low => DiskSpace::Low,
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! Clusters: several servers that form one queue manager or one coordinator. `handfast-replica` runs Raft. This module
+//! connects the members, changes the membership, and relays clients to the leader.
+//!
+//! | topic | start at |
+//! |---|---|
+//! | the first start of a new member | [`join`] |
+//! | connections between members, and who may open one | `transport`, `key` |
+//! | what members tell each other | `messages`, `gossip`, `registry` |
+//! | promotion, replacement and removal | `plan` decides, `supervisor` acts |
+//! | `handfast member` | `requests`, `report`, `checksums`, [`recover`] |
+//! | clients at a follower | [`relay`] |
+//! | copying the store to a member | [`snapshot`] |
+
+mod checksums;
+mod error;
+mod gossip;
+pub mod join;
+mod key;
+mod local_member;
+pub mod messages;
+mod plan;
+mod profile;
+pub mod recover;
+mod registry;
+pub mod relay;
+mod report;
+mod requests;
+pub mod snapshot;
+mod supervisor;
+mod transport;
+
+use std::sync::Arc;
+
+use handfast_queue::leader::Space;
+use handfast_replica::Replica;
+use handfast_state_machine::limits::FEATURE_LEVEL;
+use handfast_wire::v1;
+use tokio::sync::{Mutex, Notify};
+
+pub use checksums::Checksums;
+pub use error::ClusterError;
+pub(crate) use key::is_member_hello;
+pub use local_member::{LocalMember, MemberPort, RaftThread};
+pub use profile::{ClusterSettings, MemberAddress, NotAMemberAddress, Profile};
+
+use crate::limits::HEALTHY_BEHIND_MAX;
+use crate::runtime::core_thread::Core;
+
+/// This server's view of its cluster. A single server is a cluster of one without connections to other members.
+#[derive(Debug)]
+pub struct Cluster {
+    profile: Arc<Profile>,
+    core: Core,
+    replica: Replica,
+    checksums: Arc<Checksums>,
+    /// `None` for a single server.
+    member: Option<Arc<LocalMember>>,
+    first_join: Notify,
+    /// Held during a comparison of the stores.
+    comparing: Mutex<()>,
+}
+
+impl Cluster {
+    pub fn new(
+        profile: Arc<Profile>,
+        core: Core,
+        replica: Replica,
+        checksums: Arc<Checksums>,
+        member: Option<Arc<LocalMember>>,
+    ) -> Cluster {
+        Cluster { profile, core, replica, checksums, member, first_join: Notify::new(), comparing: Mutex::new(()) }
+    }
+
+    /// Whether this server belongs to a cluster. It stays a member when all others have been removed.
+    pub fn is_member(&self) -> bool {
+        self.member.is_some()
+    }
+
+    /// Whether this server serves requests itself.
+    pub fn is_leader(&self) -> bool {
+        self.core.epoch().is_some()
+    }
+
+    /// Whether this server leads, or hears a leader and is not far behind it.
+    pub fn is_healthy(&self) -> bool {
+        let is_current = |member: &Arc<LocalMember>| member.behind().is_some_and(|behind| behind <= HEALTHY_BEHIND_MAX);
+        self.is_leader() || self.member.as_ref().is_some_and(is_current)
+    }
+
+    /// This member's number. A single server has the number 1.
+    pub fn number(&self) -> u64 {
+        self.profile.number
+    }
+
+    /// The members as the leader last reported them, or as this member sees them if there is no leader.
+    pub fn members(&self) -> v1::Members {
+        match &self.member {
+            Some(member) => member.members(),
+            None => report::of_single_server(&self.profile),
+        }
+    }
+
+    /// Replaces the list of resources and remotes that this member cannot use (P81).
+    pub fn report_problems(&self, problems: Vec<String>) {
+        if let Some(member) = &self.member {
+            member.local().problems = problems;
+        }
+    }
+
+    /// Records this server's disk space, and returns the space by which a leader accepts messages (P82).
+    pub fn report_space(&self, space: Space, free_bytes: u64) -> Space {
+        self.member.as_ref().map_or(space, |member| member.report_space(space, free_bytes))
+    }
+
+    /// The highest feature level that every member is known to support (P64).
+    pub fn level(&self) -> u16 {
+        self.member.as_ref().map_or(FEATURE_LEVEL, |member| member.common_level())
+    }
+
+    /// The URLs of all members, and the leader's URL. Both are empty for a single server.
+    pub fn urls(&self) -> (Vec<String>, String) {
+        let Some(member) = &self.member else { return Default::default() };
+        let members = member.registry.members().into_values().filter(|member| !member.leaving);
+        let mut urls: Vec<String> = Vec::new();
+        for url in members.map(|member| member.url).filter(|url| !url.is_empty()) {
+            if !urls.contains(&url) {
+                urls.push(url);
+            }
+        }
+        (urls, self.profile.description.url.clone())
+    }
+
+    /// Resolves when a single server has accepted a join, and must restart as the first member.
+    pub async fn first_join(&self) {
+        self.first_join.notified().await;
+    }
+
+    /// Transfers the leadership, if this member has it, and waits briefly for the successor.
+    pub async fn hand_over(&self) {
+        if let Some(member) = &self.member {
+            member.hand_over().await;
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! Builds the table of `handfast member list`, and finds the clocks that are wrong (P78).
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use handfast_wire::v1;
+
+use super::messages::DiskSpace;
+use super::plan::View;
+use super::profile::Profile;
+use super::registry::Heard;
+use crate::limits::{CLOCK_OFF_REPORTED, CLOCK_OFF_WRONG, LAG_SAMPLES_MAX};
+
+/// Remembers when the commit index passed each value, to express a member's lag as a time.
+#[derive(Debug, Default)]
+pub(super) struct CommitTimes(VecDeque<(u64, Instant)>);
+
+impl CommitTimes {
+    /// `all_have`: no member lacks an entry up to this index.
+    pub fn record(&mut self, committed: u64, all_have: u64, now: Instant) {
+        while self.0.pop_front_if(|(index, _)| *index <= all_have).is_some() {}
+        if self.0.len() >= LAG_SAMPLES_MAX {
+            // The oldest sample stays, because it gives the lag of a member that is down.
+            self.0.drain(1..LAG_SAMPLES_MAX / 2);
+        }
+        if self.0.back().map_or(all_have, |(index, _)| *index) < committed {
+            self.0.push_back((committed, now));
+        }
+    }
+
+    /// The age of the oldest committed entry above `has`.
+    pub fn lag(&self, has: u64, now: Instant) -> Duration {
+        let oldest = self.0.get(self.0.partition_point(|(index, _)| *index <= has));
+        oldest.map_or(Duration::ZERO, |(_, at)| now - *at)
+    }
+}
+
+/// The committed entries that a member lacks, and the age of the oldest.
+pub(super) type Lag = (u64, Duration);
+
+pub(super) fn of_single_server(profile: &Profile) -> v1::Members {
+    let version = env!("CARGO_PKG_VERSION").to_owned();
+    let members = vec![v1::Member { version, ..row(&profile.description, "leader", "ok") }];
+    let summary = "None may fail: this is a single server".to_owned();
+    v1::Members { members, may_fail: 0, has_leader: true, summary }
+}
+
+fn row(member: &v1::MemberDescription, role: &str, state: &str) -> v1::Member {
+    let (name, address, url) = (member.name.clone(), member.address.clone(), member.url.clone());
+    v1::Member { name, address, url, role: role.to_owned(), state: state.to_owned(), ..v1::Member::default() }
+}
+
+/// `view.leader` is the member that reports, and `leads` says whether it is the leader. `heard` includes it.
+pub(super) fn of_cluster(
+    view: &View,
+    leads: bool,
+    heard: &BTreeMap<u64, Heard>,
+    lags: &BTreeMap<u64, Lag>,
+) -> v1::Members {
+    let described = |(&id, recorded): (&u64, &v1::MemberDescription)| {
+        let role = match id {
+            _ if leads && id == view.leader => "leader",
+            _ if view.is_voter(id) => "follower",
+            _ => "learner",
+        };
+        let state = match id {
+            _ if !view.reachable.contains_key(&id) => "unreachable",
+            _ if leads && !view.is_voter(id) && !view.current.contains(&id) => "joining",
+            _ => "ok",
+        };
+        let (behind, lag) = lags.get(&id).copied().unwrap_or_default();
+        let description = view.reachable.get(&id).filter(|_| recorded.name.is_empty()).unwrap_or(recorded);
+        v1::Member {
+            behind,
+            behind_ms: u64::try_from(lag.as_millis()).unwrap_or(u64::MAX),
+            version: heard.get(&id).map(|heard| heard.status.version.clone()).unwrap_or_default(),
+            problems: problems(view, id, heard),
+            ..row(description, role, state)
+        }
+    };
+    let mut members: Vec<v1::Member> = view.members.iter().map(described).collect();
+    members.sort_by(|one, other| one.name.cmp(&other.name));
+    let spare = |voters: &std::collections::BTreeSet<u64>| {
+        voters.iter().filter(|id| view.current.contains(id)).count().saturating_sub(voters.len() / 2 + 1)
+    };
+    let may_fail = view.voters.iter().map(spare).min().filter(|_| leads).unwrap_or(0);
+    let summary = match may_fail {
+        _ if !leads => format!("No leader: {}", why_no_leader(view)),
+        0 => format!("None may fail: {}", why_none_may_fail(view)),
+        1 => "One may fail.".to_owned(),
+        2 => "Two may fail.".to_owned(),
+        _ => "Three may fail.".to_owned(),
+    };
+    v1::Members { members, may_fail: u32::try_from(may_fail).unwrap_or(u32::MAX), has_leader: leads, summary }
+}
+
+fn problems(view: &View, id: u64, heard: &BTreeMap<u64, Heard>) -> Vec<String> {
+    let mut problems = Vec::from_iter(view.members[&id].leaving.then(|| "being removed".to_owned()));
+    let (Some(member), Some(own)) = (heard.get(&id).filter(|heard| heard.is_reachable), heard.get(&view.leader)) else {
+        return problems;
+    };
+    problems.extend(member.status.problems.iter().cloned());
+    if member.status.space() != DiskSpace::Ample {
+        problems.push("low disk space".to_owned());
+    }
+    let off = Duration::from_millis(member.clock_ahead_ms.unsigned_abs());
+    if off >= CLOCK_OFF_REPORTED {
+        let direction = if member.clock_ahead_ms > 0 { "ahead" } else { "behind" };
+        problems.push(format!("its clock is {} s {direction}", off.as_secs()));
+    }
+    let differs = |(flag, value): &(&String, &u64)| own.status.settings.get(*flag).is_some_and(|own| own != *value);
+    let reporter = view.reachable.get(&view.leader).map_or("", |own| own.name.as_str());
+    problems.extend(
+        member.status.settings.iter().filter(differs).map(|(flag, _)| format!("{flag} differs from {reporter}'s")),
+    );
+    problems
+}
+
+/// Lists the voters that are unreachable or, if `lags` is set, behind.
+fn failed_voters(view: &View, lags: bool) -> Vec<String> {
+    let failure = |(id, member): (&u64, &v1::MemberDescription)| match id {
+        _ if !view.is_voter(*id) => None,
+        _ if !view.reachable.contains_key(id) => Some(format!("{} is unreachable", member.name)),
+        _ => (lags && !view.current.contains(id)).then(|| format!("{} is behind", member.name)),
+    };
+    view.members.iter().filter_map(failure).collect()
+}
+
+fn why_none_may_fail(view: &View) -> String {
+    let failed = failed_voters(view, true);
+    match view.members.len() {
+        _ if !failed.is_empty() => failed.join(", "),
+        1 => "the cluster has one member; add two more".to_owned(),
+        2 => "two members are a leader and a learner; add a third".to_owned(),
+        _ => "the learners get their votes when two of them have caught up".to_owned(),
+    }
+}
+
+fn why_no_leader(view: &View) -> String {
+    let failed = failed_voters(view, false);
+    if 2 * failed.len() >= view.members.keys().filter(|&&id| view.is_voter(id)).count() && !failed.is_empty() {
+        failed.join(", ")
+    } else {
+        "an election is in progress".to_owned()
+    }
+}
+
+/// Whether a quorum of the voters agree with each other that this member's clock is far off. `ahead_ms` has an element
+/// for each other reachable voter.
+pub(super) fn is_clock_wrong(ahead_ms: &[i64], voters: usize) -> bool {
+    let is_within = |one: i64, other: i64, limit| Duration::from_millis(one.abs_diff(other)) < limit;
+    let agreeing = |one: i64| ahead_ms.iter().filter(|&&other| is_within(one, other, CLOCK_OFF_REPORTED)).count();
+    ahead_ms.iter().any(|&one| !is_within(one, 0, CLOCK_OFF_WRONG) && 2 * agreeing(one) > voters)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn p78_a_clock_is_wrong_only_against_a_quorum_that_agrees() {
+        assert!(is_clock_wrong(&[61_000, 62_000], 3));
+        assert!(is_clock_wrong(&[-3_600_000, -3_600_100, -3_600_000, 0], 5));
+        for ahead_ms in [&[61_000, 0][..], &[61_000], &[61_000, 90_000], &[59_000, 59_000], &[]] {
+            assert!(!is_clock_wrong(ahead_ms, 3), "{ahead_ms:?}");
+        }
+    }
+
+    #[test]
+    fn the_lag_is_the_age_of_the_oldest_missing_entry_and_the_samples_are_bounded() {
+        let (mut times, start) = (CommitTimes::default(), Instant::now());
+        let last = 3 * LAG_SAMPLES_MAX as u64;
+        let at = |second| start + Duration::from_secs(second);
+        (1..=last).for_each(|second| times.record(10 * second, 5, at(second)));
+        assert!(times.0.len() <= LAG_SAMPLES_MAX);
+        let lags = [5, 10 * last - 11, 10 * last].map(|has| times.lag(has, at(last)).as_secs());
+        assert_eq!(lags, [last - 1, 1, 0]);
+    }
+}
