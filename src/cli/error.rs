@@ -13,6 +13,7 @@ use super::crash_test::CrashTestError;
 use super::demo::DemoError;
 use super::send_many::ImportFailed;
 use crate::server::ServeError;
+use handfast_server::cluster::recover::RecoverError;
 use handfast_server::net::refusals::TOO_MANY_CONNECTIONS;
 
 #[derive(Debug, thiserror::Error)]
@@ -93,6 +94,10 @@ pub enum CommandError {
     NotLeading { name: String, within: Duration },
     #[error("{name} is still a member after {within:?}, and may be removed later; see: handfast member list")]
     StillMember { name: String, within: Duration },
+    #[error(transparent)]
+    Recover(Box<RecoverError>),
+    #[error("cancelled; nothing was changed. To continue with this member alone, type {name} or pass --yes")]
+    NotRecovered { name: String },
     #[error(transparent)]
     Subject(#[from] SubjectError),
     #[error(transparent)]
@@ -231,5 +236,11 @@ impl From<BenchError> for CommandError {
 impl From<CrashTestError> for CommandError {
     fn from(error: CrashTestError) -> CommandError {
         CommandError::CrashTest(Box::new(error))
+    }
+}
+
+impl From<RecoverError> for CommandError {
+    fn from(error: RecoverError) -> CommandError {
+        CommandError::Recover(Box::new(error))
     }
 }

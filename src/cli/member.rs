@@ -8,7 +8,7 @@ use handfast_json::{MemberChanged, MemberRecord, MembersCompared};
 
 use super::escape::one_line;
 use super::output::{print_done, print_list, print_note, print_one};
-use super::{CommandError, Ended, Options, OutputFormat};
+use super::{CommandError, Ended, Options, OutputFormat, member_recover};
 
 /// How long a command waits for a change to take effect. It covers several elections with a raised timeout.
 const CHANGE_WITHIN: Duration = Duration::from_secs(30);
@@ -26,7 +26,8 @@ the GetProperties permission, and the other commands require an administrator.
 Examples:
   handfast member list
   handfast member lead beta
-  handfast member remove gamma")]
+  handfast member remove gamma
+  handfast member recover --data /var/lib/handfast/data --show")]
 pub struct Args {
     #[command(subcommand)]
     action: Action,
@@ -48,6 +49,8 @@ enum Action {
     },
     /// Compare checksums of all members' stores; the exit code is 1 unless all are equal
     Compare,
+    /// Turn a stopped member into a single server after the quorum is permanently lost
+    Recover(member_recover::Args),
 }
 
 impl Args {
@@ -57,6 +60,7 @@ impl Args {
             Action::Remove { name } => remove(options, name).await?,
             Action::Lead { name } => lead(options, name).await?,
             Action::Compare => return compare(options).await,
+            Action::Recover(args) => args.run(options.output)?,
         }
         Ok(Ended::Done)
     }
@@ -69,7 +73,7 @@ async fn list(options: &Options) -> Result<(), CommandError> {
         Err(RequestError::Refused(refused)) if refused.code == RefusalCode::Invalid => {
             let (role, state) = ("leader".to_owned(), "ok".to_owned());
             let record = MemberRecord { role, state, problem: refused.text, ..MemberRecord::default() };
-            (vec![record], "None may fail: this is a single server.".to_owned())
+            (vec![record], "None may fail: this is a single server".to_owned())
         }
         Err(error) => return Err(error.into()),
     };
@@ -82,13 +86,16 @@ async fn list(options: &Options) -> Result<(), CommandError> {
 
 async fn remove(options: &Options, name: String) -> Result<(), CommandError> {
     let handfast = options.connect().await?;
+    // A learner may have the name of the member that it replaces. Only the learner is then removed.
+    let named = |members: &[MemberView]| members.iter().filter(|member| member.name == name).count();
+    let before = named(&handfast.members().await?.members).max(1);
     // The response can be lost because the removed member relays it.
     let (notes, lost) = match handfast.remove_member(&name).await {
         Ok(notes) => (notes, None),
         Err(error) if error.may_have_happened() => (Vec::new(), Some(error)),
         Err(error) => return Err(error.into()),
     };
-    let is_gone = |members: &[MemberView]| !members.iter().any(|member| member.name.eq_ignore_ascii_case(&name));
+    let is_gone = |members: &[MemberView]| named(members) < before;
     let (action, sentence) = match (wait_until(&handfast, is_gone).await, lost) {
         (Ok(true), _) => ("removed", format!("member {name} removed")),
         (_, Some(lost)) => return Err(lost.into()),
@@ -112,7 +119,7 @@ async fn lead(options: &Options, name: String) -> Result<(), CommandError> {
         Err(error) if !error.may_have_happened() => return Err(error.into()),
         Ok(()) | Err(_) => {}
     }
-    let is_leader = |member: &MemberView| member.role == "leader" && member.name.eq_ignore_ascii_case(&name);
+    let is_leader = |member: &MemberView| member.role == "leader" && member.name == name;
     if !wait_until(&handfast, |members| members.iter().any(is_leader)).await? {
         return Err(CommandError::NotLeading { name, within: CHANGE_WITHIN });
     }

@@ -26,6 +26,7 @@ mod input;
 mod log;
 mod man_pages;
 mod member;
+mod member_recover;
 mod messages;
 mod options;
 mod order_key;

@@ -1,4 +1,4 @@
-//! Interactive prompts and hints. Without a terminal, commands never prompt and simply proceed.
+//! Interactive prompts and hints. Without a terminal, commands proceed without prompting, except `member recover`.
 
 use std::io::{self, IsTerminal, Read, Write};
 
@@ -14,12 +14,21 @@ pub fn confirm(question: &str) -> io::Result<bool> {
     if !is_interactive() {
         return Ok(true);
     }
+    Ok(is_yes(&ask(&format!("{question} [y/N]"))?))
+}
+
+/// Prints a prompt and reads one line, even if there is no terminal.
+pub fn ask(prompt: &str) -> io::Result<String> {
     let mut terminal = io::stderr().lock();
-    write!(terminal, "{} [y/N] ", one_line(question))?;
+    write!(terminal, "{} ", one_line(prompt))?;
     terminal.flush()?;
     let mut answer = String::new();
     io::stdin().read_line(&mut answer)?;
-    Ok(is_yes(&answer))
+    if !is_interactive() || !answer.ends_with('\n') {
+        // No terminal has echoed a line end.
+        writeln!(terminal)?;
+    }
+    Ok(answer)
 }
 
 /// A reader that stays at end of file once it gets there. A terminal would deliver more input after Ctrl-D.
