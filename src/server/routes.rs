@@ -106,7 +106,7 @@ async fn scrape(
     State((stats, role)): State<(Arc<ServerStats>, Role)>,
     Extension(principal): Extension<Principal>,
 ) -> Response {
-    match endpoint::render(&stats, role, principal.user).await {
+    match endpoint::render(&stats, role, &principal).await {
         Some(text) => ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response(),
         None => (StatusCode::SERVICE_UNAVAILABLE, "not serving\n").into_response(),
     }

@@ -1,9 +1,8 @@
-//! The `/metrics` endpoint: queue sizes, message counts, remotes, and everything in doubt with its age (G6).
+//! The `/metrics` endpoint: queue sizes, message counts, remotes, members, and everything in doubt with its age (G6).
 
 use std::cmp::Reverse;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use handfast_access::Request as Access;
 use handfast_coordinator::{
     Ended, Request as CoordinatorRequest, ResourceView, Response as CoordinatorResponse, TransactionView,
 };
@@ -13,7 +12,9 @@ use handfast_queue::leader::{QueueView, Request as QueueRequest, Response as Que
 use handfast_state_machine::{ForeignBranch, RemoteView, Request, Response};
 
 use super::exposition::{MetricKind, Page};
+use super::members::write_members;
 use super::stats::ServerStats;
+use crate::auth::authenticator::Principal;
 use crate::runtime::core_thread::Core;
 use crate::runtime::health_checks::{list_remotes, list_resources};
 use crate::runtime::role::Role;
@@ -25,40 +26,22 @@ const QUEUES_SHOWN_MAX: usize = 1000;
 /// In-doubt transactions that one scrape counts.
 const IN_DOUBT_MAX: usize = 10_000;
 
-/// Renders the metrics that this user may see. Returns `None` while the server is not serving.
-pub async fn render(stats: &ServerStats, role: Role, user: UserId) -> Option<String> {
+/// Renders the metrics that this user may see. A member that is not the leader reports only its process, its disk and
+/// the membership (P76). Returns `None` while a single server is not serving, or a member is stopping.
+pub async fn render(stats: &ServerStats, role: Role, principal: &Principal) -> Option<String> {
     let core = &stats.core;
+    let sees_all = stats.may(principal, Rights::GET_PROPERTIES);
+    let of_leader = match sees_all {
+        true => render_leader(core, role).await,
+        false => render_own_queues(core, principal.user).await,
+    };
+    let of_leader = of_leader.or_else(|| stats.cluster.is_member().then(String::new))?;
+    if !sees_all {
+        return Some(of_leader);
+    }
     let mut page = Page::default();
-    let sees_all = Access::May { rights: Rights::GET_PROPERTIES, verb: "see all figures" };
-    if user != UserId::ADMINISTRATOR && core.send_request_as(user, Request::Access(sees_all), None).await.ok()?.is_err()
-    {
-        // The list omits the queues that the user may not see.
-        let queues = request_queues(core, user).await?;
-        write_busiest(&mut page, core, queues).await?;
-        return Some(page.into_text());
-    }
     write_server(&mut page, stats);
-    let (messages, ended) = core.counts().await.ok()??;
-    write_ended(&mut page, ended);
-    match role {
-        Role::QueueManager => {
-            let queues = request_queues(core, UserId::ADMINISTRATOR).await?;
-            write_queues(&mut page, &queues);
-            write_messages(&mut page, &messages);
-            write_busiest(&mut page, core, queues).await?;
-        }
-        Role::Coordinator => {}
-    }
-    let in_doubt = ask_in_doubt(core).await?;
-    let resources = list_resources(core).await.ok()??;
-    write_transactions(&mut page, &in_doubt, &resources);
-    match role {
-        Role::QueueManager => {
-            write_foreign(&mut page, &ask_foreign(core).await?);
-            write_remotes(&mut page, &list_remotes(core).await.ok()??);
-        }
-        Role::Coordinator => {}
-    }
+    write_members(&mut page, &stats.cluster.members(), stats.cluster.is_leader());
     for Gauge { name, what, value, limit } in stats.gauges().await? {
         let kind = if name.ends_with("_total") { MetricKind::Counter } else { MetricKind::Gauge };
         page.single(kind, &format!("handfast_{name}"), what, value);
@@ -66,6 +49,30 @@ pub async fn render(stats: &ServerStats, role: Role, user: UserId) -> Option<Str
             let what = format!("The limit of handfast_{name}");
             page.single(MetricKind::Gauge, &format!("handfast_{name}_limit"), &what, limit);
         }
+    }
+    Some(page.into_text() + &of_leader)
+}
+
+/// Renders the series of the queues that the user may see. Returns `None` unless this server is the leader.
+async fn render_own_queues(core: &Core, user: UserId) -> Option<String> {
+    let mut page = Page::default();
+    write_busiest(&mut page, core, request_queues(core, user).await?).await?;
+    Some(page.into_text())
+}
+
+/// Renders queues, transactions, resources and remotes. Returns `None` unless this server is the leader throughout.
+async fn render_leader(core: &Core, role: Role) -> Option<String> {
+    let mut page = Page::default();
+    let (messages, ended) = core.counts().await.ok()??;
+    write_ended(&mut page, ended);
+    write_transactions(&mut page, &ask_in_doubt(core).await?, &list_resources(core).await.ok()??);
+    if role == Role::QueueManager {
+        let queues = request_queues(core, UserId::ADMINISTRATOR).await?;
+        write_queues(&mut page, &queues);
+        write_messages(&mut page, &messages);
+        write_busiest(&mut page, core, queues).await?;
+        write_foreign(&mut page, &ask_foreign(core).await?);
+        write_remotes(&mut page, &list_remotes(core).await.ok()??);
     }
     Some(page.into_text())
 }

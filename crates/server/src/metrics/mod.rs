@@ -3,4 +3,5 @@
 pub mod endpoint;
 mod exposition;
 pub mod histogram;
+mod members;
 pub mod stats;

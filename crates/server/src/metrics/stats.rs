@@ -4,14 +4,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use handfast_protocol::Gauge;
+use handfast_access::On;
+use handfast_protocol::{Gauge, Rights};
 use handfast_queue::leader;
 use handfast_replica::{LOG_MEMORY_BYTES_MAX, Replica, UNFLUSHED_BYTES_MAX};
 use handfast_state_machine::{Recovery, RemoteRequest, Request};
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
 use super::histogram::Times;
-use crate::auth::authenticator::Authenticator;
+use crate::auth::authenticator::{Authenticator, Principal};
 use crate::cluster::Cluster;
 use crate::limits::REQUESTED_KIB_MAX;
 use crate::net::certificates::Certificates;
@@ -52,6 +53,13 @@ impl ServerStats {
             return Ok(None);
         }
         Arc::clone(&self.requested).acquire_many_owned(kib).await.map(Some)
+    }
+
+    /// Whether the principal has these permissions on the queue manager, by this member's own copy of the users (P76).
+    /// Until a new member has that copy, only its local administrator has any.
+    pub fn may(&self, principal: &Principal, rights: Rights) -> bool {
+        (self.cluster.has_state() || principal.is_own())
+            && self.core.users().borrow().rights(principal.user, On::MANAGER).include(rights)
     }
 
     /// Returns all gauges, those of the core thread last. Returns `None` while the server is stopping.
