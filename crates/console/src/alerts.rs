@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
-use handfast_client::{DeadLetterGroup, GaugeView, RemoteQueueView, RemoteView, ResourceView, TransactionView};
+use handfast_client::{
+    DeadLetterGroup, GaugeView, MembersView, RemoteQueueView, RemoteView, ResourceView, TransactionView,
+};
 use handfast_protocol::{QueueName, Timestamp, show_byte_count};
 use handfast_queue::leader::limits::space_margin;
 
@@ -41,6 +43,8 @@ pub struct Observed {
     pub unread: Vec<(QueueName, u64, Duration)>,
     pub full: Vec<QueueName>,
     pub gauges: Vec<GaugeView>,
+    /// `None` for a single server.
+    pub cluster: Option<MembersView>,
     pub certificate_expiry: Option<Timestamp>,
     pub key_expiry: Option<Timestamp>,
     /// What the user lacks permission to see. The page makes no claims about these.
@@ -86,6 +90,7 @@ fn page(to: &'static str, named: impl Into<String>, headline: &'static str) -> R
 
 pub fn alerts(seen: &Observed) -> Vec<Alert> {
     let mut alerts: Vec<Alert> = in_doubt(seen).into_iter().collect();
+    alerts.extend(seen.cluster.as_ref().and_then(cluster));
     alerts.extend(resources(seen));
     alerts.extend(seen.remotes.iter().filter_map(remote));
     alerts.extend(disk(&seen.gauges));
@@ -123,6 +128,25 @@ fn in_doubt(seen: &Observed) -> Option<Alert> {
         _ => page("/in-doubt", "", "Investigate"),
     };
     Some(Alert { urgency: Urgency::Now, title, text, remedy })
+}
+
+/// A cluster that would not survive another failure, or else a member that needs attention.
+fn cluster(view: &MembersView) -> Option<Alert> {
+    let remedy = page("/topology", "", "View members");
+    if view.may_fail == 0 {
+        let text = format!("{} The next failure can stop the cluster.", sentence(&view.summary));
+        return Some(Alert { urgency: Urgency::Now, title: "The cluster has no redundancy".to_owned(), text, remedy });
+    }
+    let member = view
+        .members
+        .iter()
+        .find(|member| member.state == "unreachable" || member.state == "ok" && !member.problems.is_empty())?;
+    let name = visible(&member.name);
+    let (title, text) = match member.state.as_str() {
+        "ok" => (format!("The member {name} has a problem"), sentence(&member.problems.join("; "))),
+        _ => (format!("The member {name} is unreachable"), "The cluster continues without it.".to_owned()),
+    };
+    Some(Alert { urgency: Urgency::Soon, title, text, remedy })
 }
 
 fn resources(seen: &Observed) -> impl Iterator<Item = Alert> {

@@ -22,6 +22,8 @@ pub struct PageError {
 struct ErrorPage<'a> {
     title: &'static str,
     text: &'a str,
+    /// The cause may be a cluster without a leader.
+    is_unavailable: bool,
 }
 
 impl PageError {
@@ -34,7 +36,10 @@ impl PageError {
     }
 
     pub fn stopping() -> PageError {
-        PageError::new(StatusCode::SERVICE_UNAVAILABLE, "the server is starting or stopping; retry shortly")
+        PageError::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the server is starting, stopping or failing over; retry shortly",
+        )
     }
 
     pub fn not_found(text: impl Into<String>) -> PageError {
@@ -73,7 +78,9 @@ impl IntoResponse for PageError {
         if let Some(first) = text.get(..1).map(str::to_ascii_uppercase) {
             text.replace_range(..1, &first);
         }
-        match (ErrorPage { title, text: &text }).render() {
+        match (ErrorPage { title, text: &text, is_unavailable: self.status == StatusCode::SERVICE_UNAVAILABLE })
+            .render()
+        {
             Ok(page) => (self.status, Html(page)).into_response(),
             Err(_) => (self.status, text).into_response(),
         }

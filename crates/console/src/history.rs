@@ -22,6 +22,8 @@ pub struct History(Mutex<Rings>);
 
 #[derive(Debug, Default)]
 struct Rings {
+    /// The epoch in which the samples were taken.
+    epoch: Option<u64>,
     /// By queue; `None` for the whole server.
     rings: BTreeMap<Option<QueueName>, BTreeMap<Measure, Ring>>,
     rates: BTreeMap<QueueName, QueueCount>,
@@ -136,6 +138,13 @@ impl History {
 }
 
 impl Rings {
+    /// Discards the samples of another epoch, because the time since then was not sampled and its counters are gone.
+    fn continue_in(&mut self, epoch: Option<u64>) {
+        if self.epoch != epoch {
+            *self = Rings { epoch, ..Rings::default() };
+        }
+    }
+
     fn put(&mut self, of: Option<&QueueName>, values: &[(Measure, f32)]) {
         let rings = self.rings.entry(of.cloned()).or_default();
         for (measure, value) in values {
@@ -196,6 +205,7 @@ pub async fn keep(history: Arc<History>, sessions: Sessions, role: Role) {
             _ = stopping.wait_for(|stopping| *stopping) => return,
             () = tokio::time::sleep(pause) => {}
         }
+        history.lock().continue_in(sessions.core.epoch());
         let began = Instant::now();
         match role {
             Role::QueueManager => {
@@ -217,6 +227,20 @@ pub async fn keep(history: Arc<History>, sessions: Sessions, role: Role) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn charts_begin_anew_in_each_epoch() {
+        let (history, began) = (History::default(), Instant::now());
+        let charts_after = |epoch, ended, seconds| {
+            history.lock().continue_in(epoch);
+            history.lock().take_ended(ended, began + Duration::from_secs(seconds));
+            Vec::from_iter(history.charts(None, Past::Hour).into_iter().map(|chart| chart.most))
+        };
+        charts_after(Some(1), 0, 0);
+        assert_eq!(charts_after(Some(1), 500, 5), ["100"]);
+        assert!(charts_after(Some(3), 10, 600).is_empty());
+        assert_eq!(charts_after(Some(3), 110, 605), ["20"]);
+    }
 
     #[test]
     fn twelve_samples_make_a_minute() {

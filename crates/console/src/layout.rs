@@ -1,7 +1,7 @@
 //! The layout shared by all pages: the navigation with its badges, the current user, and the result of the last form.
 
 use handfast_client::TransactionFilter;
-use handfast_protocol::QueueName;
+use handfast_protocol::{QueueName, UserId};
 
 use super::Console;
 use super::error::PageError;
@@ -17,6 +17,7 @@ pub enum At {
     Queues,
     DeadLetters,
     InDoubt,
+    Topology,
 }
 
 /// The maximum number of in-doubt transactions counted for the badge, which then shows "99+".
@@ -24,6 +25,7 @@ const COUNTED_MAX: u32 = 100;
 
 #[derive(Debug)]
 pub struct PageLink {
+    at: At,
     pub link: &'static str,
     pub name: &'static str,
     /// The badge text. Empty if there is nothing to report or the user lacks permission.
@@ -50,9 +52,8 @@ impl Layout {
         at: At,
         title: impl Into<String>,
     ) -> Result<Layout, PageError> {
-        let (client, resources) = (&user.client, &console.sessions.resources);
-        let has_queues = console.role == Role::QueueManager;
-        let dead_letters = match has_queues {
+        let client = &user.client;
+        let dead_letters = match console.role == Role::QueueManager {
             true => if_allowed(client.queue(QueueName::dead_letter().as_str()).await)?,
             false => None,
         };
@@ -66,21 +67,36 @@ impl Layout {
             many if many >= COUNTED_MAX as usize => format!("{}+", COUNTED_MAX - 1),
             few => few.to_string(),
         };
-        let page = |of: At, link, name, count| PageLink { link, name, count, is_here: of == at };
-        let mut pages = vec![page(At::Overview, "/", "Overview", String::new())];
-        if has_queues {
-            pages.push(page(At::Queues, "/queues", "Queues", String::new()));
-            pages.push(page(At::DeadLetters, "/dead-letters", "Dead letters", dead_letters));
+        let mut layout = Layout::without_badges(console, user.user, at, title);
+        for page in &mut layout.pages {
+            match page.at {
+                At::DeadLetters => page.count.clone_from(&dead_letters),
+                At::InDoubt => page.count.clone_from(&in_doubt),
+                At::Overview | At::Queues | At::Topology => {}
+            }
         }
-        pages.push(page(At::InDoubt, "/in-doubt", "In doubt", in_doubt));
+        Ok(Layout { notice: notice(fields), ..layout })
+    }
+
+    /// The layout for a page that must work without a leader.
+    pub fn without_badges(console: &Console, user: UserId, at: At, title: impl Into<String>) -> Layout {
+        let page = |of: At, link, name| PageLink { at: of, link, name, count: String::new(), is_here: of == at };
+        let mut pages = vec![page(At::Overview, "/", "Overview")];
+        if console.role == Role::QueueManager {
+            pages.push(page(At::Queues, "/queues", "Queues"));
+            pages.push(page(At::DeadLetters, "/dead-letters", "Dead letters"));
+        }
+        pages.push(page(At::InDoubt, "/in-doubt", "In doubt"));
+        pages.push(page(At::Topology, "/topology", "Topology"));
+        let resources = &console.sessions.resources;
         let authenticator = &resources.stats.authenticator;
-        Ok(Layout {
+        Layout {
             title: title.into(),
             pages,
             server: resources.identity.address.to_string(),
-            user: authenticator.has_users().then(|| authenticator.name_of(user.user).to_string()),
-            notice: notice(fields),
-        })
+            user: authenticator.has_users().then(|| authenticator.name_of(user).to_string()),
+            notice: String::new(),
+        }
     }
 }
 

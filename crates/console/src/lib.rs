@@ -9,6 +9,7 @@
 //! | `queues`, `queue`, `message`, `body` | queues and their messages; browsing never removes a message |
 //! | `dead_letters` | dead letters grouped by cause |
 //! | `in_doubt`, `diagnosis` | in-doubt transactions and how to resolve them |
+//! | `topology` | the members of the cluster |
 //! | `login`, `user` | console sessions, and a client with the user's permissions |
 //! | `history`, `chart` | recent metrics and their charts |
 //! | `layout`, `fields`, `format`, `error` | navigation, form fields, formatting and error pages |
@@ -31,6 +32,7 @@ mod message;
 mod overview;
 mod queue;
 mod queues;
+mod topology;
 mod user;
 
 use std::sync::Arc;
@@ -50,7 +52,7 @@ use handfast_server::{Role, Sessions};
 pub use self::error::rejection_response;
 
 /// The first segments of all console paths.
-const PATH_ROOTS: [&str; 12] = [
+const PATH_ROOTS: [&str; 13] = [
     "",
     "queues",
     "queue",
@@ -58,6 +60,7 @@ const PATH_ROOTS: [&str; 12] = [
     "dead-letters",
     "in-doubt",
     "transaction",
+    "topology",
     "sign-in",
     "sign-out",
     "style.css",
@@ -116,6 +119,7 @@ pub fn routes(sessions: Sessions, role: Role) -> Router {
         .route("/in-doubt", get(in_doubt::list))
         .route("/transaction", get(in_doubt::show))
         .route("/transaction/resolve", post(in_doubt::resolve))
+        .route("/topology", get(topology::show))
         .route("/sign-in", get(login::show).post(login::log_in))
         .route("/sign-out", post(login::log_out))
         .layer(from_fn(only_own_forms))

@@ -109,10 +109,13 @@ async fn observe(
         Role::Coordinator => (Some(Vec::new()), Some(Vec::new()), true),
     };
     let (in_doubt, resources) = (if_allowed(in_doubt::all(client).await)?, if_allowed(client.resources().await)?);
+    let is_member = stats.cluster.is_member();
+    let cluster = if is_member { if_allowed(client.members().await)? } else { None };
     let parts = [
         (in_doubt.is_some(), "transactions"),
         (resources.is_some(), "databases"),
         (remotes.is_some(), "remotes"),
+        (cluster.is_some() || !is_member, "members"),
         (gauges.is_some(), "disk space"),
         (groups.is_some(), "dead letters"),
         (sees_all_queues, "queues that you have no permission for"),
@@ -137,6 +140,7 @@ async fn observe(
         hidden: parts.into_iter().filter(|(is_seen, _)| !is_seen).map(|(_, part)| part).collect(),
         groups: groups.unwrap_or_default(),
         full,
+        cluster,
         unread: unread(console, queues).await?,
         certificate_expiry: ends(certificate),
         key_expiry: ends(stats.authenticator.earliest_key_expiry()),

@@ -27,6 +27,8 @@ const refresh = async () => {
   const answer = await fetch(here, { redirect: "manual" });
   // The console session has expired.
   if (answer.type === "opaqueredirect") return location.reload();
+  // The server is stopping, or its cluster has no leader.
+  if (answer.status === 503) throw new Error("unavailable");
   if (!answer.ok) return;
   const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
   for (const part of parts) {

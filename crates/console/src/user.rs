@@ -19,6 +19,12 @@ pub struct ConsoleUser {
 }
 
 impl ConsoleUser {
+    pub async fn new(console: &Console, principal: Principal) -> Result<ConsoleUser, PageError> {
+        let user = principal.user;
+        let client = Caller::new(console.sessions.clone(), principal).client().await?;
+        Ok(ConsoleUser { user, client })
+    }
+
     pub fn is_administrator(&self, console: &Console) -> bool {
         self.user == UserId::ADMINISTRATOR || console.sessions.core.users().borrow().is_administrator(self.user)
     }
@@ -31,9 +37,7 @@ impl FromRequestParts<Console> for ConsoleUser {
         // The authentication middleware inserts the principal.
         let principal = parts.extensions.get::<Principal>().cloned();
         let principal = principal.ok_or_else(|| PageError::new(StatusCode::UNAUTHORIZED, "login required"))?;
-        let user = principal.user;
-        let client = Caller::new(console.sessions.clone(), principal).client().await?;
-        Ok(ConsoleUser { user, client })
+        ConsoleUser::new(console, principal).await
     }
 }
 
