@@ -37,6 +37,8 @@ fn systemd_learns_that_the_server_is_ready_and_that_it_stops() {
 
     let mut command = handfast(&arguments());
     command.envs(settings()).env("HANDFAST_DATA", directory.path().join("data")).env("HANDFAST_LISTEN", "127.0.0.1:0");
+    // There is no cluster to join.
+    command.env_remove("HANDFAST_JOIN").env_remove("HANDFAST_REPLACE");
     // Kubernetes' names, an empty one, and one that nobody reads.
     command.env("HANDFAST_PORT", "tcp://10.0.0.7:1801").env("HANDFAST_SERVICE_HOST", "10.0.0.7");
     command.env("HANDFAST_RESERVE", "").env("HANDFAST_COLOUR", "red").env("NOTIFY_SOCKET", &path);
