@@ -25,6 +25,6 @@ mod settings;
 mod signals;
 mod start;
 mod terminal;
-mod tls;
+pub mod tls;
 mod transaction;
 mod usage;

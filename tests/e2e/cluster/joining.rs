@@ -1,1 +1,145 @@
+//! Servers that join: with the data of the first one, over crashes, and the joins that are refused.
 
+use std::fs;
+use std::path::Path;
+
+use super::{Cluster, free_address};
+use crate::harness::{Program, Run, Server, handfast, handfast_coordinator, http_get};
+
+/// A single server with one message in the queue `orders`.
+fn with_data() -> Cluster {
+    let cluster = Cluster::single(handfast);
+    cluster.run(&["queue", "create", "orders"]).done();
+    cluster.run(&["send", "orders", "first"]).done();
+    cluster
+}
+
+fn files(directory: &Path) -> Vec<String> {
+    let names = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let mut names: Vec<String> = names.collect();
+    names.sort();
+    names
+}
+
+/// Starts a server that must be refused. Returns the reason, after checking that its directory has stayed empty.
+fn refused(program: Program) -> String {
+    let mut server = Server::spawn(program, tempfile::tempdir().unwrap(), &free_address());
+    let reason = server.wait_for_refusal();
+    assert_eq!(files(&server.data()), ["lock"], "{reason}");
+    reason
+}
+
+#[test]
+fn p63_two_servers_join_with_the_data_and_the_identity_of_the_first() {
+    let mut cluster = with_data();
+    cluster.add(&[]);
+    cluster.wait_for_members(&["a", "b"]);
+    assert_eq!(cluster.list()[1]["role"], "learner", "two voters would stop when either fails");
+    cluster.grow();
+    cluster.compare();
+
+    let authority = |member: &Server| http_get(member.address(), "/ca.pem").split_once("-----").unwrap().1.to_owned();
+    let identity = |member: &Server| {
+        fs::read_to_string(member.data().join("identity")).unwrap().lines().take(4).collect::<String>()
+    };
+    for member in &cluster.members {
+        assert_eq!((authority(member), identity(member)), (authority(&cluster[0]), identity(&cluster[0])));
+        let keys =
+            Run::of(std::process::Command::new("grep").args(["-rl", "PRIVATE KEY", "."]).current_dir(member.data()));
+        assert_eq!(keys.text().lines().filter(|file| !file.starts_with("./tls/")).count(), 0, "{}", keys.text());
+    }
+    cluster[0].kill();
+    assert_eq!(cluster[cluster.leader()].bodies("orders"), ["first"]);
+}
+
+#[test]
+fn three_coordinators_form_a_cluster() {
+    let mut cluster = Cluster::start_of(handfast_coordinator);
+    cluster.restart_leader();
+    cluster.compare();
+    let other_role = Program { launcher: handfast, ..cluster.program("d", &[]) };
+    assert!(refused(other_role).contains("it is a coordinator; join it with: handfast-coordinator serve"));
+}
+
+#[test]
+fn a_join_that_cannot_work_is_refused_and_changes_nothing() {
+    let mut cluster = with_data();
+    assert!(refused(cluster.program("a", &[])).contains("the name a is taken"));
+    assert!(refused(cluster.program("b", &["--name", "other"])).contains("omit --name"));
+    assert!(refused(cluster.program("b", &["--replace", "nobody"])).contains("no member nobody"));
+    assert!(fs::read_to_string(cluster[0].data().join("identity")).unwrap().starts_with("version 1\n"));
+
+    let mut served = Server::start();
+    served.kill();
+    served.program = cluster.program("b", &[]);
+    served.spawn_again();
+    assert!(served.wait_for_refusal().contains("has served as a single server"));
+
+    let member = cluster.add(&[]);
+    let other = Cluster::single(handfast);
+    cluster[member].kill();
+    cluster[member].program = other.program("b", &[]);
+    cluster[member].spawn_again();
+    assert!(cluster[member].wait_for_refusal().contains("belongs to another cluster"));
+    cluster[member].program = cluster.program("renamed", &[]);
+    cluster[member].spawn_again();
+    assert!(cluster[member].wait_for_refusal().contains("cannot be renamed"));
+}
+
+#[test]
+fn a_join_needs_the_key_of_an_administrator() {
+    let mut cluster = with_data();
+    let key = |flags: &[&str]| {
+        let added = cluster.run(&[&["user", "add"], flags].concat());
+        added.done().lines().find_map(|line| line.strip_prefix("export HANDFAST_KEY=")).map(str::to_owned)
+    };
+    let (plain, administrator) = (key(&["shop"]), key(&["joiner", "--administrator"]));
+    cluster.key = plain;
+    assert!(refused(cluster.program("b", &[])).contains("needs an administrator's key"));
+    cluster.key = administrator;
+    cluster.grow();
+    let added = cluster.run(&["user", "add", "till"]);
+    assert!(cluster.members.iter().all(|member| added.done().contains(member.address())), "{}", added.text());
+}
+
+#[test]
+fn p67_a_join_is_completed_after_a_crash_at_any_step() {
+    let mut cluster = with_data();
+    // The first change describes the first member, and the second one admits the next.
+    cluster[0].start_again_to_crash("membership-changed#2");
+    cluster.members.push(Server::spawn(cluster.program("b", &[]), tempfile::tempdir().unwrap(), &free_address()));
+    cluster[0].wait_for_crash("membership-changed");
+    cluster[0].start_again();
+    cluster.wait_for_members(&["a", "b"]);
+
+    for (name, point) in [("c", "snapshot-file#2"), ("d", "store-received"), ("e", "store-removed")] {
+        let mut member =
+            Server::launch(cluster.program(name, &[]), tempfile::tempdir().unwrap(), &free_address(), Some(point));
+        member.wait_for_crash(point);
+        cluster.run(&["send", "orders", name]).done();
+        member.start_again();
+        cluster.members.push(member);
+    }
+    cluster.wait_for_members(&["a", "b", "c", "d", "e"]);
+    cluster.until("two members may fail", || cluster.run(&["member", "list"]).text().contains("Two may fail."));
+    cluster.compare();
+}
+
+#[test]
+fn a_member_starts_at_another_address_although_its_join_address_is_gone() {
+    let mut cluster = Cluster::start();
+    let moved = cluster.members.remove(1);
+    let program = moved.program.clone();
+    let moved = Server::launch(program, moved.into_directory(), &free_address(), None);
+    cluster.members.insert(1, moved);
+    cluster
+        .until("the address is recorded", || cluster.list().iter().any(|row| row["address"] == cluster[1].address()));
+    cluster.wait_until_one_may_fail();
+
+    // The address with which it joined now belongs to a server with an empty directory.
+    cluster[0].kill();
+    let _wiped = Server::start_at(cluster[0].address());
+    cluster[1].kill();
+    cluster[1].start_again();
+    cluster.until("the other two elect a leader", || cluster[1].run(&["queue", "list"]).code == Some(0));
+}

@@ -149,7 +149,11 @@ impl Cluster {
 
     /// Asserts that all members have the same store.
     pub fn compare(&self) {
-        self.run(&["member", "compare"]).done();
+        self.until("every member reports its checksum", || {
+            let compared = self.run(&["member", "compare"]);
+            assert!(!compared.text().contains("The stores differ"), "{}", compared.text());
+            compared.code == Some(0)
+        });
     }
 
     /// Like [`until`], but prints the members' logs if it times out.

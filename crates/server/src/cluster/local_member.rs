@@ -233,7 +233,8 @@ impl LocalMember {
     pub(super) async fn hand_over(&self) {
         // From now on this member must not be elected again.
         self.raft.set_may_campaign(false);
-        let Some(successor) = self.view().and_then(|(_, view)| view.successor()) else { return };
+        let Some((successor, view)) = self.view().and_then(|(_, view)| Some((view.successor()?, view))) else { return };
+        tracing::info!("transferring the leadership to {}", view.members[&successor].name);
         let mut leader = self.leader.subscribe();
         let transferred = async {
             self.raft.transfer_leadership(successor).await;
