@@ -89,8 +89,9 @@ impl ServerBuilder {
         self
     }
 
-    /// Makes an empty data directory join the cluster at this URL or list of addresses, in place of the member `replace`
-    /// if one is given. The administrator's key is read from `HANDFAST_KEY`. It has no effect on later starts.
+    /// Makes an empty data directory join the cluster at this URL or list of addresses, in place of the member
+    /// `replace` if one is given. The administrator's key is read from `HANDFAST_KEY`. It has no effect on later
+    /// starts.
     #[must_use]
     pub fn join(mut self, address: impl Into<String>, replace: Option<RemoteName>) -> ServerBuilder {
         (self.cluster.join, self.cluster.replace) = (Some(address.into()), replace);

@@ -1,9 +1,9 @@
 //! One run of a server on its data directory: the log, the store, the core thread, the replica and the listener.
 //!
-//! Startup recovers the log, opens the store, and starts the core thread and the replica, which replays the entries that
-//! the store lacks. A single server accepts connections once it has begun a new epoch as leader; a member of a cluster
-//! does so at once, because it needs the others for that. Shutdown stops accepting connections, completes or closes open
-//! requests, flushes the store, and then stops the replica, the log and the core thread.
+//! Startup recovers the log, opens the store, and starts the core thread and the replica, which replays the entries
+//! that the store lacks. A single server accepts connections once it has begun a new epoch as leader; a member of a
+//! cluster does so at once, because it needs the others for that. Shutdown stops accepting connections, completes or
+//! closes open requests, flushes the store, and then stops the replica, the log and the core thread.
 
 use std::num::NonZero;
 use std::sync::Arc;

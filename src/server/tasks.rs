@@ -37,8 +37,8 @@ pub(super) fn effects() -> (Effects, Wanted) {
     (effects, Wanted { proposals: proposed, calls: called, barriers: asked, link_commands: wanted })
 }
 
-/// Starts the tasks that carry out the core thread's actions, flush the store, and check resources and remotes. `raft` is
-/// a member's thread. Returns the means to ask for a flush.
+/// Starts the tasks that carry out the core thread's actions, flush the store, and check resources and remotes. `raft`
+/// is a member's thread. Returns the means to ask for a flush.
 pub(super) fn spawn_effects(
     tasks: &mut JoinSet<ServeError>,
     stats: &ServerStats,

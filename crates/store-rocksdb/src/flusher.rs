@@ -68,8 +68,8 @@ impl Flusher {
         self.database.flush_cfs_opt(&families, &options).map_err(|error| failed_whole("flush", &error))
     }
 
-    /// Returns the SHA-256 hash of all keys and values. Writes after the call of `pinned` do not affect it. It ends early,
-    /// with a meaningless result, when `is_wanted` returns `false`.
+    /// Returns the SHA-256 hash of all keys and values. Writes after the call of `pinned` do not affect it. It ends
+    /// early, with a meaningless result, when `is_wanted` returns `false`.
     pub fn checksum(&self, pinned: impl FnOnce(), is_wanted: impl Fn() -> bool) -> Result<[u8; 32], StoreError> {
         let (snapshot, mut hash) = (self.database.snapshot(), Sha256::new());
         pinned();

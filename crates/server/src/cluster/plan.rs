@@ -298,7 +298,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn p69_an_accepted_removal_completes(half in 0..4u64, learners in 0..3u64, down: [bool; 10], removed in 1..10u64) {
+        fn p69_an_accepted_removal_completes(
+            half in 0..4u64,
+            learners in 0..3u64,
+            down: [bool; 10],
+            removed in 1..10u64,
+        ) {
             let (voters, last): (Vec<u64>, _) = ((1..=2 * half + 1).collect(), 2 * half + 1 + learners);
             let down: Vec<u64> = (2..=last).filter(|&id| down[id as usize]).collect();
             let view = view(&voters, &Vec::from_iter(2 * half + 2..=last), &down);

@@ -108,7 +108,8 @@ impl Listeners {
                     // A response of several segments must not wait for the client to acknowledge the first ones.
                     stream.set_nodelay(true).ok();
                     if let Some(admission) = connections.admit(&stream, self.listener_kind, Some(from), permit) {
-                        greeted.spawn(greet(stream, admission, tls.clone(), member.clone(), Arc::clone(&connections.warnings)));
+                        let warnings = Arc::clone(&connections.warnings);
+                        greeted.spawn(greet(stream, admission, tls.clone(), member.clone(), warnings));
                     }
                 }),
                 accepted = with_permit(&refusals[1], accept(local.as_ref())) => {
@@ -351,8 +352,8 @@ impl Connections {
         }
     }
 
-    /// Serves a client that a follower relays. It gets no right that it would not have at this server's own port, except
-    /// that the follower's local administrator stays one (P77).
+    /// Serves a client that a follower relays. It gets no right that it would not have at this server's own port,
+    /// except that the follower's local administrator stays one (P77).
     fn serve_relayed(&self, stream: impl Duplex, arrival: &Arrival, port: ListenerKind, tls: Option<&Handshakes>) {
         let listener_kind = match arrival.listener() {
             Listener::Own => ListenerKind::Own,

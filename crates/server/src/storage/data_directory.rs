@@ -54,8 +54,8 @@ pub enum DirectoryError {
     #[error("cannot generate random numbers: {0}")]
     Random(getrandom::Error),
     #[error(
-        "{path} is a copy of member {name}'s directory, and two members must never have the same identity; join with an \
-         empty directory and --replace {name}, or make it a single server with: handfast member recover"
+        "{path} is a copy of member {name}'s directory, and two members must never have the same identity; join with \
+         an empty directory and --replace {name}, or make it a single server with: handfast member recover"
     )]
     CopiedMember { path: PathBuf, name: RemoteName },
     #[error("{path} has begun to join a cluster; start it with --join again, or empty the directory")]
