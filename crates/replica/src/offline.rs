@@ -95,14 +95,15 @@ fn sole_voter() -> MembershipRecord {
     MembershipRecord { voters: vec![vec![id]], members: vec![id], descriptions: Vec::new() }
 }
 
-/// The records after which an empty log continues behind the committed entry `log_id`.
+/// The records after which an empty log continues behind the committed entry `log_id`. A crash can separate them, and
+/// [`fit_to_snapshot`] takes the purge for the proof that it has finished, so that comes last.
 fn restart_at(log_id: LogIdRecord, state: StateRecord) -> [Record; 2] {
     // Raft requires a vote in the term of the last entry or later. No member has the number 0.
     let abstention = VoteRecord { term: log_id.term, voted_for: 0, granted: false };
     let vote = state.vote.filter(|vote| vote.term >= log_id.term).or(Some(abstention));
     [
-        Record::Purge { index: log_index(log_id.index), payload: codec::encode_log_id(&log_id) },
         Record::State { payload: codec::encode_state(&StateRecord { vote, committed: Some(log_id) }) },
+        Record::Purge { index: log_index(log_id.index), payload: codec::encode_log_id(&log_id) },
     ]
 }
 
@@ -118,3 +119,6 @@ fn log_id_at<D: Disk>(log: &Log<D>, index: u64) -> Result<Option<LogIdRecord>, C
     let read = log.read(index..index + 1, 0)?;
     Ok(read.first().map(|(_, stored)| codec::decode_entry(stored)).transpose()?.map(|(header, _)| header.log_id))
 }
+
+#[cfg(test)]
+mod offline_test;
