@@ -37,5 +37,7 @@ pub use membership::{Change, Membership, Progress};
 pub use offline::CopyError;
 pub use peers::{Channel, Peers};
 pub use raft::{Member, MemberConfig};
+#[doc(hidden)]
+pub use raft::{reencode_reply, reencode_request};
 pub use replica::{Replica, ReplicaConfig};
 pub use state_machine::{Committed, StateMachine};

@@ -89,6 +89,10 @@ pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(3);
 /// ordinary election and a second one.
 pub(crate) const TRANSFER_TIMEOUTS: u32 = 5;
 
+/// A member that gets a snapshot needs all the log that is written meanwhile, or else another snapshot. The leader keeps
+/// this multiple of the usual amount for it (P66).
+pub(crate) const SNAPSHOT_RETENTION_FACTOR: u64 = 4;
+
 /// The interval at which a member checks its leadership, and at which a follower that takes no appends checks again.
 pub(crate) const TENURE_CHECK_EVERY: Duration = Duration::from_millis(20);
 

@@ -15,6 +15,7 @@ use openraft::raft::Precondition;
 use super::member_network::MemberNetwork;
 use super::node::reason;
 use super::record::{log_index, public_membership};
+use super::retention::CatchingUp;
 use super::settings::member_settings;
 use super::tenure::Tenures;
 use super::type_config::{CommittedLeaderId, LogId};
@@ -41,6 +42,7 @@ pub struct Member {
     pub(super) replica: Replica,
     pub(super) peers: Arc<dyn Peers>,
     pub(super) tenures: Arc<Tenures>,
+    pub(super) catching_up: CatchingUp,
     pub(super) refuses_entries: Arc<AtomicBool>,
     pub(super) received_snapshot: Arc<AtomicBool>,
 }
@@ -57,7 +59,8 @@ impl Member {
     ) -> Result<Member, StartError> {
         let election_timeout = election_timeout.clamp(*ELECTION_TIMEOUTS.start(), *ELECTION_TIMEOUTS.end());
         let tenures = Arc::new(Tenures::new(election_timeout));
-        let network = MemberNetwork::new(Arc::clone(&peers), Arc::clone(&tenures), REPLY_WITHIN.max(election_timeout));
+        let (catching_up, reply_within) = (CatchingUp::default(), REPLY_WITHIN.max(election_timeout));
+        let network = MemberNetwork::new(Arc::clone(&peers), Arc::clone(&tenures), catching_up.clone(), reply_within);
         let (settings, mode) = (member_settings(election_timeout), Mode::Member(Arc::clone(&tenures)));
         let replica = Replica::open(id, settings, network, log, state_machine, mode).await?;
         let node = replica.node();
@@ -67,7 +70,7 @@ impl Member {
             node.raft.trigger().elect(false).await.map_err(stopped)?;
         }
         let (refuses_entries, received_snapshot) = (Arc::default(), Arc::default());
-        let member = Member { id, replica, peers, tenures, refuses_entries, received_snapshot };
+        let member = Member { id, replica, peers, tenures, catching_up, refuses_entries, received_snapshot };
         tokio::spawn(member.clone().supervise());
         Ok(member)
     }
@@ -135,26 +138,6 @@ impl Member {
         let leadership = self.replica.leadership().borrow().clone();
         if let Leadership::Leader { tenure, .. } = leadership {
             self.tenures.end(tenure);
-        }
-    }
-
-    /// Purges the log up to `index`, but not beyond the flush mark. It purges further if more than `bytes_max` would
-    /// remain below the mark (P66).
-    pub async fn purge_log(&self, index: u64, bytes_max: u64) {
-        let (log, raft) = (self.replica.log(), &self.replica.node().raft);
-        let mark = raft.metrics().borrow_watched().snapshot.map_or(0, |mark| log_index(mark.index));
-        let (purged, above_mark) = (log.first_index() - 1, log.bytes_since(mark));
-        let (mut low, mut high) = (index.max(purged).min(mark), mark);
-        while low < high {
-            let middle = low + (high - low) / 2;
-            if log.bytes_since(middle).saturating_sub(above_mark) > bytes_max {
-                low = middle + 1
-            } else {
-                high = middle
-            }
-        }
-        if low > purged {
-            raft.trigger().purge_log(low - 1).await.ok();
         }
     }
 

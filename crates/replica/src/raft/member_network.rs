@@ -22,6 +22,7 @@ use tokio::time::timeout;
 
 use super::connection::Connection;
 use super::requests::Rpc;
+use super::retention::CatchingUp;
 use super::snapshot::{MarkSnapshot, NoSnapshotData};
 use super::tenure::Tenures;
 use super::type_config::{LogId, TypeConfig, Vote};
@@ -35,14 +36,20 @@ const STORED_WITHIN: Duration = Duration::from_secs(600);
 pub(super) struct MemberNetwork {
     peers: Arc<dyn Peers>,
     tenures: Arc<Tenures>,
+    catching_up: CatchingUp,
     reply_within: Duration,
     /// These connections outlive openraft's clients, of which it makes a new one for each vote.
     control: BTreeMap<u64, Connection>,
 }
 
 impl MemberNetwork {
-    pub(super) fn new(peers: Arc<dyn Peers>, tenures: Arc<Tenures>, reply_within: Duration) -> MemberNetwork {
-        MemberNetwork { peers, tenures, reply_within, control: BTreeMap::new() }
+    pub(super) fn new(
+        peers: Arc<dyn Peers>,
+        tenures: Arc<Tenures>,
+        catching_up: CatchingUp,
+        reply_within: Duration,
+    ) -> MemberNetwork {
+        MemberNetwork { peers, tenures, catching_up, reply_within, control: BTreeMap::new() }
     }
 
     fn client(&mut self, to: u64, appends: Channel) -> Client {
@@ -50,7 +57,15 @@ impl MemberNetwork {
         let control = self.control.entry(to).or_insert_with(|| connect(Channel::Control)).clone();
         let appends = if appends == Channel::Control { control.clone() } else { connect(appends) };
         let (peers, tenures) = (Arc::clone(&self.peers), Arc::clone(&self.tenures));
-        Client { to, peers, tenures, reply_within: self.reply_within, control, appends }
+        Client {
+            to,
+            peers,
+            tenures,
+            catching_up: self.catching_up.clone(),
+            reply_within: self.reply_within,
+            control,
+            appends,
+        }
     }
 }
 
@@ -70,6 +85,7 @@ pub(super) struct Client {
     to: u64,
     peers: Arc<dyn Peers>,
     tenures: Arc<Tenures>,
+    catching_up: CatchingUp,
     reply_within: Duration,
     control: Connection,
     appends: Connection,
@@ -127,6 +143,7 @@ impl Client {
             Ok(Reply::HigherVote(higher)) => return Ok(higher.into()),
             _ => return Err(io::Error::other("the member takes no snapshot now")),
         }
+        self.catching_up.members().insert(self.to);
         self.peers.send_store(self.to, &mut link).await?;
         match decode_reply(&timeout(STORED_WITHIN, link.receive()).await??) {
             Ok(Reply::Done) => Ok(vote),
@@ -211,7 +228,11 @@ impl RaftNetworkV2<TypeConfig> for Client {
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),
-            sent = self.send_snapshot(vote) => sent.map(SnapshotResponse::new).map_err(|error| Unreachable::new(&error).into()),
+            sent = self.send_snapshot(vote) => sent.map(SnapshotResponse::new).map_err(|error| {
+                // The next attempt begins at a later flush mark.
+                self.catching_up.members().remove(&self.to);
+                Unreachable::new(&error).into()
+            }),
         }
     }
 }

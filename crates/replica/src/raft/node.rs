@@ -101,6 +101,10 @@ impl Node {
         write.await.map_err(|fatal| reason(&self.failure, &fatal))?;
         // The core handles its messages in order, so after this one it has appended or refused the payload.
         self.raft.with_raft_state(|_| ()).await.map_err(|fatal| reason(&self.failure, &fatal))?;
+        #[cfg(test)]
+        if super::members_test::Mutant::IgnoresRefusals.is_on() {
+            return Ok(true);
+        }
         Ok(matches!(unconstrained(result).now_or_never(), None | Some(Ok(Ok(_)))))
     }
 

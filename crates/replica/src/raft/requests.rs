@@ -85,6 +85,16 @@ impl Rpc {
     }
 }
 
+/// Decodes a request as its receiver does, and encodes it again. This is the entry point of the fuzz target.
+pub fn reencode_request(frame: &Bytes) -> Result<Bytes, DecodeError> {
+    Ok(Rpc::decode(frame)?.encode())
+}
+
+/// Like [`reencode_request`], for a reply.
+pub fn reencode_reply(frame: &Bytes) -> Result<Bytes, DecodeError> {
+    Ok(messages::encode_reply(&messages::decode_reply(frame)?))
+}
+
 impl From<AppendEntriesResponse<TypeConfig>> for Reply {
     fn from(response: AppendEntriesResponse<TypeConfig>) -> Reply {
         match response {

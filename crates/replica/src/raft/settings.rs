@@ -33,6 +33,12 @@ pub(crate) fn member_settings(election_timeout: Duration) -> Arc<Config> {
         // The Raft core must not wait for a slow state machine, or it would miss heartbeats (P84).
         notification_channel_size: Some(MEMBER_QUEUED_MAX),
         state_machine_channel_size: Some(MEMBER_QUEUED_MAX),
+        #[cfg(test)]
+        enable_leader_restore: if super::members_test::Mutant::RestoresLeader.is_on() {
+            Some(true)
+        } else {
+            single().enable_leader_restore
+        },
         ..single()
     })
 }

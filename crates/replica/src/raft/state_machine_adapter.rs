@@ -88,6 +88,8 @@ impl StateMachineAdapter {
         let Some(last) = batch.entries.last().map(|entry| entry.index) else { return Ok(()) };
         // The other members can commit an entry without this one. If it were applied now, a store flush and a power
         // failure would leave the store ahead of the log (P62).
+        #[cfg(test)]
+        let last = if super::members_test::Mutant::AppliesBeforeOwnLog.is_on() { 0 } else { last };
         let synced = self.synced.wait_for(|&synced| synced >= last).await.map(|synced| *synced);
         if synced.unwrap_or(NEVER_SYNCED) == NEVER_SYNCED {
             return Err(io::Error::other("the log has stopped before the entries were durable"));

@@ -72,12 +72,20 @@ impl Tenures {
     }
 
     pub(super) fn is_silent(&self) -> bool {
+        #[cfg(test)]
+        if super::members_test::Mutant::NeverSilent.is_on() {
+            return false;
+        }
         self.is_silent.load(Ordering::Relaxed)
     }
 
     /// Whether this member started less than an election timeout ago. It may have heard a leader just before, so it
     /// neither votes nor campaigns yet.
     pub(super) fn is_new(&self) -> bool {
+        #[cfg(test)]
+        if super::members_test::Mutant::VotesAtOnce.is_on() {
+            return false;
+        }
         self.started.elapsed() < self.election_timeout
     }
 
@@ -121,6 +129,8 @@ struct Observed {
 impl From<&RaftMetrics<TypeConfig>> for Observed {
     fn from(metrics: &RaftMetrics<TypeConfig>) -> Observed {
         let is_alone = metrics.membership_config.voter_ids().eq([metrics.id]);
+        #[cfg(test)]
+        let is_alone = is_alone || super::members_test::Mutant::LeadsUnheard.is_on();
         let since_quorum = metrics.last_quorum_acked.map(|acked| openraft::Instant::elapsed(&*acked));
         let is_waiting = metrics.last_log_index > metrics.last_applied.map(|applied| applied.index);
         Observed {

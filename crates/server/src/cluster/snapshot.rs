@@ -42,8 +42,6 @@ const SENDING: &str = "store.sending";
 pub(super) struct Snapshots {
     profile: Arc<Profile>,
     store: Flusher,
-    /// Every running send holds a clone.
-    sending: Arc<()>,
     receiving: tokio::sync::Mutex<()>,
     /// The state of the last receive, for `handfast member list`.
     progress: Mutex<Option<String>>,
@@ -63,12 +61,8 @@ impl Drop for Checkpoint {
 
 impl Snapshots {
     pub fn new(profile: Arc<Profile>, store: Flusher, has_received: Arc<AtomicBool>) -> Snapshots {
-        let (sending, receiving, progress) = Default::default();
-        Snapshots { profile, store, sending, receiving, progress, has_received }
-    }
-
-    pub fn is_sending(&self) -> bool {
-        Arc::strong_count(&self.sending) > 1
+        let (receiving, progress) = Default::default();
+        Snapshots { profile, store, receiving, progress, has_received }
     }
 
     pub fn progress(&self) -> Option<String> {
@@ -76,7 +70,6 @@ impl Snapshots {
     }
 
     pub async fn send(&self, to: u64, link: &mut Link) -> io::Result<()> {
-        let _sending = Arc::clone(&self.sending);
         let sent = self.send_checkpoint(link).await;
         if let Err(error) = &sent {
             tracing::warn!(member = to, %error, "a snapshot was not sent");

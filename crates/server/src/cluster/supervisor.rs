@@ -66,11 +66,9 @@ impl LocalMember {
         }
     }
 
-    /// The log is kept for a member that is away, so that it needs no snapshot. During a snapshot more is kept, or the
-    /// member would need the next one at once (P66).
+    /// The log is kept for a member that is away, so that it needs no snapshot (P66).
     fn retained_bytes_max(&self) -> u64 {
-        let usual = LOG_RETAINED_BYTES_MAX.min(self.local().free_bytes.saturating_sub(self.profile.reserve) / 4);
-        if self.snapshots.is_sending() { 4 * usual } else { usual }
+        LOG_RETAINED_BYTES_MAX.min(self.local().free_bytes.saturating_sub(self.profile.reserve) / 4)
     }
 
     /// Updates the leader, the report and the view that the other tasks read.

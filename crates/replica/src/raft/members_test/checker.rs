@@ -4,11 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use handfast_state_machine::{Entry, State};
+use handfast_state_machine::State;
 use handfast_store::{Family, MemStore, Store};
 
 use super::clients::QUEUES;
 use super::shell::Applied;
+
+/// The key at which the queue manager's state keeps its position.
+pub(super) const POSITION_KEY: &[u8] = &[0xF1];
 
 /// The first thing that was wrong.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -21,6 +24,9 @@ pub(super) struct Checker {
     committed: Vec<Applied>,
     /// The index at which each proposal was committed.
     proposals: BTreeMap<Bytes, u64>,
+    /// For each proposal, the one before it in its tenure.
+    predecessors: BTreeMap<Bytes, Bytes>,
+    /// The process that led each term.
     leaders: BTreeMap<u64, u64>,
     /// Bodies whose send was answered with success.
     sent: BTreeSet<String>,
@@ -71,14 +77,31 @@ impl Checker {
         if let Some(earlier) = entry.payload.clone().and_then(|payload| self.proposals.insert(payload, index)) {
             return violation(format!("one proposal was committed at {earlier} and at {index} (P2)"));
         }
+        let predecessor = entry.payload.as_ref().and_then(|payload| self.predecessors.get(payload));
+        if predecessor.is_some_and(|predecessor| !self.proposals.contains_key(predecessor)) {
+            return violation(format!("entry {index} was committed without the proposal before it (P61)"));
+        }
+        // Quorums of two memberships share a member if both need a majority of the same set.
+        if let Some(last) =
+            self.committed.last().filter(|last| !last.voters.iter().any(|set| entry.voters.contains(set)))
+        {
+            return violation(format!("the voters {:?} follow {:?} at {index} (A28)", entry.voters, last.voters));
+        }
         self.committed.push(entry.clone());
         Ok(())
     }
 
-    pub fn leads(&mut self, member: u64, term: u64) -> Result<(), Violation> {
-        match self.leaders.insert(term, member) {
-            Some(other) if other != member => violation(format!("members {other} and {member} both led term {term}")),
-            Some(_) | None => Ok(()),
+    pub fn proposed(&mut self, payload: Bytes, after: Option<Bytes>) {
+        self.predecessors.extend(after.map(|after| (payload, after)));
+    }
+
+    /// Checks the beginning of a tenure. Returns whether the term had one before.
+    pub fn leads(&mut self, process: u64, term: u64) -> Result<bool, Violation> {
+        match self.leaders.insert(term, process) {
+            Some(other) if other != process => {
+                Err(Violation(format!("processes {other} and {process} both led term {term}")))
+            }
+            earlier => Ok(earlier.is_some()),
         }
     }
 
@@ -107,12 +130,16 @@ impl Checker {
 
     /// Checks the end of a run: the store of each member, all at the last committed entry, and the bodies that are left in
     /// the queues.
-    pub fn settled(&self, stores: &[&MemStore], left: &[(&str, String)]) -> Result<(), Violation> {
-        let replayed = contents(&self.replayed()?)?;
-        for (at, store) in stores.iter().enumerate() {
-            if contents(store)? != replayed {
-                return violation(format!("member {} has another state than its log gives", at + 1));
-            }
+    pub fn settled(&self, stores: &[(u64, MemStore)], left: &[(&str, String)]) -> Result<(), Violation> {
+        // The replay has no positions.
+        let state_of = |store| {
+            let mut contents = contents(store);
+            contents.remove(&(Family::State, POSITION_KEY.to_vec()));
+            contents
+        };
+        let replayed = self.replayed()?;
+        if let Some((member, _)) = stores.iter().find(|(_, store)| state_of(store) != state_of(&replayed)) {
+            return violation(format!("member {member} has another state than its log gives (A18)"));
         }
         let mut seen: BTreeSet<&String> = BTreeSet::new();
         let is_back = |(queue, body): &&(&str, String)| *queue == QUEUES[0] && self.moved.contains(body);
@@ -136,28 +163,21 @@ impl Checker {
         let mut store = MemStore::default();
         let broken = |cause: handfast_state_machine::Fatal| Violation(format!("the log cannot be replayed: {cause}"));
         let mut state = State::open(&store).map_err(broken)?;
-        for Applied { index, payload, .. } in &self.committed {
-            let entry = Entry { index: *index, position: Bytes::new(), payload: payload.clone() };
-            state.apply(&mut store, vec![entry]).map_err(broken)?;
+        for entry in &self.committed {
+            state.apply(&mut store, vec![entry.for_queue_manager(Bytes::new())]).map_err(broken)?;
         }
         Ok(store)
     }
 }
 
-type Contents = BTreeMap<(Family, Vec<u8>), Vec<u8>>;
-
-/// The contents of a store without its position, which the replay does not have.
-fn contents(store: &MemStore) -> Result<Contents, Violation> {
-    const POSITION_KEY: &[u8] = &[0xF1];
-    let mut contents = Contents::new();
+pub(super) fn contents(store: &MemStore) -> BTreeMap<(Family, Vec<u8>), Vec<u8>> {
+    let mut contents = BTreeMap::new();
     for family in Family::ALL {
         let scanned = store.scan(family, &[], &[], &mut |key, value| {
-            if (family, key) != (Family::State, POSITION_KEY) {
-                contents.insert((family, key.to_vec()), value.to_vec());
-            }
+            contents.insert((family, key.to_vec()), value.to_vec());
             std::ops::ControlFlow::Continue(())
         });
-        scanned.map_err(|cause| Violation(format!("a store cannot be read: {cause}")))?;
+        scanned.expect("in memory");
     }
-    Ok(contents)
+    contents
 }

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_coordinator::{self as coordinator, KnownOutcome};
-use handfast_protocol::{Caller, ConnectionId, GlobalId, Properties, QueueName, RequestId};
+use handfast_protocol::{Caller, ConnectionId, GlobalId, Properties, QueueName, RequestId, Timestamp};
 use handfast_queue::leader::{self, NewBody, NewMessage, RequestRefused};
-use handfast_state_machine::{Event, Refusal, Request, Response, local_branch};
+use handfast_state_machine::{Action, Entry, Event, Node, Refusal, Request, Response, local_branch};
+use handfast_store::MemStore;
 use handfast_wal::disk::SplitMix64;
 
 use super::checker::{Checker, Violation};
-use super::shell::Shell;
+use super::shell::{Shell, lead};
 
 /// A client gives up an operation after this many ticks without an answer.
 const REQUEST_TIMEOUT: u64 = 400;
@@ -46,7 +47,6 @@ enum Step {
 struct PendingRequest {
     request: RequestId,
     connection: ConnectionId,
-    member: usize,
     process: u64,
     at: u64,
     step: Step,
@@ -57,8 +57,8 @@ pub(super) struct Client {
     number: u64,
     operations: u64,
     requests: u64,
-    /// The member that it asks next.
-    member: usize,
+    /// Selects the member that it asks next.
+    turn: usize,
     pending: Option<PendingRequest>,
     next: Option<(ConnectionId, Step)>,
     /// Operations that ended as they should.
@@ -74,9 +74,9 @@ impl Client {
         self.pending.is_none() && self.next.is_none()
     }
 
-    /// The member whose response the client awaits, and the number of that member's process.
-    pub fn waits_for(&self) -> Option<(usize, u64)> {
-        self.pending.as_ref().map(|pending| (pending.member, pending.process))
+    /// The number of the process whose response the client awaits.
+    pub fn waits_for(&self) -> Option<u64> {
+        self.pending.as_ref().map(|pending| pending.process)
     }
 
     pub fn begin(&mut self, random: &mut SplitMix64) {
@@ -97,36 +97,36 @@ impl Client {
         self.requests += 1;
         let request = RequestId(self.number << 32 | self.requests);
         shell.step(Event::Request { caller: Caller::administrator(request, connection), request: request_of(&step) });
-        self.pending = Some(PendingRequest { request, connection, member: self.member, process, at: now, step });
+        self.pending = Some(PendingRequest { request, connection, process, at: now, step });
     }
 
     /// The member is away, so the client turns to the next one.
     pub fn try_next_member(&mut self) {
         self.next = None;
-        self.member = (self.member + 1) % super::MEMBERS.len();
+        self.turn += 1;
     }
 
-    pub fn member(&self) -> usize {
-        self.member
+    pub fn turn(&self) -> usize {
+        self.turn
     }
 
-    /// Gives up the request if the answer is late or the member has gone. The outcome of the request is then unknown.
-    pub fn give_up(&mut self, now: u64, member_is_running: bool, shell: Option<&Shell>, checker: &mut Checker) {
-        let Some(pending) = self.pending.take_if(|pending| !member_is_running || now >= pending.at + REQUEST_TIMEOUT)
+    /// Gives up the request if the answer is late or the process has gone. The outcome of the request is then unknown.
+    pub fn give_up(&mut self, now: u64, shell: Option<&Shell>, checker: &mut Checker) {
+        let Some(pending) = self.pending.take_if(|pending| shell.is_none() || now >= pending.at + REQUEST_TIMEOUT)
         else {
             return;
         };
-        if let Some(shell) = shell.filter(|_| member_is_running) {
+        if let Some(shell) = shell {
             shell.step(Event::Disconnected { connection: pending.connection });
         }
         unknown(&pending.step, checker);
-        self.member = (self.member + 1) % super::MEMBERS.len();
+        self.turn += 1;
     }
 
     pub fn on_response(
         &mut self,
         request: RequestId,
-        response: Result<Response, Refusal>,
+        response: &Result<Response, Refusal>,
         shell: &Shell,
         checker: &mut Checker,
     ) -> Result<(), Violation> {
@@ -136,10 +136,10 @@ impl Client {
         };
         match response {
             Ok(response) => {
-                self.next = after(step, response, checker)?.map(|step| (connection, step));
+                self.next = after(step, response.clone(), checker)?.map(|step| (connection, step));
                 self.done += u64::from(self.next.is_none());
             }
-            Err(Refusal::NotLeader) => self.member = (self.member + 1) % super::MEMBERS.len(),
+            Err(Refusal::NotLeader) => self.turn += 1,
             Err(Refusal::Queue(RequestRefused::Unknown)) => unknown(&step, checker),
             // The request had no effect. The client disconnects, so that earlier steps of its transaction leave nothing
             // locked.
@@ -206,18 +206,27 @@ fn after(step: Step, response: Response, checker: &mut Checker) -> Result<Option
     })
 }
 
-/// The bodies in the queues, each with its queue's name, as the leader shows them to a peek.
-pub(super) fn left(leader: &Shell) -> Result<Vec<(&'static str, String)>, Violation> {
+/// The bodies in the store's queues, each with its queue's name, as a single server on it shows them to a peek.
+pub(super) fn left(store: MemStore, last: u64) -> Result<Vec<(&'static str, String)>, Violation> {
+    let mut node = Node::open(store).expect("a store of ours");
+    let mut step = |event| {
+        let mut actions = Vec::new();
+        node.step(Timestamp(0), event, &mut actions).expect("a store of ours");
+        actions.pop()
+    };
+    let Some(Action::Propose(begin)) = step(lead(0)) else { panic!("a leader proposes its epoch") };
+    step(Event::Committed { entries: vec![Entry { index: last + 1, position: Bytes::new(), payload: Some(begin) }] });
     let mut left = Vec::new();
     for name in QUEUES.into_iter().chain([DEAD_LETTERS]) {
         let mut after = None;
         loop {
             let peek = leader::Request::Peek { queue: queue(name), after, limit: PAGE, body_bytes: PAGE, held: false };
             let caller = Caller::administrator(RequestId(0), ConnectionId(0));
-            leader.step(Event::Request { caller, request: Request::Queue(peek) });
-            let page = match leader.state().responses.pop() {
-                Some((_, Ok(Response::Queue(leader::Response::Peeked(page))))) => page,
-                Some((_, Err(Refusal::Queue(RequestRefused::QueueNotFound { .. })))) => break,
+            let page = match step(Event::Request { caller, request: Request::Queue(peek) }) {
+                Some(Action::Response { response: Ok(Response::Queue(leader::Response::Peeked(page))), .. }) => page,
+                Some(Action::Response {
+                    response: Err(Refusal::Queue(RequestRefused::QueueNotFound { .. })), ..
+                }) => break,
                 other => return Err(Violation(format!("a look into {name} is answered {other:?}"))),
             };
             let Some(last) = page.last() else { break };

@@ -8,9 +8,10 @@ pub(super) struct Counts {
 }
 
 impl Counts {
-    /// Adds to the count of `what`. The name is known from then on, even if `times` is 0.
     pub fn add(&mut self, what: &'static str, times: u64) {
-        *self.seen.entry(what).or_default() += times;
+        if times > 0 {
+            *self.seen.entry(what).or_default() += times;
+        }
     }
 
     pub fn merge(&mut self, other: &Counts) {
@@ -19,6 +20,6 @@ impl Counts {
 
     /// The expected events that never happened.
     pub fn missing(&self, expected: &[&'static str]) -> Vec<&'static str> {
-        expected.iter().filter(|what| self.seen.get(*what).is_none_or(|times| *times == 0)).copied().collect()
+        expected.iter().filter(|what| !self.seen.contains_key(*what)).copied().collect()
     }
 }

@@ -1,23 +1,22 @@
-//! Deterministic simulation of a three-member Raft cluster, with random faults drawn from one seed.
+//! Deterministic simulation of a cluster, with random faults drawn from one seed, and with scripted ones.
 //!
-//! The [`Replica`](crate::Replica), openraft, the log (driven without its thread) and the queue manager's state machine
-//! are the production code, on an in-memory store. The disks, the network, the clock, the randomness and the processes
-//! (one runtime each) are simulated. The code under test differs only in openraft's async runtime (`type_config.rs`).
+//! [`Member`](crate::Member), openraft, the log (driven without its thread) and the queue manager's state machine are
+//! the production code, on an in-memory store. The disks, the byte streams between members, the clock, the randomness
+//! and the processes (one runtime each) are simulated. The code under test differs only in openraft's async runtime
+//! (`type_config.rs`) and in the switches of a few [`Mutant`]s.
 //!
-//! The server has no Raft transport yet: it passes `NoNetwork` to `Replica::member`, where these tests pass a simulated
-//! network. They are in this crate because no other crate may use openraft or form a cluster.
+//! Every run begins with a single server, which the others join. One thread runs the cluster tick by tick: faults,
+//! connections, clients, and then each member and its disk. The same seed always gives the same run.
 //!
-//! One thread runs the cluster tick by tick: faults, messages, clients, and then each member and its disk. A member's
-//! clock advances only while it runs, so the same seed always gives the same run.
-//!
-//! The test server in `shell.rs` takes three precautions that a single-member server does not need. Each has a mutant
-//! below that omits it.
+//! The tests are in this crate because no other crate may use openraft.
 
 mod checker;
 mod clients;
 mod counts;
-mod member;
+mod host;
+mod mutant;
 mod network;
+mod peers;
 mod plan;
 mod runtime;
 mod shell;
@@ -31,108 +30,79 @@ use std::{env, thread};
 use checker::Violation;
 use counts::Counts;
 use handfast_test_checkout::commit;
+pub(super) use mutant::Mutant;
 use plan::Plan;
 pub(crate) use runtime::SeededRuntime;
 use trace::Trace;
-use world::World;
-
-const MEMBERS: [u64; 3] = [1, 2, 3];
+use world::{World, scenarios};
 
 /// One step of simulated time. Events within it are seen at its end.
 const TICK: Duration = Duration::from_millis(5);
 
-/// The nightly runs take half a minute on two processors.
-fn seeds() -> u64 {
-    if std::env::var_os("HANDFAST_NIGHTLY").is_some() { 100 } else { 40 }
+/// The server's default election timeout, in ticks.
+const TIMEOUT: u64 = 120;
+
+fn time_of(ticks: u64) -> Duration {
+    TICK * u32::try_from(ticks).expect("a run is short")
 }
 
-/// Each mutant must be caught within this many seeds. Otherwise the simulation is too weak.
-const SEEDS_PER_MUTANT: u64 = 100;
-
-const REPLAY: &str =
-    "cargo test --profile ci -p handfast-replica --lib three_members_survive_every_seed -- --nocapture";
-
-/// Deliberate bugs in storage and server, implemented in the test code, which prove that the checker detects them. The
-/// last three omit a precaution that only a multi-member server needs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mutant {
-    /// The last commit of a log was acknowledged before its fsync.
-    AcknowledgesBeforeSync,
-    /// A restarted member does not know whom it has voted for.
-    ForgetsVote,
-    /// A store's position is durable without the effects.
-    FlushesPositionOnly,
-    /// The next leadership proposes the unanswered entries once more (P2).
-    ProposesAgain,
-    /// A leader proposes while no quorum is known to follow it. openraft drops such a proposal without an error.
-    LeadsUnconfirmed,
-    /// A log is purged before its leader knows that every member has the purged entries. The leader would then have to send
-    /// a snapshot.
-    PurgesUnconfirmed,
-    /// A store is durable beyond its own log. This can happen because a quorum can commit without this member's disk.
-    FlushesAheadOfLog,
+/// The seeds of the runs with random faults. `HANDFAST_MEMBERS_SEEDS=FIRST..END` selects others.
+fn seeds() -> Range<u64> {
+    let Ok(range) = env::var("HANDFAST_MEMBERS_SEEDS") else {
+        return 0..if env::var_os("HANDFAST_NIGHTLY").is_some() { 400 } else { 40 };
+    };
+    let (first, end) = range.split_once("..").expect("FIRST..END");
+    first.parse().unwrap()..end.parse().unwrap()
 }
 
-/// Each mutant, with a fragment of the violation that must report it.
-const MUTANTS: [(Mutant, &str); 7] = [
-    (Mutant::AcknowledgesBeforeSync, "applied another entry"),
-    (Mutant::ForgetsVote, "both led term"),
-    (Mutant::FlushesPositionOnly, "has another state than its log gives"),
-    (Mutant::ProposesAgain, "one proposal was committed"),
-    (Mutant::LeadsUnconfirmed, "did not recover"),
-    (Mutant::PurgesUnconfirmed, "did not recover"),
-    (Mutant::FlushesAheadOfLog, "the log was lost or replaced"),
-];
+/// Each scenario runs with this many seeds, and one of them must expose each of its mutants.
+const SEEDS_PER_SCENARIO: u64 = 3;
+
+const REPLAY: &str = "cargo test --profile ci -p handfast-replica --lib a_cluster_survives_every_seed -- --nocapture";
 
 /// Events that must happen in some run. Otherwise the runs prove too little.
-const REACHED: [&str; 15] = [
+const REACHED: [&str; 24] = [
+    "barriers passed",
     "blackouts",
+    "connections broken",
     "crashes",
+    "crashes within a change",
     "directions cut",
     "disks failed",
+    "disks full",
+    "disks hung",
+    "disks lost",
     "ends of logs lost",
-    "entries applied before the own log was durable",
     "entries committed",
-    "messages doubled",
-    "messages lost",
+    "members removed",
     "operations",
+    "pauses",
     "purges",
+    "restarts within an election timeout",
     "sends acknowledged",
+    "snapshots received",
     "starts cut off",
+    "tenures in a term that had one",
     "terms led",
+    "transfers",
     "uncommitted ends taken back",
 ];
 
-/// Some mutants are exposed only by certain faults, so their plans make those faults more frequent.
-fn plan_for(mutant: Mutant, seed: u64) -> Plan {
-    let plan = Plan::new(seed);
-    match mutant {
-        Mutant::PurgesUnconfirmed => Plan { lost: Some(200), flushes: Some(50), ..plan },
-        Mutant::FlushesAheadOfLog => Plan { power_losses: Some(200), slow_disks: Some(60), ..plan },
-        Mutant::AcknowledgesBeforeSync
-        | Mutant::ForgetsVote
-        | Mutant::FlushesPositionOnly
-        | Mutant::ProposesAgain
-        | Mutant::LeadsUnconfirmed => plan,
-    }
-}
+type Scenario = fn(&mut World) -> Result<(), Violation>;
 
-fn run(plan: Plan, mutant: Option<Mutant>, trace: Trace) -> (Result<(), Violation>, World) {
-    let mut world = World::new(plan, mutant, trace);
-    (world.run(), world)
+fn run(plan: Plan, scenario: Scenario, trace: Trace) -> (Result<(), Violation>, World) {
+    let mut world = World::new(plan, trace);
+    (scenario(&mut world).and_then(|()| world.finish()), world)
 }
 
 /// Runs seeds until one fails, and adds up what happened in them.
-fn run_all(seeds: Range<u64>) -> Counts {
+fn run_all(seeds: impl Iterator<Item = u64>) -> Counts {
     let mut counts = Counts::default();
     for seed in seeds {
-        let (result, world) = run(Plan::new(seed), None, Trace::silent());
+        let (result, world) = run(Plan::new(seed), scenarios::random_faults, Trace::silent());
         if let Err(violation) = result {
-            let plan = Plan::new(seed);
-            panic!(
-                "{plan:?}: {violation}\nat commit {}, to see it:\n    HANDFAST_MEMBERS_SEED={seed} {REPLAY}",
-                commit()
-            );
+            let (plan, commit) = (Plan::new(seed), commit());
+            panic!("{plan:?}: {violation}\nat commit {commit}, to see it:\n    HANDFAST_MEMBERS_SEED={seed} {REPLAY}");
         }
         counts.merge(&world.counts);
     }
@@ -140,45 +110,114 @@ fn run_all(seeds: Range<u64>) -> Counts {
 }
 
 #[test]
-fn three_members_survive_every_seed() {
+fn a_cluster_survives_every_seed() {
     if let Some(seed) = env::var("HANDFAST_MEMBERS_SEED").ok().and_then(|seed| seed.parse().ok()) {
-        let (result, world) = run(Plan::new(seed), None, Trace::verbose());
+        let (result, world) = run(Plan::new(seed), scenarios::random_faults, Trace::verbose());
         println!("{:?}\n{:?}\n{result:?}", Plan::new(seed), world.counts);
         return result.unwrap();
     }
-    let seeds = seeds();
     let counts = thread::scope(|scope| {
-        let halves = [0..seeds / 2, seeds / 2..seeds].map(|seeds| scope.spawn(|| run_all(seeds)));
+        let halves = [0, 1].map(|half| scope.spawn(move || run_all(seeds().skip(half).step_by(2))));
         let mut counts = Counts::default();
         halves.into_iter().for_each(|half| counts.merge(&half.join().expect("its message is above")));
         counts
     });
-    println!("{seeds} seeds: {counts:?}");
+    println!("seeds {:?}: {counts:?}", seeds());
     assert_eq!(counts.missing(&REACHED), [""; 0]);
 }
 
 #[test]
 fn the_same_seed_is_the_same_run() {
-    for seed in 0..5 {
+    for seed in 0..4 {
         let [first, second] = [(); 2].map(|()| {
-            let (result, world) = run(Plan::new(seed), None, Trace::silent());
+            let (result, world) = run(Plan::new(seed), scenarios::random_faults, Trace::silent());
             (result, world.counts.clone(), world.trace.sum())
         });
         assert_eq!(first, second, "seed {seed}");
     }
 }
 
-#[test]
-fn each_mutant_is_caught() {
-    for (mutant, expected) in MUTANTS {
-        let seen = (0..SEEDS_PER_MUTANT).find_map(|seed| {
-            let (result, _) = run(plan_for(mutant, seed), Some(mutant), Trace::silent());
-            let violation = result.err().map(|violation| violation.to_string()).unwrap_or_default();
-            violation.contains(expected).then_some((seed, violation))
-        });
-        let (seed, violation) = seen.unwrap_or_else(|| panic!("{mutant:?} is not seen in {SEEDS_PER_MUTANT} seeds"));
-        println!("{mutant:?}: seed {seed}: {violation}");
-        let (result, _) = run(plan_for(mutant, seed), None, Trace::silent());
-        assert_eq!(result.err().map(|violation| violation.to_string()), None, "{mutant:?}, and seed {seed} without it");
+/// The scenario must pass, and with each mutant it must end in a violation that contains the given text.
+fn check(scenario: Scenario, mutants: &[(Mutant, &str)]) {
+    let trace = || if env::var_os("HANDFAST_MEMBERS_TRACE").is_some() { Trace::verbose() } else { Trace::silent() };
+    let violation = |seed| run(Plan::calm(seed), scenario, trace()).0.err().map(|Violation(what)| what);
+    for seed in 0..SEEDS_PER_SCENARIO {
+        assert_eq!(violation(seed), None, "seed {seed}");
     }
+    for &(mutant, expected) in mutants {
+        let seen = (0..SEEDS_PER_SCENARIO).filter_map(|seed| mutant.during(|| violation(seed)));
+        let mut seen = seen.inspect(|what| println!("{mutant:?}: {what}"));
+        assert!(seen.any(|what| what.contains(expected)), "{mutant:?} is not caught with {expected:?}");
+    }
+}
+
+#[test]
+fn a26_blackouts_lose_nothing() {
+    let mutants = [
+        (Mutant::AcknowledgesBeforeSync, "has lost acknowledged entries"),
+        (Mutant::ForgetsVote, "has forgotten its vote"),
+        (Mutant::FlushesPositionOnly, "has another state than its log gives"),
+    ];
+    check(scenarios::blackouts, &mutants);
+}
+
+#[test]
+fn a26_the_leader_is_lost_for_good_and_replaced() {
+    check(scenarios::leader_lost, &[]);
+}
+
+#[test]
+fn p2_a_new_tenure_proposes_nothing_again() {
+    check(scenarios::tenures_ended, &[(Mutant::ProposesAgain, "one proposal was committed")]);
+}
+
+#[test]
+fn p2_a_restarted_leader_needs_a_new_term() {
+    check(scenarios::leader_restarted, &[(Mutant::RestoresLeader, "both led term")]);
+}
+
+#[test]
+fn p60_a_leader_that_hears_no_replies_is_replaced() {
+    let mutants = [(Mutant::LeadsUnheard, "serves without a quorum"), (Mutant::NeverSilent, "another member leads")];
+    check(scenarios::replies_cut, &mutants);
+}
+
+#[test]
+fn p60_a_leader_whose_disk_hangs_is_replaced() {
+    check(scenarios::leader_disk_hung, &[]);
+}
+
+#[test]
+fn p60_a_restarted_follower_does_not_help_to_depose_the_leader() {
+    check(scenarios::follower_restarted, &[(Mutant::VotesAtOnce, "the leader was deposed")]);
+}
+
+#[test]
+fn p61_a_refusal_ends_the_tenure() {
+    check(scenarios::replies_late, &[(Mutant::IgnoresRefusals, "without the proposal before it")]);
+}
+
+#[test]
+fn p62_a_store_is_never_ahead_of_its_log() {
+    check(scenarios::follower_disk_hung, &[(Mutant::AppliesBeforeOwnLog, "the log was lost or replaced")]);
+}
+
+#[test]
+fn p66_p67_one_snapshot_brings_back_a_member_that_was_away() {
+    let mutants = [
+        (Mutant::KeepsAllLog, "bytes of log below its flush mark"),
+        (Mutant::PurgesUnderSnapshot, "needs a second snapshot"),
+        (Mutant::InstallsHalf, "the log was lost or replaced"),
+    ];
+    check(scenarios::follower_away, &mutants);
+}
+
+#[test]
+fn p69_a_new_leader_completes_a_change() {
+    check(scenarios::leader_killed_within_change, &[(Mutant::LeavesJointConfiguration, "the members recover")]);
+}
+
+#[test]
+fn a27_every_transfer_ends_with_a_leader() {
+    check(scenarios::transfers, &[]);
 }

@@ -2,74 +2,90 @@
 
 use handfast_wal::disk::{Crash, SplitMix64, Survival};
 
-/// Each kind of fault is `None` in a third of the runs. Times are in ticks, chances in a thousand.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// Times are in ticks. A fault with `Some(n)` happens once in `n` ticks, on average.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Plan {
     pub seed: u64,
-    /// A member is killed once in this many ticks, on average.
+    /// The size to which the cluster grows.
+    pub members: usize,
+    /// The tick at which the faults begin.
+    pub faults_from: u64,
     pub kills: Option<u64>,
+    /// The leader is killed between the two entries of a membership change.
+    pub kills_within_changes: Option<u64>,
     pub power_losses: Option<u64>,
     /// All members at once.
     pub blackouts: Option<u64>,
     /// A write or sync of a log fails.
     pub disk_errors: Option<u64>,
-    /// Chance that a start is cut off as well.
+    pub hung_disks: Option<u64>,
+    pub full_disks: Option<u64>,
+    pub pauses: Option<u64>,
+    /// One start in this many is cut off by a power loss.
     pub cut_starts: Option<u64>,
+    /// A member hears nobody, and in half of the cases nobody hears it.
     pub partitions: Option<u64>,
-    pub asymmetric_partitions: Option<u64>,
-    pub lost: Option<u64>,
-    pub doubled: Option<u64>,
-    /// The maximum network delay of a message. Delays can reorder messages.
+    /// One direction between two members is cut.
+    pub cuts: Option<u64>,
+    /// A connection breaks.
+    pub breaks: Option<u64>,
+    pub transfers: Option<u64>,
+    pub tenures_ended: Option<u64>,
+    /// A member is removed or replaced. In half of the cases its disk is lost.
+    pub removals: Option<u64>,
+    /// The longest network delay.
     pub delays: Option<u64>,
     /// The longest time of a sync.
     pub slow_disks: Option<u64>,
     pub slow_apply: Option<u64>,
-    /// A store is flushed, and the log below it purged, once in this many ticks, on average.
+    /// The leader proposes an entry that no client waits for.
+    pub fillers: Option<u64>,
+    /// A store is flushed.
     pub flushes: Option<u64>,
+    /// The log that is kept below the flush mark for a member that is away.
+    pub retained_bytes: u64,
+    /// The time that it takes to send a snapshot.
+    pub snapshot_ticks: u64,
 }
 
 impl Plan {
     /// Nothing goes wrong.
     pub fn calm(seed: u64) -> Plan {
-        Plan {
-            seed,
-            kills: None,
-            power_losses: None,
-            blackouts: None,
-            disk_errors: None,
-            cut_starts: None,
-            partitions: None,
-            asymmetric_partitions: None,
-            lost: None,
-            doubled: None,
-            delays: None,
-            slow_disks: None,
-            slow_apply: None,
-            flushes: None,
-        }
+        Plan { seed, members: 3, ..Plan::default() }
     }
 
+    /// Each kind of fault is in half of the plans.
     pub fn new(seed: u64) -> Plan {
         let mut random = SplitMix64::new(seed ^ 0x6D65_6D62_6572_7321);
-        let mut draw = |least: u64, most: u64| match random.below(3) {
-            0 => None,
-            _ => Some(least + random.below(most - least + 1)),
-        };
+        let members = if random.below(6) == 0 { 5 } else { 3 };
+        let flushes = (random.below(8) > 0).then(|| 20 + random.below(300));
+        let mut draw = |least: u64, most: u64| random.coin().then(|| least + random.below(most - least + 1));
         Plan {
             seed,
+            members,
+            faults_from: draw(200, 800).unwrap_or(0),
             kills: draw(200, 3_000),
+            kills_within_changes: draw(4, 20),
             power_losses: draw(200, 3_000),
-            blackouts: draw(1_000, 8_000),
+            blackouts: draw(1_500, 8_000),
             disk_errors: draw(500, 4_000),
-            cut_starts: draw(50, 500),
+            hung_disks: draw(1_000, 6_000),
+            full_disks: draw(1_000, 6_000),
+            pauses: draw(500, 4_000),
+            cut_starts: draw(2, 10),
             partitions: draw(400, 4_000),
-            asymmetric_partitions: draw(400, 4_000),
-            lost: draw(5, 200),
-            doubled: draw(5, 200),
-            delays: draw(2, 80),
-            slow_disks: draw(2, 60),
+            cuts: draw(200, 3_000),
+            breaks: draw(10, 300),
+            transfers: draw(200, 3_000),
+            tenures_ended: draw(100, 2_000),
+            removals: draw(100, 1_500),
+            delays: draw(2, 14),
+            slow_disks: draw(2, 24),
             slow_apply: draw(1, 20),
-            flushes: draw(50, 600),
+            fillers: draw(8, 60),
+            flushes,
+            retained_bytes: draw(500, 10_000).unwrap_or(0),
+            snapshot_ticks: draw(1, 200).unwrap_or(0),
         }
     }
 }

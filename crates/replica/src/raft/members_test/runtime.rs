@@ -1,6 +1,7 @@
 //! A deterministic async runtime for openraft, with one thread, a paused clock and seeded randomness. Each member has
 //! its own runtime, and dropping it simulates killing the process.
 
+use std::cell::Cell;
 use std::future::Future;
 use std::pin::pin;
 use std::sync::Arc;
@@ -15,6 +16,23 @@ use openraft::rt::deterministic_rng::DeterministicRng;
 use tokio::sync::{Notify, watch};
 
 pub(crate) type SeededRuntime = DeterministicRng<Paused>;
+
+thread_local! {
+    static HAS_PANICKED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Whether a task has panicked since the last call. openraft ignores the panics of its replication tasks.
+pub(super) fn take_panic() -> bool {
+    HAS_PANICKED.take()
+}
+
+struct PanicGuard;
+
+impl Drop for PanicGuard {
+    fn drop(&mut self) {
+        HAS_PANICKED.set(HAS_PANICKED.get() || std::thread::panicking());
+    }
+}
 
 /// Tokio on one thread whose time jumps to the next timer whenever there is nothing else to do.
 #[derive(Debug)]
@@ -40,7 +58,11 @@ impl AsyncRuntime for Paused {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        TokioRuntime::spawn(future)
+        TokioRuntime::spawn(async {
+            // A panic in the future unwinds through this task, which drops the guard.
+            let _guard = PanicGuard;
+            future.await
+        })
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

@@ -1,37 +1,30 @@
-//! The I/O shell of a simulated member: it connects the queue manager's state machine to the replica, as the real
+//! The I/O shell of a simulated server: it connects the queue manager's state machine to the replica, as the real
 //! server does.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::{Incarnation, RequestId, Timestamp};
+use handfast_state_machine::limits::FEATURE_LEVEL;
 use handfast_state_machine::{Action, Entry, Event, Fatal, Node, Refusal, Response};
 use handfast_store::MemStore;
 use handfast_wal::LogWriter;
-use openraft::async_runtime::WatchReceiver;
-use tokio::sync::mpsc;
-use tokio::time::{sleep, timeout};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::time::sleep;
 use uuid::Uuid;
 
-use super::network::{Call, Reply, SimulatedNetwork, serve};
-use super::{MEMBERS, Mutant, TICK};
-use crate::codec;
-use crate::error::{BarrierError, FlushError, ProposeError, StartError, StateMachineError, StopReason};
-use crate::leadership::Leadership;
-use crate::limits::ELECTION_TIMEOUT_MAX_MS;
+use super::network::{Connection, Stream};
+use super::{Mutant, TIMEOUT, peers, time_of};
 use crate::raft::log_index;
-use crate::replica::Replica;
-use crate::state_machine::{Committed, StateMachine};
+use crate::{
+    BarrierError, Channel, Committed, FlushError, Leadership, Member, MemberConfig, ProposeError, Replica,
+    ReplicaConfig, StartError, StateMachine, StateMachineError, StopReason, codec,
+};
 
-/// A leader asks at this interval whether a quorum still follows it. An answer that comes later than `CONFIRM_WITHIN` does
-/// not count.
-const CONFIRM_EVERY: Duration = Duration::from_millis(250);
-const CONFIRM_WITHIN: Duration = Duration::from_millis(750);
-
-/// The time for which a leader may go on after a quorum has answered it.
-const LEASE_MS: u64 = ELECTION_TIMEOUT_MAX_MS;
+/// The beginning of a payload that only fills the log. The queue manager does not see it.
+const FILLER: &[u8] = b"filler";
+const FILLER_BYTES: usize = 200;
 
 /// An applied entry, as reported to the checker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,9 +32,35 @@ pub(super) struct Applied {
     pub index: u64,
     pub term: u64,
     pub payload: Option<Bytes>,
+    /// The sets of voters that are in force from this entry on.
+    pub voters: Vec<Vec<u64>>,
 }
 
-/// Why a member's process does not go on.
+impl Applied {
+    pub fn for_queue_manager(&self, position: Bytes) -> Entry {
+        let payload = self.payload.clone().filter(|payload| !payload.starts_with(FILLER));
+        Entry { index: self.index, position, payload }
+    }
+}
+
+/// What a process reports to the checker.
+pub(super) enum Report {
+    Leads {
+        term: u64,
+    },
+    Proposed {
+        payload: Bytes,
+        after: Option<Bytes>,
+    },
+    Applied(Applied),
+    /// `committed` is the last entry that any member had applied when the barrier began.
+    BarrierPassed {
+        committed: u64,
+        applied: u64,
+    },
+}
+
+/// Why a process does not go on.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Ended {
     #[error("it does not start: {0}")]
@@ -52,211 +71,187 @@ pub(super) enum Ended {
     Broken(Fatal),
     #[error("it cannot take a flush mark: {0}")]
     Flush(FlushError),
+    #[error("one of its tasks has panicked")]
+    Panicked,
 }
 
 /// The part of a process that both its tasks and the world use, in turn, on one thread.
 pub(super) struct ShellState {
     pub node: Node<MemStore>,
-    pub now: Timestamp,
     pub replica: Option<Replica>,
+    /// `None` for a single server.
+    pub member: Option<Member>,
+    pub tenure: Option<u64>,
+    pub is_changing_membership: bool,
     pub ended: Option<Ended>,
     /// The index of the last applied entry.
     pub last: u64,
-    // Events that the world has not taken yet.
-    pub applied: Vec<Applied>,
-    pub terms_led: Vec<u64>,
+    /// A snapshot that is durable, and waits for the next start.
+    pub received: Option<MemStore>,
+    // Set by the world.
+    pub now: Timestamp,
+    pub committed_anywhere: u64,
+    pub snapshot_time: Duration,
+    // Not yet taken by the world.
+    pub reports: Vec<Report>,
     pub responses: Vec<(RequestId, Result<Response, Refusal>)>,
-    pub replies: Vec<(u64, Reply)>,
-    proposals: mpsc::UnboundedSender<Bytes>,
-    barriers: mpsc::UnboundedSender<u64>,
-    /// Leaderships take fresh ids from here.
-    next_leadership: u128,
-    mutant: Option<Mutant>,
+    pub opened: Vec<Connection>,
+    pub accepted: UnboundedSender<(Channel, Stream)>,
+    proposals: UnboundedSender<(u64, Bytes)>,
+    last_proposal: Option<Bytes>,
+    barriers: UnboundedSender<u64>,
+    /// Leaderships and fillers take fresh ids from here.
+    last_id: u128,
     /// The entries that [`Mutant::ProposesAgain`] proposes again.
     unanswered: Vec<Bytes>,
 }
 
 #[derive(Clone)]
 pub(super) struct Shell {
+    pub id: u64,
     state: Arc<Mutex<ShellState>>,
 }
 
-/// The parameters of a new process, apart from its store.
+/// The parameters of a new process, apart from its storage.
+#[derive(Debug, Clone, Copy)]
 pub(super) struct Start {
     pub id: u64,
     /// The number of this process, unique across all members and restarts.
     pub process: u64,
-    pub log: LogWriter,
-    pub network: SimulatedNetwork,
+    pub is_member: bool,
+    pub seed: u64,
     pub apply_time: Duration,
-    pub mutant: Option<Mutant>,
-}
-
-/// The world's handles to a process.
-pub(super) struct Handles {
-    pub shell: Shell,
-    pub calls: mpsc::UnboundedSender<(u64, Call)>,
 }
 
 impl Shell {
     /// Opens the store; the rest happens in tasks of the runtime that it is called in.
-    pub(super) fn start(start: Start, store: MemStore, now: Timestamp) -> Result<Handles, Fatal> {
-        let node = Node::open(store)?;
-        let last = node.state().position().map_or(0, |position| position_of(position).0);
-        let (proposals, proposed) = mpsc::unbounded_channel();
-        let (barriers, barrier_requests) = mpsc::unbounded_channel();
-        let (calls, called) = mpsc::unbounded_channel();
+    pub fn start(start: Start, log: LogWriter, store: MemStore) -> Shell {
+        let node = Node::open(store).expect("a store of ours");
+        let ((proposals, proposed), (barriers, asked)) = (unbounded_channel(), unbounded_channel());
+        let (accepted, mut connections) = unbounded_channel();
         let state = ShellState {
-            node,
-            now,
+            last: node.state().position().map_or(0, |position| applied_at(position, None).index),
+            node: if start.is_member { node.in_cluster() } else { node },
             replica: None,
+            member: None,
+            tenure: None,
+            is_changing_membership: false,
             ended: None,
-            last,
-            applied: Vec::new(),
-            terms_led: Vec::new(),
+            received: None,
+            now: Timestamp(0),
+            committed_anywhere: 0,
+            snapshot_time: Duration::ZERO,
+            reports: Vec::new(),
             responses: Vec::new(),
-            replies: Vec::new(),
+            opened: Vec::new(),
+            accepted,
             proposals,
+            last_proposal: None,
             barriers,
-            next_leadership: u128::from(start.process) << 64,
-            mutant: start.mutant,
+            last_id: u128::from(start.process) << 64,
             unanswered: Vec::new(),
         };
-        let shell = Shell { state: Arc::new(Mutex::new(state)) };
-        tokio::spawn(shell.clone().run(start, proposed, barrier_requests, called));
-        Ok(Handles { shell, calls })
+        let shell = Shell { id: start.id, state: Arc::new(Mutex::new(state)) };
+        let running = shell.clone();
+        tokio::spawn(async move {
+            let (replica, member) = match running.start_replica(start, log).await {
+                Ok(started) => started,
+                Err(error) => return running.end(Ended::Start(error)),
+            };
+            running.state().replica = Some(replica.clone());
+            running.state().member.clone_from(&member);
+            tokio::spawn(propose(replica.clone(), proposed));
+            tokio::spawn(running.clone().pass_barriers(replica.clone(), asked));
+            tokio::spawn(running.follow_leadership(replica));
+            while let (Some(member), Some((channel, stream))) = (&member, connections.recv().await) {
+                tokio::spawn(peers::serve(member.clone(), channel, stream));
+            }
+        });
+        shell
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, ShellState> {
+    pub fn state(&self) -> MutexGuard<'_, ShellState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn run(
-        self,
-        start: Start,
-        proposed: mpsc::UnboundedReceiver<Bytes>,
-        barrier_requests: mpsc::UnboundedReceiver<u64>,
-        called: mpsc::UnboundedReceiver<(u64, Call)>,
-    ) {
-        let adapter = NodeStateMachine { shell: self.clone(), apply_time: start.apply_time };
-        let replica = match Replica::open(
-            start.id,
-            crate::raft::settings(),
-            start.network,
-            start.log,
-            adapter,
-            crate::replica::Mode::Single,
-        )
-        .await
-        {
-            Ok(replica) => replica,
-            Err(error) => return self.end(Ended::Start(error)),
-        };
-        self.state().replica = Some(replica.clone());
-        tokio::spawn(self.clone().propose(replica.clone(), proposed));
-        tokio::spawn(self.clone().pass_barriers(replica.clone(), barrier_requests));
-        tokio::spawn(self.clone().serve(replica.clone(), called));
-        tokio::spawn(self.follow_leadership(replica.clone()));
-        if start.id == 1 {
-            // This fails if the member already belongs to a group, and that is fine.
-            drop(replica.node().raft.initialize(BTreeMap::from(MEMBERS.map(|id| (id, Bytes::new())))).await);
+    async fn start_replica(&self, start: Start, log: LogWriter) -> Result<(Replica, Option<Member>), StartError> {
+        let machine = NodeStateMachine { shell: self.clone(), apply_time: start.apply_time };
+        if !start.is_member {
+            return Ok((Replica::start(ReplicaConfig::default(), log, machine).await?, None));
         }
+        let config = MemberConfig { id: start.id, election_timeout: time_of(TIMEOUT) };
+        let member = Member::start(config, log, machine, Arc::new(self.clone())).await?;
+        Ok((member.replica().clone(), Some(member)))
     }
 
-    async fn propose(self, replica: Replica, mut proposed: mpsc::UnboundedReceiver<Bytes>) {
-        while let Some(entry) = proposed.recv().await {
-            match replica.propose(entry).await {
-                // The node hears of the end of this leadership by itself. The entry belongs to an epoch that is over.
-                Ok(()) | Err(ProposeError::NotLeader { .. } | ProposeError::Stopped(_)) => {}
-                Err(error) => panic!("a proposal is refused: {error}"),
+    async fn pass_barriers(self, replica: Replica, mut asked: UnboundedReceiver<u64>) {
+        let mut waiting = Vec::new();
+        while asked.recv_many(&mut waiting, 64).await > 0 {
+            let committed = self.state().committed_anywhere;
+            let mut passed = replica.read_barrier().await;
+            while matches!(passed, Err(BarrierError::NoQuorum)) && self.state().tenure.is_some() {
+                passed = replica.read_barrier().await;
+            }
+            for barrier in waiting.drain(..).filter(|_| passed.is_ok()) {
+                let applied = self.state().last;
+                self.state().reports.push(Report::BarrierPassed { committed, applied });
+                self.step(Event::BarrierPassed { barrier });
             }
         }
     }
 
-    async fn pass_barriers(self, replica: Replica, mut barrier_requests: mpsc::UnboundedReceiver<u64>) {
-        while let Some(barrier) = barrier_requests.recv().await {
-            match replica.read_barrier().await {
-                Ok(()) => self.step(Event::BarrierPassed { barrier }),
-                // Without a barrier there is no sweep. The coordinator asks again at the next one.
-                Err(BarrierError::NotLeader { .. } | BarrierError::NoQuorum | BarrierError::Stopped(_)) => {}
-            }
-        }
-    }
-
-    async fn serve(self, replica: Replica, mut called: mpsc::UnboundedReceiver<(u64, Call)>) {
-        while let Some((id, call)) = called.recv().await {
-            let (shell, replica) = (self.clone(), replica.clone());
-            tokio::spawn(async move {
-                if let Some(reply) = serve(&replica.node().raft, call).await {
-                    shell.state().replies.push((id, reply));
-                }
-            });
-        }
-    }
-
+    /// This must be the only task that waits on the leadership: tokio wakes several in a random order.
     async fn follow_leadership(self, replica: Replica) {
         let mut leadership = replica.leadership();
         loop {
             let now = leadership.borrow_and_update().clone();
             match now {
-                Leadership::Leader { term, .. } => {
-                    self.state().terms_led.push(term);
-                    tokio::select! {
-                        biased;
-                        _ = leadership.changed() => {}
-                        () = self.lead(&replica) => {}
-                    }
+                Leadership::Leader { term, tenure } => {
+                    let event = self.state().leads(term, tenure);
+                    self.step(event);
+                }
+                Leadership::Follower { .. } => {
+                    self.state().tenure = None;
                     self.step(Event::Follow);
                 }
-                Leadership::Follower { .. } => drop(leadership.changed().await),
                 Leadership::Stopped { reason } => return self.end(Ended::Stopped(reason)),
             }
-        }
-    }
-
-    /// Leads while a quorum answers in time, and returns when it no longer does. If no quorum has answered a leader for an
-    /// election timeout, openraft drops its proposals without telling the caller. But a leading node relies on its proposals
-    /// being applied in order until its leadership ends. So the node begins a new epoch when a quorum answers again.
-    async fn lead(&self, replica: &Replica) {
-        const _: () = assert!(2 * CONFIRM_WITHIN.as_millis() + CONFIRM_EVERY.as_millis() < LEASE_MS as u128);
-        let confirmed = async || matches!(timeout(CONFIRM_WITHIN, replica.read_barrier()).await, Ok(Ok(())));
-        let confirms = self.state().mutant != Some(Mutant::LeadsUnconfirmed);
-        while confirms && !confirmed().await {
-            sleep(CONFIRM_EVERY).await;
-        }
-        let event = self.state().leads();
-        self.step(event);
-        while !confirms || confirmed().await {
-            sleep(CONFIRM_EVERY).await;
+            leadership.changed().await.expect("the last value is `Stopped`");
         }
     }
 
     /// Tells the log that the store is durable up to `position`.
-    pub(super) async fn flushed(self, replica: Replica, position: Bytes) {
+    pub async fn flushed(self, replica: Replica, position: Bytes) {
         match replica.flushed(position).await {
             Ok(()) | Err(FlushError::Stopped(_)) => {}
             Err(error) => self.end(Ended::Flush(error)),
         }
     }
 
-    /// If it leads: its term, and the last entry that it knows every member to have.
-    pub(super) fn replicated_index(&self) -> Option<(u64, u64)> {
-        let replica = self.state().replica.clone()?;
-        let metrics = replica.node().raft.metrics().borrow_watched().clone();
-        let everywhere = metrics.replication?.values().map(|&has| has.map_or(0, |has| log_index(has.index))).min()?;
-        Some((metrics.current_term, everywhere))
+    pub fn step(&self, event: Event) {
+        let stepped = self.state().step(event);
+        stepped.unwrap_or_else(|fatal| self.end(Ended::Broken(fatal)));
     }
 
-    pub(super) fn step(&self, event: Event) {
-        let mut state = self.state();
-        if let Err(fatal) = state.step(event) {
-            state.ended.get_or_insert(Ended::Broken(fatal));
-        }
-    }
-
-    fn end(&self, ended: Ended) {
+    pub fn end(&self, ended: Ended) {
         self.state().ended.get_or_insert(ended);
     }
+}
+
+async fn propose(replica: Replica, mut proposed: UnboundedReceiver<(u64, Bytes)>) {
+    while let Some((tenure, entry)) = proposed.recv().await {
+        match replica.propose_in(tenure, entry).await {
+            // The node hears of the end of this tenure by itself.
+            Ok(()) | Err(ProposeError::NotLeader { .. } | ProposeError::Stopped(_)) => {}
+            Err(error) => panic!("a proposal is refused: {error}"),
+        }
+    }
+}
+
+/// The event that begins an epoch.
+pub(super) fn lead(leadership: u128) -> Event {
+    let (leadership, manager_id) = (Uuid::from_u128(leadership), Uuid::from_u128(7));
+    Event::Lead { leadership, manager_id, incarnation: Incarnation(1), level: FEATURE_LEVEL }
 }
 
 impl ShellState {
@@ -268,7 +263,7 @@ impl ShellState {
     }
 
     /// Lets the node do its due work, and proposes the entries that it has gathered.
-    pub(super) fn tick(&mut self) -> Result<(), Fatal> {
+    pub fn tick(&mut self) -> Result<(), Fatal> {
         if self.node.next_tick().is_some_and(|due| due <= self.now) {
             self.step(Event::Tick)?;
         }
@@ -278,41 +273,50 @@ impl ShellState {
         Ok(())
     }
 
-    fn leads(&mut self) -> Event {
-        for entry in self.unanswered.drain(..) {
-            drop(self.proposals.send(entry));
-        }
-        self.next_leadership += 1;
-        Event::Lead {
-            leadership: Uuid::from_u128(self.next_leadership),
-            manager_id: Uuid::from_u128(7),
-            incarnation: Incarnation(1),
-            level: handfast_state_machine::limits::FEATURE_LEVEL,
-        }
+    /// Proposes an entry that no client waits for, if this member leads.
+    pub fn propose_filler(&mut self) {
+        self.last_id += 1;
+        self.propose([FILLER, &self.last_id.to_be_bytes(), &[0; FILLER_BYTES]].concat().into());
     }
 
-    fn committed(&mut self, entries: Vec<Committed>) -> Result<(), Fatal> {
-        for entry in &entries {
-            let (index, term) = position_of(&entry.position);
-            assert_eq!(index, entry.index, "a position is that of its entry");
-            self.unanswered.retain(|proposed| Some(proposed) != entry.payload.as_ref());
-            self.applied.push(Applied { index, term, payload: entry.payload.clone() });
+    fn propose(&mut self, payload: Bytes) {
+        let Some(tenure) = self.tenure else { return };
+        if Mutant::ProposesAgain.is_on() {
+            self.unanswered.push(payload.clone());
+        }
+        let after = self.last_proposal.replace(payload.clone());
+        self.reports.push(Report::Proposed { payload: payload.clone(), after });
+        // A receiver is gone only with the whole process.
+        self.proposals.send((tenure, payload)).ok();
+    }
+
+    fn leads(&mut self, term: u64, tenure: u64) -> Event {
+        self.reports.push(Report::Leads { term });
+        (self.tenure, self.last_proposal) = (Some(tenure), None);
+        for payload in std::mem::take(&mut self.unanswered) {
+            self.propose(payload);
+        }
+        self.last_id += 1;
+        lead(self.last_id)
+    }
+
+    fn committed(&mut self, committed: Vec<Committed>) -> Result<(), Fatal> {
+        let mut entries = Vec::new();
+        for Committed { index, position, payload } in committed {
+            self.unanswered.retain(|proposed| Some(proposed) != payload.as_ref());
+            let applied = applied_at(&position, payload);
+            assert_eq!(applied.index, index, "a position is that of its entry");
+            entries.push(applied.for_queue_manager(position));
+            self.reports.push(Report::Applied(applied));
             self.last = index;
         }
-        let entry = |Committed { index, position, payload }| Entry { index, position, payload };
-        self.step(Event::Committed { entries: entries.into_iter().map(entry).collect() })
+        self.step(Event::Committed { entries })
     }
 
     fn carry(&mut self, actions: Vec<Action>) {
         for action in actions {
             match action {
-                // A receiver is gone only with the whole process.
-                Action::Propose(entry) => {
-                    if self.mutant == Some(Mutant::ProposesAgain) {
-                        self.unanswered.push(entry.clone());
-                    }
-                    drop(self.proposals.send(entry));
-                }
+                Action::Propose(payload) => self.propose(payload),
                 Action::Barrier { barrier } => drop(self.barriers.send(barrier)),
                 Action::Note { .. } | Action::Remote { .. } => {}
                 Action::Response { request, response } => self.responses.push((request, response)),
@@ -333,15 +337,15 @@ impl StateMachine for NodeStateMachine {
     }
 
     async fn apply(&mut self, entries: Vec<Committed>) -> Result<(), StateMachineError> {
-        if self.apply_time >= TICK {
+        if !self.apply_time.is_zero() {
             sleep(self.apply_time).await;
         }
         self.shell.state().committed(entries).map_err(StateMachineError::new)
     }
 }
 
-/// The log's index and the term of a position.
-pub(super) fn position_of(position: &Bytes) -> (u64, u64) {
+fn applied_at(position: &[u8], payload: Option<Bytes>) -> Applied {
     let position = codec::decode_position(position).expect("the replica has made it");
-    (log_index(position.log_id.index), position.log_id.term)
+    let (index, term) = (log_index(position.log_id.index), position.log_id.term);
+    Applied { index, term, payload, voters: position.membership.voters }
 }

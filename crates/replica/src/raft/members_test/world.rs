@@ -1,292 +1,267 @@
-//! The main loop of one simulation run, with its three members, network, clients and faults.
+//! The main loop of one simulation run, with its hosts, network and clients.
 
 mod faults;
-mod messages;
+pub(super) mod scenarios;
+mod supervisor;
 
 use std::collections::BTreeMap;
 
-use handfast_protocol::Timestamp;
 use handfast_wal::disk::{Crash, SplitMix64};
-use tokio::sync::oneshot;
 
 use super::checker::{Checker, Violation};
 use super::clients::{self, Client};
 use super::counts::Counts;
-use super::member::Member;
-use super::network::{Call, Reply};
+use super::host::{Host, Process};
+use super::network::Network;
 use super::plan::{Plan, any_power_loss};
-use super::shell::Ended;
+use super::shell::{Ended, Report};
 use super::trace::Trace;
-use super::{MEMBERS, Mutant, TICK};
-use crate::error::{StartError, StopReason};
-
-/// Ticks with faults.
-const FAULT_TICKS: u64 = 20_000;
+use super::{TIMEOUT, time_of};
+use crate::{Membership, StartError, StopReason};
 
 /// After the last fault the members have this many ticks to agree and to go on.
-const RECOVERY: u64 = 6_000;
+const RECOVERY: u64 = 25 * TIMEOUT;
 
 const CLIENTS: u64 = 4;
 
-/// The maximum downtime of a crashed member, in ticks.
-const DOWNTIME_MAX: u64 = 600;
-
-/// A cut of the network lasts at most this many ticks.
-const PARTITION_TICKS_MAX: u64 = 1_200;
-
-/// An event that is due at a later tick.
-#[derive(Debug)]
-enum Scheduled {
-    Call { from: usize, to: usize, call: Call, id: u64 },
-    Reply { from: usize, to: usize, process: u64, id: u64, reply: Reply },
-    Restart { member: usize },
-}
+/// An idle client begins an operation once in this many ticks, on average.
+const CLIENT_PAUSE: u64 = 32;
 
 pub(super) struct World {
     plan: Plan,
-    mutant: Option<Mutant>,
     random: SplitMix64,
     now: u64,
-    members: Vec<Member>,
-    process_count: u64,
-    scheduled: BTreeMap<(u64, u64), Scheduled>,
-    sequence: u64,
-    /// The calls without a reply yet: the calling member, the number of its life, and the sender for the reply.
-    callers: BTreeMap<u64, (usize, u64, oneshot::Sender<Reply>)>,
-    /// The directions in which no message passes, and the tick at which each cut ends.
-    cuts: BTreeMap<(usize, usize), u64>,
+    /// By member number. A host is dropped when its member has been removed.
+    hosts: BTreeMap<u64, Host>,
+    last_member: u64,
+    last_process: u64,
+    /// The first host is still a single server.
+    is_single: bool,
+    /// The latest membership that is known to be committed.
+    membership: Membership,
+    network: Network,
     clients: Vec<Client>,
-    checker: Checker,
-    /// For each member, the last entry that the checker has seen from its current process.
-    last_checked: Vec<u64>,
-    /// For each member, the last index of its log when it was last seen.
-    last_index: Vec<u64>,
-    /// Nothing goes wrong any more.
-    calm: bool,
     /// Clients begin nothing new.
-    closing: bool,
+    is_idle: bool,
+    checker: Checker,
     pub counts: Counts,
     pub trace: Trace,
 }
 
 impl World {
-    pub fn new(plan: Plan, mutant: Option<Mutant>, trace: Trace) -> World {
-        let random = SplitMix64::new(plan.seed);
+    pub fn new(plan: Plan, trace: Trace) -> World {
         let mut world = World {
+            random: SplitMix64::new(plan.seed),
             plan,
-            mutant,
-            random,
             now: 0,
-            members: MEMBERS.iter().map(|&id| Member::new(id, mutant)).collect(),
-            process_count: 0,
-            scheduled: BTreeMap::new(),
-            sequence: 0,
-            callers: BTreeMap::new(),
-            cuts: BTreeMap::new(),
+            hosts: BTreeMap::new(),
+            last_member: 0,
+            last_process: 0,
+            is_single: true,
+            membership: Membership::default(),
+            network: Network::default(),
             clients: (1..=CLIENTS).map(Client::new).collect(),
+            is_idle: false,
             checker: Checker::default(),
-            last_checked: vec![0; MEMBERS.len()],
-            last_index: vec![0; MEMBERS.len()],
-            calm: false,
-            closing: false,
             counts: Counts::default(),
             trace,
         };
-        for member in 0..MEMBERS.len() {
-            world.schedule(1, Scheduled::Restart { member });
-        }
+        world.add_host();
         world
     }
 
-    /// Runs some time with faults and some without, then checks what must hold at the end.
-    pub fn run(&mut self) -> Result<(), Violation> {
-        while self.now < FAULT_TICKS {
-            self.inject_faults();
-            self.tick()?;
-        }
+    /// Ends all faults, waits for the members to recover, and checks what must hold at the end.
+    pub fn finish(&mut self) -> Result<(), Violation> {
         self.heal();
-        let deadline = self.now + RECOVERY;
-        let enough = self.operations() + 10 * CLIENTS;
-        while !(self.closing && self.agree()) {
-            if self.now > deadline {
-                return Err(Violation(format!("the members did not recover: {}", self.progress())));
-            }
-            self.closing = self.operations() >= enough;
-            self.tick()?;
-        }
-        self.count();
-        let processes: Vec<_> = self.members.iter().filter_map(|member| member.process.as_ref()).collect();
-        let leader = processes.iter().find(|process| process.shell.state().node.identity().is_some());
-        let left = clients::left(&leader.expect("they agree on one").shell)?;
-        let states: Vec<_> = processes.iter().map(|process| process.shell.state()).collect();
-        let stores: Vec<_> = states.iter().map(|state| state.node.store()).collect();
-        self.checker.settled(&stores, &left)
-    }
-
-    fn count(&mut self) {
+        let enough = self.operations() + 2 * CLIENTS;
+        self.until(RECOVERY, "the members recover", |world| world.is_complete() && world.operations() >= enough)?;
+        self.is_idle = true;
+        self.until(RECOVERY, "the members agree", World::agree)?;
         self.counts.add("terms led", self.checker.terms());
         self.counts.add("entries committed", self.checker.committed());
         self.counts.add("sends acknowledged", self.checker.acknowledged());
         self.counts.add("operations", self.operations());
+        let stores = self.processes().map(|(id, process)| (id, process.shell.state().node.store().clone()));
+        let stores: Vec<_> = stores.collect();
+        self.checker.settled(&stores, &clients::left(stores[0].1.clone(), self.checker.committed())?)
+    }
+
+    fn pass(&mut self, ticks: u64) -> Result<(), Violation> {
+        (0..ticks).try_for_each(|_| self.tick())
+    }
+
+    /// Runs until `holds`, which must happen within `ticks`.
+    fn until(&mut self, ticks: u64, what: &str, holds: impl Fn(&World) -> bool) -> Result<(), Violation> {
+        let deadline = self.now + ticks;
+        while !holds(self) {
+            if self.now >= deadline {
+                return Err(Violation(format!("not within {:?}: {what}; {}", time_of(ticks), self.describe())));
+            }
+            self.tick()?;
+        }
+        Ok(())
+    }
+
+    fn log(&mut self, line: impl FnOnce() -> String) {
+        self.trace.log(self.now, line);
+    }
+
+    fn host(&mut self, id: u64) -> &mut Host {
+        self.hosts.get_mut(&id).expect("the member has not been removed")
+    }
+
+    fn process(&mut self, id: u64) -> Option<&mut Process> {
+        self.hosts.get_mut(&id)?.process.as_mut()
+    }
+
+    fn processes(&self) -> impl Iterator<Item = (u64, &Process)> {
+        self.hosts.iter().filter_map(|(&id, host)| Some((id, host.process.as_ref()?)))
+    }
+
+    fn ids(&self) -> Vec<u64> {
+        self.hosts.keys().copied().collect()
+    }
+
+    /// A member that serves requests.
+    fn leader(&self) -> Option<u64> {
+        self.processes().find(|(_, process)| process.serves()).map(|(id, _)| id)
     }
 
     fn operations(&self) -> u64 {
         self.clients.iter().map(|client| client.done).sum()
     }
 
-    /// Whether all members run, one leads, all have applied every committed entry, and no client waits.
+    /// Whether all members have applied every committed entry, and no client waits.
     fn agree(&self) -> bool {
-        let all = |last: u64| last == self.checker.committed();
-        let processes = self.members.iter().filter_map(|member| member.process.as_ref());
-        let agreeing = processes.filter(|process| all(process.shell.state().last)).count();
-        let led = self.members.iter().filter_map(|member| member.process.as_ref());
-        let leaders = led.filter(|process| process.shell.state().node.identity().is_some()).count();
-        agreeing == MEMBERS.len() && leaders == 1 && self.clients.iter().all(Client::is_idle)
+        let current = self.processes().filter(|(_, process)| process.last_checked == self.checker.committed());
+        current.count() == self.hosts.len() && self.leader().is_some() && self.clients.iter().all(Client::is_idle)
     }
 
-    fn progress(&self) -> String {
-        let of = |member: &Member| match &member.process {
-            Some(process) => format!("{}: at {}", member.id, process.shell.state().last),
-            None => format!("{}: away", member.id),
+    fn describe(&self) -> String {
+        let of = |(id, host): (&u64, &Host)| {
+            let state = host.member().map(|member| (member.replica().leadership().borrow().clone(), member.progress()));
+            format!("\n  member {id}, log {:?}, leaving {}: {state:?}", host.log_seen, host.is_leaving)
         };
-        let members: Vec<String> = self.members.iter().map(of).collect();
-        format!("{} committed, members {members:?}, {} operations", self.checker.committed(), self.operations())
-    }
-
-    fn heal(&mut self) {
-        self.calm = true;
-        self.cuts.clear();
-        let seed = self.plan.seed;
-        self.plan = Plan { flushes: self.plan.flushes, ..Plan::calm(seed) };
-        self.trace.log(self.now, || "nothing goes wrong any more".to_owned());
-    }
-
-    fn schedule(&mut self, ticks: u64, scheduled: Scheduled) {
-        self.sequence += 1;
-        self.scheduled.insert((self.now + ticks, self.sequence), scheduled);
+        format!("{} entries are committed{}", self.checker.committed(), self.hosts.iter().map(of).collect::<String>())
     }
 
     fn tick(&mut self) -> Result<(), Violation> {
         self.now += 1;
-        while let Some(entry) = self.scheduled.first_entry().filter(|entry| entry.key().0 <= self.now) {
-            match entry.remove() {
-                Scheduled::Restart { member } => self.restart(member)?,
-                Scheduled::Call { from, to, call, id } => self.deliver_call(from, to, call, id),
-                Scheduled::Reply { from, to, process, id, reply } => self.deliver_reply(from, to, process, id, reply),
-            }
+        let delay_max = self.plan.delays.unwrap_or(1);
+        for (to, end) in self.network.carry(self.now, delay_max, &mut self.random, &mut self.trace) {
+            // Without a process, the connection is closed.
+            self.process(to).map(|process| process.shell.state().accepted.send(end));
         }
         self.clients_act();
-        for member in 0..MEMBERS.len() {
-            self.run_member(member)?;
-        }
-        self.flush_stores();
-        Ok(())
-    }
-
-    fn run_member(&mut self, at: usize) -> Result<(), Violation> {
-        let now = Timestamp(self.now * TICK.as_millis() as u64);
-        let Some(process) = &mut self.members[at].process else { return Ok(()) };
-        process.run(now).map_err(|cause| Violation(format!("member {}: {cause}", at + 1)))?;
-        self.collect_events(at)?;
-        let Some(process) = &mut self.members[at].process else { return Ok(()) };
-        let end = process.writer.last_index();
-        self.counts.add("uncommitted ends taken back", u64::from(end < self.last_index[at]));
-        self.last_index[at] = end;
-        if process.next_commit_at <= self.now {
-            let busy = if self.members[at].commit_log() { self.time(self.plan.slow_disks) } else { 1 };
-            if let Some(process) = &mut self.members[at].process {
-                process.next_commit_at = self.now + busy;
+        for id in self.ids() {
+            if self.host(id).process.is_none() && self.host(id).starts_at.is_some_and(|at| at <= self.now) {
+                self.start(id)?;
             }
+            self.run_process(id)?;
         }
-        self.carry(at);
-        self.reap(at)
+        self.supervise()
     }
 
-    /// Passes the member's events of this tick to the checker and the clients.
-    fn collect_events(&mut self, at: usize) -> Result<(), Violation> {
-        let Some(process) = &self.members[at].process else { return Ok(()) };
+    fn run_process(&mut self, id: u64) -> Result<(), Violation> {
+        let (now, committed, snapshot_time) = (self.now, self.checker.committed(), self.plan.snapshot_ticks);
+        let fills = self.happens(self.plan.fillers) && !self.is_idle;
+        let Some(process) = self.process(id).filter(|process| process.is_paused_until <= now) else { return Ok(()) };
         let mut state = process.shell.state();
-        let (applied, terms) = (std::mem::take(&mut state.applied), std::mem::take(&mut state.terms_led));
-        let responses = std::mem::take(&mut state.responses);
-        drop(state);
-        let shell = process.shell.clone();
-        for term in terms {
-            self.trace.log(self.now, || format!("member {} leads term {term}", at + 1));
-            self.checker.leads(at as u64 + 1, term)?;
+        (state.committed_anywhere, state.snapshot_time) = (committed, time_of(snapshot_time));
+        if fills {
+            state.propose_filler();
         }
-        let durable = process.durable;
-        for entry in applied {
-            self.counts.add("entries applied before the own log was durable", u64::from(entry.index > durable));
-            self.trace.log(self.now, || format!("member {} applies {} of term {}", at + 1, entry.index, entry.term));
-            self.trace.note(&entry.payload);
-            self.checker.applied(at as u64 + 1, self.last_checked[at], &entry)?;
-            self.last_checked[at] = entry.index;
+        drop(state);
+        process.run(now);
+        let (log, commits) =
+            ((process.writer.first_index(), process.writer.last_index()), process.next_commit_at <= now);
+        let before = std::mem::replace(&mut self.host(id).log_seen, log);
+        self.counts.add("purges", u64::from(log.0 > before.0));
+        self.counts.add("uncommitted ends taken back", u64::from(log.1 < before.1));
+        self.collect_reports(id)?;
+        if commits && self.host(id).commit_log() {
+            let busy = self.time(self.plan.slow_disks);
+            self.process(id).expect("it runs").next_commit_at = now + busy;
+        }
+        if self.happens(self.plan.flushes) {
+            self.host(id).flush();
+        }
+        self.reap(id)
+    }
+
+    /// Passes on what the process has done in this tick to the network, the checker and the clients.
+    fn collect_reports(&mut self, id: u64) -> Result<(), Violation> {
+        let Some(process) = self.hosts.get_mut(&id).and_then(|host| host.process.as_mut()) else { return Ok(()) };
+        let mut state = process.shell.state();
+        let (reports, responses) = (std::mem::take(&mut state.reports), std::mem::take(&mut state.responses));
+        self.network.add(std::mem::take(&mut state.opened));
+        drop(state);
+        for report in reports {
+            match report {
+                Report::Leads { term } => {
+                    self.trace.log(self.now, || format!("member {id} leads term {term}"));
+                    let is_again = self.checker.leads(process.number, term)?;
+                    self.counts.add("tenures in a term that had one", u64::from(is_again));
+                }
+                Report::Proposed { payload, after } => self.checker.proposed(payload, after),
+                Report::Applied(entry) => {
+                    let (index, term, voters) = (entry.index, entry.term, &entry.voters);
+                    self.trace.log(self.now, || format!("member {id} applies {index} of term {term}, {voters:?}"));
+                    self.checker.applied(id, std::mem::replace(&mut process.last_checked, index), &entry)?;
+                }
+                Report::BarrierPassed { committed, applied } if applied < committed => {
+                    return Err(Violation(format!("member {id} passed a barrier at {applied} of {committed} (P73)")));
+                }
+                Report::BarrierPassed { .. } => self.counts.add("barriers passed", 1),
+            }
         }
         for (request, response) in responses {
             for client in &mut self.clients {
-                client.on_response(request, response.clone(), &shell, &mut self.checker)?;
+                client.on_response(request, &response, &process.shell, &mut self.checker)?;
             }
         }
         Ok(())
     }
 
     fn clients_act(&mut self) {
-        self.callers.retain(|_, (.., response)| !response.is_closed());
-        for at in 0..self.clients.len() {
-            let client = &mut self.clients[at];
-            if let Some((member, process)) = client.waits_for() {
-                let running = self.members[member].process.as_ref();
-                let is_running = running.is_some_and(|running| running.number == process);
-                client.give_up(self.now, is_running, running.map(|process| &process.shell), &mut self.checker);
-            } else if client.is_idle() && !self.closing && self.random.below(8) == 0 {
+        for client in &mut self.clients {
+            if let Some(number) = client.waits_for() {
+                let mut processes = self.hosts.values().filter_map(|host| host.process.as_ref());
+                let shell = processes.find(|process| process.number == number).map(|process| &process.shell);
+                client.give_up(self.now, shell, &mut self.checker);
+            } else if client.is_idle() && !self.is_idle && self.random.below(CLIENT_PAUSE) == 0 {
                 client.begin(&mut self.random);
             }
-            let client = &mut self.clients[at];
-            match self.members[client.member()].process.as_ref() {
+            let host = self.hosts.values().nth(client.turn() % self.hosts.len());
+            match host.and_then(|host| host.process.as_ref()) {
                 Some(process) => client.send_next(self.now, process.number, &process.shell),
                 None => client.try_next_member(),
             }
         }
     }
 
-    fn flush_stores(&mut self) {
-        for member in 0..MEMBERS.len() {
-            if self.happens(self.plan.flushes) {
-                self.members[member].begin_flush();
-            }
-        }
-        // The last entry that every member has for good, as the leader knows. If more were purged, the leader would have to
-        // send it as a snapshot.
-        let safe = self.members.iter().map(|member| member.safe).min().unwrap_or(0);
-        let processes = self.members.iter().filter_map(|member| member.process.as_ref());
-        let replicated_index = processes
-            .filter_map(|process| process.shell.replicated_index())
-            .max()
-            .map_or(0, |(_, everywhere)| everywhere);
-        let purgeable = if self.mutant == Some(Mutant::PurgesUnconfirmed) { safe } else { safe.min(replicated_index) };
-        for at in 0..MEMBERS.len() {
-            if let Some(index) = self.members[at].end_flush(purgeable) {
-                self.counts.add("purges", 1);
-                self.trace.log(self.now, || format!("member {} has flushed {index}", at + 1));
-            }
-        }
-    }
-
-    /// Removes a process that has ended by itself. Unless its disk has failed, that end is a violation.
-    fn reap(&mut self, at: usize) -> Result<(), Violation> {
-        let ended = self.members[at].process.as_ref().and_then(|process| process.shell.state().ended.take());
+    /// Removes a process that has ended by itself. Unless it must restart or its disk has failed, that is a violation.
+    fn reap(&mut self, id: u64) -> Result<(), Violation> {
+        let Some(ended) = self.process(id).and_then(|process| process.shell.state().ended.take()) else {
+            return Ok(());
+        };
+        self.log(|| format!("member {id}: {ended}"));
         match ended {
-            None => Ok(()),
-            Some(
-                Ended::Stopped(StopReason::Log(error)) | Ended::Start(StartError::Stopped(StopReason::Log(error))),
-            ) if self.members[at].has_planned_fault => {
-                self.trace.log(self.now, || format!("member {} has failed: {error}", at + 1));
+            Ended::Stopped(reason) if reason.needs_restart() => {
+                self.counts.add("snapshots received", u64::from(matches!(reason, StopReason::SnapshotReceived)));
+                let downtime = self.time(Some(40));
+                self.crash_for(id, Crash::ProcessKill, downtime);
+            }
+            Ended::Stopped(StopReason::Log(_))
+            | Ended::Start(StartError::Stopped(StopReason::Log(_)) | StartError::Log(_))
+                if self.host(id).has_planned_fault =>
+            {
                 self.counts.add("disks failed", 1);
                 let crash = if self.random.coin() { Crash::ProcessKill } else { any_power_loss(&mut self.random) };
-                self.crash(at, crash);
-                Ok(())
+                self.crash(id, crash);
             }
-            Some(ended) => Err(Violation(format!("member {}: {ended}", at + 1))),
+            ended => return Err(Violation(format!("member {id}: {ended}"))),
         }
+        Ok(())
     }
 }
