@@ -2,10 +2,10 @@
 //! every message order, loss, duplication and crash. They share no code with the implementation, so a violation here is
 //! a flaw in the rules; the simulation tests the code.
 //!
-//! [`delivery`] models forwarding to another queue manager, and [`keys`] a queue that keeps the order of each key. The
-//! rest of the crate is [`Protocol`], the model of atomic commit. One transaction is enough, because ids are never
-//! reused (P1) and every message names its branch and request (D5). The implementation must ensure that a response is
-//! never matched to the wrong request.
+//! [`delivery`] models forwarding to another queue manager, [`keys`] a queue that keeps the order of each key, and
+//! [`leaders`] a cluster with two leaders at once. The rest of the crate is [`Protocol`], the model of atomic commit.
+//! One transaction is enough, because ids are never reused (P1) and every message names its branch and request (D5).
+//! The implementation must ensure that a response is never matched to the wrong request.
 //!
 //! - [`Protocol`]: a [`Configuration`] and, to test the properties themselves, an optional [`Mutant`].
 //! - [`state`]: the durable and volatile state of all parties.
@@ -32,6 +32,7 @@ mod faults;
 mod impostor;
 pub mod keys;
 mod last_resource;
+pub mod leaders;
 mod liveness;
 mod mutant;
 pub mod properties;

@@ -5,6 +5,7 @@
 mod configurations;
 mod delivery;
 mod keys;
+mod leaders;
 mod mutants;
 mod network;
 
