@@ -141,6 +141,9 @@ impl<'h> Analysis<'h> {
             | Fact::SessionLost
             | Fact::Corrupted
             | Fact::Repaired
+            | Fact::Leads { .. }
+            | Fact::Asked { .. }
+            | Fact::Answered { .. }
             | Fact::ExpectedDeadLetter { .. } => {}
         }
         self.facts.push(seen);

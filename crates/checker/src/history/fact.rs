@@ -47,6 +47,13 @@ pub enum Fact {
     SessionLost,
     /// The coordinator gave the transaction up because of its timeout.
     TimedOut { transaction: String },
+    /// A member of the cluster has begun this epoch, and serves.
+    Leads { epoch: u64 },
+    /// A request has reached the member of the cluster that serves in this epoch.
+    Asked { question: u64, epoch: u64 },
+    /// The member has answered that request. Without a `claim`, it only said that it does not lead, or does not know the
+    /// result. Successful work in a transaction is not recorded.
+    Answered { question: u64, claim: Option<String> },
 }
 
 /// A step of a transaction at one process.

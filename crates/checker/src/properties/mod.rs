@@ -25,6 +25,8 @@ mod a21_shortcuts;
 mod a22_damage;
 mod a23_conservation;
 mod a24_healthy;
+mod a25_one_leader;
+mod a27_failover;
 mod a40_quotas;
 mod a41_keys;
 mod a42_journals;
@@ -46,7 +48,7 @@ const fn property(id: &'static str, name: &'static str, check: fn(&Analysis<'_>,
     Property { id, name, check }
 }
 
-const PROPERTIES: [Property; 29] = [
+const PROPERTIES: [Property; 31] = [
     property("S", "substance", substance::check),
     property("A1", "atomicity", a01_atomicity::check),
     property("A2", "votes", a02_votes::check),
@@ -72,6 +74,8 @@ const PROPERTIES: [Property; 29] = [
     property("A22", "damage", a22_damage::check),
     property("A23", "conservation", a23_conservation::check),
     property("A24", "the healthy", a24_healthy::check),
+    property("A25", "one leader", a25_one_leader::check),
+    property("A27", "failover", a27_failover::check),
     property("A40", "quotas", a40_quotas::check),
     property("A41", "keys", a41_keys::check),
     property("A42", "journals", a42_journals::check),
