@@ -51,6 +51,14 @@ mutants! {
     /// A foreign transaction manager may end the branches of Handfast's coordinators (P100).
     EndsForAnybody = "ends-for-anybody",
 
+    // The leader of a cluster.
+    /// A leader says that it does not know a branch without a read barrier (P73).
+    AbsenceUnasked = "absence-unasked",
+    /// A leader tells a transaction's outcome without a read barrier (P73).
+    OutcomeUnasked = "outcome-unasked",
+    /// A leader reports a heuristic outcome before the entry that records it is applied (P80).
+    ReportsUnapplied = "reports-unapplied",
+
     // The coordinator.
     /// Each epoch gives the same transaction names again (P1).
     ReusesTransactionIds = "reuses-transaction-ids",

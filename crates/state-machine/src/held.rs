@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
 
 use handfast_coordinator::{self as coordinator, Note};
+use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, ConnectionId, RequestId};
 use handfast_queue::leader::{self, RequestRefused};
 
@@ -67,6 +68,9 @@ impl Held {
     /// Registers a request before the leader handles it. `in_flight` counts the entries that are proposed and not
     /// applied.
     pub fn expect(&mut self, caller: Caller, request: &Request, in_flight: usize) {
+        if is(Mutant::OutcomeUnasked) && matches!(request, Request::Coordinator(coordinator::Request::Outcome { .. })) {
+            return;
+        }
         let entry = self.applied + in_flight as u64 + 1;
         self.open.insert(caller.request, Open { connection: caller.connection, effect: effect(request), entry });
     }
@@ -86,7 +90,9 @@ impl Held {
         for action in out.split_off(first) {
             match action {
                 Action::Response { request, response } => self.respond(request, response, out),
-                Action::Note { note: Note::Damage { .. } | Note::Forced { .. }, .. } => {
+                Action::Note { note: Note::Damage { .. } | Note::Forced { .. }, .. }
+                    if !is(Mutant::ReportsUnapplied) =>
+                {
                     self.reports.push_back((self.applied + pending.max(1) as u64, action));
                 }
                 action => out.push(action),
@@ -145,6 +151,7 @@ impl Open {
             (Ok(Response::Queue(leader::Response::NoMessage)), _) => Some(Fallback::NotLeader),
             _ if applied >= self.entry => None,
             (Err(refusal), _) if claims_nothing(refusal) => None,
+            (Err(Refusal::Queue(RequestRefused::TransactionNotActive { .. })), _) if is(Mutant::AbsenceUnasked) => None,
             (Ok(_), Effect::InTransaction) => None,
             (Ok(_), Effect::Durable) => Some(Fallback::Unknown),
             (Ok(_), Effect::None) | (Err(_), _) => Some(Fallback::NotLeader),

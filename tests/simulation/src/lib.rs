@@ -31,6 +31,7 @@ mod payload;
 pub mod plan;
 pub mod probes;
 pub mod reduce;
+mod replicated_log;
 mod server;
 #[allow(clippy::disallowed_methods, reason = "runs are spread over the processors; each is on one thread")]
 pub mod swarm;

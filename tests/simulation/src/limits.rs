@@ -47,6 +47,10 @@ const _: () = assert!(SHORT_TIMEOUT.as_secs() < AWAY.as_secs() && AWAY.as_secs()
 pub const FORGOTTEN: Duration = Duration::from_secs(90);
 const _: () = assert!(TRANSACTION_TIMEOUT.as_secs() < FORGOTTEN.as_secs());
 
+/// A deposed leader that was cut off, or paused, learns of its successor within this time. No rule may depend on it, so it
+/// is longer than marker rows are kept (P14).
+pub const DEPOSED_MAX: Duration = Duration::from_secs(90);
+
 /// The largest error of a server's clock. It is an hour less than a day, because outcomes are remembered for a day (P20) and a
 /// run still needs them.
 pub const CLOCK_ERROR_MAX: Duration = Duration::from_secs(23 * 3600);

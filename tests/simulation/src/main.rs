@@ -4,8 +4,8 @@
 //!   step.
 //! - `handfast-simulation history PLAN` runs a plan and prints its history as JSON lines.
 //! - `handfast-simulation reduce PLAN` shrinks a failing plan.
-//! - `handfast-simulation soak FIRST COUNT` runs COUNT seeds starting at FIRST, and reports progress and crash
-//!   recoveries per second.
+//! - `handfast-simulation soak FIRST COUNT` runs COUNT seeds starting at FIRST, half of them with clusters, and reports
+//!   progress and crash recoveries per second.
 //! - `handfast-simulation storm FIRST COUNT` does the same with crash storms.
 //!
 //! The exit code is 1 if a run fails, and 2 if the arguments are invalid.
@@ -29,7 +29,7 @@ fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let done = match words.as_slice() {
-        ["soak", first, count] => seeds(first, count).map(|seeds| soak(seeds, swarm::plan)),
+        ["soak", first, count] => seeds(first, count).map(|seeds| soak(seeds, swarm::mixed)),
         ["storm", first, count] => seeds(first, count).map(|seeds| soak(seeds, swarm::storm)),
         ["reduce", plan @ ..] => read(plan).map(|plan| reduced(&plan)),
         ["history", plan @ ..] => read(plan).map(|plan| print_run(&plan, Tracing::Nothing)),

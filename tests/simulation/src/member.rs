@@ -1,4 +1,7 @@
-//! A queue manager with an in-memory log and store, for the `delivery` and `times` simulations.
+//! A queue manager with an in-memory log and store, for the `delivery` and `times` simulations. It is a single server,
+//! or the leader of a cluster.
+
+mod followers;
 
 use std::collections::VecDeque;
 
@@ -11,12 +14,16 @@ use handfast_store::{MemStore, Store};
 use std::ops::ControlFlow;
 use uuid::Uuid;
 
+use followers::Followers;
+
 #[derive(Clone)]
 pub struct Member {
     pub node: Node<MemStore>,
     /// Committed entries.
     log: Vec<Bytes>,
     proposed: VecDeque<Bytes>,
+    /// The rest of a cluster. Its log takes the place of `log`.
+    followers: Option<Box<Followers>>,
     pub responses: Vec<(RequestId, Result<Response, Refusal>)>,
     /// For its remote.
     pub orders: Vec<(u64, LinkAction)>,
@@ -27,11 +34,14 @@ pub struct Member {
 
 impl Member {
     pub fn new(id: u128, now: Timestamp) -> Member {
-        let node = Node::open(MemStore::default()).expect("an empty store opens");
-        let (log, proposed, responses, orders) = (Vec::new(), VecDeque::new(), Vec::new(), Vec::new());
-        let mut member = Member { node, log, proposed, responses, orders, id, leaderships: id << 32, next_request: 1 };
+        let mut member = Member::over(id, Node::open(MemStore::default()).expect("an empty store opens"));
         member.lead(now);
         member
+    }
+
+    fn over(id: u128, node: Node<MemStore>) -> Member {
+        let (log, proposed, responses, orders) = (Vec::new(), VecDeque::new(), Vec::new(), Vec::new());
+        Member { node, log, proposed, followers: None, responses, orders, id, leaderships: id << 32, next_request: 1 }
     }
 
     fn lead(&mut self, now: Timestamp) {
@@ -58,13 +68,19 @@ impl Member {
                 Action::Propose(entry) => self.proposed.push_back(entry),
                 Action::Response { request, response } => self.responses.push((request, response)),
                 Action::Remote { link, order, .. } => self.orders.push((link, order)),
-                Action::Call { .. } | Action::Barrier { .. } | Action::Note { .. } => {}
+                Action::Barrier { barrier } => {
+                    self.followers.iter_mut().for_each(|others| others.barriers.push(barrier))
+                }
+                Action::Call { .. } | Action::Note { .. } => {}
             }
         }
     }
 
-    /// Commits the next entry; `false` if there is none.
+    /// Commits the next entry, or takes a cluster's next step; `false` if there is none.
     pub fn commit(&mut self, now: Timestamp) -> bool {
+        if self.followers.is_some() {
+            return self.replicate(now);
+        }
         let Some(entry) = self.proposed.pop_front() else { return false };
         self.log.push(entry);
         let entries = vec![self.entry(self.log.len() - 1)];
@@ -80,6 +96,9 @@ impl Member {
     /// The process crashes and starts again. Of the proposed entries, the first `more` reach the log. The store keeps
     /// `kept` of its last writes.
     pub fn crash(&mut self, now: Timestamp, more: usize, kept: usize) {
+        if self.followers.is_some() {
+            return self.crash_leader(now, more, kept);
+        }
         let more = more.min(self.proposed.len());
         self.log.extend(self.proposed.drain(..more));
         self.proposed.clear();

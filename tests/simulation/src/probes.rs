@@ -134,11 +134,25 @@ pub enum Probe {
     KeysInDoubt,
     /// Attempts to change `order` of a queue that had messages (Q19).
     OrderChanges,
+    /// Elections in a cluster after its first, and those among them of which the old leader did not know.
+    Elections,
+    UnnoticedElections,
+    /// Requests that a deposed leader held until it learned of its successor (P73).
+    HeldByDeposed,
+    /// Messages that a deposed leader handed to transactions after the next epoch had begun.
+    StaleReceives,
+    /// Proposals that a cluster refused (P61).
+    RefusedProposals,
+    Snapshots,
+    /// Members whose disk was lost (A26).
+    MembersReplaced,
+    /// Members that were restarted with a newer program (P64).
+    MembersUpgraded,
 }
 
 impl Probe {
     /// All probes with their words, in the order of the report.
-    pub const ALL: [(Probe, &'static str); 70] = [
+    pub const ALL: [(Probe, &'static str); 78] = [
         (Probe::Runs, "runs"),
         (Probe::Steps, "steps"),
         (Probe::Faults, "strikes"),
@@ -209,6 +223,14 @@ impl Probe {
         (Probe::KeysInRetry, "keys recovered in retry"),
         (Probe::KeysInDoubt, "keys recovered in doubt"),
         (Probe::OrderChanges, "changes of order tried"),
+        (Probe::Elections, "elections"),
+        (Probe::UnnoticedElections, "elections beside a live leader"),
+        (Probe::HeldByDeposed, "responses held by a deposed leader"),
+        (Probe::StaleReceives, "receives at a deposed leader"),
+        (Probe::RefusedProposals, "proposals refused"),
+        (Probe::Snapshots, "snapshots installed"),
+        (Probe::MembersReplaced, "members replaced"),
+        (Probe::MembersUpgraded, "members upgraded"),
     ];
 }
 

@@ -58,6 +58,7 @@ fn smaller(scenario: &Scenario) -> Vec<Scenario> {
     smaller.push(Scenario { by_key: 0, ..scenario.clone() });
     smaller.push(Scenario { receives: 0, ..scenario.clone() });
     smaller.push(Scenario { ahead: 0, ..scenario.clone() });
+    smaller.push(Scenario { cluster: scenario.cluster.min(1), ..scenario.clone() });
     smaller.push(Scenario { clients: 1, ..scenario.clone() });
     smaller.extend(scenario.sizes.plainer().map(|sizes| Scenario { sizes, ..scenario.clone() }));
     smaller

@@ -51,6 +51,18 @@ pub fn plan(seed: u64) -> Plan {
     Plan::new(with_keys_and_batches(scenario, &mut generator))
 }
 
+/// The plan of a seed, with clusters in place of single servers.
+pub fn cluster(seed: u64) -> Plan {
+    let mut plan = plan(seed);
+    plan.scenario.cluster = if seed.is_multiple_of(5) { 2 } else { 1 };
+    plan
+}
+
+/// Half of these plans have clusters. The seed's lowest bit is not used for that, because it selects the database.
+pub fn mixed(seed: u64) -> Plan {
+    if seed & 2 == 0 { plan(seed) } else { cluster(seed) }
+}
+
 /// A quarter of the runs have keys, and a quarter have batches.
 fn with_keys_and_batches(mut scenario: Scenario, generator: &mut SplitMix64) -> Scenario {
     let (has_keys, has_batches) = match generator.below(8) {

@@ -53,6 +53,10 @@ impl Watcher {
         self.entries.last_key_value().map_or(0, |(index, _)| *index)
     }
 
+    pub fn epoch(&self) -> u64 {
+        self.state.epoch()
+    }
+
     pub fn count(&self) -> u64 {
         self.entries.len() as u64
     }

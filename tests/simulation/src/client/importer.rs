@@ -113,5 +113,10 @@ const MARK_OF_ANOTHER: u64 = 1 << 32;
 
 /// Whether another try may succeed.
 fn may_pass(refusal: &Refusal) -> bool {
-    matches!(refusal, Refusal::NotLeader | Refusal::Queue(RequestRefused::NoSpace { .. } | RequestRefused::Unknown))
+    matches!(
+        refusal,
+        Refusal::NotLeader
+            | Refusal::Unknown
+            | Refusal::Queue(RequestRefused::NoSpace { .. } | RequestRefused::Unknown)
+    )
 }

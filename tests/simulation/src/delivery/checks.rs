@@ -35,7 +35,7 @@ impl fmt::Display for Violation {
     }
 }
 
-fn hold(holds: bool, property: &'static str, fact: impl FnOnce() -> String) -> Result<(), Violation> {
+pub(super) fn hold(holds: bool, property: &'static str, fact: impl FnOnce() -> String) -> Result<(), Violation> {
     if holds { Ok(()) } else { Err(Violation { property, fact: fact() }) }
 }
 

@@ -1,10 +1,11 @@
 //! Simulates forwarding from the queue manager `plant` to the queue manager `berlin`. Connections break with data in
 //! flight, both servers crash, messages expire or are purged, the destination queue is created late or applies
-//! backpressure, and `plant` is restored from a snapshot.
+//! backpressure, and `plant` is restored from a snapshot. Where both are clusters, their leaders are also deposed.
 //!
 //! Each message is a number, assigned in commit order.
 
 mod checks;
+mod deposed;
 mod first_sender;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -31,6 +32,8 @@ const ROUNDS: u64 = 4_000;
 #[derive(Debug, Clone, Default)]
 struct Wire {
     is_open: bool,
+    /// The connection ends at the deposed leader of `berlin`.
+    is_misled: bool,
     to_berlin: VecDeque<RemoteRequest>,
     to_plant: VecDeque<LinkEvent>,
 }
@@ -39,6 +42,8 @@ struct Wire {
 pub struct TwoServers {
     plant: Member,
     berlin: Member,
+    deposed_plant: Option<Member>,
+    deposed_berlin: Option<Member>,
     now: Timestamp,
     wires: BTreeMap<u64, Wire>,
     /// Requests at `berlin`, each with its connection.
@@ -55,14 +60,12 @@ pub struct TwoServers {
 
 /// Plays the run of this seed, and returns the first fault.
 pub fn play(seed: u64) -> Result<(), Violation> {
-    let mut world = TwoServers::new(seed);
-    for _ in 0..STEPS {
-        world.step();
-        world.check_in_flight()?;
-    }
-    world.settle()?;
-    world.check_final_state()?;
-    world.check_first_sender()
+    TwoServers::new(seed, Member::new).play()
+}
+
+/// The same, between two clusters.
+pub fn play_clusters(seed: u64) -> Result<(), Violation> {
+    TwoServers::new(seed, |id, now| Member::of_cluster(id, now, seed)).play()
 }
 
 fn berlin() -> RemoteName {
@@ -74,12 +77,14 @@ fn queue(name: &str) -> QueueName {
 }
 
 impl TwoServers {
-    fn new(seed: u64) -> TwoServers {
+    fn new(seed: u64, start: impl Fn(u128, Timestamp) -> Member) -> TwoServers {
         let now = Timestamp(1_000_000);
-        let (plant, berlin_member) = (Member::new(1, now), Member::new(2, now));
+        let (plant, berlin_member) = (start(1, now), start(2, now));
         let mut world = TwoServers {
             plant,
             berlin: berlin_member,
+            deposed_plant: None,
+            deposed_berlin: None,
             now,
             wires: BTreeMap::new(),
             open: BTreeMap::new(),
@@ -97,6 +102,20 @@ impl TwoServers {
             world.create_queue();
         }
         world
+    }
+
+    fn play(mut self) -> Result<(), Violation> {
+        for _ in 0..STEPS {
+            self.step();
+            self.change_leaders()?;
+            self.check_in_flight()?;
+        }
+        self.plant_learns();
+        self.berlin_learns()?;
+        self.settle()?;
+        self.check_final_state()?;
+        self.check_first_sender()?;
+        self.check_followers()
     }
 
     fn draw(&mut self, below: u64) -> u64 {
@@ -189,6 +208,9 @@ impl TwoServers {
         self.now = Timestamp(self.now.0 + milliseconds);
         self.plant.step(self.now, Event::Tick);
         self.berlin.step(self.now, Event::Tick);
+        for deposed in self.deposed_plant.iter_mut().chain(&mut self.deposed_berlin) {
+            deposed.step(self.now, Event::Tick);
+        }
     }
 
     fn crash(&mut self) {
@@ -233,11 +255,16 @@ impl TwoServers {
     }
 
     fn say(&mut self, link: u64, word: LinkEvent) {
+        // Each leader ignores the links of the other.
+        if let Some(deposed) = &mut self.deposed_plant {
+            deposed.step(self.now, Event::Remote { remote: berlin(), link, word: word.clone() });
+        }
         self.plant.step(self.now, Event::Remote { remote: berlin(), link, word });
     }
 
     /// Keeps a state of `plant`, or sets it back to the one that was kept.
     fn set_back(&mut self) {
+        self.plant_learns();
         let Some((earlier, certain)) = self.snapshot.take() else {
             let certain = self.sent.iter().map(|sent| sent.is_certain).collect();
             self.snapshot = Some((self.plant.clone(), certain));
@@ -267,7 +294,12 @@ impl TwoServers {
         let Some(link) = self.pick(|wire| !wire.to_berlin.is_empty()) else { return };
         let req = self.wires.get_mut(&link).and_then(|wire| wire.to_berlin.pop_front());
         if let Some(req) = req {
-            let request = self.berlin.send_request(self.now, ConnectionId(1_000 + link), Request::Remote(req));
+            let deposed = self.deposed_berlin.as_mut().filter(|_| self.wires[&link].is_misled);
+            let request = deposed.unwrap_or(&mut self.berlin).send_request(
+                self.now,
+                ConnectionId(1_000 + link),
+                Request::Remote(req),
+            );
             self.open.insert(request, link);
         }
     }
@@ -279,11 +311,13 @@ impl TwoServers {
     }
 
     fn carry_orders(&mut self) {
-        for (link, order) in std::mem::take(&mut self.plant.orders) {
+        let of_deposed = self.deposed_plant.as_mut().map(|deposed| std::mem::take(&mut deposed.orders));
+        for (link, order) in std::mem::take(&mut self.plant.orders).into_iter().chain(of_deposed.unwrap_or_default()) {
+            let is_misled = self.deposed_berlin.is_some() && self.draw(2) == 0;
             let wire = self.wires.entry(link).or_default();
             match order {
                 LinkAction::Connect { .. } => {
-                    wire.is_open = true;
+                    (wire.is_open, wire.is_misled) = (true, is_misled);
                     wire.to_plant.push_back(LinkEvent::Met { manager: Uuid::from_u128(2) });
                 }
                 LinkAction::Attach { coordinator_identity, approach } => {
@@ -348,6 +382,7 @@ impl TwoServers {
 
     fn is_stopped(&mut self) -> bool {
         let request = self.plant.send_request(self.now, ConnectionId(1), Request::Remote(RemoteRequest::List));
+        while self.plant.commit(self.now) {}
         format!("{:?}", self.plant.answer(request)).contains("Stopped")
     }
 }

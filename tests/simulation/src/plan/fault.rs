@@ -63,6 +63,10 @@ pub enum FailureMode {
     ReadError,
     /// A server loses its leadership and is re-elected (P2). Its unwritten proposals reach the log before the new epoch
     /// if it recovers at once, and long after otherwise. Other victims are killed instead.
+    ///
+    /// In a cluster that recovers at once, the leader ends its epoch and begins another: now if messages arrive (P60),
+    /// and otherwise when its next proposal is refused (P61). In a cluster that recovers later, another member is
+    /// elected, and the old leader goes on until it learns of that.
     Deposed,
 }
 

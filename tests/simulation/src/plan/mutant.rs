@@ -54,6 +54,16 @@ pub enum Mutant {
     BlamesForOutages,
     /// After a restart the log's entries are replayed although the store already has them.
     AppliesTwice,
+    /// The leader of a cluster goes on proposing after an entry was refused (P61).
+    IgnoresRefusals,
+    /// Each member leads with an incarnation of its own (P63).
+    OwnIncarnation,
+    /// The leader begins its epoch at the feature level of its own program (P64).
+    OwnLevel,
+    /// A member that installs a snapshot keeps what its state mirrored of the old store (P67).
+    KeepsMirrors,
+    /// Sessions end before their epoch does (P74).
+    SessionsEndFirst,
     /// A mutant of the cores or the log.
     Core(CoreMutant),
 }
@@ -106,5 +116,10 @@ impl Keyword for Mutant {
         ("marks-unflushed", Mutant::MarksUnflushed),
         ("blames-for-outages", Mutant::BlamesForOutages),
         ("applies-twice", Mutant::AppliesTwice),
+        ("ignores-refusals", Mutant::IgnoresRefusals),
+        ("own-incarnation", Mutant::OwnIncarnation),
+        ("own-level", Mutant::OwnLevel),
+        ("keeps-mirrors", Mutant::KeepsMirrors),
+        ("sessions-end-first", Mutant::SessionsEndFirst),
     ];
 }

@@ -59,6 +59,12 @@ pub struct Scenario {
     pub receives: u32,
     /// With 1, an exclusive reader too goes on once the last resource has committed. It needs level 3 of `combined`.
     pub ahead: u32,
+    /// With 1, each server is a cluster of three members. With 2, one member of each also starts with the program of
+    /// the previous feature level.
+    pub cluster: u32,
+    /// Consumers may vanish with a message this many times before it becomes a dead letter (P22). 0 stands for more
+    /// than any run has.
+    pub abandoned: u32,
     pub sizes: Sizes,
     pub mutant: Mutant,
     /// Random choices and random faults. Without it, the oldest pending event always happens next.
@@ -108,6 +114,8 @@ impl Default for Scenario {
             by_key: 0,
             receives: 0,
             ahead: 0,
+            cluster: 0,
+            abandoned: 0,
             sizes: Sizes::default(),
             mutant: Mutant::None,
             random_faults: None,
@@ -158,6 +166,8 @@ impl Scenario {
             "by-key" => value.parse().map(|by_key| self.by_key = by_key).is_ok(),
             "receives" => value.parse().map(|receives| self.receives = receives).is_ok(),
             "ahead" => value.parse().map(|ahead| self.ahead = ahead).is_ok(),
+            "cluster" => value.parse().map(|cluster| self.cluster = cluster).is_ok(),
+            "abandoned" => value.parse().map(|abandoned| self.abandoned = abandoned).is_ok(),
             "clients" => value.parse().map(|clients| self.clients = clients).is_ok(),
             "mutant" => Mutant::of_name(value).map(|mutant| self.mutant = mutant).is_some(),
             "seed" => value.parse().map(|seed| self.random_faults = Some(RandomFaults::of_seed(seed))).is_ok(),
@@ -205,6 +215,8 @@ impl std::fmt::Display for Scenario {
             by_key,
             receives,
             ahead,
+            cluster,
+            abandoned,
             sizes,
             mutant,
             random_faults,
@@ -228,6 +240,8 @@ impl std::fmt::Display for Scenario {
             ("by-key", by_key),
             ("receives", receives),
             ("ahead", ahead),
+            ("cluster", cluster),
+            ("abandoned", abandoned),
         ] {
             if *number > 0 {
                 write!(f, " {name}={number}")?;

@@ -59,7 +59,7 @@ pub fn next(request: &ResourceRequest, progress: Progress, response: Result<Resp
             Next::Respond(Err(CallFailed::Unreachable { resource: names::queues(), cause }))
         }
         // The server's leadership ended while it worked on the question.
-        (_, Err(Refusal::Queue(RequestRefused::Unknown))) => {
+        (_, Err(Refusal::Unknown | Refusal::Queue(RequestRefused::Unknown))) => {
             Next::Respond(Err(CallFailed::TimedOut { resource: names::queues() }))
         }
         (ResourceRequest::Prepare { .. }, Ok(Response::Queue(leader::Response::Voted(vote)))) => {

@@ -1,5 +1,5 @@
-//! A simulated server: the real state machine and log on a simulated disk and an in-memory store. Raft is not
-//! simulated; with a single voter, an entry is committed as soon as it is fsynced.
+//! A simulated server: the real state machine and log on a simulated disk and an in-memory store. A single server
+//! commits an entry as soon as it is fsynced. A member of a cluster leaves its log to [`crate::replicated_log`].
 
 mod branches;
 mod engine;
@@ -8,9 +8,11 @@ mod process;
 
 use std::hash::{Hash, Hasher};
 
+use bytes::Bytes;
 use handfast_coordinator::{CallId, Resource, ResourceRequest};
-use handfast_protocol::{Incarnation, Timestamp};
+use handfast_protocol::{GlobalId, Incarnation, Timestamp};
 use handfast_state_machine::{Refusal, Response};
+use handfast_store::Store;
 use handfast_wal::disk::{Crash, Disk, DiskFile, Fault, SimulatedDisk, Survival};
 use uuid::Uuid;
 
@@ -27,12 +29,15 @@ pub use process::{Process, Start, in_doubt};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ServerId {
-    /// The queue manager, which includes a coordinator (D8).
+    /// The queue manager, which includes a coordinator (D8). In a cluster, this and the next id stand for the member
+    /// that was elected last.
     Queues,
     /// The standalone coordinator.
     Coordinator,
     /// A copy of the server that coordinates (P3).
     Copy,
+    /// The former leader of either cluster, until it learns of its successor.
+    Deposed,
 }
 
 impl ServerId {
@@ -42,6 +47,7 @@ impl ServerId {
             ServerId::Queues => names::QUEUES,
             ServerId::Coordinator => "coordinator",
             ServerId::Copy => "copy",
+            ServerId::Deposed => "deposed",
         }
     }
 }
@@ -73,6 +79,12 @@ pub enum Waiter {
     Guest(GuestStep),
     /// The world itself, which sets up the scenario and audits the end.
     Auditor,
+    /// Another receiver, whose question has reached a deposed leader (A25). `is_work`: it is work in a transaction.
+    OfDeposed {
+        question: u64,
+        is_work: bool,
+        waiter: Box<Waiter>,
+    },
 }
 
 /// One piece of work of a server's thread. The server may crash between any two of them.
@@ -86,10 +98,23 @@ pub enum Task {
 
 #[derive(Debug)]
 pub enum Effect {
-    Response { waiter: Waiter, response: Result<Response, Refusal> },
-    Call { call: CallId, resource: Resource, request: ResourceRequest },
-    Barrier { barrier: u64 },
+    Response {
+        waiter: Waiter,
+        response: Result<Response, Refusal>,
+    },
+    Call {
+        call: CallId,
+        resource: Resource,
+        request: ResourceRequest,
+    },
+    Barrier {
+        barrier: u64,
+    },
     Task(Task),
+    /// A member of a cluster proposes an entry.
+    Propose(Bytes),
+    /// A member of a cluster reports a heuristic outcome to its log.
+    Damage(GlobalId),
 }
 
 /// Why a process ended.
@@ -117,6 +142,8 @@ pub struct Server {
     wall_error: i64,
     /// The disk is paused before the change with this number.
     halts_before: Option<u64>,
+    is_member: bool,
+    /// Counts the starts. The members of a cluster count in separate ranges.
     pub generation: u64,
     pub process: Option<Process>,
 }
@@ -126,7 +153,7 @@ impl Server {
         let number = match id {
             ServerId::Queues => 0xA0,
             ServerId::Coordinator => 0xC0,
-            ServerId::Copy => panic!("a copy has the id of its original"),
+            ServerId::Copy | ServerId::Deposed => panic!("{id:?} has the id of another server"),
         };
         Server {
             disk: SimulatedDisk::new(),
@@ -137,9 +164,34 @@ impl Server {
             sizes,
             wall_error: 0,
             halts_before: None,
+            is_member: false,
             generation: 0,
             process: None,
         }
+    }
+
+    /// An empty member of a cluster. No other member has ever had its `number`.
+    pub fn member(id: ServerId, number: u64, mutant: Mutant, sizes: Sizes) -> Server {
+        let incarnation = Incarnation(if mutant == Mutant::OwnIncarnation { number } else { 1 });
+        Server { is_member: true, generation: number << 32, incarnation, ..Server::new(id, mutant, sizes) }
+    }
+
+    /// A durable copy of the store.
+    pub fn snapshot(&self) -> FlushedStore {
+        let mut snapshot = self.store.fork();
+        snapshot.flush().expect("a store in memory does not fail");
+        snapshot
+    }
+
+    /// Replaces the store, and opens the node anew (P67).
+    pub fn install(&mut self, now: Timestamp, snapshot: FlushedStore) -> Result<(), Failure> {
+        let earlier = self.process.take().filter(|_| self.mutant == Mutant::KeepsMirrors);
+        self.store = snapshot;
+        self.start(now)?;
+        if let Some((process, earlier)) = self.process.as_mut().zip(earlier) {
+            process.keep_mirrors_of(&earlier);
+        }
+        Ok(())
     }
 
     pub fn fixture(&self) -> ServerFixture {
@@ -172,6 +224,7 @@ impl Server {
             incarnation: self.incarnation,
             mutant: self.mutant,
             sizes: self.sizes,
+            is_member: self.is_member,
         };
         self.process = Some(Process::start(&self.disk, &self.store, start)?);
         Ok(())

@@ -1,12 +1,15 @@
 //! One server process, from start to crash. It follows the real server's order: the state machine proposes entries, the
-//! log writes and fsyncs them in a batch, the state machine applies them, and only then are responses sent.
+//! log writes and fsyncs them in a batch, the state machine applies them, and only then are responses sent. At a
+//! member of a cluster, the world replicates the proposals and passes in the committed entries.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use handfast_coordinator::Note;
 use handfast_protocol::{Caller, ConnectionId, Incarnation, RequestId, Timestamp, UserId, Xid};
 use handfast_queue::leader;
+use handfast_state_machine::limits::FEATURE_LEVEL;
 use handfast_state_machine::{Action, Clock, Entry, Event, Node, Refusal, Request, Response};
 use handfast_store::Store;
 use handfast_wal::disk::{Cause, SimulatedDisk};
@@ -79,22 +82,25 @@ pub struct Start {
     pub incarnation: Incarnation,
     pub mutant: Mutant,
     pub sizes: Sizes,
+    pub is_member: bool,
 }
 
 impl Process {
-    /// Recovers: opens the log, then the store, replays what the store lacks, and asks to lead.
+    /// Recovers: opens the log, then the store, replays what the store lacks, and asks to lead. A member of a
+    /// cluster only opens its store.
     pub fn start(disk: &SimulatedDisk, store: &FlushedStore, start: Start) -> Result<Process, Failure> {
         let sizes = start.sizes;
         let options =
             LogOptions { segment_bytes: sizes.segment, cache_bytes: sizes.log_cache as usize, salt: start.generation };
-        let engine = Engine::open(disk.clone(), store.clone(), options)?;
-        let engine = Engine { node: engine.node.with_sizes(node_sizes(sizes)), ..engine };
+        let engine =
+            Engine::open(disk.clone(), store.clone(), node_sizes(sizes), (!start.is_member).then_some(options))?;
+        let next = if start.is_member { 0 } else { engine.log().last_index() + 1 };
         let stored_branches = engine.node.state().queue.branches().cloned().collect();
         let mut process = Process {
             clock: Clock::default(),
             wall_error: start.wall_error,
-            batch_first: engine.log.last_index() + 1,
-            settled_end: engine.log.last_index() + 1,
+            batch_first: next,
+            settled_end: next,
             engine,
             generation: start.generation,
             manager_id: start.manager_id,
@@ -123,16 +129,19 @@ impl Process {
             rolled: 0,
             rolled_while_prepared: 0,
         };
+        if start.is_member {
+            return Ok(process);
+        }
         process.replay(start.now)?;
         // A new term begins with an empty entry. Then this member asks to lead.
         process.proposed.push(None);
-        process.lead(start.now)?;
+        process.lead(start.now, FEATURE_LEVEL)?;
         Ok(process)
     }
 
     fn replay(&mut self, now: Timestamp) -> Result<(), Failure> {
         let position = self.engine.node.state().position().map_or(Ok(0), index_of)?;
-        let (first, last) = (self.engine.log.first_index(), self.engine.log.last_index());
+        let (first, last) = (self.engine.log().first_index(), self.engine.log().last_index());
         if last < position {
             return Err(Failure::Broken(format!("the store holds entry {position}, the log ends at {last}")));
         }
@@ -141,7 +150,7 @@ impl Process {
         }
         let mut next = if self.mutant == Mutant::AppliesTwice { first } else { position + 1 };
         while next <= last && self.mutant != Mutant::SkipsReplay {
-            let read = self.engine.log.read(next..last + 1, self.sizes.replay as usize).map_err(log_failure)?;
+            let read = self.engine.log().read(next..last + 1, self.sizes.replay as usize).map_err(log_failure)?;
             let entries: Vec<Entry> = read.iter().map(|(index, stored)| entry(*index, stored)).collect();
             next += entries.len() as u64;
             self.replayed += entries.len();
@@ -190,39 +199,49 @@ impl Process {
             self.stale.append(&mut self.proposed);
             self.appends_before_stale = APPENDS_BEFORE_STALE;
         }
-        self.lead(now)
+        self.lead(now, FEATURE_LEVEL)
     }
 
-    fn lead(&mut self, now: Timestamp) -> Result<(), Failure> {
+    /// Asks to begin an epoch at this feature level.
+    pub fn lead(&mut self, now: Timestamp, level: u16) -> Result<(), Failure> {
         self.leads += 1;
         let leadership = Uuid::from_u128(u128::from(self.generation) << 64 | self.leads);
-        self.step(
-            now,
-            Event::Lead {
-                leadership,
-                manager_id: self.manager_id,
-                incarnation: self.incarnation,
-                level: handfast_state_machine::limits::FEATURE_LEVEL,
-            },
-        )
+        self.step(now, Event::Lead { leadership, manager_id: self.manager_id, incarnation: self.incarnation, level })
+    }
+
+    /// Applies committed entries at a member of a cluster. Returns whether its store has then flushed.
+    pub fn apply_replicated(&mut self, now: Timestamp, entries: Vec<Entry>) -> Result<bool, Failure> {
+        self.unflushed += entries.len() as u64;
+        self.step(now, Event::Committed { entries })?;
+        let is_due = self.unflushed >= self.sizes.flush_every;
+        if is_due {
+            self.engine.store.flush().map_err(|error| Failure::Broken(error.to_string()))?;
+            self.unflushed = 0;
+        }
+        Ok(is_due)
+    }
+
+    /// Continues with the node of an earlier process over this one's store. Only a mutant does this.
+    pub fn keep_mirrors_of(&mut self, earlier: &Process) {
+        self.engine.node = earlier.engine.node.clone().over(self.engine.store.clone());
     }
 
     /// The bytes of an entry that the log knows to be synced. They are long enough to be found on the disk.
     pub fn settled_entry(&self, draw: u64) -> Option<Bytes> {
-        let (first, end) = (self.engine.log.first_index(), self.settled_end);
+        let (first, end) = (self.engine.log().first_index(), self.settled_end);
         let index = first + draw % end.checked_sub(first).filter(|count| *count > 0)?;
-        let read = self.engine.log.read(index..index + 1, self.sizes.replay as usize).ok()?;
+        let read = self.engine.log().read(index..index + 1, self.sizes.replay as usize).ok()?;
         read.into_iter().next().map(|(_, stored)| stored).filter(|stored| stored.len() >= FINDABLE_BYTES)
     }
 
     /// The oldest entry that is still in the log.
     pub fn first_index(&self) -> u64 {
-        self.engine.log.first_index()
+        self.engine.log().first_index()
     }
 
     /// Whether the start cut a torn batch from the log's end.
     pub fn cut_torn_tail(&self) -> bool {
-        self.engine.log.was_torn()
+        self.engine.log().was_torn()
     }
 
     pub fn next_tick(&self, now: Timestamp) -> Option<Timestamp> {
@@ -284,7 +303,11 @@ impl Process {
         let mut effects = Vec::new();
         for action in std::mem::take(&mut self.actions) {
             match action {
+                Action::Propose(entry) if self.engine.is_member() => effects.push(Effect::Propose(entry)),
                 Action::Propose(entry) => self.proposed.push(Some(entry)),
+                Action::Note { note: Note::Damage { id, .. }, .. } if self.engine.is_member() => {
+                    effects.push(Effect::Damage(id));
+                }
                 Action::Response { request, response } => effects.push(self.answer(request, response)),
                 Action::Call { call, resource, request: req } => {
                     effects.push(Effect::Call { call, resource, request: req })
@@ -339,8 +362,8 @@ impl Process {
         if self.appends_before_stale == 0 {
             self.proposed.append(&mut self.stale);
         }
-        self.batch_first = self.engine.log.last_index() + 1;
-        for (index, payload) in (self.engine.log.last_index() + 1..).zip(std::mem::take(&mut self.proposed)) {
+        self.batch_first = self.engine.log().last_index() + 1;
+        for (index, payload) in (self.engine.log().last_index() + 1..).zip(std::mem::take(&mut self.proposed)) {
             let stored = stored(&payload);
             self.written.push(Entry { index, position: position(index), payload });
             records.push(Record::Entry { index, payload: stored });
@@ -350,7 +373,7 @@ impl Process {
         }
         // If the append fails, the log may still hold some of these entries.
         self.unsynced.extend(self.written.iter().cloned());
-        let position = self.engine.log.append(&records).map_err(log_failure)?;
+        let position = self.engine.log_mut().append(&records).map_err(log_failure)?;
         let before = self.segment.replace(position.segment);
         if before.is_some_and(|before| before != position.segment) {
             self.rolled += 1;
@@ -363,7 +386,7 @@ impl Process {
     }
 
     fn sync(&mut self) -> Result<(), Failure> {
-        self.engine.log.sync().map_err(log_failure)?;
+        self.engine.log_mut().sync().map_err(log_failure)?;
         self.durable.append(&mut self.unsynced);
         self.settled_end = self.batch_first;
         self.committed.append(&mut self.written);

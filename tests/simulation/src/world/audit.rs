@@ -24,9 +24,11 @@ const BODY_BYTES: usize = 100_000;
 impl World {
     pub(super) fn end(mut self) -> RunResult {
         self.drop_copy();
+        self.cancel_refusals();
         // This closes the connections of the last client.
         self.drain();
         self.audit();
+        self.audit_members();
         self.conclude_terms();
         self.probes[Probe::Steps] += self.steps;
         if let Some(database) = &self.database {

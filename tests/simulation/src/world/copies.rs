@@ -14,6 +14,10 @@ impl World {
         if self.servers.contains_key(&ServerId::Copy) || self.plan.scenario.commit_mode == CommitMode::Local {
             return;
         }
+        // The copy of a member does not start (P71).
+        if !self.clusters.is_empty() {
+            return;
+        }
         let (now, original) = (self.now, self.coordinator());
         let mut copy = self.servers[&original].copied();
         if let Err(failure) = copy.start(now) {

@@ -56,7 +56,8 @@ impl World {
     /// Counts the messages that an exclusive reader gets while its previous transaction is still prepared.
     fn notice_read_ahead(&mut self, session: SessionId) {
         let Some(process) = &self.servers[&ServerId::Queues].process else { return };
-        let Role::Work(job) = &self.slots[self.sessions[&session].client.0].role else { return };
+        let Some(session) = self.sessions.get(&session) else { return };
+        let Role::Work(job) = &self.slots[session.client.0].role else { return };
         let queue = &process.node().state().queue;
         let is_in_doubt = queue.queue_named(&job.from).is_some_and(|from| queue.in_doubt_on(from.id) > 0);
         self.probes[Probe::ReadAhead] += u64::from(job.reads_alone && self.plan.scenario.keys == 0 && is_in_doubt);

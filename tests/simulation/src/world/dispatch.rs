@@ -44,6 +44,7 @@ impl World {
             SimEvent::Tick { server } => self.step_server(server, Event::Tick)?,
             SimEvent::Barrier { server, barrier } => self.barrier(server, barrier)?,
             SimEvent::Guest(guest_step) => self.guest_goes_on(guest_step)?,
+            SimEvent::Cluster { server, step } => self.cluster_step(server, step)?,
             SimEvent::Call { caller, resource, request: req } => self.call_arrived(caller, &resource, req)?,
             SimEvent::CallGoesOn { caller, request: req, progress, next: request } => {
                 self.request_queues(Waiter::Caller { caller, request: req, progress }, request)?;
@@ -87,9 +88,10 @@ impl World {
             self.copy_receives_response(&result);
         }
         // The copy may have been switched off meanwhile.
-        if self.servers.get(&caller.server).is_some_and(|server| server.generation == caller.generation) {
+        let id = self.place_of(caller);
+        if self.servers.get(&id).is_some_and(|server| server.generation == caller.generation) {
             let prepared = self.prepared_by(caller, &result);
-            self.step_server(caller.server, Event::Called { call: caller.call, result })?;
+            self.step_server(id, Event::Called { call: caller.call, result })?;
             self.notice_late_vote(prepared);
         }
         Ok(())
@@ -98,13 +100,14 @@ impl World {
     fn frame_arrived(&mut self, id: SessionId, frame: FrameId, req: Request) -> Result<(), RunError> {
         let Some(session) = self.sessions.get(&id).copied().filter(|session| session.is_open) else { return Ok(()) };
         let now = self.now;
-        let Some(process) = self.server(session.server).process.as_mut() else {
+        let waiter = self.record_question(session.at, &req, Waiter::Session { session: id, frame });
+        let Some(process) = self.server(session.at).process.as_mut() else {
             self.close(id);
             self.push(SimEvent::SessionLost { session: id, was_there: false });
             return Ok(());
         };
-        let result = process.request(now, ConnectionId(id.0), req, Waiter::Session { session: id, frame });
-        self.settle(session.server, result)
+        let result = process.request(now, ConnectionId(id.0), req, waiter);
+        self.settle(session.at, result)
     }
 
     pub(super) fn close(&mut self, id: SessionId) {
@@ -115,7 +118,7 @@ impl World {
 
     fn step_server_of(&mut self, session: SessionId, event: Event) -> Result<(), RunError> {
         match self.sessions.get(&session).copied() {
-            Some(Session { server, is_open: true, .. }) => self.step_server(server, event),
+            Some(Session { at, is_open: true, .. }) => self.step_server(at, event),
             Some(_) | None => Ok(()),
         }
     }
@@ -167,11 +170,17 @@ impl World {
         for effect in effects {
             match effect {
                 Effect::Task(task) => self.push(SimEvent::Task { server: id, task }),
+                Effect::Propose(entry) => self.propose(id, entry),
+                Effect::Damage(id) => self.record_fact("log", Fact::ReportedHeuristic { transaction: id.to_string() }),
+                Effect::Barrier { barrier } if !self.clusters.is_empty() => self.begin_barrier(id, barrier),
                 Effect::Barrier { barrier } => self.push(SimEvent::Barrier { server: id, barrier }),
                 Effect::Call { call, resource, request: req } => {
-                    self.call(Caller { server: id, generation, call }, resource, req)
+                    self.call(Caller { server: self.role_of(id), generation, call }, resource, req)
                 }
-                Effect::Response { waiter, response } => self.answer(waiter, response),
+                Effect::Response { waiter, response } => {
+                    self.mark_stale_receive(id, &waiter, &response);
+                    self.answer(waiter, response);
+                }
             }
         }
         Ok(())
@@ -205,6 +214,10 @@ impl World {
                     self.push(SimEvent::CallGoesOn { caller, request: req, progress, next: request });
                 }
             },
+            Waiter::OfDeposed { question, is_work, waiter } => {
+                self.record_answer(question, is_work, &response);
+                self.answer(*waiter, response);
+            }
             Waiter::Operator => {}
             Waiter::Guest(guest_step) => self.guest_is_answered(guest_step, &response),
             Waiter::Auditor => self.auditor_response = Some(response),
@@ -243,9 +256,11 @@ impl World {
 
     fn request_queues(&mut self, waiter: Waiter, request: Request) -> Result<(), RunError> {
         let now = self.now;
-        let Some(process) = self.server(ServerId::Queues).process.as_mut() else { return Ok(()) };
+        let id = self.route(ServerId::Queues);
+        let waiter = self.record_question(id, &request, waiter);
+        let Some(process) = self.server(id).process.as_mut() else { return Ok(()) };
         let result = process.request(now, CALLS, request, waiter);
-        self.settle(ServerId::Queues, result)
+        self.settle(id, result)
     }
 
     pub(super) fn collect_database(&mut self) {
@@ -402,7 +417,8 @@ impl World {
         let (fresh, frame) = (SessionId(self.number()), FrameId(self.number()));
         let session = *self.slots[id.0].links.entry(server).or_insert(fresh);
         if session == fresh {
-            self.sessions.insert(session, Session { client: id, server, is_open: true });
+            let at = self.route(server);
+            self.sessions.insert(session, Session { client: id, server, at, is_open: true });
         }
         self.push(SimEvent::Frame { session, frame, request: req });
         (session, frame)

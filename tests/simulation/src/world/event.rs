@@ -3,6 +3,7 @@
 use handfast_coordinator::{CallFailed, Resource, ResourceRequest, ResourceResponse};
 use handfast_state_machine::{Refusal, Request, Response};
 
+use super::cluster::ClusterStep;
 use super::links::Cut;
 use super::{ClientId, FrameId, GuestStep, SessionId};
 use crate::database::{Connection, Reply, Statement};
@@ -109,6 +110,10 @@ pub enum SimEvent {
     },
     /// The next request of the guest, or about it, reaches the queue manager.
     Guest(GuestStep),
+    Cluster {
+        server: ServerId,
+        step: ClusterStep,
+    },
 }
 
 /// A stream or a thread. The events of a channel keep their order.
@@ -149,6 +154,7 @@ impl SimEvent {
             | SimEvent::Resume { .. }
             | SimEvent::ResumeServer { .. }
             | SimEvent::Healed { .. }
+            | SimEvent::Cluster { .. }
             | SimEvent::Guest(_) => return None,
         })
     }

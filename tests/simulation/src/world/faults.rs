@@ -12,7 +12,7 @@ use crate::limits::AWAY;
 use crate::names;
 use crate::plan::{FailureMode, InjectedFault, Keyword, Messages, Moment, Recovery, Victim};
 use crate::probes::Probe;
-use crate::server::{Caller, Process, ServerId, Waiter};
+use crate::server::{Caller, Process, Server, ServerId, Waiter};
 
 /// The number of bytes of a torn write that reach the disk.
 const TORN_BYTES: usize = 100;
@@ -82,6 +82,7 @@ impl World {
                 for client in 0..self.slots.len() {
                     self.fail_client(ClientId(client), fault);
                 }
+                self.fail_followers(ServerId::Queues, fault);
                 self.fail_server(ServerId::Queues, fault);
                 self.fail_database(fault);
             }
@@ -89,6 +90,9 @@ impl World {
     }
 
     fn fail_server(&mut self, id: ServerId, fault: InjectedFault) {
+        if self.clusters.contains_key(&id) {
+            return self.fail_leader(id, fault);
+        }
         let Some(server) = self.servers.get_mut(&id) else { return };
         let Some(process) = &server.process else {
             // The server is down, or its start was cut short.
@@ -111,17 +115,17 @@ impl World {
         let pending = server.pending_changes();
         let (crash, nth) = (crash_of(fault.mode, pending, self.steps), self.steps % READS_OF_A_START);
         let server = self.server(id);
-        // A store flushes by itself when its memory is full. So after a crash it may be newer than the last flush that was asked
-        // for.
-        let kept = match fault.mode {
-            FailureMode::Everything => server.unflushed_writes(),
-            FailureMode::Half | FailureMode::Torn | FailureMode::Sectors => server.unflushed_writes() / 2,
-            _ => 0,
-        };
+        let kept = writes_kept(server, fault.mode);
         server.crash(crash, kept);
         if fault.mode == FailureMode::ReadError {
             server.fail_next(Fault::ReadError { nth });
         }
+        self.after_crash(id, fault, waiting);
+        self.schedule(fault, SimEvent::RestartServer { server: id });
+    }
+
+    /// Ends what depended on a server's process. `waiting` are those whom it had yet to answer.
+    pub(super) fn after_crash(&mut self, id: ServerId, fault: InjectedFault, waiting: Vec<Waiter>) {
         self.stalled.remove(&id);
         self.record_fact(id.name(), Fact::Crashed { how: fault.mode.keyword().to_owned() });
         self.record_unavailable(id.name());
@@ -132,17 +136,16 @@ impl World {
             self.database_mut().server_gone(id);
             self.collect_database();
         }
-        self.schedule(fault, SimEvent::RestartServer { server: id });
     }
 
     /// Ends all streams to this server. Answers that are in flight may still arrive.
-    fn close_sessions(&mut self, id: ServerId, messages: Messages) {
+    pub(super) fn close_sessions(&mut self, id: ServerId, messages: Messages) {
         // Sessions that both ends have given up are not needed any more.
         self.sessions.retain(|id, session| {
             session.is_open || self.slots[session.client.0].links.get(&session.server) == Some(id)
         });
         let sessions: Vec<SessionId> =
-            self.sessions.iter().filter(|(_, session)| session.server == id).map(|(id, _)| *id).collect();
+            self.sessions.iter().filter(|(_, session)| session.at == id).map(|(id, _)| *id).collect();
         for session in sessions {
             self.close(session);
             if messages == Messages::Lost {
@@ -200,7 +203,7 @@ impl World {
     }
 
     /// Lets the server pause for a while.
-    fn stall(&mut self, id: ServerId) {
+    pub(super) fn stall(&mut self, id: ServerId) {
         if self.stalled.insert(id) {
             let until = self.now.after(AWAY);
             self.record_unavailable(id.name());
@@ -217,7 +220,7 @@ impl World {
         let victim = match id {
             ServerId::Queues => Victim::Server,
             ServerId::Coordinator => Victim::Coordinator,
-            ServerId::Copy => panic!("nothing is wrong with the disk of a copy"),
+            ServerId::Copy | ServerId::Deposed => panic!("nothing is wrong with the disk of {id:?}"),
         };
         self.last_fault_at = self.last_fault_at.max(self.now);
         self.fail_server(id, InjectedFault { moment, victim, mode, messages, back });
@@ -378,7 +381,7 @@ impl World {
         }
     }
 
-    fn schedule(&mut self, fault: InjectedFault, back: SimEvent) {
+    pub(super) fn schedule(&mut self, fault: InjectedFault, back: SimEvent) {
         match fault.back {
             Recovery::AtOnce | Recovery::Soon => self.push(back),
             Recovery::Late => {
@@ -387,6 +390,16 @@ impl World {
                 self.push_at(at, back);
             }
         }
+    }
+}
+
+/// A store flushes by itself when its memory is full. So after a crash it may be newer than the last flush that was
+/// asked for, by this many writes.
+pub(super) fn writes_kept(server: &Server, mode: FailureMode) -> usize {
+    match mode {
+        FailureMode::Everything => server.unflushed_writes(),
+        FailureMode::Half | FailureMode::Torn | FailureMode::Sectors => server.unflushed_writes() / 2,
+        _ => 0,
     }
 }
 

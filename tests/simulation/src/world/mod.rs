@@ -2,6 +2,7 @@
 //! event at a time. It reads no clock and takes every choice from the plan, so the same plan always gives the same run.
 
 mod audit;
+mod cluster;
 mod copies;
 mod coverage;
 mod dispatch;
@@ -36,6 +37,7 @@ use crate::plan::Plan;
 use crate::probes::Probes;
 use crate::server::{Caller, Server, ServerId};
 use crate::watcher::Watcher;
+use cluster::Cluster;
 use event::SimEvent;
 pub use exposure::{Exposure, FaultOrder};
 pub use fingerprint::{FaultKey, Visited};
@@ -59,6 +61,8 @@ pub struct ClientId(pub usize);
 struct Session {
     client: ClientId,
     server: ServerId,
+    /// Where the stream ends: at `server`, or at its deposed leader.
+    at: ServerId,
     /// The server lives, and has not heard that the client is gone.
     is_open: bool,
 }
@@ -80,6 +84,8 @@ struct ClientSlot {
     imports_recorded: u64,
     /// The messages of a receive, until the client has read all their bodies.
     awaiting_bodies: Batch,
+    /// The messages of the open receive come from a leader whose successor had begun its epoch.
+    is_receive_stale: bool,
 }
 
 /// The reason why a run failed before the checker could check it.
@@ -117,6 +123,8 @@ pub struct World {
     plan: Plan,
     now: Timestamp,
     servers: BTreeMap<ServerId, Server>,
+    /// The clusters, each under the id of its leader in `servers`.
+    clusters: BTreeMap<ServerId, Cluster>,
     database: Option<Database>,
     watchers: BTreeMap<ServerId, Watcher>,
     /// Servers that were started and have not served a request since, regardless of later faults.
@@ -200,9 +208,9 @@ impl World {
         self.servers.get_mut(&id).expect("only servers of the scene are named")
     }
 
-    /// The servers of the scenario, without a copy.
+    /// The servers of the scenario, without a copy or a deposed leader.
     fn originals(&self) -> Vec<ServerId> {
-        self.servers.keys().copied().filter(|id| *id != ServerId::Copy).collect()
+        self.servers.keys().copied().filter(|id| !matches!(id, ServerId::Copy | ServerId::Deposed)).collect()
     }
 
     fn coordinator(&self) -> ServerId {

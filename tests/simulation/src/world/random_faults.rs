@@ -73,6 +73,9 @@ impl World {
         self.park_shipments();
         self.delete_dead_orders();
         self.turn_journal();
+        if !is_isolated {
+            self.disturb_clusters();
+        }
         for kind in due.into_iter().filter(|kind| may_crash || *kind != Kind::Crash) {
             self.apply_random_fault(kind);
         }
@@ -85,6 +88,8 @@ impl World {
             Kind::DisruptCall => self.disrupt_call(),
             Kind::Cancel => self.cancel_statement(),
             Kind::Cut => self.cut_some_link(),
+            // Clusters draw their own changes of leader and their own damaged disks.
+            Kind::Depose | Kind::Corrupt if !self.clusters.is_empty() => {}
             Kind::Depose => self.depose_random_server(),
             Kind::Corrupt => self.corrupt_random_log(),
             Kind::LowSpace => self.toggle_low_space(),
@@ -219,7 +224,7 @@ impl World {
         }
     }
 
-    fn has_space(&mut self, id: ServerId, space: Space) {
+    pub(super) fn has_space(&mut self, id: ServerId, space: Space) {
         self.note(|| format!("      {id:?} has {space:?} space"));
         self.step_server(id, Event::Space(space)).expect("nothing fails when space is measured");
     }

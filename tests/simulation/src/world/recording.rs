@@ -4,7 +4,7 @@ use handfast_checker::history::{Event, EventKind, Fact, Finding, Message, Op, St
 use handfast_coordinator::{self as coordinator, KnownOutcome};
 use handfast_protocol::{RollbackReason, Xid};
 use handfast_queue::leader;
-use handfast_state_machine::{Refusal, Request, Response};
+use handfast_state_machine::{Entry, Refusal, Request, Response};
 
 use super::{ClientId, ClientSlot, World};
 use crate::client::{ClientOutcome, RequestResult, Role};
@@ -52,7 +52,8 @@ impl World {
                 !slot.is_up || slot.is_paused
             });
         let is_cut_off = self.cuts.iter().any(|(cut, _)| self.behind(cut.link) == process);
-        is_server_away || is_database_away || is_client_away || is_cut_off
+        let is_cluster_away = self.clusters.keys().any(|id| id.name() == process && !self.is_serving(*id));
+        is_server_away || is_cluster_away || is_database_away || is_client_away || is_cut_off
     }
 
     /// The process was away for a moment, because a message from or to it was lost or late.
@@ -235,6 +236,12 @@ impl World {
             self.slots[id.0].asked = Some(Op::Receive { transaction, queue, message: None });
             return;
         }
+        if self.slots[id.0].is_receive_stale {
+            // Other transactions may have consumed these messages long ago (P73). If this one were to commit all the
+            // same, the checker would find messages that were lost.
+            self.probes[Probe::StaleReceives] += 1;
+            return self.answered(id, EventKind::Ok(Op::Receive { transaction, queue, message: None }));
+        }
         self.notice_batch(id, &batch);
         for received in &batch.messages {
             let (transaction, queue, message) = (transaction.clone(), queue.clone(), Some(payload::received(received)));
@@ -339,8 +346,12 @@ impl World {
         }
         let Some(process) = &mut self.server(id).process else { return };
         let entries = process.take_durable();
-        for entry in entries {
-            let steps = self.watchers.entry(id).or_default().saw(&entry);
+        self.record_steps(id, &entries);
+    }
+
+    pub(super) fn record_steps(&mut self, id: ServerId, durable: &[Entry]) {
+        for entry in durable {
+            let steps = self.watchers.entry(id).or_default().saw(entry);
             for watcher::TransactionStep { transaction, stage, epoch } in steps {
                 self.record_fact(id.name(), Fact::State { transaction, state: stage, epoch });
             }
@@ -350,8 +361,7 @@ impl World {
     /// Records a read-only vote. It ends the branch and leaves no entry in the log.
     pub(super) fn has_only_read(&mut self, xid: &Xid) {
         self.probes[Probe::ReadOnlyVotes] += 1;
-        let process = self.servers[&ServerId::Queues].process.as_ref();
-        let epoch = process.and_then(|process| process.node().identity()).map_or(0, |identity| identity.epoch);
+        let epoch = self.watchers[&ServerId::Queues].epoch();
         let transaction = watcher::transaction(xid);
         self.record_fact(names::QUEUES, Fact::State { transaction, state: State::ReadOnly, epoch });
     }

@@ -1,5 +1,6 @@
 //! The main loop: chooses the next event, and decides when a run ends.
 
+use super::cluster::ClusterStep;
 use super::event::{Channel, SimEvent};
 use super::{RunError, RunResult, Visited, World};
 use crate::limits::{LIVENESS, STEPS_MAX};
@@ -84,6 +85,7 @@ impl World {
 
     /// Lets one event happen. Returns false if none can happen before time passes.
     pub(super) fn take_step(&mut self) -> Result<bool, RunError> {
+        self.drive_clusters();
         let Some(number) = self.choose() else { return Ok(false) };
         let event = self.pending.remove(&number).expect("it was chosen among the pending ones");
         self.steps += 1;
@@ -120,7 +122,13 @@ impl World {
         let free: Vec<u64> = heads.filter(|(_, event)| is_free(event)).map(|(number, _)| *number).collect();
         let is_slow = |number| {
             let chosen: Option<&SimEvent> = self.pending.get(&number);
-            matches!(chosen, Some(SimEvent::Task { task: Task::Sync | Task::Apply, .. }))
+            matches!(
+                chosen,
+                Some(
+                    SimEvent::Task { task: Task::Sync | Task::Apply, .. }
+                        | SimEvent::Cluster { step: ClusterStep::Apply(_), .. }
+                )
+            )
         };
         self.nemesis.as_mut().and_then(|nemesis| nemesis.pick(&free, is_slow))
     }
@@ -136,11 +144,18 @@ impl World {
         let server = match event {
             SimEvent::Frame { session, .. }
             | SimEvent::KeepAlive { session }
-            | SimEvent::Disconnected { session, .. } => self.sessions.get(session).map(|session| session.server),
-            SimEvent::Task { server, .. } | SimEvent::Tick { server } | SimEvent::Barrier { server, .. } => {
-                Some(*server)
+            | SimEvent::Disconnected { session, .. } => self.sessions.get(session).map(|session| session.at),
+            SimEvent::Task { server, .. }
+            | SimEvent::Tick { server }
+            | SimEvent::Barrier { server, .. }
+            | SimEvent::Cluster { server, .. } => Some(*server),
+            SimEvent::Called { caller, .. } => Some(self.place_of(*caller)),
+            // A deposed leader may have been paused before it sent its call.
+            SimEvent::Call { caller, .. }
+                if self.stalled.contains(&ServerId::Deposed) && self.place_of(*caller) == ServerId::Deposed =>
+            {
+                Some(ServerId::Deposed)
             }
-            SimEvent::Called { caller, .. } => Some(caller.server),
             SimEvent::Call { resource, .. } if resource.name.as_str() == names::QUEUES => Some(ServerId::Queues),
             SimEvent::CallGoesOn { .. } | SimEvent::Guest(_) => Some(ServerId::Queues),
             _ => None,
@@ -212,6 +227,7 @@ impl World {
         faults_are_over
             && is_late_enough
             && is_done
+            && self.clusters_are_calm()
             && (self.is_clean() || self.now.since(self.last_fault_at) > LIVENESS / 2)
     }
 

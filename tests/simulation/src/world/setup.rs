@@ -57,6 +57,7 @@ impl World {
             plan: plan.clone(),
             now: START_TIME,
             servers,
+            clusters: BTreeMap::new(),
             database: None,
             watchers: BTreeMap::new(),
             starting: BTreeSet::new(),
@@ -88,7 +89,11 @@ impl World {
         for id in ids {
             world.record(id.name(), EventKind::Invoke(Op::Start));
             world.starting.insert(id);
-            world.server(id).start(START_TIME).expect("an empty disk starts");
+            if scenario.cluster > 0 {
+                world.form_cluster(id);
+            } else {
+                world.server(id).start(START_TIME).expect("an empty disk starts");
+            }
             world.settle(id, Ok(())).expect("nothing fails before the first strike");
             world.drain();
         }
@@ -109,6 +114,7 @@ impl World {
                 asked: None,
                 imports_recorded: 0,
                 awaiting_bodies: Batch::default(),
+                is_receive_stale: false,
             });
             world.push(SimEvent::Wake { client: ClientId(at), generation: 1 });
         }
@@ -119,7 +125,7 @@ impl World {
     fn create_queues(&mut self, scenario: &Scenario) -> Vec<NewMessage> {
         // In a long run more clients may vanish with the same message than the default allows.
         let mut settings = SettingsInForce::default();
-        settings.max_abandoned = ABANDONED_MAX;
+        settings.max_abandoned = if scenario.abandoned > 0 { scenario.abandoned } else { ABANDONED_MAX };
         if scenario.attempts > 0 {
             settings.max_attempts = scenario.attempts;
         }
@@ -228,7 +234,9 @@ impl World {
 
     /// Lets everything happen that can happen now.
     pub(super) fn drain(&mut self) {
-        while let Some(event) = self.pending.pop_first() {
+        loop {
+            self.drive_clusters();
+            let Some(event) = self.pending.pop_first() else { return };
             self.dispatch(event).expect("nothing fails while the scene is set or looked at");
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! `cargo test -p handfast-simulation --features mutants --test simulation delivery::`
 
-use handfast_simulation::delivery::{Violation, play};
+use handfast_simulation::delivery::{Violation, play, play_clusters};
 
 const SEEDS: u64 = 1_000;
 
@@ -10,6 +10,13 @@ const SEEDS: u64 = 1_000;
 fn each_message_arrives_once_and_in_order() {
     let violations: Vec<(u64, Violation)> =
         (0..SEEDS).filter_map(|seed| Some((seed, play(seed).err()?))).take(3).collect();
+    assert_eq!(violations, []);
+}
+
+#[test]
+fn each_message_arrives_once_and_in_order_between_clusters() {
+    let violations: Vec<(u64, Violation)> =
+        (0..SEEDS / 2).filter_map(|seed| Some((seed, play_clusters(seed).err()?))).take(3).collect();
     assert_eq!(violations, []);
 }
 

@@ -18,6 +18,9 @@ fn the_same_plan_gives_the_same_trace() {
     for seed in 0..60 {
         assert_same(&swarm::plan(seed));
     }
+    for seed in 0..20 {
+        assert_same(&swarm::cluster(seed));
+    }
     let text = "standalone-marker orders=3 20:server:sectors:lost:at-once 60:coordinator:torn:arrive:late";
     assert_same(&Plan::of_text(text).expect("it is a plan"));
 }

@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use handfast_simulation::plan::{Mutant, Plan};
+use handfast_simulation::plan::{Mutant, Plan, Scenario};
 use handfast_simulation::swarm;
 use handfast_simulation::trial::{Failed, try_plan};
 
@@ -105,8 +105,20 @@ const EXPECTED: [(&str, &str); 82] = [
     ("skips-permission-check", "A50"),
 ];
 
-/// These mutants are covered by `delivery.rs`, `times.rs` and `impostors.rs`.
-const OF_OTHERS: [&str; 13] = [
+/// The same for the mutants that only the seeds with clusters can show.
+const IN_CLUSTERS: [(&str, &str); 6] = [
+    ("ignores-refusals", "panicked: applied in the order in which they were proposed"),
+    ("own-incarnation", "not done"),
+    ("own-level", "panicked: newer version"),
+    ("keeps-mirrors", "A18"),
+    ("absence-unasked", "A11: before queues had"),
+    ("outcome-unasked", "A25"),
+];
+
+/// These mutants are covered by `cluster.rs`, `delivery.rs`, `times.rs` and `impostors.rs`.
+const OF_OTHERS: [&str; 15] = [
+    "reports-unapplied",
+    "sessions-end-first",
     "ends-for-anybody",
     "gives-outgoing-to-sender",
     "ignores-unknown-causes",
@@ -123,7 +135,10 @@ const OF_OTHERS: [&str; 13] = [
 ];
 
 fn is_caught(mutant: Mutant) -> bool {
-    let (name, expected) = EXPECTED.iter().find(|(name, _)| *name == mutant.name()).expect("each mistake has its line");
+    let mut lines = EXPECTED.iter().chain(&IN_CLUSTERS);
+    let line @ (name, expected) = lines.find(|(name, _)| *name == mutant.name()).expect("each mistake has its line");
+    let plan_of = if IN_CLUSTERS.contains(line) { swarm::cluster } else { swarm::plan };
+    let try_seed = |seed| try_plan(&Plan::new(Scenario { mutant, ..plan_of(seed).scenario }));
     let (kind, words) = expected.split_once(": ").unwrap_or((expected, ""));
     let is_it = |failed: &Failed| failed.kinds.contains(kind) && failed.why.iter().any(|why| why.contains(words));
     let known = Plan::of_text(KNOWN).expect("it is a plan");
@@ -133,7 +148,7 @@ fn is_caught(mutant: Mutant) -> bool {
     let is_seen = AtomicBool::new(false);
     let look = |first| {
         let mut seeds = (first..SEEDS).step_by(THREADS).take_while(|_| !is_seen.load(Ordering::Relaxed));
-        let failed = seeds.find_map(|seed| swarm::try_seed(seed, mutant).err().filter(is_it));
+        let failed = seeds.find_map(|seed| try_seed(seed).err().filter(is_it));
         is_seen.fetch_or(failed.is_some(), Ordering::Relaxed);
         failed
     };

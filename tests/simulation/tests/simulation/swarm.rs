@@ -4,12 +4,17 @@
 use std::collections::BTreeMap;
 
 use handfast_checker::check_history;
-use handfast_simulation::plan::Mutant;
 use handfast_simulation::probes::Probe;
 use handfast_simulation::swarm::{self, Swarm};
+use handfast_simulation::trial::try_plan;
 
 fn seeds() -> u64 {
     if std::env::var_os("HANDFAST_NIGHTLY").is_some() { 20_000 } else { 6_000 }
+}
+
+/// A run with clusters takes longer, so `.ci/run` has fewer of them.
+fn cluster_seeds() -> u64 {
+    if std::env::var_os("HANDFAST_NIGHTLY").is_some() { 20_000 } else { 1_200 }
 }
 
 /// The average number of received messages for each seed.
@@ -18,16 +23,16 @@ const MESSAGES: u64 = 50;
 /// The seeds must also reach every rare state, because runs in which nothing happens prove nothing.
 #[test]
 fn random_seeds_pass() {
-    match swarm::run(0..seeds(), swarm::plan) {
-        Ok(Swarm { probes, throughput }) => {
-            println!("{probes}\n{throughput}");
-            let never: Vec<&str> =
-                Probe::ALL.into_iter().filter(|(probe, _)| probes[*probe] == 0).map(|(_, what)| what).collect();
-            assert!(never.is_empty(), "never reached: {never:?}");
-            assert!(probes[Probe::Worked] >= seeds() * MESSAGES, "these are too few messages: {probes}");
-        }
-        Err(failed) => panic!("{failed}"),
-    }
+    let run = |seeds, plan| swarm::run(0..seeds, plan).unwrap_or_else(|failed| panic!("{failed}"));
+    let Swarm { mut probes, throughput } = run(seeds(), swarm::plan);
+    println!("{probes}\n{throughput}");
+    assert!(probes[Probe::Worked] >= seeds() * MESSAGES, "these are too few messages: {probes}");
+    let of_clusters = run(cluster_seeds(), swarm::cluster).probes;
+    println!("{of_clusters}");
+    probes.add(&of_clusters);
+    let never: Vec<&str> =
+        Probe::ALL.into_iter().filter(|(probe, _)| probes[*probe] == 0).map(|(_, what)| what).collect();
+    assert!(never.is_empty(), "never reached: {never:?}");
 }
 
 /// Every property must be checked often enough, including those that need rare events. The only exception needs an
@@ -35,8 +40,8 @@ fn random_seeds_pass() {
 #[test]
 fn properties_are_not_idle() {
     let mut checked: BTreeMap<&str, u64> = BTreeMap::new();
-    for seed in 0..500 {
-        let ran = swarm::try_seed(seed, Mutant::None).unwrap_or_else(|failed| panic!("{failed}"));
+    for plan in (0..500).map(swarm::plan).chain((0..200).map(swarm::cluster)) {
+        let ran = try_plan(&plan).unwrap_or_else(|failed| panic!("{failed}"));
         for verdict in check_history(&ran.history).verdicts {
             *checked.entry(verdict.id).or_default() += verdict.checks;
         }

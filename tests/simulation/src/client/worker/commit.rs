@@ -173,7 +173,7 @@ fn may_have_happened(refusal: &Refusal) -> bool {
         Refusal::Coordinator(refused) => {
             matches!(**refused, RequestRefused::Unknown | RequestRefused::CommitInProgress { .. })
         }
-        _ => false,
+        refusal => *refusal == Refusal::Unknown,
     }
 }
 
