@@ -1,12 +1,13 @@
 //! Each "Else:" sentence in docs/internals/protocol.md names the failure that a rule prevents. These tests check that
-//! every such sentence has a mutant that causes the failure; `mutants.rs` proves that the mutant is detected.
+//! every such sentence has a mutant that causes the failure; `mutants.rs` proves that the mutant is detected. A rule
+//! that lies outside the simulation names the test that provokes its failure instead.
 
 use std::fs;
 
 use handfast_simulation::plan::Mutant;
 
-/// The rule, the fault that it prevents, and the mutants that cause this fault.
-const RULES: [(&str, &str, &[&str]); 43] = [
+/// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
+const RULES: [(&str, &str, &[&str]); 61] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -182,6 +183,99 @@ const RULES: [(&str, &str, &[&str]); 43] = [
         &["splits-bundles"],
     ),
     (
+        "P60",
+        "the leader's heartbeats arrive and the answers do not, so nobody is elected and nothing commits",
+        &["crates/replica/src/raft/members_test/mod.rs::p60_a_leader_that_hears_no_replies_is_replaced"],
+    ),
+    (
+        "P61",
+        "Raft refuses entry 7, hears a quorum again and takes entry 8, which is applied without its predecessor",
+        &["ignores-refusals", "crates/replica/src/raft/members_test/mod.rs::p61_a_refusal_ends_the_tenure"],
+    ),
+    (
+        "P62",
+        "the two others commit an entry, the store flushes by itself, the power fails, and the member cannot start \
+         because its log is behind its store",
+        &["crates/replica/src/raft/members_test/mod.rs::p62_a_store_is_never_ahead_of_its_log"],
+    ),
+    (
+        "P63",
+        "a new leader attaches with an incarnation of its own, and every database and remote waits for an operator",
+        &["own-incarnation"],
+    ),
+    (
+        "P64",
+        "the first upgraded member leads, and the others stop because the data is from a newer version",
+        &["own-level"],
+    ),
+    (
+        "P66",
+        "the log has moved on when a snapshot arrives, and the next snapshot begins, forever",
+        &["crates/replica/src/raft/members_test/mod.rs::p66_p67_one_snapshot_brings_back_a_member_that_was_away"],
+    ),
+    (
+        "P66",
+        "a member stays away, and the log fills the disk",
+        &["crates/replica/src/raft/members_test/mod.rs::p66_p67_one_snapshot_brings_back_a_member_that_was_away"],
+    ),
+    (
+        "P67",
+        "a crash comes between the new store and the purge of the log, and the next start refuses both",
+        &[
+            "crates/replica/src/raft/members_test/mod.rs::p66_p67_one_snapshot_brings_back_a_member_that_was_away",
+            "tests/e2e/cluster/joining.rs::p67_a_join_is_completed_after_a_crash_at_any_step",
+        ],
+    ),
+    ("P67", "the member applies entries to the new store with the counters of the old one", &["keeps-mirrors"]),
+    (
+        "P68",
+        "a wiped member comes back as number 1, replays the membership in which it was alone, and elects itself",
+        &["tests/e2e/cluster/damage.rs::p68_a_replaced_member_is_told_so_when_it_returns"],
+    ),
+    (
+        "P69",
+        "the leader dies between the two entries of a change, and the cluster needs two quorums forever",
+        &["crates/replica/src/raft/members_test/mod.rs::p69_a_new_leader_completes_a_change"],
+    ),
+    (
+        "P70",
+        "last night's disk image is restored, and that member and one that missed an entry elect a leader without \
+         the entry",
+        &["tests/e2e/cluster/damage.rs::p70_a_member_that_was_set_back_stops"],
+    ),
+    (
+        "P71",
+        "a cloned machine casts a second vote under its original's number",
+        &["tests/e2e/cluster/damage.rs::p71_neither_a_copy_nor_a_clone_of_a_member_takes_part"],
+    ),
+    (
+        "P73",
+        "a coordinator prepares a branch at the new leader and tells the old one to commit, which takes the unknown \
+         branch for committed",
+        &["absence-unasked"],
+    ),
+    (
+        "P73",
+        "a client asks the old leader for an outcome, and hears that a committed transaction never began",
+        &["outcome-unasked"],
+    ),
+    (
+        "P74",
+        "the leader takes its clients for vanished (P22), and good messages become dead letters",
+        &["sessions-end-first"],
+    ),
+    (
+        "P80",
+        "the second leader to commit a branch finds neither the branch nor its marker row, and reports a hazard \
+         that never was",
+        &["reports-unapplied"],
+    ),
+    (
+        "P81",
+        "the new leader takes its predecessor for a copy, and everything in doubt stays locked",
+        &["crates/drivers/tests/drivers/members.rs::p81_each_member_has_its_own_lock_in_postgres"],
+    ),
+    (
         "S6",
         "a session opened yesterday keeps receiving messages for a user who has been removed",
         &["authorizes-only-at-connect", "skips-permission-check"],
@@ -209,15 +303,20 @@ fn told() -> Vec<(String, String)> {
 }
 
 #[test]
-fn every_else_of_the_rules_has_a_mutant() {
+fn every_else_of_the_rules_has_a_mutant_or_a_test() {
     let known = RULES.map(|(rule, words, _)| (rule.to_owned(), words.to_owned()));
     assert_eq!(told(), known);
 }
 
+fn exists(name: &str) -> bool {
+    let Some((file, test)) = name.split_once("::") else { return Mutant::of_name(name).is_some() };
+    fs::read_to_string(format!("../../{file}")).is_ok_and(|text| text.contains(&format!("fn {test}(")))
+}
+
 #[test]
-fn the_named_mutants_exist() {
-    for (rule, _, mutants) in RULES {
-        let missing: Vec<&&str> = mutants.iter().filter(|name| Mutant::of_name(name).is_none()).collect();
+fn the_named_mutants_and_tests_exist() {
+    for (rule, _, names) in RULES {
+        let missing: Vec<&&str> = names.iter().filter(|name| !exists(name)).collect();
         assert_eq!(missing, Vec::<&&str>::new(), "{rule}");
     }
 }
