@@ -52,7 +52,7 @@ pub async fn guard(State(state): State<Arc<MiddlewareState>>, mut request: Reque
     let validated = validate((!is_relayed).then_some(&state.names), request.uri(), request.headers());
     let is_of_member = OF_MEMBER.contains(&request.uri().path()) || is_member_session(request.uri());
     if state.cluster.is_member() && !is_of_member && matches!(validated, Ok(()) | Err(Refused::Origin)) {
-        request = match relay(&state, request, is_api).await {
+        request = match relay(&state, request).await {
             ControlFlow::Continue(request) => request,
             ControlFlow::Break(response) => return response,
         };
@@ -83,7 +83,8 @@ pub async fn guard(State(state): State<Arc<MiddlewareState>>, mut request: Reque
 }
 
 /// Returns the request if this member serves it, and otherwise the leader's response.
-async fn relay(state: &MiddlewareState, request: Request, is_api: bool) -> ControlFlow<Response, Request> {
+async fn relay(state: &MiddlewareState, request: Request) -> ControlFlow<Response, Request> {
+    let (is_api, is_console) = (handfast_http::has(request.uri().path()), handfast_console::has(request.uri().path()));
     let connection = request.extensions().get::<ConnectionInfo>().and_then(|info| info.unauthenticated.clone());
     if !state.cluster.is_leader() {
         // This only lifts the limits for unauthenticated connections (S17), before a request that may wait long.
@@ -107,11 +108,15 @@ async fn relay(state: &MiddlewareState, request: Request, is_api: bool) -> Contr
         }
         Placed::Lost => (RefusalCode::Unknown, "the leader was lost, so the request may or may not have taken effect"),
     };
-    let mut response = match is_api {
-        true => handfast_http::Problem::new(StatusCode::SERVICE_UNAVAILABLE, code, reason).into_response(),
-        false => answer(StatusCode::SERVICE_UNAVAILABLE, &reason),
+    let mut response = match (is_api, is_console) {
+        (true, _) => handfast_http::Problem::new(StatusCode::SERVICE_UNAVAILABLE, code, reason).into_response(),
+        (_, true) => handfast_console::rejection_response(StatusCode::SERVICE_UNAVAILABLE, &reason),
+        (false, false) => answer(StatusCode::SERVICE_UNAVAILABLE, &reason),
     };
-    response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+    // Clients take this header as a promise that the request has had no effect.
+    if code == RefusalCode::NotLeader {
+        response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+    }
     ControlFlow::Break(response)
 }
 
