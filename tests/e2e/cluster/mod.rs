@@ -1,7 +1,11 @@
 //! Clusters of real processes on loopback, and their harness.
 
+mod commands;
 mod damage;
 mod failover;
+mod guide;
+mod hosts;
+mod http;
 mod joining;
 mod relay;
 

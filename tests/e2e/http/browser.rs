@@ -89,7 +89,7 @@ async fn nightly_people_can_use_the_console_in_a_browser() {
     let place = first("/queue?name=orders", "place=");
     let mut check = Command::new("node");
     check.current_dir(&tools).args(["check.mjs", &server.url(), "/", "/queues", "/queue?name=orders"]);
-    check.args(["/dead-letters", "/in-doubt", "/queue?name=nobody", "/queue?name=transfers"]);
+    check.args(["/dead-letters", "/in-doubt", "/topology", "/queue?name=nobody", "/queue?name=transfers"]);
     check.args([format!("/dead-letters/group?id={group}"), format!("/transaction?id={doubt}")]);
     check.arg(format!("/message?queue=orders&place={place}"));
     if let Some(pictures) = std::env::var_os(PICTURES) {

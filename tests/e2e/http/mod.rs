@@ -15,25 +15,25 @@ use crate::harness::Server;
 use serde_json::Value;
 
 /// A parsed HTTP response.
-struct HttpResponse {
-    status: u16,
+pub struct HttpResponse {
+    pub status: u16,
     head: String,
-    body: String,
+    pub body: String,
 }
 
 impl HttpResponse {
-    fn json(&self) -> Value {
+    pub fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or_else(|error| panic!("{error}: {}{}", self.head, self.body))
     }
 
-    fn header(&self, name: &str) -> Option<&str> {
+    pub fn header(&self, name: &str) -> Option<&str> {
         let mut lines = self.head.lines().filter_map(|line| line.split_once(": "));
         lines.find(|(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, value)| value)
     }
 
     /// Parses the response as problem JSON. Returns the code and the detail.
     #[track_caller]
-    fn refused(&self, status: u16) -> (String, String) {
+    pub fn refused(&self, status: u16) -> (String, String) {
         assert_eq!(
             (self.status, self.header("content-type")),
             (status, Some("application/problem+json")),
@@ -58,7 +58,7 @@ fn start(server: &Server, line: &str, headers: &str, body: &[u8]) -> TcpStream {
     stream
 }
 
-fn request_with(server: &Server, line: &str, headers: &str, body: &[u8]) -> HttpResponse {
+pub fn request_with(server: &Server, line: &str, headers: &str, body: &[u8]) -> HttpResponse {
     let mut response = Vec::new();
     start(server, line, headers, body).read_to_end(&mut response).ok();
     let response = String::from_utf8(response).unwrap();
@@ -67,13 +67,13 @@ fn request_with(server: &Server, line: &str, headers: &str, body: &[u8]) -> Http
     HttpResponse { status, head: head.to_owned(), body: body.to_owned() }
 }
 
-fn request(server: &Server, line: &str, body: &str) -> HttpResponse {
+pub fn request(server: &Server, line: &str, body: &str) -> HttpResponse {
     request_with(server, line, "", body.as_bytes())
 }
 
 /// Receives a message. Returns its body and its transaction.
 #[track_caller]
-fn receive(server: &Server, queue: &str) -> (String, String) {
+pub fn receive(server: &Server, queue: &str) -> (String, String) {
     let received = request(server, &format!("POST /v1/queues/{queue}/receive?wait=20s"), "");
     assert_eq!(received.status, 200, "{}", received.body);
     let transaction = received.header("handfast-transaction").unwrap().to_owned();
