@@ -103,9 +103,7 @@ async fn remove(options: &Options, name: String) -> Result<(), CommandError> {
         // A removed member stops, and this client may know no other one.
         (Err(_), None) => (
             "leaving",
-            format!(
-                "member {name} is leaving, and this server no longer answers; run `handfast member list` on another member"
-            ),
+            format!("member {name} is leaving, and this server no longer answers; check the list on another member"),
         ),
     };
     print_done(options.output, &MemberChanged { member: &name, action }, &sentence)?;
