@@ -119,6 +119,9 @@ fn an_address_that_cannot_work_is_refused_when_it_is_added() {
         ("https://127.0.0.1:1?sslmode=require", "options"),
         ("http://127.0.0.1:1#sha256:00", "only https://"),
         ("https://127.0.0.1:1#sha256:00", "sha256"),
+        ("https://127.0.0.1:1,127.0.0.1:2#sha256:00", "sha256"),
+        ("http://127.0.0.1:1,127.0.0.1", "address 2 of the list has no port"),
+        ("http://127.0.0.1:1,plant:secret@127.0.0.1:2", "address 2 of the list is not HOST:PORT"),
     ] {
         assert!(plant.run(&["remote", "add", "berlin", url]).refused(2).contains(cause), "{url}");
         let refused = runtime.block_on(client.add_remote("berlin", url)).unwrap_err().to_string();

@@ -1,5 +1,6 @@
 //! Clusters of real processes on loopback, and their harness.
 
+mod clients;
 mod commands;
 mod damage;
 mod failover;

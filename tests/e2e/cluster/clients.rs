@@ -1,0 +1,201 @@
+//! Each kind of client handles its messages once and in order while leaders are killed.
+
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use handfast_client::{
+    Blame, CommitOutcome, Handfast, KnownOutcome, Message, ReceiveOptions, SendOptions, Transaction,
+};
+use handfast_temp_postgres::{Options, PostgresServer};
+use handfast_wire::v1::{self, reply::Answer, request::Ask};
+use tokio::runtime::Runtime;
+
+use super::Cluster;
+use crate::harness::session::Session;
+use crate::harness::{Run, Server, handfast_coordinator, until};
+
+/// One message takes no longer than this, including a failover on a busy host.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The number of messages, and of the leaders that are killed meanwhile.
+fn size() -> (u64, u64) {
+    if std::env::var_os("HANDFAST_NIGHTLY").is_some() { (10_000, 40) } else { (200, 2) }
+}
+
+fn numbers() -> Vec<String> {
+    (0..size().0).map(|number| number.to_string()).collect()
+}
+
+/// Calls `handle` with the number of each message and the URL of a follower, and kills the leaders of `clusters` in turn.
+fn while_leaders_are_killed(clusters: &mut [&mut Cluster], mut handle: impl FnMut(u64, &str) + Send) {
+    let (messages, kills) = size();
+    let per_kill = messages / kills;
+    for (round, turn) in (0..kills).zip((0..clusters.len()).cycle()) {
+        let cluster = &mut *clusters[turn];
+        cluster.wait_until_one_may_fail();
+        let leader = cluster.leader();
+        let follower = cluster[cluster.follower()].url();
+        let handled = AtomicU64::new(0);
+        std::thread::scope(|scope| {
+            let client = scope.spawn(|| {
+                for number in round * per_kill..(round + 1) * per_kill {
+                    handle(number, &follower);
+                    handled.fetch_add(1, Ordering::Relaxed);
+                }
+            });
+            until("the client is at work", || handled.load(Ordering::Relaxed) > per_kill / 4 || client.is_finished());
+            cluster[leader].kill();
+        });
+        cluster[leader].start_again();
+    }
+}
+
+/// Takes all messages out of a queue.
+fn drain(runtime: &Runtime, url: &str, queue: &str) -> Vec<String> {
+    runtime.block_on(async {
+        let handfast = Handfast::connect(url).await.unwrap();
+        let mut bodies = Vec::new();
+        let options = ReceiveOptions::new().max(1_000).wait(Duration::ZERO);
+        while let Some((transaction, batch)) = handfast.begin_receive_with(queue, options.clone()).await.unwrap() {
+            bodies.extend(batch.iter().map(|message| message.text().unwrap().to_owned()));
+            transaction.commit().await.into_result().unwrap();
+        }
+        bodies
+    })
+}
+
+#[test]
+fn the_python_client() {
+    let mut cluster = Cluster::start();
+    cluster.run(&["queue", "create", "orders"]).ok();
+    cluster.run(&["queue", "create", "shipments"]).ok();
+    let mut python = Command::new("python3");
+    // The client gets one address, and has to learn the others.
+    python.args(["-B", "clients/python/tests/failover_worker.py", &cluster[0].url()]);
+    python.env("PYTHONPATH", "clients/python/src").env_remove("HANDFAST_KEY");
+    let mut python = python.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let (mut input, mut output) = (python.stdin.take().unwrap(), BufReader::new(python.stdout.take().unwrap()).lines());
+    while_leaders_are_killed(&mut [&mut cluster], |number, _| {
+        writeln!(input, "{number}").unwrap();
+        assert_eq!(output.next().expect("the worker has ended").unwrap(), number.to_string());
+    });
+    drop(input);
+    assert!(python.wait().unwrap().success());
+    let runtime = Runtime::new().unwrap();
+    assert_eq!(drain(&runtime, &cluster.url(), "shipments"), numbers());
+    assert_eq!(drain(&runtime, &cluster.url(), "orders"), [""; 0]);
+}
+
+#[test]
+fn curl_at_a_follower() {
+    let mut cluster = Cluster::start();
+    cluster.run(&["queue", "create", "orders"]).ok();
+    while_leaders_are_killed(&mut [&mut cluster], |number, follower| {
+        let mut curl = Command::new("curl");
+        curl.args(["--silent", "--show-error", "--fail", "--noproxy", "*", "--retry", "60", "--retry-delay", "1"]);
+        curl.args(["--header", &format!("Idempotency-Key: order-{number}"), "--data", &number.to_string()]);
+        Run::of(curl.arg(format!("{follower}/v1/queues/orders/messages"))).done();
+    });
+    assert_eq!(drain(&Runtime::new().unwrap(), &cluster.url(), "orders"), numbers());
+}
+
+#[test]
+fn a_cluster_forwards_to_a_cluster() {
+    let (mut source, mut destination) = (Cluster::start(), Cluster::start());
+    destination.run(&["queue", "create", "orders"]).ok();
+    source.run(&["remote", "add", "berlin", &destination.url()]).ok();
+    let runtime = Runtime::new().unwrap();
+    let handfast = runtime.block_on(Handfast::connect(&source.url())).unwrap();
+    let mut producer = runtime.block_on(handfast.producer("plant")).unwrap();
+    while_leaders_are_killed(&mut [&mut destination, &mut source], |number, _| {
+        let send = producer.send("orders@berlin", Message::text(number.to_string()));
+        runtime.block_on(async { tokio::time::timeout(PATIENCE, send).await }).unwrap().unwrap();
+    });
+    until("nothing waits", || runtime.block_on(handfast.remotes()).is_ok_and(|remotes| remotes[0].waiting() == 0));
+    assert_eq!(drain(&runtime, &destination.url(), "orders"), numbers());
+}
+
+/// Moves a message from north to south, and writes it to a database by marker or in two phases.
+async fn transfer(transaction: &mut Transaction, number: u64) -> Result<(), Box<dyn std::error::Error>> {
+    let order = transaction.queues("north").await?.receive("orders").await?;
+    let ledger = transaction.postgres(if number.is_multiple_of(2) { "marker" } else { "prepared" }).await?;
+    ledger.execute("insert into booking (body) values ($1)", &[&order.text()?]).await?;
+    transaction.queues("south").await?.send("shipments", Message::text(order.text()?)).await?;
+    Ok(())
+}
+
+/// Returns an error only if the transfer has had no effect.
+async fn try_transfer(handfast: &Handfast, number: u64) -> Result<(), Box<dyn std::error::Error>> {
+    let mut transaction = handfast.begin().await?;
+    if let Err(error) = transfer(&mut transaction, number).await {
+        transaction.rollback(Blame::None).await?;
+        return Err(error);
+    }
+    match transaction.commit().await {
+        CommitOutcome::Committed => Ok(()),
+        CommitOutcome::RolledBack { why } => Err(why.to_string().into()),
+        CommitOutcome::Unknown(in_doubt) => match in_doubt.ask_again().await.unwrap() {
+            KnownOutcome::Committed => Ok(()),
+            KnownOutcome::RolledBack { reason } => Err(reason.into()),
+            outcome => panic!("{outcome:?}"),
+        },
+        outcome @ CommitOutcome::Heuristic { .. } => panic!("{outcome:?}"),
+    }
+}
+
+#[test]
+fn a_cluster_of_coordinators_over_two_queue_managers_and_postgresql() {
+    let (mut coordinator, mut north, south) =
+        (Cluster::start_of(handfast_coordinator), Cluster::start(), Server::start());
+    let postgres = PostgresServer::start(Options::default()).unwrap();
+    postgres.psql("create table booking (id serial, body text)").unwrap();
+    // With one key, no receive overtakes a message that an interrupted transaction still holds.
+    north.run(&["queue", "create", "orders", "--order", "key"]).ok();
+    south.run(&["queue", "create", "shipments"]).ok();
+    coordinator.run(&["resource", "add", "north", "--service", &north.url()]).done();
+    coordinator.run(&["resource", "add", "south", "--service", &south.url()]).done();
+    coordinator.run(&["resource", "add", "marker", "--database", &postgres.url()]).done();
+    coordinator.run(&["resource", "add", "prepared", "--database", &postgres.url(), "--two-phase"]).done();
+    let runtime = Runtime::new().unwrap();
+    let handfast = runtime.block_on(async {
+        let north = Handfast::connect(&north.url()).await.unwrap();
+        for batch in numbers().chunks(1_000) {
+            let options = SendOptions::new().key("all");
+            north.send_batch_with("orders", batch.iter().map(Message::text).collect(), options).await.unwrap();
+        }
+        Handfast::connect(&coordinator.url()).await.unwrap()
+    });
+    while_leaders_are_killed(&mut [&mut coordinator, &mut north], |number, _| {
+        let began = Instant::now();
+        while let Err(error) = runtime.block_on(try_transfer(&handfast, number)) {
+            assert!(began.elapsed() < PATIENCE, "message {number}: {error}");
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    });
+    until("nothing stays prepared", || postgres.psql("select count(*) from pg_prepared_xacts").unwrap() == "0");
+    assert_eq!(postgres.psql("select body from booking order by id").unwrap(), numbers().join("\n"));
+    assert_eq!(drain(&runtime, &south.url(), "shipments"), numbers());
+    assert_eq!(drain(&runtime, &north.url(), "orders"), [""; 0]);
+}
+
+#[test]
+fn older_clients_work_at_a_follower() {
+    let cluster = Cluster::start();
+    let follower = cluster[cluster.follower()].url();
+    let (directory, script) = (tempfile::tempdir().unwrap(), "tests/compatibility/61d1deb/curl.sh");
+    let run = Run::of(Command::new(std::path::absolute(script).unwrap()).arg(&follower).current_dir(&directory));
+    assert_eq!(run.done(), include_str!("../../compatibility/61d1deb/curl.out"));
+
+    // The client of commit 609fac4 speaks version 1 of the protocol, over gRPC.
+    cluster.run(&["queue", "create", "old"]).ok();
+    Runtime::new().unwrap().block_on(async {
+        let mut session = Session::open(follower).await;
+        let content = Some(v1::new_message::Content::Body("17".into()));
+        let messages = vec![v1::NewMessage { queue: "old".to_owned(), content, ..Default::default() }];
+        let answer = session.request(Ask::Send(v1::Send { messages, ..Default::default() })).await;
+        assert!(matches!(answer, Answer::Sent(_)), "{answer:?}");
+    });
+    assert_eq!(cluster.run(&["receive", "old"]).ok().trim_end(), "17");
+}
