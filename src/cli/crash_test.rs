@@ -2,16 +2,19 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 pub use handfast_crash_test::CrashTestError;
 use handfast_crash_test::worker_recorder::WorkerRecorder;
-use handfast_crash_test::{Run, Settings, Work, draw_seed};
+use handfast_crash_test::{ClusterSettings, Fault, Run, Settings, Work, draw_seed};
 use handfast_protocol::limits::RECEIVE_MESSAGES_MAX;
 use handfast_trigger::runner::{Observer, WORKERS_MAX};
 
 use super::database::{DatabaseArgs, kind};
 use super::output::print_report;
 use super::progress::Progress;
+use super::serve::election_timeout;
 use super::{CommandError, Ended, Options};
 
 #[derive(Debug, clap::Args)]
@@ -26,6 +29,10 @@ report then includes the smallest part of the history that shows the failure.
 The test requires no privileges. It does not simulate power loss, because SIGKILL does not discard data that was \
 written without fsync.
 
+With --members, the test starts a cluster and injects --fault at its leader while the trigger keeps running. It also \
+checks that the members end with equal stores and that an old leader answers no stale read, and it reports the gaps \
+between the trigger's commits.
+
 With --trigger, your own statements run on the rows of --csv against the database that you specify. Use a test \
 database, because their changes are not undone. The test also creates a table named handfast_crash_test_..., and \
 drops it if all checks pass.
@@ -35,6 +42,7 @@ Examples:
   handfast crash-test --kills 500 --seed 7
   handfast crash-test --trigger orders.toml --csv orders.csv --postgres postgres://test@db/ledger
   handfast crash-test --batch 100 --keys 100 --workers 16
+  handfast crash-test --members 3 --fault partition --kills 100
   handfast crash-test --remote --kills 200
   handfast crash-test --program 'python worker.py' --workers 4
   handfast crash-test --postgres postgres://test@db/ledger --two-phase \\
@@ -71,10 +79,19 @@ pub struct Args {
     #[arg(long, value_name = "N", conflicts_with_all = ["trigger", "program"])]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     keys: Option<u32>,
-    /// Number of kills
+    /// Number of kills, or of faults in a cluster
     #[arg(long, value_name = "N", default_value_t = 20)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     kills: u32,
+    /// Test a cluster of this many members instead of a single server
+    #[arg(long, value_name = "N", value_parser = PossibleValuesParser::new(["3", "5", "7"]).try_map(|n| n.parse::<u8>()))]
+    members: Option<u8>,
+    /// Fault at the leader: SIGKILL, SIGSTOP, or a network partition in both directions or in one [default: kill]
+    #[arg(long, value_name = "FAULT", requires = "members", value_parser = fault_parser())]
+    fault: Option<Fault>,
+    /// Election timeout of the members; raise it on a busy host [default: as for `handfast serve`]
+    #[arg(long, value_name = "TIME", requires = "members", value_parser = election_timeout)]
+    election_timeout: Option<Duration>,
     /// Move about one in N messages to the queue `by-hand` instead of sending it on
     #[arg(long, value_name = "N", conflicts_with = "program", value_parser = clap::value_parser!(u32).range(1..))]
     reject_one_in: Option<u32>,
@@ -93,6 +110,11 @@ pub struct Args {
     /// Keep the data, database and logs even if all checks pass
     #[arg(long)]
     keep: bool,
+}
+
+fn fault_parser() -> impl TypedValueParser<Value = Fault> {
+    let named = |name: String| Fault::ALL.into_iter().find(|fault| fault.name() == name).ok_or("no such fault");
+    PossibleValuesParser::new(Fault::ALL.map(Fault::name)).try_map(named)
 }
 
 impl Args {
@@ -121,6 +143,11 @@ impl Args {
             batch: self.batch,
             keys: self.keys,
             kills: self.kills,
+            cluster: self.members.map(|members| ClusterSettings {
+                members,
+                fault: self.fault.unwrap_or(Fault::Kill),
+                election_timeout: self.election_timeout,
+            }),
             reject_one_in: self.reject_one_in,
             journal: self.journal,
             remote: self.remote,

@@ -125,7 +125,7 @@ fn member_name(text: &str) -> Result<RemoteName, &'static str> {
     RemoteName::new(text).map_err(|_| "the name of a member is 1 to 48 of the characters a-z 0-9 - _")
 }
 
-fn election_timeout(text: &str) -> Result<Duration, String> {
+pub(super) fn election_timeout(text: &str) -> Result<Duration, String> {
     let timeout = parse_duration(text).map_err(|error| error.to_string())?;
     let [shortest, longest] = [ELECTION_TIMEOUTS.start(), ELECTION_TIMEOUTS.end()].map(|limit| duration_text(*limit));
     ELECTION_TIMEOUTS.contains(&timeout).then_some(timeout).ok_or(format!("must be from {shortest} to {longest}"))

@@ -2,7 +2,7 @@
 //! into history events.
 
 use std::collections::BTreeSet;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use handfast_checker::history::{
     DeadLetter, Event, EventKind, Fact, Finding, History, Journaled, Known, ListedKey, Message, Op, Outcome,
@@ -12,7 +12,7 @@ use handfast_protocol::{GlobalId, QueueName, QueuePart};
 
 use crate::database::Database;
 use crate::error::CrashTestError;
-use crate::limits::{OUTCOMES_QUERIED, PAGE, POLL_INTERVAL, SETTLE_WITHIN};
+use crate::limits::{OUTCOMES_QUERIED, PAGE, POLL_INTERVAL};
 use crate::worker_recorder::{now, stored_message};
 
 /// Reads the server's recovery metrics: what it found in its log at startup.
@@ -41,6 +41,22 @@ pub async fn audit_server(
     let (heuristic, open): (Vec<_>, Vec<_>) = transactions.into_iter().partition(|view| view.state == "forced");
     let names = |views: Vec<handfast_client::TransactionView>| views.into_iter().map(|view| view.gtrid).collect();
     found.record(server, Finding::Transactions { open: names(open), heuristic: names(heuristic) });
+    Ok(found.0)
+}
+
+/// Audits a cluster: no database waits for an operator, and all members have the same store (A18).
+pub async fn audit_cluster(server: &str, handfast: &Handfast) -> Result<Vec<Event>, CrashTestError> {
+    let mut found = Found(Vec::new());
+    for view in handfast.resources().await?.into_iter().filter(|view| !view.is_attached) {
+        let what = format!("resource {} is not attached: {}", view.resource.name, view.problem);
+        found.record(server, Finding::Broken { what });
+    }
+    let members = handfast.compare_members().await?.members;
+    if members.iter().any(|member| member.checksum.is_empty() || member.checksum != members[0].checksum) {
+        let each = members.iter().map(|member| format!("{}: {}{}", member.name, member.checksum, member.problem));
+        let what = format!("the members do not have equal stores ({})", each.collect::<Vec<_>>().join(", "));
+        found.record(server, Finding::Broken { what });
+    }
     Ok(found.0)
 }
 
@@ -148,16 +164,17 @@ async fn prepared_since(database: &Database, before: &BTreeSet<String>) -> Resul
     Ok(prepared.into_iter().filter(|gid| !before.contains(gid)).collect())
 }
 
-/// Waits a while until nothing is in doubt, and until the coordinator has ended the transactions that killed workers left
+/// Waits up to `within` until nothing is in doubt, and until the coordinator has ended the transactions that killed workers left
 /// prepared (P8).
 pub async fn settle(
     handfast: &Handfast,
     database: &Database,
     prepared_before: &BTreeSet<String>,
+    within: Duration,
 ) -> Result<(), CrashTestError> {
     let since = Instant::now();
     let in_doubt = TransactionFilter { in_doubt: true, ..TransactionFilter::default() };
-    while since.elapsed() < SETTLE_WITHIN
+    while since.elapsed() < within
         && !(handfast.transactions(in_doubt.clone()).await?.is_empty()
             && prepared_since(database, prepared_before).await?.is_empty())
     {

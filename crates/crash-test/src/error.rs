@@ -36,6 +36,10 @@ pub enum CrashTestError {
     Stuck { waited: Duration, last_words: String },
     #[error("{left} messages have not arrived at the second server after {waited:?}")]
     Undelivered { waited: Duration, left: u64 },
+    #[error("no other member has taken over from the leader after {waited:?}")]
+    NoFailover { waited: Duration },
+    #[error("the cluster is not healthy after {waited:?}; {why}")]
+    Degraded { waited: Duration, why: String },
     #[error(transparent)]
     Connect(#[from] ConnectError),
     #[error(transparent)]
@@ -64,6 +68,8 @@ impl CrashTestError {
                 | CrashTestError::Start { .. }
                 | CrashTestError::Stuck { .. }
                 | CrashTestError::Undelivered { .. }
+                | CrashTestError::NoFailover { .. }
+                | CrashTestError::Degraded { .. }
         )
     }
 

@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::fs::File;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
@@ -17,7 +17,7 @@ use crate::error::CrashTestError;
 use crate::limits::STALL_TIMEOUT;
 
 /// Returns an unused port below the ephemeral range, so that no outgoing connection takes it while the server is down.
-fn free_port() -> u16 {
+pub(crate) fn free_port() -> u16 {
     std::iter::repeat_with(|| fastrand::u16(18_000..20_000))
         .find(|port| is_free(*port))
         .expect("it draws until it finds one")
@@ -42,27 +42,46 @@ fn is_for_other_servers(name: &OsStr) -> bool {
     name == "RUST_LOG" || name.starts_with("HANDFAST_") && !name.starts_with("HANDFAST_PASSWORD_")
 }
 
+/// Sends a signal to a process, unless it has ended.
+pub(crate) fn signal(process: &Child, signal: Signal) -> Result<(), CrashTestError> {
+    let Some(pid) = process.id().and_then(|id| Pid::from_raw(id.cast_signed())) else { return Ok(()) };
+    kill_process(pid, signal).map_err(|error| CrashTestError::Process(error.into()))
+}
+
 #[derive(Debug, Clone)]
 pub struct Launcher {
     path: PathBuf,
     directory: PathBuf,
     listen: String,
+    /// Further arguments of `serve`.
+    serve_args: Vec<String>,
+    /// The server of the other commands.
+    url: String,
 }
 
 impl Launcher {
     pub fn new(path: &Path, directory: &Path) -> Launcher {
         let listen = format!("127.0.0.1:{}", free_port());
-        Launcher { path: path.to_owned(), directory: directory.to_owned(), listen }
+        let url = format!("http://{listen}");
+        Launcher { path: path.to_owned(), directory: directory.to_owned(), listen, serve_args: Vec::new(), url }
+    }
+
+    pub(crate) fn serving(self, listen: SocketAddr, serve_args: Vec<String>) -> Launcher {
+        Launcher { listen: listen.to_string(), serve_args, url: format!("http://{listen}"), ..self }
+    }
+
+    pub(crate) fn client_of(self, url: String) -> Launcher {
+        Launcher { url, ..self }
     }
 
     pub fn url(&self) -> String {
-        format!("http://{}", self.listen)
+        self.url.clone()
     }
 
     /// Starts the server. It keeps its port over restarts. [`Launcher::ready`] waits until it serves.
     pub fn serve(&self) -> Result<Child, CrashTestError> {
         let mut command = self.command("serve", &["serve", "--data", "data", "--listen", &self.listen])?;
-        self.spawn(command.stdout(Stdio::piped()))
+        self.spawn(command.args(&self.serve_args).stdout(Stdio::piped()))
     }
 
     /// Waits until the server is ready.
@@ -102,9 +121,7 @@ impl Launcher {
     /// Sends SIGTERM and waits for the process to finish its current work and exit. A process that has only just
     /// started is terminated by the signal.
     pub async fn finish(&self, name: &str, process: &mut Child) -> Result<(), CrashTestError> {
-        if let Some(pid) = process.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
-            kill_process(pid, Signal::TERM).map_err(|error| CrashTestError::Process(error.into()))?;
-        }
+        signal(process, Signal::TERM)?;
         let Ok(status) = timeout(STALL_TIMEOUT, process.wait()).await else {
             return Err(CrashTestError::Stuck { waited: STALL_TIMEOUT, last_words: self.tail(name) });
         };

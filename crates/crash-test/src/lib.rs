@@ -5,7 +5,7 @@
 //!
 //! - [`Settings`]: the workload, the database and the number of kills.
 //! - [`Run`]: one run. `supervisor` starts and kills the processes, `sender` sends the messages, and [`audit`] reads
-//!   the final state.
+//!   the final state. With [`ClusterSettings`], `cluster` injects faults at the leader and `pace` releases the messages.
 //! - [`Report`]: the result as text, JSON or HTML.
 //! - [`demo`]: a simpler run that compares the final state with the input file.
 //!
@@ -21,6 +21,7 @@
 //! These tests do not cover power loss: written data survives SIGKILL whether or not it was fsynced.
 
 pub mod audit;
+mod cluster;
 mod database;
 pub mod demo;
 mod error;
@@ -28,6 +29,7 @@ mod keys;
 mod launcher;
 pub mod limits;
 mod messages;
+mod pace;
 mod recorder;
 mod remote;
 mod report;
@@ -44,4 +46,4 @@ pub use launcher::{Launcher, is_free};
 pub use recorder::HistoryRecorder;
 pub use report::Report;
 pub use run::{Progress, Run};
-pub use settings::{Settings, Work, draw_seed};
+pub use settings::{ClusterSettings, Fault, Settings, Work, draw_seed};

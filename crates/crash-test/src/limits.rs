@@ -1,5 +1,6 @@
 //! The limits and timeouts of a crash test, each with its reason.
 
+use std::ops::Range;
 use std::time::Duration;
 
 /// Orders sent between two kills: as many as several workers finish within [`KILL_WITHIN`]. With more, many orders
@@ -12,7 +13,7 @@ pub const BATCHES_PER_KILL: u64 = 2;
 /// With batches or keys, about one more order in this many is rejected. Half of all batches of 100 have none.
 pub const POISON_ONE_IN: u32 = 150;
 
-/// The delay before the second attempt in such a run. The default would leave a single worker idle most of the time.
+/// The delay before the second attempt in such a run, and in a cluster. The default would leave a single worker idle most of the time.
 pub const SHORT_RETRY: &str = "5ms";
 
 /// With batches or keys, the longest wait for the trigger to resume its work, and the longest time from then until the
@@ -63,3 +64,36 @@ pub const PAGE: u32 = 1_000;
 
 /// The time that a statement of the audit may wait for a database.
 pub const DATABASE_WAIT: Duration = Duration::from_secs(30);
+
+// Limits for clusters.
+
+/// The duration of a stop or a partition: from within the election until well after it.
+pub const FAULT_LASTS: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(4);
+
+/// The time until a killed leader is started again: before, during or after the election.
+pub const KILLED_FOR: Range<Duration> = Duration::ZERO..Duration::from_secs(2);
+
+/// A fault lasts at least this long after the old leader was sent a read, so that it answers before it hears of its
+/// successor.
+pub const STALE_READ_WAIT: Duration = Duration::from_millis(200);
+
+/// The timeout of one request to a member, which may first wait 3 s for a leader.
+pub const MEMBER_ANSWERS_WITHIN: Duration = Duration::from_secs(5);
+
+/// The interval at which the members are asked for their state. Each request opens a session.
+pub const MEMBERS_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// In a cluster, nothing may be in doubt this long after the work is done (A27).
+pub const CLUSTER_SETTLES_WITHIN: Duration = Duration::from_secs(20);
+
+/// The audit of a cluster repeats a failed request for this long, because a busy host may cause an election at any time.
+pub const AUDIT_REPEATED_FOR: Duration = Duration::from_secs(15);
+
+/// The interval between the orders of a steady stream. It is the resolution of the measured gaps.
+pub const ORDER_EVERY: Duration = Duration::from_millis(20);
+
+/// The interval at which a steady stream reads the backlog. Fewer than [`ORDERS_PER_KILL`] orders are released in it.
+pub const BACKLOG_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The bytes that a proxy between members reads at once.
+pub const PROXY_BUFFER_BYTES: usize = 64 << 10;

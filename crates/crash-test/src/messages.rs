@@ -55,15 +55,27 @@ pub struct Orders {
 }
 
 impl Orders {
-    /// Generates enough orders for the kills. Some have no amount, so their statements fail.
+    pub fn per_kill(&self) -> u64 {
+        ORDERS_PER_KILL.max(BATCHES_PER_KILL * u64::from(self.batch))
+    }
+
+    /// Generates enough orders for the kills.
+    pub fn generate(&self) -> Vec<Outgoing> {
+        self.endless().take(self.count() as usize).collect()
+    }
+
+    fn count(&self) -> u64 {
+        self.per_kill() * (u64::from(self.kills) + 1)
+    }
+
+    /// Generates the same orders for the same seed, without end. Some have no amount, so their statements fail.
     ///
     /// An order with a key names the previous valid order of that key, or 0. The keys are drawn at random, so that a
     /// batch can have several orders of one.
-    pub fn generate(&self) -> Vec<Outgoing> {
-        let per_kill = ORDERS_PER_KILL.max(BATCHES_PER_KILL * u64::from(self.batch));
-        let count = per_kill * (u64::from(self.kills) + 1);
+    pub fn endless(self) -> impl Iterator<Item = Outgoing> + Send {
+        let count = self.count();
         let (mut random, mut last) = (fastrand::Rng::with_seed(self.seed), BTreeMap::new());
-        let order = |number: u64| {
+        let order = move |number: u64| {
             // Batches and keys must cope with failures at any position, also next to each other.
             let is_often = self.batch > 1 || self.keys.is_some();
             let is_poison =
@@ -87,7 +99,7 @@ impl Orders {
                 validity: if is_poison { Validity::Poison } else { Validity::Valid },
             }
         };
-        (1..=count).map(order).collect()
+        (1..).map(order)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The result of a crash test, rendered as text, JSON and HTML.
 
+mod cluster;
 mod page;
 mod timeline;
 
@@ -10,9 +11,11 @@ use handfast_checker::history::{EventKind, Fact, History, Op};
 use handfast_checker::{check_history, smallest};
 use serde::Serialize;
 
+use crate::cluster::FaultCounts;
 use crate::error::CrashTestError;
-use crate::settings::Settings;
-use crate::supervisor::Kills;
+use crate::settings::{Settings, Work};
+use crate::supervisor::{Kills, SERVER};
+use cluster::{ClusterReport, Gaps};
 use timeline::Timeline;
 
 #[derive(Debug, Clone, Serialize)]
@@ -33,6 +36,7 @@ pub struct Report {
     pub recovery_ms: Distribution,
     /// Milliseconds from a receive to the outcome of its commit.
     pub latency_ms: Distribution,
+    pub cluster: Option<ClusterReport>,
     pub verdicts: Vec<PropertyVerdict>,
     /// A minimal history that reproduces the first violation, as JSON lines.
     pub smallest: Vec<String>,
@@ -96,11 +100,22 @@ impl Distribution {
 }
 
 impl Report {
-    pub(crate) fn new(settings: &Settings, history: History, kills: Kills, took: Duration) -> Report {
+    pub(crate) fn new(
+        settings: &Settings,
+        history: History,
+        kills: Kills,
+        counts: FaultCounts,
+        took: Duration,
+    ) -> Report {
         let checked = check_history(&history);
         let smallest = checked.violations().next().map(|violation| smallest(&history, violation.id));
         let timeline = Timeline::of(&history);
         let count = |is_it: fn(&EventKind) -> bool| history.events.iter().filter(|event| is_it(&event.what)).count();
+        let cluster = settings.cluster.map(|cluster| {
+            let commits: Vec<u64> = timeline.commits.iter().map(|commit| commit.to).collect();
+            let faults = timeline.downtime.get(SERVER).filter(|_| settings.work == Work::BuiltIn);
+            ClusterReport { settings: cluster, counts, gaps_ms: faults.and_then(|faults| Gaps::of(faults, &commits)) }
+        });
         Report {
             good: checked.is_good(),
             seed: settings.seed,
@@ -113,6 +128,7 @@ impl Report {
             recovered: Recovered::of(&history),
             recovery_ms: Distribution::of(timeline.recoveries.iter().map(|interval| interval.milliseconds()).collect()),
             latency_ms: Distribution::of(timeline.commits.iter().map(|interval| interval.milliseconds()).collect()),
+            cluster,
             verdicts: checked
                 .verdicts
                 .into_iter()
@@ -144,13 +160,20 @@ impl Report {
                 "work:      {} messages, {} commits, {} unknown outcomes, {} dead letters",
                 self.messages, self.commits, self.unknown, self.dead_letters
             ),
-            format!(
-                "recovered: {in_doubt} transactions in doubt after {starts_in_doubt} of the kills, {log_entries} log entries"
-            ),
-            format!("restart:   {}", self.recovery_ms),
-            format!("latency:   {}", self.latency_ms),
-            String::new(),
         ];
+        match &self.cluster {
+            Some(cluster) => {
+                lines.push(format!("cluster:   {cluster}"));
+                lines.extend(cluster.gaps_ms.iter().map(|gaps| format!("gaps:      {gaps}")));
+            }
+            None => lines.extend([
+                format!(
+                    "recovered: {in_doubt} transactions in doubt after {starts_in_doubt} of the kills, {log_entries} log entries"
+                ),
+                format!("restart:   {}", self.recovery_ms),
+            ]),
+        }
+        lines.extend([format!("latency:   {}", self.latency_ms), String::new()]);
         let (exercised, idle): (Vec<&PropertyVerdict>, Vec<&PropertyVerdict>) =
             self.verdicts.iter().partition(|verdict| verdict.checks > 0 || !verdict.wrong.is_empty());
         for PropertyVerdict { id, name, checks, wrong } in exercised {

@@ -13,21 +13,24 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 use crate::audit;
+use crate::cluster::Cluster;
 use crate::database::Database;
 use crate::error::CrashTestError;
 use crate::keys;
 use crate::launcher::Launcher;
 use crate::limits::{
-    AGAIN_ONE_IN, AGAIN_WITHIN, ATTEMPTS, JOURNAL_AGE, KILL_QUICK_WITHIN, KILL_WITHIN, KILLS_THAT_LEAVE_DOUBT,
-    POLL_INTERVAL, SHORT_RETRY, STALL_TIMEOUT, STARTS_WITHIN, WORKS_WITHIN,
+    AGAIN_ONE_IN, AGAIN_WITHIN, ATTEMPTS, AUDIT_REPEATED_FOR, CLUSTER_SETTLES_WITHIN, JOURNAL_AGE, KILL_QUICK_WITHIN,
+    KILL_WITHIN, KILLS_THAT_LEAVE_DOUBT, MEMBERS_POLL_INTERVAL, POLL_INTERVAL, SETTLE_WITHIN, SHORT_RETRY,
+    STALL_TIMEOUT, STARTS_WITHIN, WORKS_WITHIN,
 };
 use crate::messages::{self, Orders, Outgoing, Validity};
+use crate::pace::Pace;
 use crate::recorder::HistoryRecorder;
 use crate::remote::{self, REMOTE, Remote};
 use crate::report::Report;
 use crate::sender::{Input, send_all};
 use crate::settings::{Settings, Work};
-use crate::supervisor::{DATABASE, SERVER, Supervisor, TriggerProcess, Victim, Worker};
+use crate::supervisor::{DATABASE, SERVER, Servers, Supervisor, TriggerProcess, Victim, Worker};
 use crate::worker_recorder::{by_hand, now};
 
 /// The dead-letter reason of a message that the trigger failed to process.
@@ -40,6 +43,8 @@ type Sending = JoinHandle<Result<(), CrashTestError>>;
 pub struct Run {
     settings: Settings,
     outgoing: Vec<Outgoing>,
+    /// Replaces `outgoing` in a cluster, where orders are sent for as long as the faults take.
+    stream: Option<Orders>,
     trigger: TriggerFile,
     /// The path of the trigger file.
     trigger_path: PathBuf,
@@ -71,11 +76,12 @@ impl Run {
         std::fs::create_dir_all(&worker_histories).map_err(CrashTestError::file(&worker_histories))?;
         let name = format!("{:x}", now());
         let database = Database::new(settings.database.clone(), &settings.directory, &name);
+        let Settings { kills, batch, keys, seed, .. } = settings;
+        let orders = Orders { kills, batch, keys, seed };
+        let stream = (settings.cluster.is_some() && settings.work == Work::BuiltIn).then_some(orders);
         let (trigger_path, outgoing) = match &settings.work {
-            Work::BuiltIn => {
-                let Settings { kills, batch, keys, seed, .. } = settings;
-                (built_in_trigger(&settings, &database)?, Orders { kills, batch, keys, seed }.generate())
-            }
+            Work::BuiltIn if stream.is_some() => (built_in_trigger(&settings, &database)?, Vec::new()),
+            Work::BuiltIn => (built_in_trigger(&settings, &database)?, orders.generate()),
             Work::Own { trigger, csv } => {
                 let path = std::path::absolute(trigger).map_err(CrashTestError::file(trigger))?;
                 (path, messages::of_csv(csv)?)
@@ -90,7 +96,7 @@ impl Run {
             database.create_keyed_orders().await?;
         }
         let prepared_before = database.prepared().await?.into_iter().collect();
-        Ok(Run { settings, outgoing, trigger, trigger_path, database, prepared_before })
+        Ok(Run { settings, outgoing, stream, trigger, trigger_path, database, prepared_before })
     }
 
     /// Runs the test and checks the history. Calls `progress` after every step.
@@ -98,10 +104,9 @@ impl Run {
         let began = Instant::now();
         let mut recorder = HistoryRecorder::begin();
         recorder.record("run", EventKind::Info(Fact::Run(self.expectations())));
-        let program = Launcher::new(&self.settings.program, &self.settings.directory);
         recorder.record(SERVER, EventKind::Invoke(Op::Start));
-        let mut server = program.serve()?;
-        program.ready(&mut server).await?;
+        let (program, mut servers) = self.start_server().await?;
+        recorder.record(SERVER, EventKind::Ok(Op::Start));
         let handfast = Handfast::connect(&program.url()).await?;
         self.set_up(&program, &handfast).await?;
         let remote = match self.trigger.send.as_ref().filter(|_| self.settings.remote) {
@@ -111,12 +116,17 @@ impl Run {
             }
             None => None,
         };
+        if let Servers::Cluster(cluster) = &mut servers {
+            cluster.grow().await?;
+        }
+        // The first join has closed all sessions.
+        let handfast = self.repeated(async || Ok(Handfast::connect(&program.url()).await?)).await?;
 
         let (allow, allowed) = watch::channel(0);
         let (sent_sender, sent) = watch::channel(0);
         // Groups of one and a half batches give the trigger both full and partial ones.
         let group = usize::from(self.batch()) * 3 / 2;
-        let input = Input { queue: self.trigger.queue.to_string(), outgoing: self.outgoing.clone(), group };
+        let input = Input { queue: self.trigger.queue.to_string(), outgoing: self.messages(), group };
         let (step_sender, mut steps) = mpsc::unbounded_channel();
         let sending = send_all(handfast.clone(), input, allowed, sent_sender, step_sender);
         let sending = tokio::spawn(sending);
@@ -133,23 +143,70 @@ impl Run {
             }),
         };
         let crash_database = self.settings.crash_database.clone();
-        let mut supervisor = Supervisor::start(program, server, remote, recorder, process, crash_database)?;
-        let mut kill_phase =
-            KillPhase { run: self, supervisor: &mut supervisor, allow, sent, progress: &progress, handfast: &handfast };
-        let result = kill_phase.run(sending).await;
+        let mut supervisor = Supervisor::start(program, servers, remote, recorder, process, crash_database)?;
+        let kill_phase = KillPhase {
+            run: self,
+            supervisor: &mut supervisor,
+            sent: sent.clone(),
+            progress: &progress,
+            handfast: &handfast,
+        };
+        let result = kill_phase.run(allow, sending).await;
         supervisor.recorder.add(std::iter::from_fn(|| steps.try_recv().ok()).collect());
+        let sent = *sent.borrow() as usize;
         let history = match result {
-            Ok(()) => self.audit(&handfast, &mut supervisor).await?,
-            Err(error) if error.is_finding() => self.history_of_failure(&handfast, &mut supervisor, &error).await?,
+            Ok(()) => self.audit(&handfast, &mut supervisor, sent).await?,
+            Err(error) if error.is_finding() => {
+                self.history_of_failure(&handfast, &mut supervisor, sent, &error).await?
+            }
             Err(error) => return Err(error),
         };
-        let kills = supervisor.kills;
+        let (kills, faults) = (supervisor.kills, supervisor.fault_counts());
         drop(supervisor);
-        let report = Report::new(&self.settings, history, kills, began.elapsed());
+        let report = Report::new(&self.settings, history, kills, faults, began.elapsed());
         if report.is_good() {
             self.database.clear().await?;
         }
         Ok(report)
+    }
+
+    /// Starts the server, or the first member. The launcher is that of its clients.
+    async fn start_server(&self) -> Result<(Launcher, Servers), CrashTestError> {
+        let Settings { program, directory, cluster, .. } = &self.settings;
+        let launcher = Launcher::new(program, directory);
+        if let Some(settings) = cluster {
+            let cluster = Cluster::start(program, directory, *settings).await?;
+            return Ok((launcher.client_of(cluster.url()), Servers::Cluster(cluster)));
+        }
+        let mut server = launcher.serve()?;
+        launcher.ready(&mut server).await?;
+        Ok((launcher, Servers::Single(server)))
+    }
+
+    fn messages(&self) -> Box<dyn Iterator<Item = Outgoing> + Send> {
+        match self.stream {
+            Some(orders) => Box::new(orders.endless()),
+            None => Box::new(self.outgoing.clone().into_iter()),
+        }
+    }
+
+    /// Runs `requests`. In a cluster, they are repeated if one of them fails.
+    async fn repeated<T>(
+        &self,
+        mut requests: impl AsyncFnMut() -> Result<T, CrashTestError>,
+    ) -> Result<T, CrashTestError> {
+        let mut failed_at = None;
+        loop {
+            match requests().await {
+                Err(CrashTestError::Request(_) | CrashTestError::Connect(_))
+                    if self.settings.cluster.is_some()
+                        && failed_at.get_or_insert_with(Instant::now).elapsed() < AUDIT_REPEATED_FOR =>
+                {
+                    tokio::time::sleep(MEMBERS_POLL_INTERVAL).await;
+                }
+                result => return result,
+            }
+        }
     }
 
     /// Builds the history of a run in which a process exited unexpectedly, failed to start or made no progress. The
@@ -158,11 +215,12 @@ impl Run {
         &self,
         handfast: &Handfast,
         supervisor: &mut Supervisor,
+        sent: usize,
         error: &CrashTestError,
     ) -> Result<History, CrashTestError> {
         let what = error.to_string();
-        if supervisor.serves()
-            && let Ok(mut history) = self.audit(handfast, supervisor).await
+        if supervisor.can_be_audited()
+            && let Ok(mut history) = self.audit(handfast, supervisor, sent).await
         {
             let at = history.events.last().map_or(0, |event| event.at);
             history.events.push(Event {
@@ -193,7 +251,7 @@ impl Run {
         let max_attempts = (self.settings.work == Work::BuiltIn).then_some(ATTEMPTS);
         let settings = QueueSettings { max_attempts, max_abandoned };
         handfast.create_queue(self.trigger.queue.as_str(), settings).await?;
-        if self.settings.batch > 1 || self.settings.keys.is_some() {
+        if self.settings.batch > 1 || self.settings.keys.is_some() || self.stream.is_some() {
             let order = if self.settings.keys.is_some() { Order::Key } else { Order::Queue };
             let retry = SHORT_RETRY.parse().expect("it is a delay");
             handfast
@@ -259,7 +317,10 @@ impl Run {
             } else {
                 Vec::new()
             },
-            must_recover: self.settings.work == Work::BuiltIn && self.settings.kills >= enough,
+            // A new leader takes over from its store, and recovers nothing from its log.
+            must_recover: self.settings.work == Work::BuiltIn
+                && self.settings.cluster.is_none()
+                && self.settings.kills >= enough,
             required: if self.settings.work == Work::BuiltIn {
                 required.map(str::to_owned).collect()
             } else {
@@ -269,20 +330,39 @@ impl Run {
         }
     }
 
-    async fn audit(&self, handfast: &Handfast, supervisor: &mut Supervisor) -> Result<History, CrashTestError> {
+    /// Reads the final state of the servers.
+    async fn audit_servers(&self, handfast: &Handfast, remote: Option<&Remote>) -> Result<Vec<Event>, CrashTestError> {
         let (there, here): (Vec<QueueName>, Vec<QueueName>) = self.queues().into_iter().partition(remote::is_there);
         let mut found = audit::audit_server(SERVER, handfast, &here).await?;
-        if let Some(remote) = supervisor.remote() {
+        if let Some(remote) = remote {
             found.extend(audit::audit_remote(SERVER, &remote.connect().await?, &there).await?);
         }
         if self.settings.journal {
             found.extend(audit::audit_journal(SERVER, handfast, &self.trigger.queue).await?);
         }
+        if self.settings.keys.is_some() {
+            found.extend(audit::audit_keys(SERVER, handfast, &self.trigger.queue).await?);
+        }
+        if self.settings.cluster.is_some() {
+            found.extend(audit::audit_cluster(SERVER, handfast).await?);
+        }
+        Ok(found)
+    }
+
+    /// Audits the final state after `sent` messages, and returns the whole history.
+    async fn audit(
+        &self,
+        handfast: &Handfast,
+        supervisor: &mut Supervisor,
+        sent: usize,
+    ) -> Result<History, CrashTestError> {
+        let mut found = self.repeated(async || self.audit_servers(handfast, supervisor.remote()).await).await?;
+        let outgoing: Vec<Outgoing> = self.messages().take(sent.max(self.outgoing.len())).collect();
         if let Some(resource) = self.resource() {
             let prepared_before = &self.prepared_before;
             found.extend(audit::audit_database(resource.as_str(), &self.database, prepared_before).await?);
         }
-        for outgoing in self.outgoing.iter().filter(|outgoing| outgoing.validity != Validity::Valid) {
+        for outgoing in outgoing.iter().filter(|outgoing| outgoing.validity != Validity::Valid) {
             let (message, reason) = (outgoing.key.clone(), MAX_ATTEMPTS.to_owned());
             let may = outgoing.validity == Validity::Unknown;
             supervisor.recorder.record("run", EventKind::Info(Fact::ExpectedDeadLetter { message, reason, may }));
@@ -297,14 +377,13 @@ impl Run {
             }
         }
         if self.settings.keys.is_some() {
-            found.extend(audit::audit_keys(SERVER, handfast, &self.trigger.queue).await?);
-            for what in keys::unseen(&self.outgoing, &self.database.orders_not_followed().await?) {
+            for what in keys::unseen(&outgoing, &self.database.orders_not_followed().await?) {
                 recorder.record(DATABASE, EventKind::Audit(Finding::Broken { what }));
             }
         }
         recorder.add(found);
         let mut history = recorder.into_history(&self.worker_histories())?;
-        audit::query_outcomes(SERVER, handfast, &mut history).await?;
+        self.repeated(async || audit::query_outcomes(SERVER, handfast, &mut history).await).await?;
         Ok(history)
     }
 }
@@ -313,32 +392,50 @@ impl Run {
 struct KillPhase<'r, P> {
     run: &'r Run,
     supervisor: &'r mut Supervisor,
-    allow: watch::Sender<u64>,
     sent: watch::Receiver<u64>,
     progress: &'r P,
     handfast: &'r Handfast,
 }
 
 impl<P: Fn(Progress)> KillPhase<'_, P> {
-    async fn run(&mut self, sending: Sending) -> Result<(), CrashTestError> {
-        let stop = sending.abort_handle();
+    async fn run(mut self, allow: watch::Sender<u64>, sending: Sending) -> Result<(), CrashTestError> {
+        let (run, handfast, stop) = (self.run, self.handfast, sending.abort_handle());
         let result = async {
-            self.kill_all(fastrand::Rng::with_seed(self.run.settings.seed)).await?;
+            if let Err(error) = self.kill_all(allow, fastrand::Rng::with_seed(run.settings.seed)).await {
+                // A sender that has failed leaves the trigger without work, so its error is the cause.
+                let cause = if sending.is_finished() { sending.await.ok().and_then(Result::err) } else { None };
+                return Err(cause.unwrap_or(error));
+            }
             self.finish(sending).await?;
-            audit::settle(self.handfast, &self.run.database, &self.run.prepared_before).await?;
-            self.deliver().await
+            let within = if run.settings.cluster.is_some() { CLUSTER_SETTLES_WITHIN } else { SETTLE_WITHIN };
+            run.repeated(async || audit::settle(handfast, &run.database, &run.prepared_before, within).await).await?;
+            run.repeated(async || self.deliver().await).await?;
+            self.supervisor.await_health().await
         };
         result.await.inspect_err(|_| stop.abort())
     }
 
-    /// Releases a share of the messages before each kill. Half of the kills happen while the trigger waits for a
-    /// commit, the others at a random time.
-    async fn kill_all(&mut self, mut random: fastrand::Rng) -> Result<(), CrashTestError> {
+    /// Releases a share of the messages before each kill, and the rest at the end. Half of the kills happen while the
+    /// trigger waits for a commit, the others at a random time.
+    async fn kill_all(&mut self, allow: watch::Sender<u64>, mut random: fastrand::Rng) -> Result<(), CrashTestError> {
         let (kills, messages) = (u64::from(self.run.settings.kills), self.run.outgoing.len() as u64);
-        let mut turn = 0;
-        while self.supervisor.kills.total() < self.run.settings.kills {
-            turn += 1;
-            self.allow.send_replace((messages * turn / (kills + 1)).min(messages));
+        let pace = self.run.stream.map(|orders| {
+            let queue = self.run.trigger.queue.to_string();
+            Pace::start(self.handfast.clone(), queue, orders.per_kill(), allow.clone(), self.sent.clone())
+        });
+        for turn in 1.. {
+            if pace.is_some() {
+                // This commit ends the gap of the previous fault.
+                self.supervisor.await_commit().await?;
+            }
+            if self.supervisor.kills.total() >= self.run.settings.kills {
+                break;
+            }
+            self.supervisor.await_health().await?;
+            match &pace {
+                Some(pace) => pace.burst(),
+                None => drop(allow.send_replace((messages * turn / (kills + 1)).min(messages))),
+            }
             // Batches and keys finish a share within milliseconds, so the kill is timed from the start of that work.
             let is_quick = self.run.batch() > 1 || self.run.settings.keys.is_some();
             if is_quick {
@@ -356,24 +453,27 @@ impl<P: Fn(Progress)> KillPhase<'_, P> {
                 .take_while(|(one_in, _)| *one_in == 0)
                 .map(|(_, part)| AGAIN_WITHIN.mul_f64(part))
                 .collect();
-            self.supervisor.kill(victim, &again).await?;
+            self.supervisor.kill(victim, &again, &mut random).await?;
             self.report();
         }
+        allow.send_modify(|allowed| *allowed = messages.max(*allowed));
         Ok(())
     }
 
     fn victim(&self, random: &mut fastrand::Rng) -> Victim {
-        let Settings { crash_database, remote, .. } = &self.run.settings;
-        let victims = [(Victim::Server, 5), (Victim::Trigger, 3), (Victim::Both, 2)].into_iter();
+        let Settings { crash_database, remote, cluster, .. } = &self.run.settings;
+        let victims = match cluster {
+            Some(_) => vec![(Victim::Server, 10)].into_iter(),
+            None => vec![(Victim::Server, 5), (Victim::Trigger, 3), (Victim::Both, 2)].into_iter(),
+        };
         let victims = victims.chain(crash_database.is_some().then_some((Victim::Database, 3)));
         let victims = victims.chain(remote.then_some((Victim::Remote, 5)));
         let victims: Vec<Victim> = victims.flat_map(|(victim, times)| std::iter::repeat_n(victim, times)).collect();
         victims[random.usize(..victims.len())]
     }
 
-    /// Sends the rest of the messages, and lets the trigger work until the queue is empty.
+    /// Waits for the rest of the messages, and lets the trigger work until the queue is empty.
     async fn finish(&mut self, sending: Sending) -> Result<(), CrashTestError> {
-        self.allow.send_replace(self.run.outgoing.len() as u64);
         sending.await.unwrap_or_else(|error| Err(CrashTestError::Process(error.into())))?;
         self.supervisor.finish().await?;
         let (mut left, mut moved_at) = (u64::MAX, Instant::now());
@@ -408,7 +508,8 @@ impl<P: Fn(Progress)> KillPhase<'_, P> {
     }
 
     fn report(&self) {
-        let (sent, messages) = (*self.sent.borrow(), self.run.outgoing.len() as u64);
+        let sent = *self.sent.borrow();
+        let messages = sent.max(self.run.outgoing.len() as u64);
         (self.progress)(Progress { sent, messages, kills: self.supervisor.kills.total() });
     }
 }

@@ -13,16 +13,15 @@ use crate::worker_recorder::{history_message, now};
 const SENDER: &str = "sender";
 
 /// The messages of a run, and their queue.
-#[derive(Debug)]
 pub struct Input {
     pub queue: String,
-    pub outgoing: Vec<Outgoing>,
+    pub outgoing: Box<dyn Iterator<Item = Outgoing> + Send>,
     /// The most messages of one send. A trigger finds a full batch only if messages arrive faster than it works.
     pub group: usize,
 }
 
 /// Sends the messages, never more than `allowed` so far. Reports each step to `steps` and the number of sent messages
-/// to `sent`. Ends when all are sent.
+/// to `sent`. Ends when all are sent, or all that are allowed when that channel closes.
 pub async fn send_all(
     handfast: Handfast,
     Input { queue, outgoing, group }: Input,
@@ -39,12 +38,12 @@ pub async fn send_all(
         }
     };
     let producer = handfast.producer(SENDER).await?;
-    let mut done = 0;
-    while done < outgoing.len() {
+    let (mut done, mut outgoing) = (0, outgoing.peekable());
+    while outgoing.peek().is_some() {
         let Ok(allowed) = allowed.wait_for(|allowed| *allowed > done as u64).await.map(|allowed| *allowed) else {
             break;
         };
-        let next = &outgoing[done..(done + group).min(allowed as usize)];
+        let next: Vec<Outgoing> = outgoing.by_ref().take(group.min(allowed as usize - done)).collect();
         let messages: Vec<Message> = next.iter().map(Outgoing::message).collect();
         let op = |message: &Message| {
             let message = history_message(&message.properties, &message.body);

@@ -1,8 +1,10 @@
 //! The settings of a crash test.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use handfast_drivers::databases::DatabaseLocation;
+use serde::Serialize;
 
 /// The user's choices for a crash test.
 #[derive(Debug, Clone)]
@@ -21,6 +23,8 @@ pub struct Settings {
     /// The generated orders have this many order keys, and the order of each key is checked.
     pub keys: Option<u32>,
     pub kills: u32,
+    /// Replaces the single server. The trigger is then left running, so that its gaps show the failovers.
+    pub cluster: Option<ClusterSettings>,
     /// About one in this many messages is moved to the queue `by-hand` instead of being forwarded.
     pub reject_one_in: Option<u32>,
     /// Enables and checks the journal of the input queue.
@@ -35,6 +39,49 @@ pub struct Settings {
     pub program: PathBuf,
     /// The directory for everything that the run keeps. It must be empty or not exist yet.
     pub directory: PathBuf,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub struct ClusterSettings {
+    /// 3, 5 or 7.
+    pub members: u8,
+    pub fault: Fault,
+    /// `None` keeps the members' default.
+    #[serde(skip)]
+    pub election_timeout: Option<Duration>,
+}
+
+/// What happens to the leader of a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Fault {
+    /// SIGKILL, and a restart.
+    Kill,
+    /// SIGSTOP, and later SIGCONT.
+    Stop,
+    /// No bytes pass between the leader and the other members. Clients still reach it.
+    Partition,
+    /// Like a partition, in one direction.
+    OneWay,
+}
+
+impl Fault {
+    pub const ALL: [Fault; 4] = [Fault::Kill, Fault::Stop, Fault::Partition, Fault::OneWay];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Fault::Kill => "kill",
+            Fault::Stop => "stop",
+            Fault::Partition => "partition",
+            Fault::OneWay => "one-way",
+        }
+    }
+}
+
+impl std::fmt::Display for Fault {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.name())
+    }
 }
 
 /// Draws a seed that is short enough to be typed.

@@ -5,15 +5,17 @@ use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use handfast_checker::history::{EventKind, Fact, Op};
+use handfast_checker::history::{Event, EventKind, Fact, Op};
 use handfast_client::Handfast;
 use serde::Serialize;
 use serde_json::json;
 use tokio::process::{Child, Command};
 
 use crate::audit;
+use crate::cluster::{Cluster, FaultCounts};
 use crate::error::CrashTestError;
 use crate::launcher::Launcher;
+use crate::limits::{POLL_INTERVAL, STALL_TIMEOUT};
 use crate::recorder::HistoryRecorder;
 use crate::remote::{REMOTE, Remote};
 
@@ -83,12 +85,19 @@ pub struct Worker {
     pub orders: String,
 }
 
+/// The queue manager under test.
+#[derive(Debug)]
+pub enum Servers {
+    Single(Child),
+    Cluster(Cluster),
+}
+
 #[derive(Debug)]
 pub struct Supervisor {
     pub program: Launcher,
     pub kills: Kills,
     pub recorder: HistoryRecorder,
-    server: Child,
+    servers: Servers,
     trigger_process: TriggerProcess,
     trigger: Child,
     remote: Option<Remote>,
@@ -101,20 +110,19 @@ impl Supervisor {
     /// Starts the trigger beside a server that is ready.
     pub fn start(
         program: Launcher,
-        server: Child,
+        servers: Servers,
         remote: Option<Remote>,
-        mut recorder: HistoryRecorder,
+        recorder: HistoryRecorder,
         trigger_process: TriggerProcess,
         crash_database: Option<String>,
     ) -> Result<Supervisor, CrashTestError> {
-        recorder.record(SERVER, EventKind::Ok(Op::Start));
         let trigger = start_trigger(&program, &trigger_process, 1, false)?;
         let kills = Kills::default();
         Ok(Supervisor {
             program,
             kills,
             recorder,
-            server,
+            servers,
             trigger_process,
             trigger,
             remote,
@@ -123,8 +131,28 @@ impl Supervisor {
         })
     }
 
-    pub fn serves(&mut self) -> bool {
-        matches!(self.server.try_wait(), Ok(None))
+    /// Whether a run that has failed can still be audited. A cluster may recover at any moment, and the audit would then
+    /// take the work of the running trigger for partial commits.
+    pub fn can_be_audited(&mut self) -> bool {
+        match &mut self.servers {
+            Servers::Single(server) => matches!(server.try_wait(), Ok(None)),
+            Servers::Cluster(_) => false,
+        }
+    }
+
+    pub fn fault_counts(&self) -> FaultCounts {
+        match &self.servers {
+            Servers::Single(_) => FaultCounts::default(),
+            Servers::Cluster(cluster) => cluster.counts,
+        }
+    }
+
+    /// Waits until a cluster can lose a member, and finds its leader.
+    pub async fn await_health(&mut self) -> Result<(), CrashTestError> {
+        match &mut self.servers {
+            Servers::Single(_) => Ok(()),
+            Servers::Cluster(cluster) => cluster.await_health().await,
+        }
     }
 
     pub fn remote(&self) -> Option<&Remote> {
@@ -140,8 +168,12 @@ impl Supervisor {
     pub fn check(&mut self) -> Result<(), CrashTestError> {
         let remote = self.remote.as_mut().map(|remote| ("serve", &remote.program, &mut remote.server));
         let program = &self.program;
-        let all = [("serve", program, &mut self.server), ("trigger", program, &mut self.trigger)];
-        for (name, program, child) in all.into_iter().chain(remote) {
+        let server = match &mut self.servers {
+            Servers::Single(server) => Some(("serve", program, server)),
+            Servers::Cluster(cluster) => cluster.check().map(|()| None)?,
+        };
+        for (name, program, child) in server.into_iter().chain([("trigger", program, &mut self.trigger)]).chain(remote)
+        {
             if let Some(status) = child.try_wait().map_err(CrashTestError::Process)? {
                 let last_words = program.tail(name);
                 return Err(CrashTestError::Ended { name: name.to_owned(), status, last_words });
@@ -169,23 +201,49 @@ impl Supervisor {
         }
     }
 
-    /// Kills and restarts the victim. For each delay in `again`, a server is killed once more that long after its
-    /// restart.
-    pub async fn kill(&mut self, victim: Victim, again: &[Duration]) -> Result<(), CrashTestError> {
+    /// Waits until the trigger has committed one more transaction.
+    pub async fn await_commit(&mut self) -> Result<(), CrashTestError> {
+        let history = self.trigger_process.history_file(self.generation);
+        let (began, from) = (Instant::now(), std::fs::metadata(&history).map_or(0, |metadata| metadata.len()));
+        while !read_from(&history, |_| from).is_ok_and(|lines| has_commit(&lines)) {
+            self.check()?;
+            if began.elapsed() > STALL_TIMEOUT {
+                return Err(CrashTestError::Stuck { waited: STALL_TIMEOUT, last_words: self.program.tail("trigger") });
+            }
+            tokio::time::sleep(POLL_INTERVAL * 5).await;
+        }
+        Ok(())
+    }
+
+    /// Kills and restarts the victim. For each delay in `again`, a server that is not a member is killed once more that
+    /// long after its restart.
+    pub async fn kill(
+        &mut self,
+        victim: Victim,
+        again: &[Duration],
+        random: &mut fastrand::Rng,
+    ) -> Result<(), CrashTestError> {
         match victim {
-            Victim::Server => self.kill_server(again).await,
+            Victim::Server => self.kill_server(again, random).await,
             Victim::Trigger => self.kill_trigger().await,
             Victim::Both => {
                 self.kill_trigger().await?;
-                self.kill_server(again).await
+                self.kill_server(again, random).await
             }
             Victim::Database => self.kill_database().await,
             Victim::Remote => self.kill_remote(again).await,
         }
     }
 
-    async fn kill_server(&mut self, again: &[Duration]) -> Result<(), CrashTestError> {
-        kill_and_restart(SERVER, &self.program, &mut self.server, &mut self.recorder, again).await?;
+    async fn kill_server(&mut self, again: &[Duration], random: &mut fastrand::Rng) -> Result<(), CrashTestError> {
+        let server = match &mut self.servers {
+            Servers::Single(server) => server,
+            Servers::Cluster(cluster) => {
+                self.kills.server += 1;
+                return cluster.hit_leader(&mut self.recorder, random).await;
+            }
+        };
+        kill_and_restart(SERVER, &self.program, server, &mut self.recorder, again).await?;
         let starts_again = u32::try_from(again.len()).unwrap_or(u32::MAX);
         self.kills.server += 1 + starts_again;
         self.kills.while_starting += starts_again;
@@ -245,9 +303,14 @@ impl Supervisor {
 
 /// The last few lines of a history file.
 fn tail(path: &Path) -> std::io::Result<String> {
+    read_from(path, |length| length.saturating_sub(TAIL_BYTES))
+}
+
+/// Reads a file from the offset that `start` computes from its length.
+fn read_from(path: &Path, start: impl FnOnce(u64) -> u64) -> std::io::Result<String> {
     let mut file = File::open(path)?;
     let length = file.metadata()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES)))?;
+    file.seek(SeekFrom::Start(start(length)))?;
     let mut end = Vec::new();
     file.read_to_end(&mut end)?;
     Ok(String::from_utf8_lossy(&end).into_owned())
@@ -256,6 +319,12 @@ fn tail(path: &Path) -> std::io::Result<String> {
 /// Whether the last commit in these lines has no outcome yet. A worker may have asked for its next messages since.
 fn is_committing(lines: &str) -> bool {
     lines.lines().rfind(|line| line.contains(r#""op":{"commit""#)).is_some_and(|line| line.contains(r#""invoke""#))
+}
+
+/// Whether these lines have a successful commit. The first and the last may be incomplete.
+fn has_commit(lines: &str) -> bool {
+    let mut events = lines.lines().filter_map(|line| Event::of_line(line).ok());
+    events.any(|event| matches!(event.what, EventKind::Ok(Op::Commit { .. })))
 }
 
 fn trigger_name(generation: u32) -> String {

@@ -4,6 +4,7 @@
 //! `HANDFAST_KILLS` (default 60) sets the number of kills per run, and `HANDFAST_SEED` (default 1) selects the victims.
 
 mod batches_and_keys;
+mod cluster;
 mod database_crasher;
 
 use std::os::unix::fs::{MetadataExt, chown};
