@@ -46,7 +46,7 @@ async fn backlog() {
 }
 
 /// No two alike, and nothing that compresses.
-fn message() -> Message {
+pub fn message() -> Message {
     let mut body = vec![0; 1 << 10];
     fastrand::Rng::new().fill(&mut body);
     Message::bytes(body)

@@ -1,5 +1,5 @@
 //! Measures memory, disk and time under heavy load: many queues, connections and waiting receives, a long backlog,
-//! large bodies, many order keys, and a trigger's batches.
+//! large bodies, many order keys, a trigger's batches, and clusters.
 //!
 //! CI runs small loads. The figures in `docs/concepts/performance.md` come from the ignored tests, run one at a time:
 //!
@@ -10,10 +10,12 @@
 #![cfg(target_os = "linux")]
 
 mod backlog;
+mod cluster;
 mod crowd;
 mod journal;
 mod keys;
 mod large;
+mod rabbitmq;
 mod trigger;
 
 use std::path::Path;

@@ -1,0 +1,182 @@
+//! Prints the cost of replication, of a join and of a planned restart. No figure is asserted.
+//!
+//! `HANDFAST_FIGURES_PERCENT` (default 100) scales durations and counts. `HANDFAST_RABBITMQ` names a conda environment
+//! with `rabbitmq-server`, whose quorum queue is then measured beside the cluster.
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use handfast_client::{Handfast, QueueSettings};
+use rustix::process::Signal;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use super::backlog::{BATCH, message};
+use super::rabbitmq::Rabbitmq;
+use super::{MIB, in_parallel, memory};
+use crate::cluster::Cluster;
+use crate::harness::{Run, Server, handfast};
+
+const STALLED_AFTER: Duration = Duration::from_secs(900);
+
+/// A first member with the default election timeout, which the harness otherwise raises.
+fn first_member() -> Cluster {
+    Cluster::single_with(handfast, "600ms")
+}
+
+fn three_members() -> Cluster {
+    let mut cluster = first_member();
+    cluster.grow();
+    cluster
+}
+
+fn scaled(full: usize) -> usize {
+    let percent = std::env::var("HANDFAST_FIGURES_PERCENT").map_or(100.0, |text| text.parse::<f64>().unwrap());
+    (full as f64 * percent / 100.0).ceil() as usize
+}
+
+fn median(values: &[f64]) -> f64 {
+    let mut sorted = values.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    sorted[sorted.len() / 2]
+}
+
+#[tokio::test]
+#[ignore = "takes five minutes"]
+async fn nightly_three_members_beside_a_single_server() {
+    let (single, cluster) = (Server::start(), three_members());
+    let cases = [("send", "64", "rate"), ("transfer", "64", "rate"), ("send", "1", "p50_us")];
+    for (workload, clients, figure) in cases {
+        let (mut alone, mut three) = (Vec::new(), Vec::new());
+        for _ in 0..scaled(5) {
+            alone.push(bench(&single.url(), workload, clients, figure));
+            three.push(bench(&cluster.url(), workload, clients, figure));
+        }
+        let ratio = median(&three) / median(&alone);
+        println!("{workload}, {clients} clients, {figure}: {ratio:.2} times; three {three:.0?}, single {alone:.0?}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "takes three minutes, and needs RabbitMQ"]
+async fn nightly_three_members_beside_a_quorum_queue() {
+    let prefix = std::env::var_os("HANDFAST_RABBITMQ").expect("HANDFAST_RABBITMQ names a conda environment");
+    let rabbitmq = Rabbitmq::start(&PathBuf::from(prefix)).await;
+    let cluster = three_members();
+    let duration = Duration::from_secs(scaled(5) as u64);
+    let (mut ours, mut shared, mut apart) = (Vec::new(), Vec::new(), Vec::new());
+    for _ in 0..scaled(5) {
+        ours.push(bench(&cluster.url(), "send", "64", "rate"));
+        shared.push(rabbitmq.publish(1, 64, 1 << 10, duration).await);
+        apart.push(rabbitmq.publish(64, 1, 1 << 10, duration).await);
+    }
+    println!("three members, 64 clients: {ours:.0?} sends a second");
+    for (how, theirs) in [("one connection with 64 in flight", shared), ("64 connections", apart)] {
+        println!(
+            "quorum queue, {how}: {theirs:.0?}; the members send {:.2} times that",
+            median(&ours) / median(&theirs)
+        );
+    }
+}
+
+/// One figure of a short `handfast bench`.
+fn bench(url: &str, workload: &str, clients: &str, figure: &str) -> f64 {
+    let seconds = scaled(5).to_string();
+    let args =
+        ["bench", workload, "--server", url, "--concurrency", clients, "--seconds", &seconds, "--output", "json"];
+    Run::of(&mut handfast(&args)).json()[figure].as_f64().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes minutes and 10 GB"]
+async fn nightly_two_servers_join_a_loaded_one() {
+    let mut cluster = first_member();
+    let client = with_queue(&cluster).await;
+    let batches = scaled(1_000_000).div_ceil(BATCH);
+    in_parallel(batches, 8, |_| async {
+        client.send_batch("orders", (0..BATCH).map(|_| message()).collect()).await.unwrap()
+    })
+    .await;
+    println!("{} messages of 1 KiB took {} MiB at most", batches * BATCH, memory(&cluster[0]).1 / MIB);
+    let load = Load::start(&client, 8).await;
+    let began = Instant::now();
+    cluster.add(&[]);
+    cluster.add(&[]);
+    while !client.members().await.is_ok_and(|view| view.may_fail == 1) {
+        assert!(began.elapsed() < STALLED_AFTER, "{:?}", client.members().await);
+        sleep(Duration::from_millis(100)).await;
+    }
+    let took = began.elapsed().as_secs_f64();
+    let (gap, sent) = load.longest_gap().await;
+    drop(load);
+    println!("both vote after {took:.1} s; {sent} sends meanwhile, with a longest gap of {gap:.2} s");
+    let peaks: Vec<u64> = cluster.members.iter().map(|member| memory(member).1 / MIB).collect();
+    println!("peak memory of each member: {peaks:?} MiB");
+    let began = Instant::now();
+    cluster.compare();
+    println!("the stores are equal; the comparison took {:.1} s", began.elapsed().as_secs_f64());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes a minute"]
+async fn nightly_the_leader_is_terminated() {
+    let mut cluster = three_members();
+    let load = Load::start(&with_queue(&cluster).await, 1).await;
+    let mut gaps = Vec::new();
+    for _ in 0..scaled(20) {
+        let leader = cluster.leader();
+        load.longest_gap().await;
+        assert!(cluster[leader].stop(Signal::TERM).0.success());
+        cluster[leader].start_again();
+        cluster.wait_until_one_may_fail();
+        gaps.push(load.longest_gap().await.0);
+    }
+    let short = gaps.iter().filter(|gap| **gap < 0.3).count();
+    println!("{short} of {} SIGTERMs to the leader cause a gap below 0.3 s: {gaps:.2?}", gaps.len());
+}
+
+async fn with_queue(cluster: &Cluster) -> Handfast {
+    let client = Handfast::connect(&cluster.url()).await.unwrap();
+    client.create_queue("orders", QueueSettings::default()).await.unwrap();
+    client
+}
+
+/// Producers that send one message after the other until this is dropped.
+struct Load {
+    /// The times of the acknowledgements that have not been evaluated yet.
+    acknowledged: Arc<Mutex<Vec<Instant>>>,
+    _producers: JoinSet<()>,
+}
+
+impl Load {
+    async fn start(client: &Handfast, producers: usize) -> Load {
+        let (acknowledged, mut tasks) = (Arc::new(Mutex::new(vec![Instant::now()])), JoinSet::new());
+        for number in 0..producers {
+            let mut producer = client.producer(&format!("load-{number}")).await.unwrap();
+            let acknowledged = Arc::clone(&acknowledged);
+            tasks.spawn(async move {
+                loop {
+                    producer.send("orders", message()).await.unwrap();
+                    acknowledged.lock().unwrap().push(Instant::now());
+                }
+            });
+        }
+        Load { acknowledged, _producers: tasks }
+    }
+
+    /// Waits for the next acknowledgement. Returns the longest gap in seconds, and the sends, since the last call.
+    async fn longest_gap(&self) -> (f64, usize) {
+        let asked = Instant::now();
+        while self.acknowledged.lock().unwrap().last().is_none_or(|last| *last <= asked) {
+            assert!(asked.elapsed() < STALLED_AFTER, "sends have stopped");
+            sleep(Duration::from_millis(10)).await;
+        }
+        let mut times = self.acknowledged.lock().unwrap();
+        times.sort();
+        let sent = times.len() - 1;
+        let longest = times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap();
+        times.drain(..sent);
+        (longest.as_secs_f64(), sent)
+    }
+}
