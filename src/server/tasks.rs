@@ -60,7 +60,7 @@ pub(super) fn spawn_effects(
     tasks.spawn(async move { flush_when_due(flushing, marking, store, applied, &due, &flushed).await.into() });
     tasks.spawn(ended(
         "the health check of resources and remotes",
-        watch_availability(core.clone(), Arc::clone(drivers)),
+        watch_availability(core.clone(), Arc::clone(&stats.cluster), Arc::clone(drivers)),
     ));
     tasks.spawn(ended("the caller of resources", carry_calls(core.clone(), Arc::clone(drivers), calls)));
     let (secrets, name) = (Arc::new(Secrets::from_environment()), profile.manager_name.clone());

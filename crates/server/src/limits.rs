@@ -55,6 +55,9 @@ pub const REMOTE_CONNECT_WITHIN: Duration = Duration::from_secs(10);
 /// The interval of health checks. With two attempts of 10 s each, a resource that hangs is reported within half a minute.
 pub const HEALTH_CHECK_EVERY: Duration = Duration::from_secs(5);
 
+/// The interval at which a follower tries each resource and remote (P81). Each attempt is a login.
+pub const STANDBY_CHECK_EVERY: Duration = Duration::from_secs(60);
+
 /// The time after which the log repeats that a resource or a remote is still unavailable.
 pub const OUTAGE_LOGGED_EVERY: Duration = Duration::from_secs(600);
 

@@ -9,6 +9,7 @@ mod hosts;
 mod http;
 mod joining;
 mod relay;
+mod standby;
 
 use std::ops::{Index, IndexMut};
 
@@ -24,6 +25,7 @@ const ELECTION_TIMEOUT: &str = "1500ms";
 pub struct Cluster {
     pub members: Vec<Server>,
     launcher: Launcher,
+    election_timeout: &'static str,
     /// The administrator's key that commands and joins use, once the cluster has users.
     pub key: Option<String>,
 }
@@ -50,7 +52,11 @@ impl Cluster {
 
     /// A single server that others can join.
     pub fn single(launcher: Launcher) -> Cluster {
-        let mut cluster = Cluster { members: Vec::new(), launcher, key: None };
+        Cluster::single_with(launcher, ELECTION_TIMEOUT)
+    }
+
+    pub fn single_with(launcher: Launcher, election_timeout: &'static str) -> Cluster {
+        let mut cluster = Cluster { members: Vec::new(), launcher, election_timeout, key: None };
         cluster.add(&[]);
         cluster
     }
@@ -67,7 +73,7 @@ impl Cluster {
     pub fn program(&self, name: &str, flags: &[&str]) -> Program {
         let url = self.url();
         let join = if self.members.is_empty() { &[][..] } else { &["--join", &url] };
-        let own = ["--member-name", name, "--election-timeout", ELECTION_TIMEOUT];
+        let own = ["--member-name", name, "--election-timeout", self.election_timeout];
         let flags = own.iter().chain(join).chain(flags).map(ToString::to_string).collect();
         let variables = self.key.iter().map(|key| ("HANDFAST_KEY".to_owned(), key.clone())).collect();
         Program { launcher: self.launcher, flags, variables }

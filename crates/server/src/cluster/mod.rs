@@ -31,6 +31,7 @@ mod transport;
 
 use std::sync::Arc;
 
+use handfast_protocol::{CoordinatorId, Incarnation};
 use handfast_queue::leader::Space;
 use handfast_replica::Replica;
 use handfast_state_machine::limits::FEATURE_LEVEL;
@@ -90,6 +91,11 @@ impl Cluster {
     /// This member's number. A single server has the number 1.
     pub fn number(&self) -> u64 {
         self.profile.number
+    }
+
+    /// The cluster's id and incarnation (P63).
+    pub fn identity(&self) -> (CoordinatorId, Incarnation) {
+        (CoordinatorId(self.profile.manager_id), self.profile.incarnation)
     }
 
     /// The members as the leader last reported them, or as this member sees them if there is no leader.

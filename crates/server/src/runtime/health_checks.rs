@@ -1,7 +1,7 @@
 //! Checks the health of resources, and logs when a resource or a remote becomes unavailable or recovers.
 //!
 //! The coordinator rarely calls an idle last resource, so its own calls would not reveal an outage. Remotes need no
-//! check here, because their sessions have heartbeats.
+//! check here, because their sessions have heartbeats. A follower has checks of its own, in `standby`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,22 +14,36 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 use super::core_thread::{Core, Stopped};
+use super::standby::Standby;
+use crate::cluster::Cluster;
 use crate::limits::{HEALTH_CHECK_EVERY, OUTAGE_LOGGED_EVERY};
 
 /// Runs until the core thread ends.
-pub async fn watch_availability(core: Core, drivers: Arc<Drivers>) {
+pub async fn watch_availability(core: Core, cluster: Arc<Cluster>, drivers: Arc<Drivers>) {
     let (mut probes, mut running) = (JoinSet::new(), BTreeMap::<ResourceName, AbortHandle>::new());
     let mut outages = Outages::default();
+    let mut standby = Standby::new(Arc::clone(&cluster), Arc::clone(&drivers));
     loop {
         sleep(HEALTH_CHECK_EVERY).await;
         let Ok(identity) = core.identity().await else { return };
+        if identity.is_none() && cluster.is_member() {
+            let Ok(problems) = standby.update(&core).await else { return };
+            cluster.report_problems(problems.iter().map(|(name, problem)| cannot_use(name, problem)).collect());
+            continue;
+        }
+        standby.stop();
         let (Some(identity), Ok(Some(resources)), Ok(Some(remotes))) =
             (identity, list_resources(&core).await, list_remotes(&core).await)
         else {
             continue;
         };
-        let seen = resources.iter().map(of_resource).chain(remotes.iter().map(of_remote));
-        for line in outages.update(Instant::now(), seen) {
+        let seen: Vec<_> = resources.iter().map(of_resource).chain(remotes.iter().map(of_remote)).collect();
+        let unusable = seen.iter().filter_map(|(name, health)| match health {
+            Health::Unavailable { problem, .. } => Some(cannot_use(name, problem)),
+            Health::Available | Health::Unknown => None,
+        });
+        cluster.report_problems(unusable.collect());
+        for line in outages.update(Instant::now(), seen.into_iter()) {
             match line {
                 LogLine::Outage(text) => tracing::warn!("{text}"),
                 LogLine::Return(text) => tracing::info!("{text}"),
@@ -44,6 +58,10 @@ pub async fn watch_availability(core: Core, drivers: Arc<Drivers>) {
                 .or_insert_with(|| probes.spawn(probe(core.clone(), Arc::clone(&drivers), resource, identity)));
         }
     }
+}
+
+fn cannot_use(name: &str, problem: &str) -> String {
+    format!("cannot use {name}: {problem}")
 }
 
 /// `None` while the server does not lead.

@@ -10,4 +10,5 @@ pub mod proposer;
 pub mod remote_links;
 pub mod resource_calls;
 pub mod role;
+mod standby;
 pub mod wall_clock;

@@ -84,7 +84,7 @@ impl Link {
         secrets: &Secrets,
         mut orders: mpsc::UnboundedReceiver<LinkAction>,
     ) -> Result<(), String> {
-        let session = in_time(self.connect(address, secrets)).await??;
+        let session = connect(&self.remote, address, secrets).await?;
         self.say(LinkEvent::Met { manager: session.manager_id() }).await;
         let mut in_flight = FuturesOrdered::new();
         loop {
@@ -118,26 +118,6 @@ impl Link {
                 },
                 () = session.lost() => return Err("the connection was lost".to_owned()),
             }
-        }
-    }
-
-    /// Connects to the remote. Its key is looked up in the same places as database passwords (S14).
-    async fn connect(&self, address: &str, secrets: &Secrets) -> Result<DeliverySession, String> {
-        let name = ResourceName::new(self.remote.as_str()).map_err(text)?;
-        let key = service_key(secrets, &name, address).await.map_err(text)?;
-        let key = key.as_ref().and_then(|key| std::str::from_utf8(key.as_bytes()).ok());
-        match DeliverySession::connect(address, key).await {
-            Err(ConnectError::Request(error)) if key.is_none() && error.code() == Some(RefusalCode::AccessDenied) => {
-                let remedy = secrets.missing_key_text(address).await;
-                Err(format!("{error}. This server has no key for {name}: {remedy}"))
-            }
-            Err(ConnectError::Key) => {
-                let variable = Secrets::variable_of(&name);
-                Err(format!(
-                    "the key for {name} in {variable} or the password file is not hfk_ and 64 hexadecimal digits"
-                ))
-            }
-            result => result.map_err(text),
         }
     }
 
@@ -210,6 +190,24 @@ impl Link {
             }
         }
         Ok(whole.freeze())
+    }
+}
+
+/// Connects to a remote. Its key is looked up in the same places as database passwords (S14).
+pub(super) async fn connect(remote: &RemoteName, address: &str, secrets: &Secrets) -> Result<DeliverySession, String> {
+    let name = ResourceName::new(remote.as_str()).map_err(text)?;
+    let key = service_key(secrets, &name, address).await.map_err(text)?;
+    let key = key.as_ref().and_then(|key| std::str::from_utf8(key.as_bytes()).ok());
+    match in_time(DeliverySession::connect(address, key)).await? {
+        Err(ConnectError::Request(error)) if key.is_none() && error.code() == Some(RefusalCode::AccessDenied) => {
+            let remedy = secrets.missing_key_text(address).await;
+            Err(format!("{error}. This server has no key for {name}: {remedy}"))
+        }
+        Err(ConnectError::Key) => {
+            let variable = Secrets::variable_of(&name);
+            Err(format!("the key for {name} in {variable} or the password file is not hfk_ and 64 hexadecimal digits"))
+        }
+        result => result.map_err(text),
     }
 }
 
