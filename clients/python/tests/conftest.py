@@ -1,12 +1,16 @@
 from __future__ import annotations
 
+import asyncio
 import dataclasses
+import inspect
 import sqlite3
+import threading
 import time
 import uuid
 from collections.abc import Iterator
-from contextlib import closing
-from typing import Any, Callable, Literal
+from contextlib import ExitStack, closing
+from pathlib import Path
+from typing import Any, Callable, Literal, cast
 
 import private_servers
 import psycopg
@@ -34,6 +38,79 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Handfast]:
 def hf(server: Handfast) -> Iterator[handfast.Handfast]:
     with handfast.Handfast(server.url) as hf:
         yield hf
+
+
+class Awaited:
+    """Presents an object of the asyncio client as its blocking twin, so that one test covers both."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, target: Any) -> None:
+        self._loop, self._target = loop, target
+
+    def __getattr__(self, name: str) -> Any:
+        found = getattr(self._target, name)
+        if not callable(found):
+            return found
+
+        async def call(*args: Any, **options: Any) -> Any:
+            result = found(*args, **options)
+            result = await result if inspect.isawaitable(result) else result
+            return Awaited(self._loop, result) if type(result).__name__.startswith("Async") else result
+
+        return lambda *args, **options: asyncio.run_coroutine_threadsafe(call(*args, **options), self._loop).result()
+
+    def __enter__(self) -> Any:
+        return self.__getattr__("__aenter__")()
+
+    def __exit__(self, *error: object) -> None:
+        self.__getattr__("__aexit__")(*error)
+
+
+Connect = Callable[[str], handfast.Handfast]
+
+
+@pytest.fixture(params=["blocking", "asyncio"])
+def connect(request: pytest.FixtureRequest) -> Iterator[Connect]:
+    """Makes clients of either kind for a URL."""
+    loop = asyncio.new_event_loop()
+    thread = threading.Thread(target=loop.run_forever, daemon=True)
+    thread.start()
+
+    def client(url: str) -> handfast.Handfast:
+        made = handfast.Handfast(url) if request.param == "blocking" else Awaited(loop, handfast.AsyncHandfast(url))
+        return clients.enter_context(cast(handfast.Handfast, made))
+
+    with ExitStack() as clients:
+        yield client
+    asyncio.run_coroutine_threadsafe(loop.shutdown_asyncgens(), loop).result()
+    loop.call_soon_threadsafe(loop.stop)
+    thread.join()
+    loop.close()
+
+
+@pytest.fixture
+def either(connect: Connect, server: Handfast) -> handfast.Handfast:
+    return connect(server.url)
+
+
+@pytest.fixture
+def own_server(tmp_path: Path) -> Iterator[Handfast]:
+    server = Handfast(tmp_path)
+    server.start()
+    yield server
+    server.kill()
+
+
+def new_queue(hf: handfast.Handfast, **settings: Any) -> str:
+    name = f"q-{uuid.uuid4()}"
+    hf.create_queue(name, **settings)
+    return name
+
+
+def eventually(condition: Callable[[], object]) -> None:
+    until = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < until
+        time.sleep(0.01)
 
 
 @pytest.fixture

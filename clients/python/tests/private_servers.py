@@ -102,8 +102,9 @@ def mariadb() -> Iterator[int]:
 class Handfast:
     """A server of the program in HANDFAST_PROGRAM."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, *, is_coordinator: bool = False) -> None:
         self.program = os.environ["HANDFAST_PROGRAM"]
+        self._serving = f"{self.program}-coordinator" if is_coordinator else self.program
         self.path = path
         self.port = free_port()
         self.url = f"http://127.0.0.1:{self.port}"
@@ -112,7 +113,7 @@ class Handfast:
     def start(self, *, is_open: bool = False) -> None:
         """`is_open`: it speaks TLS, as on a network."""
         listen = ["0.0.0.0", "--advertise", "127.0.0.1"] if is_open else ["127.0.0.1"]
-        command = [self.program, "serve", "--data", "data", "--listen", f"{listen[0]}:{self.port}", *listen[1:]]
+        command = [self._serving, "serve", "--data", "data", "--listen", f"{listen[0]}:{self.port}", *listen[1:]]
         with (self.path / "serve.log").open("a") as log:
             self._process = subprocess.Popen(command, cwd=self.path, stdout=subprocess.PIPE, stderr=log, text=True)
         assert self._process.stdout

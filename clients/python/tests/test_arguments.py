@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import math
 import pickle
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 from typing import Any
 
 import pytest
@@ -48,6 +48,21 @@ def test_a_wrong_argument_is_named_and_leaves_the_transaction_whole(hf: handfast
             ("max must be a whole number", lambda: loose.receive_many(queue, 0.5)),
             ("max must be a whole number", lambda: loose.receive_many(queue, None)),
             ("order must be", lambda: hf.create_queue("new", order=wrong)),
+            ("after must be a number", lambda: loose.send(queue, "body", after="15m")),
+            ("after must be a number", lambda: loose.send(queue, "body", after=datetime.now(timezone.utc))),
+            ("at must be a datetime", lambda: loose.send(queue, "body", at=60)),
+            ("at must have a time zone", lambda: loose.send(queue, "body", at=datetime.now())),
+            ("either after or at", lambda: loose.send(queue, "body", after=1, at=datetime.now(timezone.utc))),
+            ("once", lambda: loose.send(queue, "body", once="id")),
+            ("idempotent send must not be empty", lambda: hf.send(queue, "body", once="")),
+            ("idempotent send must be str", lambda: hf.send(queue, "body", once=wrong)),
+            ("place must be the place", lambda: loose.receive_at(queue, "8.1")),
+            ("after must be str", lambda: hf.peek(queue, after=wrong)),
+            ("either after or before", lambda: hf.peek(queue, after="3.1", before="3.9")),
+            ("limit must be from 1 to 1000", lambda: hf.peek(queue, 0)),
+            ("must be a received message", lambda: loose.move_to("id", queue)),
+            ("list of message IDs", lambda: hf.return_dead_letters("id")),
+            ("quota must be", lambda: hf.set_queue(queue, quota=True)),
             ("timeout", lambda: hf.transaction(-1)),
         ]:
             with pytest.raises((TypeError, ValueError), match=named):
@@ -97,6 +112,8 @@ def copies(value: Any) -> list[Any]:
 def test_every_error_can_be_pickled_and_copied() -> None:
     special: dict[type, Any] = {
         handfast.Refused: handfast.Refused("no", 18),
+        handfast.QueueFull: handfast.QueueFull("no", 8),
+        handfast.QueueNotFound: handfast.QueueNotFound("no", 2),
         handfast.JoinError: handfast.JoinError("no", is_retryable=True),
         handfast.RolledBack: handfast.RolledBack("no", "id", is_retryable=False),
         handfast.Unknown: handfast.Unknown("id", lambda: handfast.Outcome("committed")),

@@ -8,7 +8,6 @@ import sqlite3
 import subprocess
 import sys
 import textwrap
-from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -46,14 +45,6 @@ def test_the_program_in_the_description_runs_as_it_stands(tmp_path: Path, postgr
         server.kill()
 
 
-@pytest.fixture
-def own_server(tmp_path: Path) -> Iterator[Handfast]:
-    server = Handfast(tmp_path)
-    server.start()
-    yield server
-    server.kill()
-
-
 def run_example(server: Handfast, heading: str) -> str:
     """Runs the code blocks of a section up to its first program. Returns the program's output."""
     _, text = README.split(f"\n## {heading}\n")
@@ -79,3 +70,8 @@ def test_the_first_program_and_the_batch_worker_run_as_they_stand(own_server: Ha
 
 def test_the_workers_on_a_keyed_queue_run_as_they_stand(own_server: Handfast) -> None:
     assert run_example(own_server, "Order per key") == "['open', 'deposit', 'withdraw', 'close']\n"
+
+
+def test_the_examples_of_deduplication_and_administration_run_as_they_stand(own_server: Handfast) -> None:
+    assert run_example(own_server, "Deduplication") == "True True\n3 4\n"
+    assert run_example(own_server, "Managing queues") == "not a payment - no amount\n1\n"

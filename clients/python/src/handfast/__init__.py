@@ -10,9 +10,11 @@ with psycopg.connect("dbname=shop") as db, hf.transaction() as tx:
     tx.send("shipments", "ship it")
 """
 
-from ._asyncio import AsyncHandfast, AsyncTransaction
-from ._blocking import Handfast, Transaction
+from ._asyncio import AsyncExclusiveReader, AsyncHandfast, AsyncTransaction
+from ._blocking import ExclusiveReader, Handfast, Transaction
 from ._foreign import Branch, Xid
+from ._operations import AsyncQueuesBranch, QueuesBranch
+from ._producer import AsyncProducer, Producer
 from .errors import (
     EndedByProgram,
     HandfastError,
@@ -22,6 +24,8 @@ from .errors import (
     NoMessage,
     NotCommitted,
     Outcome,
+    QueueFull,
+    QueueNotFound,
     Refused,
     RequestError,
     RolledBack,
@@ -30,29 +34,44 @@ from .errors import (
     Unreadable,
     UnsafeSqliteWarning,
 )
-from .messages import DeadLetter, Message, Received
+from .messages import DeadLetter, Message, PeekedMessage, Received, Sent
+from .views import KeyView, MembersView, MemberView, QueueView
 
 connect = Handfast
 
 __all__ = [
+    "AsyncExclusiveReader",
     "AsyncHandfast",
+    "AsyncProducer",
+    "AsyncQueuesBranch",
     "AsyncTransaction",
     "Branch",
     "DeadLetter",
     "EndedByProgram",
+    "ExclusiveReader",
     "Handfast",
     "HandfastError",
     "Heuristic",
     "JoinError",
+    "KeyView",
     "Lost",
+    "MemberView",
+    "MembersView",
     "Message",
     "NoMessage",
     "NotCommitted",
     "Outcome",
+    "PeekedMessage",
+    "Producer",
+    "QueueFull",
+    "QueueNotFound",
+    "QueueView",
+    "QueuesBranch",
     "Received",
     "Refused",
     "RequestError",
     "RolledBack",
+    "Sent",
     "Transaction",
     "Unknown",
     "Unreachable",

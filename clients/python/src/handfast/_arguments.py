@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import math
 import operator
-from datetime import timedelta
+import re
+from datetime import datetime, timedelta
 from typing import Any
+
+from ._wire import MessageKey
 
 # `math.inf` is clamped to 100 years.
 SECONDS_MAX = 100 * 365 * 24 * 3600.0
@@ -13,6 +16,7 @@ SECONDS_MAX = 100 * 365 * 24 * 3600.0
 # The server's limits.
 KEY_BYTES_MAX = 128
 RECEIVE_MESSAGES_MAX = 1_000
+PRIORITY_MAX = 7
 
 
 def as_text(name: str, value: object) -> str:
@@ -46,13 +50,32 @@ def as_seconds(name: str, value: Any, *, may_be_past: bool = False) -> float:
     return min(max(float(value), 0.0), SECONDS_MAX)
 
 
-def as_batch_size(value: Any) -> int:
+def as_epoch_ms(name: str, value: object) -> int:
+    if not isinstance(value, datetime):
+        raise TypeError(f"{name} must be a datetime, not {type(value).__name__}")
+    if value.utcoffset() is None:
+        raise ValueError(f"{name} must have a time zone, as datetime.now(timezone.utc) has")
+    return max(0, round(value.timestamp() * 1000))
+
+
+def as_count(name: str, value: Any, unit: str, least: int, most: int) -> int:
     if isinstance(value, bool) or not hasattr(value, "__index__"):
-        raise TypeError(f"max must be a whole number of messages, not {type(value).__name__}")
-    size = operator.index(value)
-    if not 1 <= size <= RECEIVE_MESSAGES_MAX:
-        raise ValueError(f"max must be from 1 to {RECEIVE_MESSAGES_MAX} messages, not {size}")
-    return size
+        raise TypeError(f"{name} must be a whole number of {unit}, not {type(value).__name__}")
+    count = operator.index(value)
+    if not least <= count <= most:
+        raise ValueError(f"{name} must be from {least} to {most} {unit}, not {count}")
+    return count
+
+
+def as_batch_size(value: Any, name: str = "max") -> int:
+    return as_count(name, value, "messages", 1, RECEIVE_MESSAGES_MAX)
+
+
+def as_place(name: str, value: object) -> MessageKey:
+    found = re.fullmatch(r"([0-7])\.([0-9]{1,20})", as_text(name, value))
+    if not found or int(found[2]) >= 1 << 64:
+        raise ValueError(f"{name} must be the place of a message, such as '3.17', not {value!r}")
+    return MessageKey(band=PRIORITY_MAX - int(found[1]), sequence=int(found[2]))
 
 
 def as_key(value: object) -> str:

@@ -4,25 +4,32 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Coroutine, Iterable
+from datetime import datetime, timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
 from . import _single as single
 from . import _wire as wire
+from ._administration import AsyncAdministration
+from ._arguments import as_text
 from ._blame import blame
 from ._blocking import server_url
 from ._ending import ask_outcome
 from ._io import Asyncio, clean_up
+from ._lease import Lease
+from ._operations import AsyncQueueOperations, AsyncQueuesBranch
+from ._producer import AsyncProducer, ProducerStream
+from ._sends import Outgoing
 from ._session import Server
 from ._work import TIMEOUT, Work
 from .errors import Outcome
-from .messages import Message, Received
+from .messages import Message, Received, Sent
 
 if TYPE_CHECKING:
     from ._branch import Connection
 
 
-class AsyncHandfast:
+class AsyncHandfast(AsyncAdministration):
     """The asyncio version of `Handfast`. Each event loop that uses the client gets its own connections.
 
     If `send`, `send_many` or `receive` is cancelled too late to be stopped, the call returns its result, and the task
@@ -36,25 +43,70 @@ class AsyncHandfast:
         """Creates a transaction for an `async with` block. The server rolls it back after `timeout` seconds."""
         return AsyncTransaction(Work(self._server, timeout))
 
-    async def create_queue(self, name: str, *, order: single.Order = "queue") -> None:
-        """Creates a queue. Raises `Refused` if it exists.
+    async def send(
+        self,
+        queue: str,
+        message: str | bytes | Message,
+        *,
+        key: str | None = None,
+        after: float | timedelta | None = None,
+        at: datetime | None = None,
+        wait: float = 0,
+        once: str | None = None,
+    ) -> str:
+        """Sends a message in its own transaction, and returns its ID once the message is durable.
 
-        With the `order` "key" or "correlation", the queue keeps the order of each order key or correlation ID, and
-        workers process different ones in parallel.
+        `key` is the order key. `after` (seconds) or `at` schedules the delivery. If the queue is full, the send waits
+        up to `wait` seconds for capacity, and then raises `QueueFull`. `once` is the ID of an idempotent send.
         """
-        await single.create_queue(self._server, name, order)
-
-    async def send(self, queue: str, message: str | bytes | Message, *, key: str | None = None) -> str:
-        """Sends a message in its own transaction, and returns its ID once the message is durable."""
-        return (await self.send_many(queue, [message], key=key))[0]
+        return (await self.send_many(queue, [message], key=key, after=after, at=at, wait=wait, once=once))[0]
 
     async def send_many(
-        self, queue: str, messages: Iterable[str | bytes | Message], *, key: str | None = None
+        self,
+        queue: str,
+        messages: Iterable[str | bytes | Message],
+        *,
+        key: str | None = None,
+        after: float | timedelta | None = None,
+        at: datetime | None = None,
+        wait: float = 0,
+        once: str | None = None,
     ) -> list[str]:
-        """Sends up to 1,000 messages atomically, and returns their IDs. `key` is the order key of them all."""
+        """Sends up to 1,000 messages atomically, and returns their IDs. The options of `send` apply to all."""
         # A cancellation that the call before has postponed is raised here, before anything is sent.
         await asyncio.sleep(0)
-        return await single.send(self._server, queue, messages, key)
+        return (await single.send(self._server, Outgoing(queue, messages, key, after, at, wait), once)).ids
+
+    async def send_once(
+        self,
+        queue: str,
+        message: str | bytes | Message,
+        id: str,  # noqa: A002
+        *,
+        key: str | None = None,
+        after: float | timedelta | None = None,
+        at: datetime | None = None,
+        wait: float = 0,
+    ) -> Sent:
+        """Like `send` with `once=id`, but also reports whether the message had been sent before."""
+        await asyncio.sleep(0)
+        return await single.send(self._server, Outgoing(queue, [message], key, after, at, wait), as_text("id", id))
+
+    async def cancel(self, queue: str, id: str) -> None:  # noqa: A002
+        """Cancels a scheduled message in its own transaction. Raises `Refused` if it is already due."""
+        (await single.cancel(self._server, queue, id))
+
+    async def producer(self, name: str, *, take_over: bool = False, timeout: float = TIMEOUT) -> AsyncProducer:
+        """Opens an idempotent producer, which resumes where the last one of this name has stopped.
+
+        With `take_over` it starts again at 0, and its first send fences every other producer of this name. Each send
+        is retried for `timeout` seconds while the server is unreachable.
+        """
+        return AsyncProducer(await ProducerStream.open(self._server, name, take_over, timeout))
+
+    async def open_exclusive(self, queue: str, wait: float = 0) -> AsyncExclusiveReader:
+        """Becomes the only reader of `queue`. Raises `Refused` if another exclusive reader stays for `wait` seconds."""
+        return AsyncExclusiveReader(await Lease.open(self._server, queue, wait))
 
     async def receive(self, queue: str, wait: float = TIMEOUT, *, key: str | bytes | None = None) -> Received:
         """Receives and consumes a message in its own transaction. Use `transaction()` if processing can fail."""
@@ -75,11 +127,14 @@ class AsyncHandfast:
         self.close()
 
 
-class AsyncTransaction:
+class AsyncTransaction(AsyncQueueOperations):
     """The asyncio version of `Transaction`. A commit or rollback runs to completion even if the task is cancelled."""
 
     def __init__(self, work: Work) -> None:
         self._work = work
+
+    def _active(self) -> Work:
+        return self._work
 
     @property
     def id(self) -> str | None:
@@ -91,38 +146,9 @@ class AsyncTransaction:
         """The outcome, or `None` until the transaction ends. It is set even if the commit was cancelled."""
         return self._work.outcome
 
-    async def receive(self, queue: str, wait: float | None = None, *, key: str | bytes | None = None) -> Received:
-        """Receives and locks the next message. The lock is held until the transaction ends.
-
-        Raises `NoMessage` if no message arrives within `wait` seconds. Without `wait`, waits until the transaction
-        times out. With `key`, receives only a message with this order key, which needs a keyed queue.
-        """
-        return await self._work.receive(queue, wait, key)
-
-    async def receive_many(
-        self,
-        queue: str,
-        max: int,  # noqa: A002
-        wait: float | None = None,
-        *,
-        key: str | bytes | None = None,
-    ) -> list[Received]:
-        """Receives and locks up to `max` messages (1 to 1,000), in order. `wait` and `key` are those of `receive`.
-
-        Waits only for the first message, and never returns an empty list. If a message makes the batch fail, each
-        message counts one abandoned delivery and no attempt, and is then redelivered alone.
-        """
-        return await self._work.receive_many(queue, max, wait, key)
-
-    async def send(self, queue: str, message: str | bytes | Message, *, key: str | None = None) -> str:
-        """Sends a message and returns its ID. The message becomes visible when the transaction commits."""
-        return (await self.send_many(queue, [message], key=key))[0]
-
-    async def send_many(
-        self, queue: str, messages: Iterable[str | bytes | Message], *, key: str | None = None
-    ) -> list[str]:
-        """Sends several messages in order, in a single request, and returns their IDs. `key` applies to all."""
-        return await self._work.send(queue, messages, key)
+    def queues(self, name: str) -> AsyncQueuesBranch:
+        """Returns the queues of the queue manager that is registered as the service `name`. It joins on first use."""
+        return AsyncQueuesBranch(self._work, name)
 
     async def join(self, name: str, connection: Connection) -> None:
         """Adds the registered database `name` to the transaction, using your own connection to that database.
@@ -146,7 +172,8 @@ class AsyncTransaction:
     async def reject(self, error: str) -> None:
         """Rolls back and immediately dead-letters the received messages. Use it if they can never be processed.
 
-        The messages of a batch are redelivered one at a time instead, so that only the bad one is rejected.
+        The messages of a batch are redelivered one at a time instead, so that only the bad one is rejected. To keep
+        the rest of the work, use `reject_message`.
         """
         await self._to_its_end(self._work.roll_back(blame(error, wire.Blame.REJECT)))
 
@@ -170,3 +197,33 @@ class AsyncTransaction:
             # A loop that shuts down cancels every task, so the end may not have begun.
             await clean_up(io, error, self._work.leave(error))
             raise
+
+
+class AsyncExclusiveReader:
+    """The asyncio version of `ExclusiveReader`. Its event loop renews the lease, and so must not be blocked."""
+
+    def __init__(self, lease: Lease) -> None:
+        self._lease = lease
+
+    @property
+    def queue(self) -> str:
+        return self._lease.queue
+
+    @property
+    def is_held(self) -> bool:
+        """Whether the lease is still held, as far as this client knows. If it is lost, open a new reader."""
+        return self._lease.is_held
+
+    def transaction(self, timeout: float = TIMEOUT) -> AsyncTransaction:
+        """Creates a transaction that can receive from the queue. A reader runs one at a time."""
+        return AsyncTransaction(self._lease.work(timeout))
+
+    async def close(self) -> None:
+        """Releases the lease, and rolls back a transaction that is still active."""
+        (await self._lease.close())
+
+    async def __aenter__(self) -> AsyncExclusiveReader:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()

@@ -4,23 +4,28 @@ from __future__ import annotations
 
 import atexit
 import contextlib
-import logging
 import os
 from collections.abc import Iterable
+from datetime import datetime, timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
 from . import _single as single
 from . import _wire as wire
+from ._administration import Administration
 from ._arguments import as_text, as_wanted_key
 from ._blame import blame
 from ._ending import ask_outcome
 from ._foreign import Branch
 from ._io import Blocking, run
-from ._session import Server
+from ._lease import Lease
+from ._operations import QueueOperations, QueuesBranch
+from ._producer import Producer, ProducerStream
+from ._sends import Outgoing
+from ._session import Server, log
 from ._work import TIMEOUT, Work
 from .errors import HandfastError, Outcome
-from .messages import Message, Received
+from .messages import Message, Received, Sent
 
 if TYPE_CHECKING:
     from ._branch import Connection
@@ -32,7 +37,7 @@ def server_url(url: str | None) -> str:
     return url or os.environ.get("HANDFAST_SERVER") or SERVER
 
 
-class Handfast:
+class Handfast(Administration):
     """A client for one server or cluster. Threads can share it, and a forked process opens its own connections.
 
     `url` defaults to the environment variable `HANDFAST_SERVER`, or to `http://127.0.0.1:1801` if that is not set. The
@@ -51,21 +56,67 @@ class Handfast:
         """Creates a transaction for a `with` block. The server rolls it back after `timeout` seconds."""
         return Transaction(Work(self._server, timeout))
 
-    def create_queue(self, name: str, *, order: single.Order = "queue") -> None:
-        """Creates a queue. Raises `Refused` if it exists.
+    def send(
+        self,
+        queue: str,
+        message: str | bytes | Message,
+        *,
+        key: str | None = None,
+        after: float | timedelta | None = None,
+        at: datetime | None = None,
+        wait: float = 0,
+        once: str | None = None,
+    ) -> str:
+        """Sends a message in its own transaction, and returns its ID once the message is durable.
 
-        With the `order` "key" or "correlation", the queue keeps the order of each order key or correlation ID, and
-        workers process different ones in parallel.
+        `key` is the order key. `after` (seconds) or `at` schedules the delivery. If the queue is full, the send waits
+        up to `wait` seconds for capacity, and then raises `QueueFull`. `once` is the ID of an idempotent send.
         """
-        run(single.create_queue(self._server, name, order))
+        return (self.send_many(queue, [message], key=key, after=after, at=at, wait=wait, once=once))[0]
 
-    def send(self, queue: str, message: str | bytes | Message, *, key: str | None = None) -> str:
-        """Sends a message in its own transaction, and returns its ID once the message is durable."""
-        return self.send_many(queue, [message], key=key)[0]
+    def send_many(
+        self,
+        queue: str,
+        messages: Iterable[str | bytes | Message],
+        *,
+        key: str | None = None,
+        after: float | timedelta | None = None,
+        at: datetime | None = None,
+        wait: float = 0,
+        once: str | None = None,
+    ) -> list[str]:
+        """Sends up to 1,000 messages atomically, and returns their IDs. The options of `send` apply to all."""
+        return run(single.send(self._server, Outgoing(queue, messages, key, after, at, wait), once)).ids
 
-    def send_many(self, queue: str, messages: Iterable[str | bytes | Message], *, key: str | None = None) -> list[str]:
-        """Sends up to 1,000 messages atomically, and returns their IDs. `key` is the order key of them all."""
-        return run(single.send(self._server, queue, messages, key))
+    def send_once(
+        self,
+        queue: str,
+        message: str | bytes | Message,
+        id: str,  # noqa: A002
+        *,
+        key: str | None = None,
+        after: float | timedelta | None = None,
+        at: datetime | None = None,
+        wait: float = 0,
+    ) -> Sent:
+        """Like `send` with `once=id`, but also reports whether the message had been sent before."""
+        return run(single.send(self._server, Outgoing(queue, [message], key, after, at, wait), as_text("id", id)))
+
+    def cancel(self, queue: str, id: str) -> None:  # noqa: A002
+        """Cancels a scheduled message in its own transaction. Raises `Refused` if it is already due."""
+        run(single.cancel(self._server, queue, id))
+
+    def producer(self, name: str, *, take_over: bool = False, timeout: float = TIMEOUT) -> Producer:
+        """Opens an idempotent producer, which resumes where the last one of this name has stopped.
+
+        With `take_over` it starts again at 0, and its first send fences every other producer of this name. Each send
+        is retried for `timeout` seconds while the server is unreachable.
+        """
+        return Producer(run(ProducerStream.open(self._server, name, take_over, timeout)))
+
+    def open_exclusive(self, queue: str, wait: float = 0) -> ExclusiveReader:
+        """Becomes the only reader of `queue`. Raises `Refused` if another exclusive reader stays for `wait` seconds."""
+        return ExclusiveReader(run(Lease.open(self._server, queue, wait)))
 
     def receive(self, queue: str, wait: float = TIMEOUT, *, key: str | bytes | None = None) -> Received:
         """Receives and consumes a message in its own transaction. Use `transaction()` if processing can fail."""
@@ -108,7 +159,7 @@ class Handfast:
                 self.send(queue, new, key=old.key)
             except HandfastError as error:
                 self._kept.setdefault((os.getpid(), queue), []).append(old)
-                logging.getLogger("handfast").error("%r was received and cannot be sent back: %s", old, error)  # noqa: TRY400
+                log.error("%r was received and cannot be sent back: %s", old, error)
 
     def __enter__(self) -> Handfast:
         return self
@@ -117,7 +168,7 @@ class Handfast:
         self.close()
 
 
-class Transaction:
+class Transaction(QueueOperations):
     """A transaction that atomically receives messages, updates databases and sends messages.
 
     It commits when its `with` block exits, and rolls back on an exception. Concurrent calls are serialized.
@@ -125,6 +176,9 @@ class Transaction:
 
     def __init__(self, work: Work) -> None:
         self._work = work
+
+    def _active(self) -> Work:
+        return self._work
 
     @property
     def id(self) -> str | None:
@@ -136,36 +190,9 @@ class Transaction:
         """The outcome, or `None` until the transaction ends. It is set even if the commit was interrupted."""
         return self._work.outcome
 
-    def receive(self, queue: str, wait: float | None = None, *, key: str | bytes | None = None) -> Received:
-        """Receives and locks the next message. The lock is held until the transaction ends.
-
-        Raises `NoMessage` if no message arrives within `wait` seconds. Without `wait`, waits until the transaction
-        times out. With `key`, receives only a message with this order key, which needs a keyed queue.
-        """
-        return run(self._work.receive(queue, wait, key))
-
-    def receive_many(
-        self,
-        queue: str,
-        max: int,  # noqa: A002
-        wait: float | None = None,
-        *,
-        key: str | bytes | None = None,
-    ) -> list[Received]:
-        """Receives and locks up to `max` messages (1 to 1,000), in order. `wait` and `key` are those of `receive`.
-
-        Waits only for the first message, and never returns an empty list. If a message makes the batch fail, each
-        message counts one abandoned delivery and no attempt, and is then redelivered alone.
-        """
-        return run(self._work.receive_many(queue, max, wait, key))
-
-    def send(self, queue: str, message: str | bytes | Message, *, key: str | None = None) -> str:
-        """Sends a message and returns its ID. The message becomes visible when the transaction commits."""
-        return self.send_many(queue, [message], key=key)[0]
-
-    def send_many(self, queue: str, messages: Iterable[str | bytes | Message], *, key: str | None = None) -> list[str]:
-        """Sends several messages in order, in a single request, and returns their IDs. `key` applies to all."""
-        return run(self._work.send(queue, messages, key))
+    def queues(self, name: str) -> QueuesBranch:
+        """Returns the queues of the queue manager that is registered as the service `name`. It joins on first use."""
+        return QueuesBranch(self._work, name)
 
     def join(self, name: str, connection: Connection) -> None:
         """Adds the registered database `name` to the transaction, using your own connection to that database.
@@ -189,7 +216,8 @@ class Transaction:
     def reject(self, error: str) -> None:
         """Rolls back and immediately dead-letters the received messages. Use it if they can never be processed.
 
-        The messages of a batch are redelivered one at a time instead, so that only the bad one is rejected.
+        The messages of a batch are redelivered one at a time instead, so that only the bad one is rejected. To keep
+        the rest of the work, use `reject_message`.
         """
         run(self._work.roll_back(blame(error, wire.Blame.REJECT)))
 
@@ -200,3 +228,33 @@ class Transaction:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         run(self._work.leave(error))
+
+
+class ExclusiveReader:
+    """A lease under which only its own transactions can receive from a queue. A background thread renews it."""
+
+    def __init__(self, lease: Lease) -> None:
+        self._lease = lease
+
+    @property
+    def queue(self) -> str:
+        return self._lease.queue
+
+    @property
+    def is_held(self) -> bool:
+        """Whether the lease is still held, as far as this client knows. If it is lost, open a new reader."""
+        return self._lease.is_held
+
+    def transaction(self, timeout: float = TIMEOUT) -> Transaction:
+        """Creates a transaction that can receive from the queue. A reader runs one at a time."""
+        return Transaction(self._lease.work(timeout))
+
+    def close(self) -> None:
+        """Releases the lease, and rolls back a transaction that is still active."""
+        run(self._lease.close())
+
+    def __enter__(self) -> ExclusiveReader:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()

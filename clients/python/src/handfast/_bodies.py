@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import dataclasses
+
 from . import _wire as wire
 from ._session import Session
 from .errors import TOO_LARGE, Refused, Unreadable
@@ -16,21 +18,26 @@ STAGED_BYTES_MIN = 4 << 10
 SEND_BYTES_MAX = 256 << 20
 
 
-async def stage(session: Session, messages: list[wire.NewMessage]) -> None:
-    """Stages bodies until the rest fit in one request. A staged body has no effect until a send refers to it."""
+async def stage(session: Session, messages: list[wire.NewMessage]) -> list[wire.NewMessage]:
+    """Stages bodies until the rest fit in one request, and returns the messages for that request.
+
+    A staged body has no effect until a send refers to it.
+    """
     inline = sum(map(_size, messages))
     if inline > SEND_BYTES_MAX:
         size = f"{inline} bytes, and the limit is {SEND_BYTES_MAX}"
         raise Refused(f"the send is too large: its bodies have {size}; send less at a time", TOO_LARGE)
-    for message in sorted(messages, key=_size, reverse=True):
+    request = list(messages)
+    for index, message in sorted(enumerate(messages), key=lambda each: _size(each[1]), reverse=True):
         body = message.body or b""
         if len(body) <= (STAGED_BYTES_MIN if inline > INLINE_BYTES_MAX else PART_BYTES_MAX):
-            return
+            break
         staged = 0
         for at in range(0, len(body), PART_BYTES_MAX):
             staged = (await session.ask(wire.StageBody(staged, body[at : at + PART_BYTES_MAX]), wire.Staged)).body
-        message.staged_body, message.body = staged, None
+        request[index] = dataclasses.replace(message, body=None, staged_body=staged)
         inline -= len(body)
+    return request
 
 
 def _size(message: wire.NewMessage) -> int:
@@ -48,13 +55,15 @@ def ids(sent: wire.Sent, count: int) -> list[str]:
     return found
 
 
-async def whole_body(session: Session, answer: wire.Received) -> bytes:
+async def whole_body(session: Session, answer: wire.Received, most: int = BODY_BYTES_MAX) -> bytes:
+    """Downloads a body that is stored apart, or its first `most` bytes."""
     if answer.body_length > BODY_BYTES_MAX:
         raise Unreadable(f"a body of {answer.body_length} bytes is larger than any may be")
-    parts = (answer.body_length + PART_BYTES_MAX - 1) // PART_BYTES_MAX
+    length = min(answer.body_length, most)
+    parts = (length + PART_BYTES_MAX - 1) // PART_BYTES_MAX
     body = b"".join(
         [(await session.ask(wire.ReadBody(answer.apart_body, part), wire.BodyPart)).part for part in range(parts)]
     )
-    if len(body) != answer.body_length:
+    if len(body) != min(answer.body_length, parts * PART_BYTES_MAX):
         raise Unreadable(f"a body of {answer.body_length} bytes came as {len(body)}")
-    return body
+    return body[:length]

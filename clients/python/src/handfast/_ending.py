@@ -1,7 +1,7 @@
 """Commits or rolls back a transaction. A commit has four steps:
 
 1. The client finishes all branches: two-phase databases prepare, and the last resource's branch is validated.
-   Any failure rolls everything back.
+   Branches at other queue managers are ended, and the coordinator prepares them. Any failure rolls everything back.
 2. The client sends a commit request that lists the prepared branches. If there is no last resource, the response is
    the outcome.
 3. Otherwise, the coordinator durably records that the last resource decides, and responds with `go` (P11). The client
@@ -16,7 +16,7 @@ import contextlib
 import dataclasses
 import functools
 import time
-from typing import Callable, TypeVar
+from typing import TYPE_CHECKING, Callable, TypeVar
 
 from . import _wire as wire
 from ._arguments import as_text
@@ -34,6 +34,9 @@ from .errors import (
     RolledBack,
     Unknown,
 )
+
+if TYPE_CHECKING:
+    from ._remote import RemoteBranch
 
 R = TypeVar("R", wire.Rollback, wire.BranchRollback)
 
@@ -66,15 +69,18 @@ class Ending:
         session: Session | None,
         id: str | None,  # noqa: A002
         branches: list[Branch],
+        remotes: list[RemoteBranch],
         *,
         has_batch: bool,
     ) -> None:
         self.outcome = UNDECIDED
+        self.is_counted = False
         self._has_batch = has_batch
         self._server = server
         self._session = session
         self._id = id or ""
         self._branches = branches
+        self._remotes = remotes
         # The progress of the commit, which `recover` uses.
         self._is_asked = False
         self._deciding: Branch | None = None
@@ -82,6 +88,14 @@ class Ending:
 
     async def commit(self) -> None:
         """Commits, and raises an exception for any other outcome."""
+        try:
+            await self._commit()
+        except RolledBack:
+            # A coordinator that restarted before it prepared these branches does not know them.
+            await self._roll_back_remotes(wire.Blame())
+            raise
+
+    async def _commit(self) -> None:
         if self._session is None or not self._id:
             self.outcome = COMMITTED
             return
@@ -126,6 +140,14 @@ class Ending:
                 last = branch  # The coordinator allows only one.
             else:
                 ask.prepared.append(branch.name)
+        for remote in self._remotes:
+            try:
+                await remote.end()
+            except RequestError as error:
+                await self._roll_back_databases()
+                text = f"{remote.name} could not commit: {error}"
+                await self._tell_rollback(wire.Blame(), text)
+                raise RolledBack(f"rolled back: {text}", self._id) from error
         return ask, last
 
     async def _decide(self, last: Branch) -> None:
@@ -168,6 +190,8 @@ class Ending:
             self.outcome = await self._report(self._decision is not None and self._decision.is_committed)
             return
         await self._roll_back_databases()
+        if not self._is_asked:
+            await self._roll_back_remotes(wire.Blame())
         await tell_rollback(self._session, wire.Rollback(self._id))
         self.outcome = await self._ask_until(time.monotonic() + ASKED_FOR) if self._is_asked else ROLLED_BACK
 
@@ -177,6 +201,8 @@ class Ending:
             if self.outcome == UNDECIDED and not branch.is_ended:
                 branch.close()
             branch.release()
+        for remote in self._remotes:
+            remote.release()
         if self._session is None:
             return
         if self.outcome == UNDECIDED:
@@ -260,9 +286,17 @@ class Ending:
         for branch in self._branches:
             await branch.end_by_rollback()
 
+    async def _roll_back_remotes(self, told: wire.Blame) -> None:
+        for remote in self._remotes:
+            await remote.roll_back(told)
+
     async def _tell_rollback(self, told: wire.Blame, reason: str, *, is_for_all: bool = False) -> None:
         if self._has_batch and not is_for_all:
             told = of_batch(told)
+        self.is_counted = told.kind != wire.Blame.NONE
+        # The coordinator's rollback of these branches has no blame. Once it is asked to commit, it alone decides them.
+        if not self._is_asked:
+            await self._roll_back_remotes(told)
         if self._session and self._id:
             await tell_rollback(self._session, wire.Rollback(self._id, told))
         self.outcome = Outcome("rolled back", reason)
@@ -279,7 +313,8 @@ async def tell_rollback(session: Session, ask: R) -> None:
     """Requests a rollback. If the request is lost, the server rolls back when it detects the disconnect."""
     ask = understood(ask, session)
     with contextlib.suppress(RequestError):
-        await (session.server if session.is_torn else session).ask(ask, wire.Done, ASKED_FOR)
+        # The coordinator answers with an outcome, and a queue manager with `Done`.
+        await (session.server if session.is_torn else session).ask(ask, wire.Answer, ASKED_FOR)
 
 
 async def ask_outcome(server: Server, id: str, within: float = 2 * OUTCOME_WAIT) -> Outcome:  # noqa: A002

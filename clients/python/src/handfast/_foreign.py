@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import sys
 import threading
-from collections.abc import Iterable
 from contextlib import AbstractContextManager
 from typing import NamedTuple, TypeVar
 
@@ -13,11 +12,11 @@ from . import _wire as wire
 from ._arguments import as_bytes
 from ._ending import COMMITTED, ROLLED_BACK, UNDECIDED, understood
 from ._io import run
+from ._operations import QueueOperations
 from ._session import Server
 from ._single import not_retryable_if_done
 from ._work import Work
 from .errors import HandfastError, Outcome, RequestError, RolledBack
-from .messages import Message, Received
 
 A = TypeVar("A", bound=wire.Answer)
 
@@ -35,7 +34,7 @@ class Xid(NamedTuple):
     bqual: bytes
 
 
-class Branch:
+class Branch(QueueOperations):
     """The queues' branch of a transaction that an external transaction manager coordinates.
 
     The manager calls `tpc_begin`, `tpc_prepare`, and then `tpc_commit` or `tpc_rollback`, as it would on a database
@@ -67,29 +66,6 @@ class Branch:
             work = Work(self._server, self._timeout)
             run(work.start_branch(wire.Xid(*xid)))
             self._work, self._xid, self._is_active, self.outcome = work, xid, True, None
-
-    def receive(self, queue: str, wait: float | None = None, *, key: str | bytes | None = None) -> Received:
-        """Receives the next message and locks it until the branch ends. Raises `NoMessage` after `wait` seconds."""
-        return run(self._active().receive(queue, wait, key))
-
-    def receive_many(
-        self,
-        queue: str,
-        max: int,  # noqa: A002
-        wait: float | None = None,
-        *,
-        key: str | bytes | None = None,
-    ) -> list[Received]:
-        """Receives and locks up to `max` messages, as `Transaction.receive_many` does."""
-        return run(self._active().receive_many(queue, max, wait, key))
-
-    def send(self, queue: str, message: str | bytes | Message, *, key: str | None = None) -> str:
-        """Sends a message and returns its ID. The message becomes visible when the branch commits."""
-        return self.send_many(queue, [message], key=key)[0]
-
-    def send_many(self, queue: str, messages: Iterable[str | bytes | Message], *, key: str | None = None) -> list[str]:
-        """Sends several messages in order, in a single request, and returns their IDs. `key` applies to all."""
-        return run(self._active().send(queue, messages, key))
 
     def tpc_prepare(self) -> None:
         """Prepares the branch durably, so that it can be committed or rolled back even after a crash."""

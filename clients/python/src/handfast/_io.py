@@ -94,6 +94,14 @@ class Io(Protocol):
 
     def lock(self) -> AbstractAsyncContextManager[object]: ...
 
+    def write_regularly(
+        self, stream: Stream, seconds: float, data: Callable[[], bytes | None]
+    ) -> tuple[Stream, Callable[[], None]]:
+        """Writes `data()` in the background at this interval, until that is `None`.
+
+        Returns the stream to use from now on, and a function that stops the writes.
+        """
+
 
 _streams: weakref.WeakSet[Stream] = weakref.WeakSet()
 
@@ -217,6 +225,22 @@ class Blocking:
     def lock(self) -> AbstractAsyncContextManager[object]:
         return BlockingLock()
 
+    def write_regularly(
+        self, stream: Stream, seconds: float, data: Callable[[], bytes | None]
+    ) -> tuple[Stream, Callable[[], None]]:
+        shared, stopped = SharedStream(stream), threading.Event()
+
+        def write() -> None:
+            with contextlib.suppress(Broken):
+                while not stopped.wait(seconds):
+                    with shared.lock:
+                        if (due := data()) is None:
+                            return
+                        run(shared.write(due))
+
+        threading.Thread(target=write, name="handfast-keep-alive", daemon=True).start()
+        return shared, stopped.set
+
 
 class BlockingLock:
     def __init__(self) -> None:
@@ -280,6 +304,40 @@ class BlockingStream:
 
     def close(self) -> None:
         self._socket.close()
+
+
+class SharedStream:
+    """A blocking stream to which a second thread writes. A TLS socket allows only one call at a time."""
+
+    def __init__(self, stream: Stream) -> None:
+        self.received, self.is_private = stream.received, stream.is_private
+        self.lock = threading.RLock()
+        self._stream = stream
+
+    async def write(self, data: bytes) -> None:
+        with self.lock:
+            await self._stream.write(data)
+
+    async def read(self, within: float) -> bool:
+        until = time.monotonic() + within
+        while True:
+            with self.lock:
+                if await self._stream.read(0):
+                    return True
+                fileno = self.fileno()
+            if not _is_ready(fileno, is_writing=False, within=until - time.monotonic()):
+                return False
+
+    def is_open(self) -> bool:
+        with self.lock:
+            return self._stream.is_open()
+
+    def fileno(self) -> int:
+        return self._stream.fileno()
+
+    def close(self) -> None:
+        with self.lock:
+            self._stream.close()
 
 
 def _running_loop() -> asyncio.AbstractEventLoop | None:
@@ -404,6 +462,22 @@ class Asyncio:
 
     def lock(self) -> AbstractAsyncContextManager[object]:
         return asyncio.Lock()
+
+    def write_regularly(
+        self, stream: Stream, seconds: float, data: Callable[[], bytes | None]
+    ) -> tuple[Stream, Callable[[], None]]:
+        loop = asyncio.get_running_loop()
+        timer: asyncio.TimerHandle
+
+        def write() -> None:
+            nonlocal timer
+            if (due := data()) is not None:
+                with contextlib.suppress(Broken):
+                    run(stream.write(due))  # A write only fills the transport's buffer.
+                    timer = loop.call_later(seconds, write)
+
+        timer = loop.call_later(seconds, write)
+        return stream, lambda: timer.cancel()
 
 
 class AsyncioStream(asyncio.Protocol):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import functools
+import logging
 import os
 import re
 import ssl
@@ -26,14 +27,20 @@ from .errors import (
     ACCESS_DENIED,
     INVALID,
     NOT_LEADER,
+    QUEUE_FULL,
+    QUEUE_NOT_FOUND,
     TOO_LARGE,
     UNKNOWN,
     Lost,
+    QueueFull,
+    QueueNotFound,
     Refused,
     RequestError,
     Unreachable,
     Unreadable,
 )
+
+log = logging.getLogger("handfast")
 
 A = TypeVar("A", bound=wire.Answer)
 B = TypeVar("B", bound=wire.Answer)
@@ -46,6 +53,11 @@ CLIENT = "handfast-python 0.1.0"
 # Programs compare `Refused.code` with the codes of version 3, which this client spoke first.
 RELEASED_CODES = {23: 8, 25: 8, ACCESS_DENIED: 1}
 
+REFUSALS: dict[int, type[Refused]] = {QUEUE_NOT_FOUND: QueueNotFound, QUEUE_FULL: QueueFull}
+
+# How a server refuses a request of a later version.
+UNKNOWN_REQUEST = "field ask is missing"
+
 # The environment variable that holds the API key.
 KEY = "HANDFAST_KEY"
 
@@ -53,6 +65,8 @@ KEY = "HANDFAST_KEY"
 HEARTBEAT = 10.0
 # After so many missed heartbeats, the connection is considered lost.
 HEARTBEATS_MISSED = 3
+# A lease lasts a little longer than so many of the server's keep-alive intervals.
+KEEP_ALIVES_MISSED = 3
 # A wait that can be withdrawn checks for that at this interval.
 POLL = 0.25
 # How long an interrupted call waits for its response. The shorter time applies if the request may not have been sent.
@@ -90,7 +104,8 @@ class Pool:
 class Server:
     """The address of a server or cluster, and the idle sessions with it."""
 
-    def __init__(self, url: str, io: Io) -> None:
+    def __init__(self, url: str, io: Io, own_key: str | None = None) -> None:
+        """`own_key` takes the place of `HANDFAST_KEY`, for a server that the application has not chosen."""
         url, addresses = parse(as_text("url", url).strip())
         self.url, _, fingerprint = url.partition("#")
         self.url_with_fingerprint, self.io = url, io
@@ -98,6 +113,8 @@ class Server:
         self._trust = Trust(fingerprint) if addresses[0].scheme == "https" else None
         # The key that the server has accepted.
         self._key = ""
+        self._own_key = own_key
+        self._others: dict[str, Server] = {}
         self._pools: dict[Owner, Pool] = {}
         self.batch_limits = BatchLimits()
 
@@ -110,6 +127,14 @@ class Server:
         twin = copy.copy(self)
         twin.io, twin.members, twin._trust, twin._key = Blocking(), self.members, self._trust, self._key
         return twin
+
+    def other(self, url: str, key: str) -> Server:
+        """Another queue manager, whose idle sessions are closed with those of this server."""
+        if url not in self._others:
+            self._others.setdefault(url, Server(url, self.io, key))
+        other = self._others[url]
+        other._own_key = key
+        return other
 
     async def session(self) -> Session:
         for session in (await self._pool()).taken():
@@ -139,6 +164,8 @@ class Server:
 
     async def connect(self) -> Session:
         """Connects with the key accepted earlier. A changed `HANDFAST_KEY` is used only once that key is refused."""
+        if self._own_key is not None:
+            return await self._connect(self._own_key)
         current = os.environ.get(KEY, "").strip()
         if self._key and current and current != self._key:
             with contextlib.suppress(Refused):
@@ -152,6 +179,7 @@ class Server:
             raise Refused(f"{KEY} has a space or another character that no key has; {remedy}", ACCESS_DENIED)
         session = await self.members.connect(self.io, functools.partial(self._open, key), has_key=bool(key))
         self._key = key
+        log.debug("connected to %s", session.address.host_and_port)
         return session
 
     async def _open(self, key: str, address: Address, within: float) -> Session:
@@ -175,7 +203,10 @@ class Server:
         return session
 
     def keep(self, session: Session) -> None:
-        """Returns a session to the idle pool."""
+        """Returns a session to the idle pool, or to its exclusive reader."""
+        if session.give_back:
+            session.give_back()
+            return
         pool = self._pools.get(session.owner)
         if pool and len(pool.idle) < IDLE_MAX and not session.owner.is_gone and session.is_fit():
             pool.idle.append(session)
@@ -185,6 +216,8 @@ class Server:
     def close(self) -> None:
         for pool in list(self._pools.values()):
             pool.close()
+        for other in list(self._others.values()):
+            other.close()
 
 
 @dataclass
@@ -204,12 +237,14 @@ class Session:
         self.address = address
         self.owner = server.io.owner()
         self.welcome = wire.Welcome()
+        self.give_back: Callable[[], None] | None = None
+        """Set by an exclusive reader, which lends its session to one transaction at a time."""
         self._stream = stream
         self._next_id = 1
         self._unanswered: dict[int, Call] = {}
         self._last: Call | None = None
         self._heard = time.monotonic()
-        self._is_closed = False
+        self.is_closed = False
 
     @property
     def version(self) -> int:
@@ -284,17 +319,46 @@ class Session:
 
     def _refusal(self, refusal: wire.Refusal) -> RequestError:
         """To callers, the end of a leader's epoch looks like a lost connection (P74)."""
+        if refusal.text == UNKNOWN_REQUEST:
+            return Refused(f"{self.server.url} is too old for this request; upgrade the server", INVALID)
         if refusal.code not in (NOT_LEADER, UNKNOWN) or not self.server.members.is_cluster:
-            return Refused(refusal.text, RELEASED_CODES.get(refusal.code, refusal.code))
+            return REFUSALS.get(refusal.code, Refused)(refusal.text, RELEASED_CODES.get(refusal.code, refusal.code))
         lost = self._lost(refusal.text)
         if refusal.code == UNKNOWN and self.version:
             return lost
         return Unavailable(f"{self.server.url} is not available for now: {refusal.text}")
 
+    def require(self, version: int, feature: str) -> None:
+        """Refuses a server that would silently ignore the fields of `feature`."""
+        if self.version < version:
+            raise Refused(f"{self.server.url} is too old for {feature}; upgrade the server", INVALID)
+
     def require_order_keys(self) -> None:
-        """Refuses a server that would silently ignore order keys."""
-        if self.version < KEYS_SINCE:
-            raise Refused(f"{self.server.url} is too old for order keys; upgrade the server", INVALID)
+        self.require(KEYS_SINCE, "order keys")
+
+    def keep_alive(self) -> Callable[[], None]:
+        """Renews the session's leases in the background (P23), until the returned function is called."""
+        seconds, request = self.welcome.keep_alive_ms / 1000, wire.frames(0, wire.KeepAlive())
+        renewed = time.monotonic()
+
+        def renewal() -> bytes | None:
+            nonlocal renewed
+            if self.is_closed:
+                return None
+            if time.monotonic() - renewed >= KEEP_ALIVES_MISSED * seconds:
+                self.close()  # The process stood still, and another reader may have the queue.
+                return None
+            if self.is_torn:
+                return b""
+            renewed = time.monotonic()
+            return request
+
+        self._stream, stop = self.server.io.write_regularly(self._stream, seconds / KEEP_ALIVES_MISSED, renewal)
+        return stop
+
+    @property
+    def is_open(self) -> bool:
+        return not self.is_closed and self._stream.is_open()
 
     def has_sent(self, ask: wire.Ask) -> bool:
         """Whether `ask` is the most recent request and may have been sent."""
@@ -308,7 +372,7 @@ class Session:
 
     async def settle(self) -> None:
         """Waits a while for the answer to the last request."""
-        if self._last and not self._is_closed:
+        if self._last and not self.is_closed:
             with contextlib.suppress(RequestError):
                 await self._wait(self._last, SETTLED_WITHIN if self._last.is_written else SETTLED_SOON)
 
@@ -328,10 +392,10 @@ class Session:
     @property
     def is_torn(self) -> bool:
         """Whether an interrupted write may have left a partial request, which makes the connection unusable."""
-        return not all(call.is_written for call in self._unanswered.values())
+        return not all(call.is_written for call in list(self._unanswered.values()))
 
     async def _send(self, ask: wire.Ask) -> Call:
-        if self._is_closed or self.is_torn:
+        if self.is_closed or self.is_torn:
             raise Unreachable(f"the connection to {self.server.url} was lost before")
         request_id = self._next_id
         self._next_id += 1
@@ -403,7 +467,7 @@ class Session:
         """Whether the session can be reused. Heartbeats accumulate while it is idle, because nothing reads them."""
         # An idle session does not hold on to the bodies of its last request.
         self._last = None
-        if self._is_closed or self._unanswered or not self._stream.is_open():
+        if self._unanswered or not self.is_open:
             return False
         # A heartbeat is one byte.
         heard_until = self._heard + self._heartbeat * len(self._stream.received)
@@ -411,12 +475,13 @@ class Session:
 
     def close(self) -> None:
         """The server rolls back what this session has begun and not ended, and counts its messages as abandoned."""
-        self._is_closed = True
+        self.is_closed = True
         self._stream.close()
 
     def _lost(self, reason: object) -> RequestError:
         self.close()
         self.server.members.note_loss()
+        log.info("the connection to %s was lost: %s", self.address.host_and_port, reason)
         return Lost(f"the connection to {self.server.url} was lost before the answer came: {reason}")
 
     def _unreadable(self, what: str) -> RequestError:

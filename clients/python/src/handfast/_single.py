@@ -2,22 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import Callable, Literal, get_args
+import time
+from typing import Callable
 
 from . import _wire as wire
 from ._arguments import as_text
-from ._bodies import ids, stage
+from ._bodies import ids
+from ._ending import ASKED_FOR, PAUSE_MAX, PAUSE_MIN
 from ._io import clean_up
-from ._session import Server
+from ._sends import Outgoing
+from ._session import Server, log
 from ._work import TIMEOUT, Work
-from .errors import STOPPING, TOO_LARGE, UNKNOWN, HandfastError, Lost, Refused, RequestError, Unknown
-from .messages import Message, Received, outgoing
+from .errors import (
+    STOPPING,
+    TOO_LARGE,
+    UNKNOWN,
+    HandfastError,
+    Lost,
+    Refused,
+    RequestError,
+    Unknown,
+    Unreachable,
+)
+from .messages import Received, Sent
 
 # The server's limit for one send outside of a transaction.
 MESSAGES_MAX = 1_000
-
-Order = Literal["queue", "key", "correlation"]
 
 
 def not_retryable_if_done(error: RequestError, effect: str) -> None:
@@ -27,49 +37,62 @@ def not_retryable_if_done(error: RequestError, effect: str) -> None:
         error.args = (f"{error}; {effect}",)
 
 
-async def create_queue(server: Server, name: str, order: Order) -> None:
-    ask = wire.SetQueue(as_text("name", name), create=True)
-    if order not in get_args(Order):
-        raise ValueError(f"order must be 'queue', 'key' or 'correlation', not {order!r}")
-    session = await server.session()
-    try:
-        if order != "queue":
-            session.require_order_keys()
-            ask.settings.append(wire.Setting("order", order))
-        await session.ask(ask, wire.Done)
-    except RequestError as error:
-        not_retryable_if_done(error, "the queue may have been created")
-        raise
-    finally:
-        server.keep(session)
+async def send(server: Server, outgoing: Outgoing, once: str | None) -> Sent:
+    if once is None:
+        return await _send(server, outgoing, wire.Send())
+    if not as_text("the ID of an idempotent send", once):
+        raise ValueError("the ID of an idempotent send must not be empty")
+    return await send_idempotent(
+        server, outgoing, wire.Send(once=once), lambda: ASKED_FOR if server.members.is_cluster else 0
+    )
 
 
-async def send(server: Server, queue: str, messages: Iterable[str | bytes | Message], key: str | None) -> list[str]:
-    ask = wire.Send(None, outgoing(queue, messages, key))
-    count = len(ask.messages)
+async def send_idempotent(server: Server, outgoing: Outgoing, ask: wire.Send, patience: Callable[[], float]) -> Sent:
+    """Repeats a send that the server deduplicates until it is answered, for `patience()` seconds after a failure."""
+    failed_at, pause = None, PAUSE_MIN
+    lost: RequestError | None = None
+    while True:
+        try:
+            return await _send(server, outgoing, ask)
+        except RequestError as error:
+            if not error.is_retryable or not (error.may_have_happened or isinstance(error, Unreachable)):
+                raise
+            lost = error if error.may_have_happened else lost
+            failed_at = failed_at or time.monotonic()
+            if time.monotonic() + pause - failed_at >= patience():
+                if lost is None or lost is error:
+                    raise
+                # The caller has to learn that an earlier attempt may have succeeded.
+                raise lost from None
+            log.info("sending to %s again: %s", outgoing.queue, error)
+        await server.io.sleep(pause)
+        pause = PAUSE_MIN if server.members.is_cluster else min(2 * pause, PAUSE_MAX)
+
+
+async def _send(server: Server, outgoing: Outgoing, ask: wire.Send) -> Sent:
+    count = len(outgoing.messages)
     if count > MESSAGES_MAX:
         remedy = "send fewer at a time, or inside a transaction"
         raise Refused(f"{count} messages are too many for one send, at most {MESSAGES_MAX}; {remedy}", TOO_LARGE)
+    is_idempotent = bool(ask.once or ask.producer)
     session = await server.session()
     try:
-        if any(message.order_key for message in ask.messages):
-            session.require_order_keys()
-        await stage(session, ask.messages)
-        return ids(await session.ask(ask, wire.Sent), count)
+        return await outgoing.send(session, ask)
     except BaseException as error:
         if not session.has_sent(ask):
             session.close()  # The server drops the staged bodies then.
             raise
         if isinstance(error, RequestError):
-            not_retryable_if_done(error, "the send may have taken effect")
+            if not is_idempotent:
+                not_retryable_if_done(error, "the send may have taken effect")
             raise
         await clean_up(server.io, error, session.settle())
         answer = session.late_answer(ask)
         if isinstance(answer, wire.Refusal) and answer.code not in (UNKNOWN, STOPPING):
             raise
-        sent = ids(answer, count) if isinstance(answer, wire.Sent) else None
-        if not server.io.postpone(error):
-            vars(error)["handfast_ids"] = sent
+        sent = Sent(ids(answer, count), answer.repeated_send) if isinstance(answer, wire.Sent) else None
+        if (sent is None and is_idempotent) or not server.io.postpone(error):
+            vars(error)["handfast_ids"] = sent.ids if sent else None
             raise
         if sent is None:
             lost = Lost(f"{server.url} did not answer a send that was cancelled")
@@ -78,6 +101,16 @@ async def send(server: Server, queue: str, messages: Iterable[str | bytes | Mess
         return sent
     finally:
         server.keep(session)
+
+
+async def cancel(server: Server, queue: str, id: str) -> None:  # noqa: A002
+    work = Work(server, TIMEOUT)
+    try:
+        await work.cancel(queue, id)
+        await server.io.shielded(work.commit())
+    except BaseException as error:
+        await clean_up(server.io, error, work.give_back())
+        raise
 
 
 async def receive(

@@ -59,6 +59,10 @@ def _optional_number(at: int) -> int | None:
     return cast(Optional[int], _field(at, int))
 
 
+def _optional_text(at: int) -> str | None:
+    return cast(Optional[str], _field(at, str))
+
+
 def _optional_data(at: int) -> bytes | None:
     return cast(Optional[bytes], _field(at, bytes))
 
@@ -214,6 +218,22 @@ class Properties(Message):
     extension: list[Header] = _repeated(7, Header)
 
 
+@dataclasses.dataclass
+class MessageKey(Message):
+    queue: int = _number(1)
+    # 0 is the highest priority.
+    band: int = _number(2)
+    sequence: int = _number(3)
+
+
+@dataclasses.dataclass
+class ProducerSequence(Message):
+    producer: str = _text(1)
+    epoch: int = _number(2)
+    sequence: int = _number(3)
+    mark: int = _number(4)
+
+
 # The client's requests. `ASKS` is the number of each in `Request`.
 
 
@@ -227,6 +247,31 @@ class Hello(Ask):
     ASKS = 1
     version: int = _number(1)
     client: str = _text(2)
+
+
+@dataclasses.dataclass
+class KeepAlive(Ask):
+    ASKS = 2
+
+
+@dataclasses.dataclass
+class DeleteQueue(Ask):
+    ASKS = 11
+    name: str = _text(1)
+    discard: bool = _flag(2)
+    journal: bool = _flag(3)
+
+
+@dataclasses.dataclass
+class PurgeQueue(Ask):
+    ASKS = 12
+    name: str = _text(1)
+    to_dead_letter: bool = _flag(2)
+
+
+@dataclasses.dataclass
+class ListQueues(Ask):
+    ASKS = 13
 
 
 @dataclasses.dataclass
@@ -256,6 +301,9 @@ class NewMessage(Message):
     # One of the two.
     body: bytes | None = _optional_data(3)
     staged_body: int | None = _optional_number(4)
+    # At most one of the two.
+    deliver_after_ms: int | None = _optional_number(5)
+    deliver_at_ms: int | None = _optional_number(6)
     order_key: str = _text(7)
 
 
@@ -264,6 +312,23 @@ class Send(Ask):
     ASKS = 20
     transaction: Transaction | None = _optional(1, Transaction)
     messages: list[NewMessage] = _repeated(3, NewMessage)
+    producer: ProducerSequence | None = _optional(2, ProducerSequence)
+    once: str = _text(5)
+
+
+@dataclasses.dataclass
+class AskRoom(Ask):
+    ASKS = 101
+    queue: str = _text(1)
+    messages: int = _number(2)
+    bytes: int = _number(3)
+    wait_ms: int = _number(4)
+
+
+@dataclasses.dataclass
+class ShowProducer(Ask):
+    ASKS = 22
+    producer: str = _text(1)
 
 
 @dataclasses.dataclass
@@ -297,6 +362,92 @@ class ReceiveMany(Ask):
     begin: Begin | None = _optional(4, Begin)
     max: int = _number(5)
     order_key: bytes = _data(6)
+
+
+@dataclasses.dataclass
+class ReceiveAt(Ask):
+    ASKS = 107
+    transaction: Transaction | None = _optional(1, Transaction)
+    queue: str = _text(2)
+    place: MessageKey | None = _optional(3, MessageKey)
+
+
+@dataclasses.dataclass
+class CancelMessage(Ask):
+    ASKS = 108
+    transaction: Transaction | None = _optional(1, Transaction)
+    queue: str = _text(2)
+    id: str = _text(3)
+
+
+@dataclasses.dataclass
+class MoveMessage(Ask):
+    ASKS = 102
+    transaction: Transaction | None = _optional(1, Transaction)
+    id: str = _text(2)
+    key: MessageKey | None = _optional(3, MessageKey)
+    queue: str | None = _optional_text(4)
+    rejected: str | None = _optional_text(5)
+
+
+@dataclasses.dataclass
+class Peek(Ask):
+    ASKS = 24
+    queue: str = _text(1)
+    after: MessageKey | None = _optional(2, MessageKey)
+    limit: int = _number(3)
+    body_bytes: int = _number(4)
+    held: bool = _flag(5)
+
+
+@dataclasses.dataclass
+class PeekBack(Ask):
+    ASKS = 106
+    queue: str = _text(1)
+    before: MessageKey | None = _optional(2, MessageKey)
+    limit: int = _number(3)
+    body_bytes: int = _number(4)
+    held: bool = _flag(5)
+
+
+@dataclasses.dataclass
+class ListKeys(Ask):
+    ASKS = 112
+    queue: str = _text(1)
+    blocked: bool = _flag(2)
+    after: int | None = _optional_number(3)
+    limit: int = _number(4)
+
+
+@dataclasses.dataclass
+class OpenExclusive(Ask):
+    ASKS = 26
+    queue: str = _text(1)
+    wait_ms: int = _number(2)
+
+
+@dataclasses.dataclass
+class CloseExclusive(Ask):
+    ASKS = 27
+    queue: str = _text(1)
+
+
+@dataclasses.dataclass
+class ShowDeadLetter(Ask):
+    ASKS = 40
+    id: str = _text(1)
+
+
+@dataclasses.dataclass
+class ReturnDeadLetters(Ask):
+    ASKS = 41
+    ids: list[str] = _texts(1)
+    to: str | None = _optional_text(2)
+
+
+@dataclasses.dataclass
+class ListMembers(Ask):
+    ASKS = 90
 
 
 @dataclasses.dataclass
@@ -416,6 +567,7 @@ class Welcome(Answer):
     members: list[str] = _texts(5)
     leader: str = _text(6)
     heartbeat_ms: int = _number(7)
+    keep_alive_ms: int = _number(4)
 
 
 @dataclasses.dataclass
@@ -428,6 +580,7 @@ class MessageIds(Message):
 class Sent(Answer):
     ANSWERS = 20
     ids: list[MessageIds] = _repeated(1, MessageIds)
+    repeated_send: bool = _flag(2)
 
 
 @dataclasses.dataclass
@@ -467,6 +620,9 @@ class Received(Answer):
     dead_letter: DeadLetter | None = _optional(12, DeadLetter)
     begun: Begun | None = _optional(13, Begun)
     order_key: str = _text(18)
+    key: MessageKey | None = _optional(3, MessageKey)
+    deliver_at_ms: int | None = _optional_number(14)
+    held_by: str = _text(15)
 
 
 @dataclasses.dataclass
@@ -479,6 +635,93 @@ class ReceivedMany(Answer):
 @dataclasses.dataclass
 class NoMessage(Answer):
     ANSWERS = 24
+
+
+@dataclasses.dataclass
+class Peeked(Answer):
+    ANSWERS = 25
+    messages: list[Received] = _repeated(1, Received)
+
+
+@dataclasses.dataclass
+class Producer(Answer):
+    ANSWERS = 22
+    known: bool = _flag(1)
+    epoch: int = _number(2)
+    next: int = _number(3)
+    mark: int = _number(4)
+
+
+@dataclasses.dataclass
+class Purged(Answer):
+    ANSWERS = 12
+    removed: int = _number(1)
+
+
+@dataclasses.dataclass
+class Queue(Message):
+    name: str = _text(1)
+    messages: int = _number(2)
+    bytes: int = _number(3)
+    locked: int = _number(4)
+    in_doubt: int = _number(5)
+    max_attempts: int = _number(6)
+    max_abandoned: int = _number(7)
+    created_at_ms: int = _number(8)
+    waiting_receives: int = _number(9)
+    exclusive_reader: bool = _flag(10)
+    settings: list[Setting] = _repeated(11, Setting)
+    modified_at_ms: int = _number(12)
+    arrived: int = _number(13)
+    oldest_at_ms: int | None = _optional_number(14)
+    full: bool = _flag(15)
+    scheduled: int = _number(16)
+    journaled: int = _number(17)
+
+
+@dataclasses.dataclass
+class Queues(Answer):
+    ANSWERS = 10
+    queues: list[Queue] = _repeated(1, Queue)
+
+
+@dataclasses.dataclass
+class Key(Message):
+    key: bytes = _data(1)
+    messages: int = _number(2)
+    since_ms: int = _number(3)
+    held_by: str | None = _optional_text(4)
+    in_doubt: str | None = _optional_text(5)
+    retry_at_ms: int | None = _optional_number(6)
+
+
+@dataclasses.dataclass
+class Keys(Answer):
+    ANSWERS = 112
+    keys: list[Key] = _repeated(1, Key)
+    next: int | None = _optional_number(2)
+
+
+@dataclasses.dataclass
+class Member(Message):
+    name: str = _text(1)
+    address: str = _text(2)
+    role: str = _text(3)
+    state: str = _text(4)
+    behind: int = _number(5)
+    behind_ms: int = _number(6)
+    version: str = _text(7)
+    problems: list[str] = _texts(8)
+    url: str = _text(9)
+
+
+@dataclasses.dataclass
+class Members(Answer):
+    ANSWERS = 90
+    members: list[Member] = _repeated(1, Member)
+    may_fail: int = _number(2)
+    has_leader: bool = _flag(3)
+    summary: str = _text(4)
 
 
 @dataclasses.dataclass
@@ -514,6 +757,7 @@ class Resource(Message):
 class Enlisted(Answer):
     ANSWERS = 51
     resource: Resource | None = _optional(2, Resource)
+    xid: Xid | None = _optional(1, Xid)
 
 
 @dataclasses.dataclass

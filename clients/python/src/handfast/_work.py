@@ -7,20 +7,22 @@ import contextlib
 import os
 import sys
 import time
-from collections.abc import Coroutine, Iterable
+from collections.abc import Awaitable, Coroutine
 from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Union
 
 from . import _wire as wire
-from ._arguments import as_batch_size, as_seconds, as_text, as_wanted_key
-from ._blame import blame_for
-from ._bodies import ids, stage, whole_body
+from ._arguments import as_batch_size, as_place, as_seconds, as_text, as_wanted_key
+from ._blame import blame, blame_for
+from ._bodies import whole_body
 from ._branch import Branch, Joining, join
 from ._ending import Ending, tell_rollback
 from ._io import Owner, clean_up, run
-from ._session import KEYS_SINCE, Server, Session, Withdrawn
+from ._remote import RemoteBranch
+from ._sends import Outgoing
+from ._session import KEYS_SINCE, Server, Session, Withdrawn, log
 from .errors import HandfastError, JoinError, NoMessage, NotCommitted, Outcome, RequestError, RolledBack
-from .messages import Message, Received, outgoing, received
+from .messages import Received, received
 
 if TYPE_CHECKING:
     from ._branch import Connection
@@ -57,12 +59,17 @@ class Fault(NamedTuple):
 class Work:
     """It begins with its first call. If that is a receive, the transaction exists only if there is a message.
 
-    Concurrent calls take turns, and so does the end.
+    Concurrent calls take turns, and so does the end. The `remote` of a call is the resource name of another queue
+    manager, or `None` for the coordinator's own queues.
     """
 
-    def __init__(self, server: Server, timeout: float) -> None:
+    def __init__(
+        self, server: Server, timeout: float, take_session: Callable[[], Awaitable[Session]] | None = None
+    ) -> None:
         self.id: str | None = None
         self.outcome: Outcome | None = None
+        self.is_counted = False
+        """The rollback has counted against the received messages."""
         # The name by which requests belong to the transaction.
         self._name: wire.Transaction | None = None
         self._server = server
@@ -70,7 +77,11 @@ class Work:
         # The server rolls the transaction back at this time.
         self._deadline = 0.0
         self._session: Session | None = None
+        self._take_session = take_session or server.session
         self._branches: dict[str, Branch] = {}
+        self._remotes: dict[str, RemoteBranch] = {}
+        # The server's key of each received message, by its remote, queue and ID.
+        self._held: dict[tuple[str | None, str, str], wire.MessageKey | None] = {}
         self._fault: Fault | None = None
         self._received_bytes = 0
         # The most messages that one receive has returned, by queue.
@@ -81,24 +92,28 @@ class Work:
         self._is_ending = False
         self._is_over = False
 
-    async def receive(self, queue: str, wait: float | None, key: str | bytes | None) -> Received:
-        return (await self.receive_many(queue, 1, wait, key))[0]
+    async def receive(
+        self, queue: str, wait: float | None, key: str | bytes | None, remote: str | None = None
+    ) -> Received:
+        return (await self.receive_many(queue, 1, wait, key, remote))[0]
 
-    async def receive_many(self, queue: str, count: int, wait: float | None, key: str | bytes | None) -> list[Received]:
+    async def receive_many(
+        self, queue: str, count: int, wait: float | None, key: str | bytes | None, remote: str | None = None
+    ) -> list[Received]:
         queue, count, wanted = as_text("queue", queue), as_batch_size(count), as_wanted_key(key)
         wait = None if wait is None else as_seconds("wait", wait, may_be_past=True)
         async with self._turn():
-            session = await self._enter()
+            session, name = (await self._enter(), self._name) if remote is None else await self._begin_at(remote)
             ask = _receive_request(session, queue, min(count, self._server.batch_limits.of(queue)), wanted)
-            if self._name is None:
+            if name is None:
                 # The transaction timeout starts when the first message is received.
                 seconds, ask.begin = self._timeout if wait is None else wait, wire.Begin(self._timeout_ms())
             else:
                 seconds = self._seconds_left() if wait is None else min(wait, self._seconds_left())
-                ask.transaction = self._name
+                ask.transaction = name
             ask.wait_ms = round(seconds * 1000)
             try:
-                messages = await self._receive(session, ask)
+                messages = await self._receive(session, ask, remote)
             except BaseException as error:
                 raise await self._receive_failed(session, ask, error)  # noqa: B904
         if not messages:
@@ -107,9 +122,22 @@ class Work:
             raise NoMessage(f"no message{which} came to queue {queue} within {seconds:g} s{reason}")
         return messages
 
-    async def _receive(self, session: Session, ask: Receive) -> list[Received]:
+    async def receive_at(self, queue: str, place: str, remote: str | None) -> Received:
+        ask = wire.ReceiveAt(None, as_text("queue", queue), as_place("place", place))
+        async with self._turn():
+            session, ask.transaction = await self._begin_at(remote)
+            try:
+                [message] = await self._receive(session, ask, remote)
+            except BaseException as error:
+                failure = _ended_early("receive") if isinstance(error, Withdrawn) else error
+                # Only a refusal of the request itself has locked no message.
+                (self._fail_unless_refused if session.has_sent(ask) else self._fail)("a receive", failure)
+                raise failure  # noqa: B904
+            return message
+
+    async def _receive(self, session: Session, ask: Receive | wire.ReceiveAt, remote: str | None) -> list[Received]:
         kind: type[wire.Received | wire.ReceivedMany]
-        kind = wire.Received if isinstance(ask, wire.Receive) else wire.ReceivedMany
+        kind = wire.ReceivedMany if isinstance(ask, wire.ReceiveMany) else wire.Received
         answer = await session.ask_either(ask, kind, wire.NoMessage, is_wanted=lambda: not self._is_ending)
         if isinstance(answer, wire.NoMessage):
             return []
@@ -117,6 +145,7 @@ class Work:
             self._begun(wire.Transaction(answer.begun.gtrid))
         batch = [answer] if isinstance(answer, wire.Received) else answer.messages
         for each in batch:
+            self._held[remote, each.queue, each.id] = each.key
             if each.apart_body:
                 each.body = await whole_body(session, each)
         if self._is_ending:
@@ -129,7 +158,7 @@ class Work:
         """Returns the exception to raise. The server may have locked messages that nobody has seen."""
         is_undone = ask.begin is not None and not isinstance(error, HandfastError)
         if isinstance(error, Withdrawn):
-            error = HandfastError("the transaction was ended while this receive was waiting; await each call first")
+            error = _ended_early("receive")
         if is_undone:
             await clean_up(self._server.io, error, self._undo_first_receive(session, ask))
         if not is_undone or self._session is not None:
@@ -148,21 +177,50 @@ class Work:
         finally:
             self._session = self._name = self.id = None
             self._batch_sizes.clear()
+            self._held.clear()
             # A receive that still waits ends with its connection.
             self._server.keep(session)
 
-    async def send(self, queue: str, messages: Iterable[str | bytes | Message], key: str | None) -> list[str]:
-        new = outgoing(queue, messages, key)
+    async def send(self, outgoing: Outgoing, remote: str | None = None) -> list[str]:
         async with self._turn():
-            session, transaction = await self._begin()
-            if any(message.order_key for message in new):
-                session.require_order_keys()
+            session, transaction = await self._begin_at(remote)
+            # A timeout of the transaction would count against the received messages, and a full queue does not.
+            outgoing.give_up_at(self._waits_end())
             try:
-                await stage(session, new)
-                return ids(await session.ask(wire.Send(transaction, new), wire.Sent), len(new))
+                return (await outgoing.send(session, wire.Send(transaction), lambda: not self._is_ending)).ids
             except BaseException as error:
-                self._fail_unless_refused("a send", error)
-                raise
+                failure = _ended_early("send") if isinstance(error, Withdrawn) else error
+                self._fail_unless_refused("a send", failure)
+                raise failure  # noqa: B904
+
+    async def cancel(self, queue: str, id: str, remote: str | None = None) -> None:  # noqa: A002
+        ask = wire.CancelMessage(None, as_text("queue", queue), as_text("id", id))
+        async with self._turn():
+            await self._ask_done("a cancel", ask, remote)
+
+    async def move_to(self, message: Received, queue: str, remote: str | None) -> None:
+        await self._move(message, wire.MoveMessage(queue=as_text("queue", queue)), remote)
+
+    async def reject_message(self, message: Received, error: str, remote: str | None) -> None:
+        await self._move(message, wire.MoveMessage(rejected=blame(error).error), remote)
+
+    async def _move(self, message: Received, ask: wire.MoveMessage, remote: str | None) -> None:
+        if not isinstance(message, Received):
+            raise TypeError(f"message must be a received message, not {type(message).__name__}")
+        async with self._turn():
+            ask.id, ask.key = message.id, self._held.get((remote, message.queue, message.id))
+            if ask.key is None:
+                where = "" if remote is None else f" from {remote}"
+                raise ValueError(f"this transaction has not received the message {message.id}{where}")
+            await self._ask_done("a move", ask, remote)
+
+    async def _ask_done(self, call: str, ask: wire.CancelMessage | wire.MoveMessage, remote: str | None) -> None:
+        session, ask.transaction = await self._begin_at(remote)
+        try:
+            await session.ask(ask, wire.Done)
+        except BaseException as error:
+            self._fail_unless_refused(call, error)
+            raise
 
     async def join(self, name: str, connection: Connection) -> None:
         as_text("the name of the resource", name)
@@ -170,9 +228,9 @@ class Work:
             session, transaction = await self._begin()
             if name in self._branches:
                 raise JoinError(f"{name} has joined the transaction already")
-            until = self._deadline - min(JOIN_MARGIN, self._seconds_left() / 2)
+            until = self._waits_end()
             try:
-                resource = await _enlist(session, wire.Enlist(transaction.gtrid, name), until)
+                resource, _ = await _enlist(session, wire.Enlist(transaction.gtrid, name), until)
                 joining = Joining(self._server.io, resource, transaction.gtrid, self._seconds_left(), until)
                 self._branches[name] = await join(joining, connection)
             except BaseException as error:
@@ -228,6 +286,8 @@ class Work:
         self._is_over = True
         for branch in self._branches.values():
             branch.close()
+        for remote in self._remotes.values():
+            remote.session.close()
         with contextlib.suppress(RequestError), contextlib.closing(self._server.blocking()) as server:
             if self.id:
                 run(server.ask(wire.Rollback(self.id), wire.Done, JOIN_MARGIN))
@@ -306,7 +366,7 @@ class Work:
         if self._fault is not None:
             raise self._fault.rolled_back("the transaction can only be rolled back", self.id)
         if self._session is None:
-            self._session = await self._server.session()
+            self._session = await self._take_session()
         return self._session
 
     async def _begin(self) -> tuple[Session, wire.Transaction]:
@@ -321,6 +381,25 @@ class Work:
         assert self._name is not None
         return session, self._name
 
+    async def _begin_at(self, remote: str | None) -> tuple[Session, wire.Transaction]:
+        """Returns the session and the transaction's name at a queue manager, which joins on first use."""
+        session, transaction = await self._begin()
+        if remote is None:
+            return session, transaction
+        if remote not in self._remotes:
+            try:
+                resource, xid = await _enlist(session, wire.Enlist(transaction.gtrid, remote), self._waits_end())
+            except BaseException as error:
+                self._fail_unless_refused(f"joining {remote}", error)
+                raise
+            try:
+                self._remotes[remote] = await RemoteBranch.start(self._server, resource, xid, self._seconds_left())
+            except BaseException as error:
+                self._fail(f"joining {remote}", error)
+                raise
+        branch = self._remotes[remote]
+        return branch.session, wire.Transaction(xid=branch.xid)
+
     def _begun(self, name: wire.Transaction) -> None:
         self._name, self.id = name, name.gtrid or None
         # Zero selects the server's default.
@@ -331,6 +410,9 @@ class Work:
 
     def _seconds_left(self) -> float:
         return max(0.0, self._deadline - time.monotonic())
+
+    def _waits_end(self) -> float:
+        return self._deadline - min(JOIN_MARGIN, self._seconds_left() / 2)
 
     def _fail(self, call: str, error: BaseException) -> None:
         self._fault = self._fault or Fault(call, error)
@@ -345,7 +427,8 @@ class Work:
             if self._is_over:
                 return False
             has_batch = any(size > 1 for size in self._batch_sizes.values())
-            ending = Ending(self._server, self._session, self.id, list(self._branches.values()), has_batch=has_batch)
+            branches, remotes = list(self._branches.values()), list(self._remotes.values())
+            ending = Ending(self._server, self._session, self.id, branches, remotes, has_batch=has_batch)
             try:
                 self._is_over = True
                 await end(ending)
@@ -357,7 +440,12 @@ class Work:
                 raise
             finally:
                 self.outcome, self._outer = ending.outcome, None
+                self.is_counted = ending.is_counted
+                if self._session and self._fault and self._fault.is_interrupt:
+                    self._session.close()  # The server drops the staged bodies then.
                 ending.release()
+                if self.id:
+                    log.debug("transaction %s: %s", self.id, ending.outcome.reason or ending.outcome.state)
                 self.adjust_batches(ending.outcome, has_failed=has_failed)
             return True
 
@@ -371,9 +459,13 @@ def _receive_request(session: Session, queue: str, count: int, key: bytes) -> Re
     return wire.ReceiveMany(queue=queue, max=count, order_key=key)
 
 
-async def _enlist(session: Session, ask: wire.Enlist, until: float) -> wire.Resource:
+async def _enlist(session: Session, ask: wire.Enlist, until: float) -> tuple[wire.Resource, wire.Xid]:
     try:
         enlisted = await session.ask_either(ask, wire.Enlisted, wire.Enlisted, None, lambda: time.monotonic() < until)
     except Withdrawn:
         raise JoinError(f"{ask.resource} takes no more transactions for now", is_retryable=True) from None
-    return enlisted.resource or wire.Resource(ask.resource)
+    return enlisted.resource or wire.Resource(ask.resource), enlisted.xid or wire.Xid()
+
+
+def _ended_early(call: str) -> HandfastError:
+    return HandfastError(f"the transaction was ended while this {call} was waiting; await each call first")

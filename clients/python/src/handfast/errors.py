@@ -66,6 +66,7 @@ class Unreadable(RequestError):
 
 # Refusal codes of `handfast.proto`.
 INVALID, COMMIT_UNDER_WAY, UNKNOWN, NOT_LEADER, STOPPING, TOO_LARGE, ACCESS_DENIED = 1, 16, 18, 19, 20, 24, 60
+QUEUE_NOT_FOUND, QUEUE_EXISTS, QUEUE_FULL = 2, 3, 23
 _RETRYABLE = {4, 5, 6, 8, 9, 10, 15, UNKNOWN, NOT_LEADER, STOPPING}
 
 
@@ -78,6 +79,14 @@ class Refused(RequestError):
         """The refusal code, as defined in `handfast.proto`."""
         self.is_retryable = code in _RETRYABLE
         self.may_have_happened = code in (UNKNOWN, STOPPING)
+
+
+class QueueNotFound(Refused):
+    """The queue does not exist."""
+
+
+class QueueFull(Refused):
+    """The queue has reached its quota. Pass `wait=` to a send to wait for capacity."""
 
 
 class NoMessage(HandfastError):

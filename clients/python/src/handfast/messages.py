@@ -7,10 +7,10 @@ import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
-from typing import Any
+from typing import Any, NamedTuple
 
 from . import _wire as wire
-from ._arguments import as_bytes, as_key, as_seconds, as_text
+from ._arguments import PRIORITY_MAX, as_bytes, as_key, as_seconds, as_text
 
 
 @dataclass(frozen=True)
@@ -72,6 +72,10 @@ class Received:
     dead_letter: DeadLetter | None
     key: str | None = None
     """The order key with which the message was sent."""
+    place: str = ""
+    """The position in the queue: the priority and a sequence number, such as "3.17"."""
+    deliver_at: datetime | None = None
+    """The time for which the message was scheduled."""
 
     @property
     def text(self) -> str:
@@ -80,6 +84,24 @@ class Received:
     def json(self) -> Any:
         """Parses the body as JSON."""
         return json.loads(self.body)
+
+
+@dataclass(frozen=True)
+class PeekedMessage(Received):
+    """A message that is still in its queue. `body` is truncated if the peek has limited it."""
+
+    body_length: int = 0
+    """The length of the whole body."""
+    held_by: str | None = None
+    """The transaction that has locked the message."""
+
+
+class Sent(NamedTuple):
+    """The result of a send that the server deduplicates."""
+
+    ids: list[str]
+    repeated: bool
+    """Whether the messages had been sent before. `ids` are then those of the first send."""
 
 
 def outgoing(queue: str, messages: Iterable[str | bytes | Message], key: str | None) -> list[wire.NewMessage]:
@@ -130,7 +152,7 @@ def _priority(priority: int | None) -> int | None:
 
 def received(answer: wire.Received) -> Received:
     properties = answer.properties or wire.Properties()
-    dead = answer.dead_letter
+    dead, place = answer.dead_letter, answer.key
     return Received(
         queue=answer.queue,
         id=answer.id,
@@ -142,12 +164,18 @@ def received(answer: wire.Received) -> Received:
         headers={header.name: header.value for header in properties.extension},
         attempts=answer.attempts,
         abandoned=answer.abandoned,
-        sent_at=_moment(answer.sent_at_ms),
-        arrived_at=_moment(answer.arrived_at_ms),
-        dead_letter=DeadLetter(dead.queue, dead.reason, dead.error, _moment(dead.dead_at_ms)) if dead else None,
+        sent_at=moment(answer.sent_at_ms),
+        arrived_at=moment(answer.arrived_at_ms),
+        dead_letter=DeadLetter(dead.queue, dead.reason, dead.error, moment(dead.dead_at_ms)) if dead else None,
         key=answer.order_key or None,
+        place=f"{PRIORITY_MAX - place.band}.{place.sequence}" if place else "",
+        deliver_at=None if answer.deliver_at_ms is None else moment(answer.deliver_at_ms),
     )
 
 
-def _moment(milliseconds: int) -> datetime:
+def peeked(answer: wire.Received) -> PeekedMessage:
+    return PeekedMessage(**vars(received(answer)), body_length=answer.body_length, held_by=answer.held_by or None)
+
+
+def moment(milliseconds: int) -> datetime:
     return datetime.fromtimestamp(milliseconds / 1000, timezone.utc)

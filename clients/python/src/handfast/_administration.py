@@ -1,0 +1,153 @@
+"""The methods of the blocking and asyncio clients that manage and inspect queues."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from . import _admin as admin
+from ._io import run
+from ._session import Server
+from .messages import PeekedMessage, Received
+from .views import KeyView, MembersView, QueueView
+
+
+class Administration:
+    _server: Server
+
+    def create_queue(
+        self, name: str, *, order: admin.Order = "queue", exist_ok: bool = False, **settings: admin.Setting
+    ) -> None:
+        """Creates a queue. If it exists, raises `Refused`, or leaves it unchanged with `exist_ok`.
+
+        With the `order` "key" or "correlation", the queue keeps the order of each order key or correlation ID, and
+        workers process different ones in parallel. `settings` are the flags of `handfast queue create`, such as
+        `max_attempts=3` or `quota="1GiB"`. A duration may be seconds or a `timedelta`, and `None` means no limit.
+        """
+        run(admin.create_queue(self._server, name, order, exist_ok, settings))
+
+    def set_queue(self, name: str, **settings: admin.Setting) -> None:
+        """Changes the given settings of a queue, which are those of `create_queue`."""
+        run(admin.set_queue(self._server, name, settings))
+
+    def delete_queue(self, name: str, *, discard: bool = False, journal: bool = False) -> None:
+        """Deletes a queue, and dead-letters its messages unless `discard` is set.
+
+        A queue with messages in its journal is deleted only with `journal`, which discards those.
+        """
+        run(admin.delete_queue(self._server, name, discard, journal))
+
+    def purge_queue(self, name: str, *, to_dead_letter: bool = False) -> int:
+        """Discards or dead-letters the messages that are now in a queue, and returns their number."""
+        return run(admin.purge_queue(self._server, name, to_dead_letter))
+
+    def queue(self, name: str) -> QueueView:
+        """Returns a queue's settings and statistics. Raises `QueueNotFound` if it does not exist."""
+        return run(admin.queue(self._server, name))
+
+    def queues(self) -> list[QueueView]:
+        """Lists the queues that this user may see."""
+        return run(admin.queues(self._server))
+
+    def keys(self, queue: str, *, blocked: bool = False, limit: int | None = None) -> list[KeyView]:
+        """Lists the keys of a keyed queue, in the order of their first messages. `blocked` omits the ready ones."""
+        return run(admin.keys(self._server, queue, blocked, limit))
+
+    def peek(
+        self,
+        queue: str,
+        limit: int = 100,
+        *,
+        after: str | None = None,
+        before: str | None = None,
+        body_bytes: int | None = None,
+        held: bool = False,
+    ) -> list[PeekedMessage]:
+        """Returns up to `limit` messages in delivery order, without locking them. Only an empty page is the last one.
+
+        `after` or `before` is the `place` of a message next to the page. `body_bytes` truncates the bodies. `held`
+        includes the messages that transactions have locked.
+        """
+        return run(admin.peek(self._server, queue, limit, after, before, body_bytes, held))
+
+    def dead_letter(self, id: str) -> Received:  # noqa: A002
+        """Returns the dead letter with this message ID, and leaves it in its queue."""
+        return run(admin.dead_letter(self._server, id))
+
+    def return_dead_letters(self, ids: Iterable[str], *, to: str | None = None) -> None:
+        """Atomically returns dead letters to the end of their original queues, or of the queue `to`."""
+        run(admin.return_dead_letters(self._server, ids, to))
+
+    def members(self) -> MembersView:
+        """Lists the members of the cluster. A single server lists itself."""
+        return run(admin.members(self._server))
+
+
+class AsyncAdministration:
+    _server: Server
+
+    async def create_queue(
+        self, name: str, *, order: admin.Order = "queue", exist_ok: bool = False, **settings: admin.Setting
+    ) -> None:
+        """Creates a queue. If it exists, raises `Refused`, or leaves it unchanged with `exist_ok`.
+
+        With the `order` "key" or "correlation", the queue keeps the order of each order key or correlation ID, and
+        workers process different ones in parallel. `settings` are the flags of `handfast queue create`, such as
+        `max_attempts=3` or `quota="1GiB"`. A duration may be seconds or a `timedelta`, and `None` means no limit.
+        """
+        (await admin.create_queue(self._server, name, order, exist_ok, settings))
+
+    async def set_queue(self, name: str, **settings: admin.Setting) -> None:
+        """Changes the given settings of a queue, which are those of `create_queue`."""
+        (await admin.set_queue(self._server, name, settings))
+
+    async def delete_queue(self, name: str, *, discard: bool = False, journal: bool = False) -> None:
+        """Deletes a queue, and dead-letters its messages unless `discard` is set.
+
+        A queue with messages in its journal is deleted only with `journal`, which discards those.
+        """
+        (await admin.delete_queue(self._server, name, discard, journal))
+
+    async def purge_queue(self, name: str, *, to_dead_letter: bool = False) -> int:
+        """Discards or dead-letters the messages that are now in a queue, and returns their number."""
+        return await admin.purge_queue(self._server, name, to_dead_letter)
+
+    async def queue(self, name: str) -> QueueView:
+        """Returns a queue's settings and statistics. Raises `QueueNotFound` if it does not exist."""
+        return await admin.queue(self._server, name)
+
+    async def queues(self) -> list[QueueView]:
+        """Lists the queues that this user may see."""
+        return await admin.queues(self._server)
+
+    async def keys(self, queue: str, *, blocked: bool = False, limit: int | None = None) -> list[KeyView]:
+        """Lists the keys of a keyed queue, in the order of their first messages. `blocked` omits the ready ones."""
+        return await admin.keys(self._server, queue, blocked, limit)
+
+    async def peek(
+        self,
+        queue: str,
+        limit: int = 100,
+        *,
+        after: str | None = None,
+        before: str | None = None,
+        body_bytes: int | None = None,
+        held: bool = False,
+    ) -> list[PeekedMessage]:
+        """Returns up to `limit` messages in delivery order, without locking them. Only an empty page is the last one.
+
+        `after` or `before` is the `place` of a message next to the page. `body_bytes` truncates the bodies. `held`
+        includes the messages that transactions have locked.
+        """
+        return await admin.peek(self._server, queue, limit, after, before, body_bytes, held)
+
+    async def dead_letter(self, id: str) -> Received:  # noqa: A002
+        """Returns the dead letter with this message ID, and leaves it in its queue."""
+        return await admin.dead_letter(self._server, id)
+
+    async def return_dead_letters(self, ids: Iterable[str], *, to: str | None = None) -> None:
+        """Atomically returns dead letters to the end of their original queues, or of the queue `to`."""
+        (await admin.return_dead_letters(self._server, ids, to))
+
+    async def members(self) -> MembersView:
+        """Lists the members of the cluster. A single server lists itself."""
+        return await admin.members(self._server)

@@ -1,0 +1,191 @@
+"""The queue operations of a transaction, which its branches at other queue managers and XA branches have too."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Iterable
+from datetime import datetime, timedelta
+
+from ._arguments import as_text
+from ._io import run
+from ._sends import Outgoing
+from ._work import Work
+from .messages import Message, Received
+
+
+class QueueOperations(ABC):
+    _remote: str | None = None
+
+    @abstractmethod
+    def _active(self) -> Work: ...
+
+    def receive(self, queue: str, wait: float | None = None, *, key: str | bytes | None = None) -> Received:
+        """Receives and locks the next message. The lock is held until the transaction ends.
+
+        Raises `NoMessage` if no message arrives within `wait` seconds. Without `wait`, waits until the transaction
+        times out. With `key`, receives only a message with this order key, which needs a keyed queue.
+        """
+        return run(self._active().receive(queue, wait, key, self._remote))
+
+    def receive_many(
+        self,
+        queue: str,
+        max: int,  # noqa: A002
+        wait: float | None = None,
+        *,
+        key: str | bytes | None = None,
+    ) -> list[Received]:
+        """Receives and locks up to `max` messages (1 to 1,000), in order. `wait` and `key` are those of `receive`.
+
+        Waits only for the first message, and never returns an empty list. If a message makes the batch fail, each
+        message counts one abandoned delivery and no attempt, and is then redelivered alone.
+        """
+        return run(self._active().receive_many(queue, max, wait, key, self._remote))
+
+    def receive_at(self, queue: str, place: str) -> Received:
+        """Receives and locks the message at a `place` from `peek`. Raises `Refused` if it is locked or gone."""
+        return run(self._active().receive_at(queue, place, self._remote))
+
+    def send(
+        self,
+        queue: str,
+        message: str | bytes | Message,
+        *,
+        key: str | None = None,
+        after: float | timedelta | None = None,
+        at: datetime | None = None,
+        wait: float = 0,
+    ) -> str:
+        """Sends a message and returns its ID. The message becomes visible when the transaction commits.
+
+        The options are those of `Handfast.send`. After `QueueFull`, the transaction remains usable.
+        """
+        return (self.send_many(queue, [message], key=key, after=after, at=at, wait=wait))[0]
+
+    def send_many(
+        self,
+        queue: str,
+        messages: Iterable[str | bytes | Message],
+        *,
+        key: str | None = None,
+        after: float | timedelta | None = None,
+        at: datetime | None = None,
+        wait: float = 0,
+    ) -> list[str]:
+        """Sends several messages in order, in a single request, and returns their IDs. The options apply to all."""
+        return run(self._active().send(Outgoing(queue, messages, key, after, at, wait), self._remote))
+
+    def cancel(self, queue: str, id: str) -> None:  # noqa: A002
+        """Cancels a scheduled message when the transaction commits. Raises `Refused` if it is already due."""
+        run(self._active().cancel(queue, id, self._remote))
+
+    def move_to(self, message: Received, queue: str) -> None:
+        """Moves a message of this transaction to `queue` at the commit, instead of consuming it.
+
+        The message keeps its ID, body and properties, but not its attempts or its time to be received.
+        """
+        run(self._active().move_to(message, queue, self._remote))
+
+    def reject_message(self, message: Received, error: str) -> None:
+        """Dead-letters one message of this transaction at the commit. The rest of the transaction continues."""
+        run(self._active().reject_message(message, error, self._remote))
+
+
+class QueuesBranch(QueueOperations):
+    """The queues of another queue manager, within a transaction. See `Transaction.queues`."""
+
+    def __init__(self, work: Work, name: str) -> None:
+        self._work = work
+        self._remote = as_text("the name of the resource", name)
+
+    def _active(self) -> Work:
+        return self._work
+
+
+class AsyncQueueOperations(ABC):
+    _remote: str | None = None
+
+    @abstractmethod
+    def _active(self) -> Work: ...
+
+    async def receive(self, queue: str, wait: float | None = None, *, key: str | bytes | None = None) -> Received:
+        """Receives and locks the next message. The lock is held until the transaction ends.
+
+        Raises `NoMessage` if no message arrives within `wait` seconds. Without `wait`, waits until the transaction
+        times out. With `key`, receives only a message with this order key, which needs a keyed queue.
+        """
+        return await self._active().receive(queue, wait, key, self._remote)
+
+    async def receive_many(
+        self,
+        queue: str,
+        max: int,  # noqa: A002
+        wait: float | None = None,
+        *,
+        key: str | bytes | None = None,
+    ) -> list[Received]:
+        """Receives and locks up to `max` messages (1 to 1,000), in order. `wait` and `key` are those of `receive`.
+
+        Waits only for the first message, and never returns an empty list. If a message makes the batch fail, each
+        message counts one abandoned delivery and no attempt, and is then redelivered alone.
+        """
+        return await self._active().receive_many(queue, max, wait, key, self._remote)
+
+    async def receive_at(self, queue: str, place: str) -> Received:
+        """Receives and locks the message at a `place` from `peek`. Raises `Refused` if it is locked or gone."""
+        return await self._active().receive_at(queue, place, self._remote)
+
+    async def send(
+        self,
+        queue: str,
+        message: str | bytes | Message,
+        *,
+        key: str | None = None,
+        after: float | timedelta | None = None,
+        at: datetime | None = None,
+        wait: float = 0,
+    ) -> str:
+        """Sends a message and returns its ID. The message becomes visible when the transaction commits.
+
+        The options are those of `Handfast.send`. After `QueueFull`, the transaction remains usable.
+        """
+        return (await self.send_many(queue, [message], key=key, after=after, at=at, wait=wait))[0]
+
+    async def send_many(
+        self,
+        queue: str,
+        messages: Iterable[str | bytes | Message],
+        *,
+        key: str | None = None,
+        after: float | timedelta | None = None,
+        at: datetime | None = None,
+        wait: float = 0,
+    ) -> list[str]:
+        """Sends several messages in order, in a single request, and returns their IDs. The options apply to all."""
+        return await self._active().send(Outgoing(queue, messages, key, after, at, wait), self._remote)
+
+    async def cancel(self, queue: str, id: str) -> None:  # noqa: A002
+        """Cancels a scheduled message when the transaction commits. Raises `Refused` if it is already due."""
+        (await self._active().cancel(queue, id, self._remote))
+
+    async def move_to(self, message: Received, queue: str) -> None:
+        """Moves a message of this transaction to `queue` at the commit, instead of consuming it.
+
+        The message keeps its ID, body and properties, but not its attempts or its time to be received.
+        """
+        (await self._active().move_to(message, queue, self._remote))
+
+    async def reject_message(self, message: Received, error: str) -> None:
+        """Dead-letters one message of this transaction at the commit. The rest of the transaction continues."""
+        (await self._active().reject_message(message, error, self._remote))
+
+
+class AsyncQueuesBranch(AsyncQueueOperations):
+    """The queues of another queue manager, within a transaction. See `AsyncTransaction.queues`."""
+
+    def __init__(self, work: Work, name: str) -> None:
+        self._work = work
+        self._remote = as_text("the name of the resource", name)
+
+    def _active(self) -> Work:
+        return self._work

@@ -1,0 +1,70 @@
+"""A send with its options: the order key, the delivery time and the wait for capacity."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable
+from datetime import datetime, timedelta
+from typing import Callable
+
+from . import _wire as wire
+from ._arguments import as_epoch_ms, as_seconds
+from ._bodies import ids, stage
+from ._session import Session
+from .errors import QueueFull
+from .messages import Message, Sent, outgoing
+
+# The first version of the wire that has delivery times and idempotent sends.
+TIMES_SINCE = 6
+
+
+class Outgoing:
+    """The validated arguments of one send, which can be attempted repeatedly."""
+
+    def __init__(
+        self,
+        queue: str,
+        messages: Iterable[str | bytes | Message],
+        key: str | None,
+        after: float | timedelta | None,
+        at: datetime | None,
+        wait: float,
+    ) -> None:
+        if after is not None and at is not None:
+            raise ValueError("give either after or at, not both")
+        after_ms = None if after is None else round(as_seconds("after", after, may_be_past=True) * 1000)
+        at_ms = None if at is None else as_epoch_ms("at", at)
+        self._until = time.monotonic() + as_seconds("wait", wait, may_be_past=True)
+        self._is_scheduled = after is not None or at is not None
+        self.queue, self.messages = queue, outgoing(queue, messages, key)
+        for message in self.messages:
+            message.deliver_after_ms, message.deliver_at_ms = after_ms, at_ms
+
+    def give_up_at(self, until: float) -> None:
+        self._until = min(self._until, until)
+
+    async def send(self, session: Session, ask: wire.Send, is_wanted: Callable[[], bool] | None = None) -> Sent:
+        """Fills in `ask` and sends it. Only a wait for capacity is withdrawn once `is_wanted` returns false."""
+        if any(message.order_key for message in self.messages):
+            session.require_order_keys()
+        if self._is_scheduled or ask.once:
+            session.require(TIMES_SINCE, "scheduled messages and idempotent sends")
+        while True:
+            # A refusal discards the staged bodies.
+            ask.messages = await stage(session, self.messages)
+            try:
+                sent = await session.ask(ask, wire.Sent)
+                return Sent(ids(sent, len(ask.messages)), sent.repeated_send)
+            except QueueFull:
+                if (seconds := self._until - time.monotonic()) <= 0:
+                    raise
+            room = wire.AskRoom(self.queue, len(self.messages), sum(map(_stored_bytes, self.messages)))
+            room.wait_ms = round(seconds * 1000)
+            await session.ask_either(room, wire.Done, wire.Done, is_wanted=is_wanted)
+
+
+def _stored_bytes(message: wire.NewMessage) -> int:
+    """The size that counts towards a quota."""
+    properties = message.properties or wire.Properties()
+    headers = sum(len(header.name.encode()) + len(header.value) for header in properties.extension)
+    return len(message.body or b"") + len(properties.label.encode()) + len(properties.correlation_id) + headers
