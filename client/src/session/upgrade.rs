@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::stream;
 use handfast_db::{is_local, open_first};
 use handfast_wire::{Delimited, HEARTBEAT, SESSION_PATH, SESSION_PROTOCOL, v1};
-use hyper::header::{AUTHORIZATION, CONNECTION, HOST, RETRY_AFTER, UPGRADE};
+use hyper::header::{AUTHORIZATION, CONNECTION, HOST, UPGRADE};
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use prost::Message;
@@ -108,7 +108,7 @@ async fn ask(
     match response.status() {
         StatusCode::SWITCHING_PROTOCOLS => Ok(Upgraded(TokioIo::new(hyper::upgrade::on(response).await?))),
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(NotUpgraded::Denied(reason())),
-        StatusCode::SERVICE_UNAVAILABLE if response.headers().contains_key(RETRY_AFTER) => {
+        StatusCode::SERVICE_UNAVAILABLE if response.headers().contains_key("grpc-status") => {
             Err(NotUpgraded::Unavailable(reason()))
         }
         status => Err(NotUpgraded::Status(status)),
