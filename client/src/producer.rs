@@ -59,7 +59,7 @@ impl Producer {
         self.epoch
     }
 
-    /// The sequence number of the next send.
+    /// The sequence number of the next message.
     pub fn next(&self) -> u64 {
         self.next
     }
@@ -76,10 +76,11 @@ impl Producer {
         self.send_batch(queue, vec![message]).await
     }
 
-    /// Sends `messages` atomically with the next sequence number.
+    /// Sends `messages` atomically. Each of them takes one sequence number.
     pub async fn send_batch(&mut self, queue: &str, messages: Vec<Message>) -> Result<Sent, SendError> {
+        let count = messages.len() as u64;
         let sent = self.send_as(self.next, 0, queue, messages).await?;
-        self.next += 1;
+        self.next += count;
         Ok(sent)
     }
 

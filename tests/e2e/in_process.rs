@@ -199,3 +199,16 @@ fn a_client_reports_that_its_runtime_has_shut_down() {
     assert!(!error.is_retryable() && !error.may_have_happened() && error.to_string().contains("runtime"), "{error}");
     lasting.block_on(server.run(async {})).unwrap();
 }
+
+#[tokio::test]
+async fn a_producers_send_after_a_batch_is_not_taken_for_a_repetition() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = start(directory.path()).await;
+    let client = server.client().await.unwrap();
+    client.create_queue("orders", QueueSettings::default()).await.unwrap();
+    let mut producer = client.producer("shop").await.unwrap();
+    producer.send_batch("orders", ["one", "two", "three"].map(Message::text).into()).await.unwrap();
+    assert!(!producer.send("orders", Message::text("four")).await.unwrap().repeated);
+    assert_eq!(client.peek("orders", None, 10, 10).await.unwrap().len(), 4);
+    assert_eq!([producer.next(), client.producer("shop").await.unwrap().next()], [4, 4]);
+}
