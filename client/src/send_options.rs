@@ -167,7 +167,8 @@ where
     loop {
         let error = match send().await {
             Err(SendError::Request(error)) if error.is_indefinite() => error,
-            definite => return definite,
+            // The refusal of a later attempt says nothing about an earlier one.
+            definite => return definite.map_err(|refused| lost.map_or(refused, SendError::from)),
         };
         if begun.elapsed() >= OUTCOME_ASKED_FOR {
             // The caller has to learn that an earlier attempt may have succeeded.

@@ -103,7 +103,7 @@ impl Session {
     /// Connects at once, so that a wrong address is reported now. If the connection is lost later, the next request makes a new
     /// one.
     pub async fn connect(url: &str, key: Option<EntryKey>, route: Route) -> Result<Session, ConnectError> {
-        let session = Session::start(Servers::of_url(url, key, route)?, url);
+        let session = Session::start(Servers::of_url(url, key.as_ref(), route)?, url);
         session.connection().await?;
         Ok(session)
     }

@@ -1,7 +1,7 @@
 //! Lists of servers, such as `https://alpha:1801,beta:1801,gamma:1801#sha256:...`. A list names the members of a
 //! cluster, and may stand wherever the URL of one server does.
 
-use std::net::Ipv6Addr;
+use core::net::Ipv6Addr;
 use std::num::NonZeroU16;
 use std::str::FromStr;
 

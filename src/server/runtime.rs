@@ -160,9 +160,10 @@ impl Runtime {
 
     /// Starts to accept connections. Clients that connected earlier wait in the socket's backlog, so none is refused
     /// during startup. On a host with few processors, sessions run on the core thread, so that a message wakes only the
-    /// log's thread. With more processors, sessions run on other threads.
+    /// log's thread. With more processors, sessions run on other threads. So they do in a cluster, whose clients
+    /// would take a stall of the store for a failure, because it would delay their heartbeats.
     pub fn listen(&mut self, listening: impl Future<Output = ServeError> + Send + 'static) {
-        if available_parallelism().map_or(1, NonZero::get) > SHARED_CORE_PROCESSORS_MAX {
+        if self.raft_thread.is_some() || available_parallelism().map_or(1, NonZero::get) > SHARED_CORE_PROCESSORS_MAX {
             self.tasks.spawn(listening);
         } else {
             let listening = self.core.spawn(listening);

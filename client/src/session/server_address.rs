@@ -100,7 +100,7 @@ fn conclude(upgraded: Result<Upgraded, NotUpgraded>, hello: &v1::ClientFrames) -
 
 impl Remote {
     /// Parses the URLs of a list. Their fragment, if any, is the fingerprint of the servers' CA.
-    pub fn of_list(list: &ServerList, key: Option<EntryKey>, route: Route) -> Result<Vec<Remote>, ConnectError> {
+    pub fn of_list(list: &ServerList, key: Option<&EntryKey>, route: Route) -> Result<Vec<Remote>, ConnectError> {
         let mut remotes: Vec<Remote> = Vec::new();
         for url in list.urls() {
             let (address, pin) = url.split_once('#').map_or((&**url, None), |(address, pin)| (address, Some(pin)));
@@ -110,7 +110,7 @@ impl Remote {
                 None => connector(endpoint.uri(), pin)
                     .map_err(|reason| ConnectError::Protection { url: url.clone(), reason })?,
             };
-            remotes.push(Remote { endpoint, tls, is_pinned: pin.is_some(), key: key.clone(), route });
+            remotes.push(Remote { endpoint, tls, is_pinned: pin.is_some(), key: key.cloned(), route });
         }
         Ok(remotes)
     }

@@ -40,7 +40,7 @@ pub struct Servers {
 }
 
 impl Servers {
-    pub fn of_url(url: &str, key: Option<EntryKey>, route: Route) -> Result<Servers, ConnectError> {
+    pub fn of_url(url: &str, key: Option<&EntryKey>, route: Route) -> Result<Servers, ConnectError> {
         let list: ServerList = url.parse()?;
         let remotes = Remote::of_list(&list, key, route)?;
         Ok(Servers::new(remotes.into_iter().map(|remote| ServerAddress::Url(Box::new(remote))).collect(), route))

@@ -210,8 +210,9 @@ pub const MEMBER_URL_BYTES_MAX: usize = 270;
 /// The largest hello between members. It may carry a client's certificate chain.
 pub const MEMBER_HELLO_BYTES_MAX: usize = 80 << 10;
 
-/// The number of connections that claim to be a member's and have not proved it yet. Relays open one for each client.
-pub const MEMBER_HANDSHAKES_MAX: usize = 256;
+/// The number of connections that claim to be a member's and have not proved it yet: from the addresses of members,
+/// and as many from elsewhere. Relays open one for each client.
+pub const MEMBER_HANDSHAKES_MAX: usize = 128;
 
 /// The number of bytes in which the listener looks for a member's TLS hello.
 pub const TLS_HELLO_PEEKED_BYTES: usize = 1024;

@@ -207,6 +207,11 @@ pub fn commands_in(entry: &Bytes) -> u32 {
     count.map_or(0, u32::from_le_bytes)
 }
 
+/// Returns the epoch in which an entry was proposed. The first entry of an epoch has 0.
+pub(crate) fn epoch_of(entry: &Bytes) -> Option<u64> {
+    entry.get(1..)?.first_chunk().map(|epoch| u64::from_le_bytes(*epoch))
+}
+
 pub fn decode_batch(entry: &Bytes) -> Result<Batch, BatchUnreadable> {
     decode_batch_knowing(entry, &mut |_, _| None)
 }

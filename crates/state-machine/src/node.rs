@@ -11,7 +11,7 @@ use handfast_queue::leader::Space;
 use handfast_store::{Store, StoreError};
 use uuid::Uuid;
 
-use crate::codec::encode_batch;
+use crate::codec::{encode_batch, epoch_of};
 use crate::command::{Applied, Batch, Command};
 use crate::event::{Action, Entry, Event, Recovery};
 use crate::fatal::Fatal;
@@ -225,7 +225,14 @@ impl<S: Store> Node<S> {
         }
     }
 
-    fn committed(&mut self, now: Timestamp, entries: Vec<Entry>, out: &mut Vec<Action>) -> Result<(), Fatal> {
+    fn committed(&mut self, now: Timestamp, mut entries: Vec<Entry>, out: &mut Vec<Action>) -> Result<(), Fatal> {
+        // A deposed leader handles the results of its last entries before the state shows those of its successor.
+        let begins_epoch = |entry: &Entry| entry.payload.as_ref().and_then(epoch_of) == Some(0);
+        if let Some(next @ 1..) = self.leader.as_ref().and_then(|_| entries.iter().position(begins_epoch)) {
+            let later = entries.split_off(next);
+            self.committed(now, entries, out)?;
+            return self.committed(now, later, out);
+        }
         // Epoch numbers are unique, so an entry of the current epoch was proposed here and need not be decoded (P2).
         let leader = &mut self.leader;
         let mut own = |epoch: u64, number: u64| {

@@ -133,6 +133,7 @@ async fn answer_all(
     Ok(())
 }
 
+#[expect(clippy::needless_pass_by_value, reason = "the match reads better without references")]
 fn answer(ask: Ask, url: &str, welcome: &v1::Welcome, memory: &mut Memory) -> Answer {
     memory.asks.push(ask.clone());
     if matches!(ask, Ask::Send(_) | Ask::Commit(_))

@@ -175,12 +175,14 @@ impl RaftNetworkV2<TypeConfig> for Client {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
         let client = &*self;
+        #[expect(clippy::async_yields_async, reason = "requests are sent in order, and their replies awaited together")]
         let sent = input.then(move |append| async move {
             let previous = append.prev_log_id;
             let last = append.entries.last().map(|entry| entry.log_id).or(previous);
-            let sent = client.send(&client.appends, Rpc::Append(append)).await;
+            let is_given_up = append.entries.first().is_some_and(|first| client.catching_up.is_given_up(&first.log_id));
+            let sent = if is_given_up { None } else { Some(client.send(&client.appends, Rpc::Append(append)).await) };
             async move {
-                match sent.appended().await? {
+                match sent.ok_or_else(|| unreachable("the member is too far behind"))?.appended().await? {
                     AppendEntriesResponse::Conflict if previous.is_none() => {
                         Err(unreachable("a conflict before the first entry").into())
                     }

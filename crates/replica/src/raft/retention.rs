@@ -1,6 +1,7 @@
 //! Decides how much log a member keeps below its flush mark, for other members that lack it (P66).
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use openraft::async_runtime::WatchReceiver;
@@ -10,14 +11,25 @@ use super::record::log_index;
 use super::type_config::LogId;
 use crate::limits::SNAPSHOT_RETENTION_FACTOR;
 
-/// The members that need the log behind a snapshot: from the beginning of its transfer, through their restart, until
-/// they have caught up with the flush mark.
+/// What the purge of the log and the replication tell each other.
 #[derive(Debug, Clone, Default)]
-pub(super) struct CatchingUp(Arc<Mutex<BTreeSet<u64>>>);
+pub(super) struct CatchingUp {
+    members: Arc<Mutex<BTreeSet<u64>>>,
+    /// The log index up to which a purge was requested.
+    purge: Arc<AtomicU64>,
+}
 
 impl CatchingUp {
+    /// The members that need the log behind a snapshot: from the beginning of its transfer, through their restart,
+    /// until they have caught up with the flush mark.
     pub(super) fn members(&self) -> MutexGuard<'_, BTreeSet<u64>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.members.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether this entry should be purged. openraft purges nothing while it replicates such entries, so a member that
+    /// is too slow would make the log grow for ever.
+    pub(super) fn is_given_up(&self, entry: &LogId) -> bool {
+        log_index(entry.index) <= self.purge.load(Ordering::Relaxed)
     }
 }
 
@@ -42,6 +54,7 @@ impl Member {
         }
         if low > purged {
             raft.trigger().purge_log(low - 1).await.ok();
+            self.catching_up.purge.fetch_max(low, Ordering::Relaxed);
         }
     }
 

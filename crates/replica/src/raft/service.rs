@@ -61,6 +61,8 @@ impl Member {
             Rpc::Vote(vote) | Rpc::PreVote(vote) if self.tenures.is_new() && !vote.leadership_transfer => None,
             Rpc::Vote(vote) => raft.vote(vote).await.ok().map(Reply::from),
             Rpc::PreVote(vote) => raft.pre_vote(vote).await.ok().map(Reply::from),
+            // openraft campaigns after a transfer even if elections are disabled.
+            Rpc::Transfer(transfer) if *transfer.to_node_id() == self.id && !self.tenures.may_campaign() => None,
             Rpc::Transfer(transfer) => raft.handle_transfer_leader(transfer).await.ok().map(|_| Reply::Done),
         };
         reply.unwrap_or(Reply::Unavailable)

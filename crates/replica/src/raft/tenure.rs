@@ -89,6 +89,10 @@ impl Tenures {
         self.started.elapsed() < self.election_timeout
     }
 
+    pub(super) fn may_campaign(&self) -> bool {
+        self.may_campaign.load(Ordering::Relaxed)
+    }
+
     pub(super) fn set_may_campaign(&self, may_campaign: bool) {
         self.may_campaign.store(may_campaign, Ordering::Relaxed);
     }
@@ -163,7 +167,7 @@ impl Member {
         let (mut term, mut waiting) = (Unchanged(None, Instant::now()), Unchanged(None, Instant::now()));
         let mut transferring = Unchanged(false, Instant::now());
         for next_tenure in 1.. {
-            raft.runtime_config().elect(!tenures.is_new() && tenures.may_campaign.load(Ordering::Relaxed));
+            raft.runtime_config().elect(!tenures.is_new() && tenures.may_campaign());
             let seen = Observed::from(&*metrics.borrow_watched());
             let since_election = term.update(seen.leads);
             let stalled_for = waiting.update(seen.waits_behind.filter(|_| tenures.is_leading()));

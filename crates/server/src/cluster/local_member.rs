@@ -29,10 +29,12 @@ use super::profile::Profile;
 use super::registry::{Registry, Stored, lock};
 use super::snapshot::Snapshots;
 use super::transport::{MemberStream, Transport};
+use crate::auth::authenticator::ListenerKind;
 use crate::limits::{
     AUTHENTICATION_TIMEOUT, CATCH_UP_WITHIN, EPOCH_LOOK, MEMBER_HANDSHAKES_MAX, SNAPSHOT_STALLED_AFTER,
 };
 use crate::net::builtin_ca::BuiltInCa;
+use crate::net::descriptors::can_keep;
 use crate::net::until::Until;
 use crate::runtime::core_thread::Core;
 
@@ -91,7 +93,8 @@ pub struct LocalMember {
     pub(super) changing: tokio::sync::Mutex<()>,
     local: Mutex<Local>,
     thread: Handle,
-    handshakes: Arc<Semaphore>,
+    /// For the addresses of members, and for all others, so that strangers cannot keep members from connecting.
+    handshakes: [Arc<Semaphore>; 2],
     relayed: mpsc::Sender<(Until<MemberStream>, Arrival)>,
 }
 
@@ -131,7 +134,7 @@ impl LocalMember {
             changing: tokio::sync::Mutex::new(()),
             local: Mutex::default(),
             thread: Handle::current(),
-            handshakes: Arc::new(Semaphore::new(MEMBER_HANDSHAKES_MAX)),
+            handshakes: [(); 2].map(|()| Arc::new(Semaphore::new(MEMBER_HANDSHAKES_MAX))),
             relayed: relay,
         });
         let running = Box::pin(Arc::clone(&member).supervise(stored, excluded));
@@ -151,13 +154,19 @@ impl LocalMember {
 
     /// Takes a connection whose TLS hello is that of a member, and serves it on the member's thread.
     pub(crate) fn accept(self: &Arc<Self>, stream: TcpStream) {
-        let (Ok(stream), Ok(permit)) = (stream.into_std(), Arc::clone(&self.handshakes).try_acquire_owned()) else {
-            return;
+        // Only Raft's own connections may use the reserved file descriptors (S17).
+        let has_descriptor = can_keep(&stream, ListenerKind::Network);
+        let handshakes = match stream.peer_addr() {
+            Ok(from) if self.transport.has_member_at(from.ip()) => &self.handshakes[0],
+            Ok(_) if has_descriptor => &self.handshakes[1],
+            Ok(_) | Err(_) => return,
         };
+        let (Ok(stream), Ok(permit)) = (stream.into_std(), Arc::clone(handshakes).try_acquire_owned()) else { return };
         let member = Arc::clone(self);
         self.thread.spawn(async move {
             let served = async {
-                let accepted = member.transport.accept(TcpStream::from_std(stream)?, |purpose| member.serves(purpose));
+                let serves = |purpose| member.serves(purpose) && (has_descriptor || purpose != Purpose::Relay);
+                let accepted = member.transport.accept(TcpStream::from_std(stream)?, serves);
                 let (stream, hello) = timeout(AUTHENTICATION_TIMEOUT, accepted).await??;
                 drop(permit);
                 tokio::select! {

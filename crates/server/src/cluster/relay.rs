@@ -22,7 +22,10 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::Cluster;
 use super::local_member::LocalMember;
 use super::messages::{Arrival, Purpose};
+use crate::auth::authenticator::ListenerKind;
 use crate::limits::{HTTP2_WINDOW_BYTES, LEADER_AWAITED_FOR, RELAY_GRACE, RELAY_RETRY_AFTER};
+use crate::net::descriptors::can_keep;
+use crate::net::refusals::TOO_MANY_CONNECTIONS;
 use crate::net::until::Until;
 
 /// The leader adds this header to its response if the relayed request was authenticated. The follower removes it.
@@ -123,6 +126,9 @@ impl Upstream {
             return Ok(open);
         }
         let stream = member.transport.open(leader, Purpose::Relay, Some(self.arrival.clone())).await?;
+        if !can_keep(stream.get_ref().0, ListenerKind::Network) {
+            return Err(io::Error::other(TOO_MANY_CONNECTIONS));
+        }
         let stream = TokioIo::new(Until::new(stream, deposed(member.leader.subscribe(), leader)));
         let mut sender = if version == Version::HTTP_2 {
             let mut builder = http2::Builder::new(TokioExecutor::new());

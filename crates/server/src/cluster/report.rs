@@ -146,11 +146,14 @@ fn why_no_leader(view: &View) -> String {
 }
 
 /// Whether a quorum of the voters agree with each other that this member's clock is far off. `ahead_ms` has an element
-/// for each other reachable voter.
-pub(super) fn is_clock_wrong(ahead_ms: &[i64], voters: usize) -> bool {
+/// for each other reachable voter. A clock that `was_wrong` stays so until one of them agrees with it, because the quorum
+/// that knew better ends with the leader's failure.
+pub(super) fn is_clock_wrong(was_wrong: bool, ahead_ms: &[i64], voters: usize) -> bool {
     let is_within = |one: i64, other: i64, limit| Duration::from_millis(one.abs_diff(other)) < limit;
     let agreeing = |one: i64| ahead_ms.iter().filter(|&&other| is_within(one, other, CLOCK_OFF_REPORTED)).count();
-    ahead_ms.iter().any(|&one| !is_within(one, 0, CLOCK_OFF_WRONG) && 2 * agreeing(one) > voters)
+    let is_off = |&one: &i64| !is_within(one, 0, CLOCK_OFF_WRONG);
+    was_wrong && voters > 1 && ahead_ms.iter().all(is_off)
+        || ahead_ms.iter().any(|one| is_off(one) && 2 * agreeing(*one) > voters)
 }
 
 #[cfg(test)]
@@ -159,11 +162,12 @@ mod tests {
 
     #[test]
     fn p78_a_clock_is_wrong_only_against_a_quorum_that_agrees() {
-        assert!(is_clock_wrong(&[61_000, 62_000], 3));
-        assert!(is_clock_wrong(&[-3_600_000, -3_600_100, -3_600_000, 0], 5));
+        assert!(is_clock_wrong(false, &[61_000, 62_000], 3));
+        assert!(is_clock_wrong(false, &[-3_600_000, -3_600_100, -3_600_000, 0], 5));
         for ahead_ms in [&[61_000, 0][..], &[61_000], &[61_000, 90_000], &[59_000, 59_000], &[]] {
-            assert!(!is_clock_wrong(ahead_ms, 3), "{ahead_ms:?}");
+            assert!(!is_clock_wrong(false, ahead_ms, 3), "{ahead_ms:?}");
         }
+        assert_eq!([&[61_000][..], &[], &[10]].map(|ahead_ms| is_clock_wrong(true, ahead_ms, 3)), [true, true, false]);
     }
 
     #[test]

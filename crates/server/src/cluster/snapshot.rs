@@ -117,6 +117,14 @@ impl Snapshots {
         received
     }
 
+    /// Deletes the files of an interrupted transfer, unless one is running.
+    pub async fn discard_unfinished(&self) {
+        if let Ok(_alone) = self.receiving.try_lock() {
+            tokio::fs::remove_dir_all(self.profile.data.join(COMING)).await.ok();
+            *lock(&self.progress) = None;
+        }
+    }
+
     async fn receive_files(&self, link: &mut Link) -> io::Result<()> {
         let Step::Offer(Files { files }) = receive(link, SNAPSHOT_STALLED_AFTER).await? else {
             return Err(out_of_order());

@@ -80,7 +80,7 @@ impl LocalMember {
 
         let voters = heard.iter().filter(|(id, heard)| heard.is_reachable && roster.voters.contains(id));
         let ahead_ms: Vec<i64> = voters.map(|(_, heard)| heard.clock_ahead_ms).collect();
-        let has_wrong_clock = report::is_clock_wrong(&ahead_ms, roster.voters.len());
+        let has_wrong_clock = report::is_clock_wrong(self.local().has_wrong_clock, &ahead_ms, roster.voters.len());
         if std::mem::replace(&mut self.local().has_wrong_clock, has_wrong_clock) != has_wrong_clock {
             self.raft.set_may_campaign(!has_wrong_clock);
             if has_wrong_clock {
@@ -173,9 +173,13 @@ impl LocalMember {
     }
 
     /// Keeps the file `members` up to date. It only has to be recent, so a failed write is tried again later.
+    /// Also removes the part of a snapshot that the log has made unnecessary.
     async fn store_known(&self, mut stored: Stored) -> std::convert::Infallible {
         loop {
             sleep(KNOWN_STORED_EVERY).await;
+            if self.behind().is_some_and(|behind| behind < CURRENT_BEHIND_MAX) {
+                self.snapshots.discard_unfinished().await;
+            }
             let now = Stored { known: self.registry.known(), ..stored.clone() };
             if now != stored {
                 let data = self.profile.data.clone();

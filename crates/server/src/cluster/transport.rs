@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
@@ -35,6 +35,8 @@ pub(super) struct Transport {
     excluded: mpsc::Sender<ClusterError>,
     /// By member: since when it has refused this process as a duplicate.
     refused_since: Mutex<BTreeMap<u64, Instant>>,
+    /// By member: the addresses at which it was last reached, and from which it last connected.
+    seen_at: Mutex<BTreeMap<u64, [Option<IpAddr>; 2]>>,
 }
 
 impl Transport {
@@ -45,7 +47,15 @@ impl Transport {
         log_end: LogEnd,
         excluded: mpsc::Sender<ClusterError>,
     ) -> Transport {
-        Transport { profile, key, registry, log_end, excluded, refused_since: Mutex::default() }
+        Transport {
+            profile,
+            key,
+            registry,
+            log_end,
+            excluded,
+            refused_since: Mutex::default(),
+            seen_at: Mutex::default(),
+        }
     }
 
     pub fn fingerprint(&self) -> &str {
@@ -56,10 +66,15 @@ impl Transport {
         self.profile.unreachable_after()
     }
 
+    pub fn has_member_at(&self, address: IpAddr) -> bool {
+        lock(&self.seen_at).values().any(|seen| seen.contains(&Some(address.to_canonical())))
+    }
+
     pub async fn open(&self, to: u64, purpose: Purpose, arrival: Option<Arrival>) -> io::Result<MemberStream> {
         let member = self.registry.description(to).ok_or_else(|| io::Error::other("the member is not known"))?;
         let hello = Hello { purpose: purpose.into(), arrival, ..self.hello(to) };
         let (stream, answer) = timeout(self.profile.unreachable_after(), self.greet(&member, &hello)).await??;
+        lock(&self.seen_at).entry(to).or_default()[0] = peer_of(&stream);
         if answer.verdict() != Verdict::Duplicate {
             lock(&self.refused_since).remove(&to);
         }
@@ -118,6 +133,7 @@ impl Transport {
             write_hello(&mut stream, &Hello { verdict: verdict.into(), ..Hello::default() }).await?;
             return Err(io::Error::other(format!("member {}: {verdict:?}", hello.number)));
         }
+        lock(&self.seen_at).entry(hello.number).or_default()[1] = peer_of(&stream);
         write_hello(&mut stream, &Hello { verdict: verdict.into(), ..self.hello(hello.number) }).await?;
         Ok((stream, hello))
     }
@@ -175,6 +191,10 @@ impl Transport {
         self.excluded.try_send(reason).ok();
         error
     }
+}
+
+fn peer_of(stream: &MemberStream) -> Option<IpAddr> {
+    stream.get_ref().0.peer_addr().ok().map(|peer| peer.ip().to_canonical())
 }
 
 async fn write_hello(stream: &mut MemberStream, hello: &Hello) -> io::Result<()> {

@@ -3,7 +3,7 @@
 pub mod builtin_ca;
 pub mod certificates;
 pub mod connections;
-mod descriptors;
+pub(crate) mod descriptors;
 pub mod handshakes;
 pub mod host_names;
 mod local_listener;
