@@ -175,7 +175,7 @@ impl Cluster {
     }
 
     async fn judge(&mut self, read: Read, recorder: &mut HistoryRecorder) {
-        let is_stale = read.is_stale().await;
+        let is_stale = read.into_staleness().await;
         self.counts.reads_checked += u32::from(is_stale.is_some());
         if is_stale == Some(true) {
             let (name, fault) = (self.members[self.leader].name, self.counts.faults);

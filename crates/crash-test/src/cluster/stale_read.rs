@@ -41,7 +41,7 @@ impl Read {
     }
 
     /// Whether the member denies that the queue exists. `None` if it does not answer.
-    pub async fn is_stale(self) -> Option<bool> {
+    pub async fn into_staleness(self) -> Option<bool> {
         let mut lines = BufReader::new(self.0).lines();
         let status = timeout(MEMBER_ANSWERS_WITHIN, lines.next_line()).await.ok()?.ok()??;
         Some(status.starts_with("HTTP/1.1 404"))
