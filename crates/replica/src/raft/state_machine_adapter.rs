@@ -16,7 +16,7 @@ use super::record::log_index;
 use super::snapshot::{MarkBuilder, MarkSnapshot, NoSnapshotData, SnapshotError};
 use super::type_config::{Entry, EntryPayload, FlushMark, LogId, Membership, Payload, StoredMembership, TypeConfig};
 use crate::codec::{self, LogIdRecord, MembershipRecord, PositionRecord};
-use crate::error::StateMachineError;
+use crate::error::{StateMachineError, StopReason};
 use crate::limits::{APPLY_BYTES_MAX, APPLY_ENTRIES_MAX};
 use crate::state_machine::{Committed, StateMachine};
 
@@ -178,6 +178,10 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
                 self.apply_batch(&mut batch).await?;
             }
         }
+        // A follower's entries can be committed on arrival. If its log has rejected them, `entries` has ended early.
+        if let Some(cause @ StopReason::Log(_)) = self.failure.cause() {
+            return Err(io::Error::other(cause));
+        }
         self.apply_batch(&mut batch).await
     }
 
@@ -197,5 +201,33 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
     async fn get_current_snapshot(&mut self) -> Result<Option<MarkSnapshot>, io::Error> {
         let mark = self.mark.borrow().clone();
         Ok(mark.map(|meta| Snapshot { meta, snapshot: NoSnapshotData }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use handfast_wal::LogError;
+
+    use super::*;
+
+    struct Unused;
+
+    impl StateMachine for Unused {
+        async fn position(&mut self) -> Result<Option<Bytes>, StateMachineError> {
+            Ok(None)
+        }
+
+        async fn apply(&mut self, entries: Vec<Committed>) -> Result<(), StateMachineError> {
+            panic!("{entries:?} are applied")
+        }
+    }
+
+    #[tokio::test]
+    async fn entries_that_the_log_has_rejected_are_not_reported_as_applied() {
+        let failure = FirstFailure::default();
+        let mut adapter =
+            StateMachineAdapter::new(Unused, watch::channel(None).1, watch::channel(0).1, failure.clone());
+        failure.keep(StopReason::Log(LogError::Closed));
+        assert!(RaftStateMachine::apply(&mut adapter, futures_util::stream::empty()).await.is_err());
     }
 }
