@@ -13,6 +13,7 @@ pub mod log_entry;
 mod log_format;
 pub mod log_recovery;
 pub mod names;
+pub mod raft;
 pub mod schedule;
 pub mod trigger;
 pub mod wire;
@@ -30,6 +31,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "log_recovery", check: log_recovery::check, mutations: 10_000 },
     Target { name: "log_entry", check: log_entry::check, mutations: 100_000 },
     Target { name: "wire", check: wire::check, mutations: 100_000 },
+    Target { name: "raft", check: raft::check, mutations: 100_000 },
     Target { name: "names", check: names::check, mutations: 100_000 },
     Target { name: "certificate", check: certificate::check, mutations: 5_000 },
     Target { name: "import", check: import::check, mutations: 20_000 },

@@ -52,6 +52,11 @@ fn wire() {
 }
 
 #[test]
+fn raft() {
+    replay("raft");
+}
+
+#[test]
 fn names() {
     replay("names");
 }

@@ -163,6 +163,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
     ];
     asks.extend(asks_about_places());
     asks.extend(asks_about_users());
+    asks.extend(asks_about_members());
     asks
 }
 
@@ -233,6 +234,28 @@ fn asks_about_users() -> Vec<(&'static str, Ask)> {
                 take: 1,
             })),
         ),
+    ]
+}
+
+fn member() -> v1::MemberDescription {
+    v1::MemberDescription {
+        name: "beta".to_owned(),
+        address: "beta:1801".to_owned(),
+        url: "https://beta:1801".to_owned(),
+        fingerprint: format!("sha256:{}", "0f".repeat(32)),
+        replaces: "gamma".to_owned(),
+        leaving: false,
+    }
+}
+
+fn asks_about_members() -> Vec<(&'static str, Ask)> {
+    let (role, manager_name) = ("queue-manager".to_owned(), "plant".to_owned());
+    vec![
+        ("members", Ask::ListMembers(v1::ListMembers {})),
+        ("remove_member", Ask::RemoveMember(v1::RemoveMember { name: member().name })),
+        ("transfer", Ask::TransferLeadership(v1::TransferLeadership { name: member().name })),
+        ("compare", Ask::CompareMembers(v1::CompareMembers {})),
+        ("join", Ask::Join(v1::Join { member: Some(member()), role, level: 10, manager_name })),
     ]
 }
 

@@ -3,6 +3,7 @@
 mod entries;
 mod logs;
 mod messages;
+mod raft;
 mod texts;
 mod users;
 
@@ -13,7 +14,15 @@ use uuid::Uuid;
 pub type Seed = (&'static str, String, Vec<u8>);
 
 pub fn all() -> Vec<Seed> {
-    let seeds = [entries::seeds(), logs::seeds(), messages::seeds(), texts::seeds(), users::seeds(), schedules()];
+    let seeds = [
+        entries::seeds(),
+        logs::seeds(),
+        messages::seeds(),
+        raft::seeds(),
+        texts::seeds(),
+        users::seeds(),
+        schedules(),
+    ];
     seeds.into_iter().flatten().collect()
 }
 
